@@ -1,7 +1,7 @@
 //! The model's agent: passes events to the real election core and executes its effects in order.
 
+use crate::agent_rules::AgentRule;
 use crate::cluster::{Cluster, Elections};
-use crate::duties::Duty;
 use crate::mysqld::{CLUSTER, Mysqld, Primary, uuid_of};
 use crate::network::Envelope;
 use crate::state::{Armed, Node, State, index, name};
@@ -29,7 +29,7 @@ impl Cluster {
             id: name(at),
             record: record.clone(),
             local: local.clone(),
-            primary_of_term: is_primary || !self.duties.keep(Duty::ResumeAsPrimary),
+            primary_of_term: is_primary || !self.agent_rules.keep(AgentRule::ResumeAsPrimary),
             boot: (self.bounds.power_losses + self.bounds.row_losses + self.bounds.binlog_losses > 0)
                 .then(|| boots.to_string()),
             rules: self.rules,
@@ -38,7 +38,7 @@ impl Cluster {
             core,
             record,
             unsaved: None,
-            told: local,
+            last_view: local,
             observation_due: false,
             led_in: 0,
             mysqld,
@@ -74,7 +74,7 @@ impl Cluster {
         *state.node(at)? = node;
         self.note_source(state, at);
         let mut answers = Vec::new();
-        self.carry_out(state, at, effects, &mut answers);
+        self.execute(state, at, effects, &mut answers);
         self.after_step(state, at, false, answers);
         Some(())
     }
@@ -82,9 +82,9 @@ impl Cluster {
     /// Passes one event to a core, and applies all immediate consequences.
     pub(crate) fn step(&self, state: &mut State, at: usize, event: Event) {
         let Some(node) = state.node(at) else { return };
-        let ruled = node.rules();
+        let was_leader = node.is_confirmed_leader();
         if let Event::Observed(view) = &event {
-            node.told = LocalView::clone(view);
+            node.last_view = LocalView::clone(view);
         }
         let config = node.core.record().config.clone();
         let was_applying = node.core.backlog().is_some();
@@ -97,14 +97,14 @@ impl Cluster {
             state.note_yield(at, &effects);
         }
         let mut answers = Vec::new();
-        self.carry_out(state, at, effects, &mut answers);
+        self.execute(state, at, effects, &mut answers);
         if new_leader {
-            answers.extend(self.look_at_new_leader(state, at));
+            answers.extend(self.observe_for_new_leader(state, at));
         }
         let Some(node) = state.nodes.get(at) else { return };
-        let (rules, now) = (node.rules(), node.config_id());
+        let (rules, now) = (node.is_confirmed_leader(), node.config_id());
         if rules && let Some(config) = config {
-            if !ruled {
+            if !was_leader {
                 state.note_leader(at, config.id);
             } else if config.id.version != now.version {
                 state.note_change(at, &config);
@@ -113,7 +113,7 @@ impl Cluster {
         self.after_step(state, at, true, answers);
     }
 
-    fn look_at_new_leader(&self, state: &mut State, at: usize) -> Option<Event> {
+    fn observe_for_new_leader(&self, state: &mut State, at: usize) -> Option<Event> {
         let node = state.node(at).filter(|node| !node.leads() && !node.mysqld.fence_ordered)?;
         node.observation_due = self.slow_servers;
         (!self.slow_servers).then(|| Event::Observed(Box::new(self.view(state, at))))
@@ -121,7 +121,7 @@ impl Cluster {
 
     fn after_step(&self, state: &mut State, at: usize, noted: bool, answers: Vec<Event>) {
         let Some(node) = state.nodes.get(at) else { return };
-        if !noted && node.rules() {
+        if !noted && node.is_confirmed_leader() {
             let config = node.config_id();
             state.note_leader(at, config);
         }
@@ -135,7 +135,7 @@ impl Cluster {
     pub(crate) fn deliver(&self, state: &mut State, envelope: Envelope) {
         let Envelope { from, to, message } = envelope;
         if self.replies() && matches!(message, Message::Heartbeat { .. }) {
-            self.look_if_news(state, to);
+            self.observe_if_changed(state, to);
         }
         if self.takes_over() {
             self.note_candidate(state, to, from, &message);
@@ -168,7 +168,7 @@ impl Cluster {
             let old = old.and_then(|old| state.nodes.get(old));
             let finally = old.filter(|old| old.core.is_handing_over()).map(|old| old.mysqld.received());
             let wanted = set.union(&finally.unwrap_or_default());
-            state.history.target_stands(&wanted, &node.mysqld.received());
+            state.history.check_target(&wanted, &node.mysqld.received());
         }
     }
 
@@ -185,7 +185,7 @@ impl Cluster {
             view.unfit = Some("its applier has stopped".to_owned());
             view.server.iter_mut().for_each(|server| server.cannot_apply = true);
         }
-        if let (false, Some(server)) = (self.duties.keep(Duty::JudgeByTheLog), &view.server) {
+        if let (false, Some(server)) = (self.agent_rules.keep(AgentRule::ClassifyFromBinlog), &view.server) {
             view.harmless = server.received.clone();
         }
         if let Some(node) = state.nodes.get(at).filter(|_| self.takes_over()) {
@@ -200,25 +200,25 @@ impl Cluster {
         self.step(state, at, Event::Observed(Box::new(view)));
     }
 
-    pub(crate) fn look_if_news(&self, state: &mut State, at: usize) {
+    pub(crate) fn observe_if_changed(&self, state: &mut State, at: usize) {
         let view = self.view(state, at);
-        if state.nodes.get(at).is_some_and(|node| node.told != view) {
+        if state.nodes.get(at).is_some_and(|node| node.last_view != view) {
             self.step(state, at, Event::Observed(Box::new(view)));
         }
     }
 
     /// Executes effects in order, and collects the server's immediate results in `answers`.
-    fn carry_out(&self, state: &mut State, at: usize, effects: Vec<Effect>, answers: &mut Vec<Event>) {
+    fn execute(&self, state: &mut State, at: usize, effects: Vec<Effect>, answers: &mut Vec<Event>) {
         for effect in effects {
             match effect {
                 Effect::Save { record, then } => {
                     let Some(node) = state.node(at) else { return };
                     // A crash before `then` is equivalent to the loss of its messages.
-                    match self.duties.keep(Duty::SaveFirst) {
+                    match self.agent_rules.keep(AgentRule::SaveFirst) {
                         true => node.record = record,
                         false => node.unsaved = Some(record),
                     }
-                    self.carry_out(state, at, then, answers);
+                    self.execute(state, at, then, answers);
                 }
                 Effect::Send { to, message } => self.send(state, at, &to, message),
                 Effect::Freeze { ticket, spare } if self.slow_servers => {
@@ -250,7 +250,7 @@ impl Cluster {
                     node.rescue_of = from;
                 }
                 Effect::Direct(directive) => answers.extend(self.direct(state, at, &directive)),
-                Effect::Arm { timer, delay } if self.is_followed(timer) => {
+                Effect::Arm { timer, delay } if self.is_modelled(timer) => {
                     answers.extend(self.arm(state, at, timer, delay));
                 }
                 Effect::Disarm(timer) => {
@@ -265,7 +265,7 @@ impl Cluster {
     /// V2, V3, V5: closes the server and reads its position. A receiver connected to the candidate keeps running.
     pub(crate) fn freeze(&self, state: &mut State, at: usize, spare: Option<Uuid>) -> GtidSet {
         let Some(mysqld) = state.nodes.get(at).map(|node| &node.mysqld) else { return GtidSet::new() };
-        if mysqld.down && !self.duties.keep(Duty::ReadPosition) {
+        if mysqld.down && !self.agent_rules.keep(AgentRule::ReadPosition) {
             return GtidSet::new();
         }
         if let Some(node) = state.node(at) {
@@ -277,8 +277,8 @@ impl Cluster {
         let source = mysqld.source.filter(|_| mysqld.primary.is_none());
         let source_uuid = source.and_then(|at| state.nodes.get(at)).map(|node| uuid_of(node.mysqld.uuid));
         let is_spared =
-            spare.is_some() && source_uuid == spare || !self.duties.keep(Duty::SpareCandidatesOnly);
-        if mysqld.primary.is_none() || self.duties.keep(Duty::CloseBeforeReading) {
+            spare.is_some() && source_uuid == spare || !self.agent_rules.keep(AgentRule::SpareCandidatesOnly);
+        if mysqld.primary.is_none() || self.agent_rules.keep(AgentRule::CloseBeforeReading) {
             self.close(state, at);
         }
         if is_spared && let Some(node) = state.node(at) {
@@ -290,10 +290,10 @@ impl Cluster {
     /// D1: stops the server from accepting transactions and from acknowledging commits.
     fn close(&self, state: &mut State, at: usize) {
         let Some(node) = state.node(at) else { return };
-        let primary = node.mysqld.primary.filter(|_| !self.duties.keep(Duty::KeepSemiSync));
-        let told_ok = primary.map(|primary| (primary.term, node.mysqld.waiting.clone()));
+        let primary = node.mysqld.primary.filter(|_| !self.agent_rules.keep(AgentRule::KeepSemiSync));
+        let released = primary.map(|primary| (primary.term, node.mysqld.waiting.clone()));
         node.mysqld.close();
-        if let Some((term, items)) = told_ok {
+        if let Some((term, items)) = released {
             items.into_iter().for_each(|item| state.history.acknowledge(term, item));
         }
     }
@@ -320,7 +320,7 @@ impl Cluster {
             node.rounds += 1;
         }
         if self.takes_over() {
-            self.judge_what_is_lacked(state, from, to, &message);
+            self.classify_after_refusal(state, from, to, &message);
         }
         let is_there = |to: &usize| state.nodes.get(*to).is_some_and(|node| !node.is_lost);
         let Some(to) = index(to).filter(is_there) else { return };
@@ -333,7 +333,7 @@ impl Cluster {
             Message::TimeoutNowRefused { .. } => self.bounds.handovers > 0,
             _ => true,
         };
-        if wanted && (self.ways.is_empty() || self.ways.contains(&(from, to))) {
+        if wanted && (self.links.is_empty() || self.links.contains(&(from, to))) {
             let envelope = Envelope { from, to, message };
             if !self.overtaking {
                 state.network.remove_older(&envelope);
@@ -362,7 +362,7 @@ impl Cluster {
         None
     }
 
-    fn is_followed(&self, timer: Timer) -> bool {
+    fn is_modelled(&self, timer: Timer) -> bool {
         match timer {
             Timer::Election | Timer::LeaderFresh => self.elections != Elections::CampaignNow,
             Timer::Lease => self.slow_servers || self.elections == Elections::Timed,
@@ -411,7 +411,7 @@ impl Cluster {
                 }
                 mysqld.promote(primary);
                 node.address |= mysqld.primary.is_some_and(|primary| primary.open);
-                let closed = *closed && self.duties.keep(Duty::CloseBeforeHandingOver);
+                let closed = *closed && self.agent_rules.keep(AgentRule::CloseBeforeHandingOver);
                 mysqld.writable = !closed && mysqld.primary.is_some_and(|primary| primary.open);
             }
             Directive::Follow { source_port, acknowledge, .. } => {

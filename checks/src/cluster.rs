@@ -1,6 +1,6 @@
 //! The configuration of a model: its nodes, the allowed faults and the search bounds.
 
-use crate::duties::Duties;
+use crate::agent_rules::AgentRules;
 use crate::model::Action;
 use std::fmt;
 use xenon_election::{Rules, Standing, Term};
@@ -13,7 +13,7 @@ pub struct Cluster {
     /// The election rules in force.
     pub rules: Rules,
     /// The agent rules in force.
-    pub duties: Duties,
+    pub agent_rules: AgentRules,
     /// C4: start from an existing topology, with n1 as the primary and no agents. The listed servers have local setup
     /// transactions.
     pub set_up: Option<Vec<usize>>,
@@ -26,13 +26,13 @@ pub struct Cluster {
     /// The membership changes, which operators request in this order at any time.
     pub changes: Vec<Change>,
     /// C6: the nodes that can be lost permanently, all at once.
-    pub mortal: Vec<usize>,
+    pub losable: Vec<usize>,
     /// How elections begin.
     pub elections: Elections,
     /// The nodes that may campaign at any time.
-    pub standers: Vec<usize>,
+    pub candidates: Vec<usize>,
     /// The sender and receiver pairs whose messages arrive. If empty, all do.
-    pub ways: Vec<(usize, usize)>,
+    pub links: Vec<(usize, usize)>,
     /// Freezes and fences take time, and leases may run out.
     pub slow_servers: bool,
     /// V2: a candidate asks voters to freeze while it freezes itself. Otherwise that message is always lost.
@@ -55,16 +55,16 @@ pub struct Prelude {
     /// The first actions, in order.
     pub actions: Vec<Action>,
     /// The automatic actions that run to completion after each of them.
-    pub after_each: Moves,
+    pub after_each: AutoActions,
     /// Run all automatic actions to completion after the last one.
-    pub and_all_that_follows: bool,
+    pub then_settles: bool,
     /// The final actions.
     pub then: Vec<Action>,
 }
 
 /// A class of automatic actions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Moves {
+pub enum AutoActions {
     /// No action runs.
     #[default]
     Nothing,
@@ -165,7 +165,7 @@ impl Cluster {
 
     /// Returns whether this is the real protocol and not a mutant.
     pub(crate) fn is_sound(&self) -> bool {
-        self.rules == Rules::all() && self.duties == Duties::all()
+        self.rules == Rules::all() && self.agent_rules == AgentRules::all()
     }
 }
 
@@ -176,16 +176,16 @@ impl Cluster {
         Cluster {
             slots: vec![Some(Standing::Voter); count],
             rules: Rules::all(),
-            duties: Duties::all(),
+            agent_rules: AgentRules::all(),
             set_up: None,
             comes_late: false,
             prelude: Prelude::default(),
             bounds: Bounds { terms: 2, ..Bounds::default() },
             changes: Vec::new(),
-            mortal: Vec::new(),
+            losable: Vec::new(),
             elections: Elections::CampaignNow,
-            standers: (0..count).collect(),
-            ways: Vec::new(),
+            candidates: (0..count).collect(),
+            links: Vec::new(),
             slow_servers: false,
             freezes_early: false,
             once: false,
@@ -197,13 +197,13 @@ impl Cluster {
     }
 
     /// Adds a node.
-    pub(crate) fn and(mut self, slot: Option<Standing>) -> Cluster {
+    pub(crate) fn with_node(mut self, slot: Option<Standing>) -> Cluster {
         self.slots.push(slot);
         self
     }
 
     /// C4: starts from an existing topology instead of a formed cluster.
-    pub(crate) fn that_replicates(mut self, set_up: &[usize]) -> Cluster {
+    pub(crate) fn existing_topology(mut self, set_up: &[usize]) -> Cluster {
         self.set_up = Some(set_up.to_vec());
         self
     }
@@ -220,13 +220,13 @@ impl Cluster {
     }
 
     /// Sets a prelude in which all messages arrive after each action.
-    pub(crate) fn after_hearing_of(mut self, actions: Vec<Action>) -> Cluster {
-        self.prelude = Prelude { actions, after_each: Moves::Messages, ..Prelude::default() };
+    pub(crate) fn after_delivering(mut self, actions: Vec<Action>) -> Cluster {
+        self.prelude = Prelude { actions, after_each: AutoActions::Messages, ..Prelude::default() };
         self
     }
 
-    pub(crate) fn after_all_of(mut self, actions: Vec<Action>) -> Cluster {
-        self.prelude = Prelude { actions, and_all_that_follows: true, ..Prelude::default() };
+    pub(crate) fn after_settling(mut self, actions: Vec<Action>) -> Cluster {
+        self.prelude = Prelude { actions, then_settles: true, ..Prelude::default() };
         self
     }
 
@@ -239,18 +239,18 @@ impl Cluster {
     /// T1: starts just before n1 closes writes for a handover to n2. The other nodes already replicate from n2.
     pub(crate) fn handover_prepared(mut self) -> Cluster {
         let actions = vec![Action::HandOver(0, 1), Action::Beat(0)];
-        self.prelude = Prelude { actions, after_each: Moves::Everything, ..Prelude::default() };
+        self.prelude = Prelude { actions, after_each: AutoActions::Everything, ..Prelude::default() };
         self.prepares_handovers = true;
         self.handovers(1).beats(1)
     }
 
     /// L4: starts after n4 has joined servers that wait for only one acknowledgement. n4 may leave again.
-    pub(crate) fn joined_by_a_fourth_that_wait_for_one(mut self) -> Cluster {
+    pub(crate) fn with_fourth_single_ack_node(mut self) -> Cluster {
         let beat = Action::Beat(0);
         let actions = vec![Action::ChangeConfig(0, Change::Add(3)), beat.clone(), beat.clone(), beat];
-        self.prelude = Prelude { actions, after_each: Moves::Everything, ..Prelude::default() };
+        self.prelude = Prelude { actions, after_each: AutoActions::Everything, ..Prelude::default() };
         self.waits_for_one = true;
-        self.and(None).changes(&[Change::Add(3), Change::Remove(3)])
+        self.with_node(None).changes(&[Change::Add(3), Change::Remove(3)])
     }
 
     pub(crate) fn terms(mut self, terms: Term) -> Cluster {
@@ -324,8 +324,8 @@ impl Cluster {
     }
 
     /// C6: allows the permanent loss of these nodes, and `forces` uses of `force-majority`.
-    pub(crate) fn loses(mut self, mortal: &[usize], forces: u8) -> Cluster {
-        self.mortal = mortal.to_vec();
+    pub(crate) fn may_lose(mut self, losable: &[usize], forces: u8) -> Cluster {
+        self.losable = losable.to_vec();
         self.bounds.forces = forces;
         self
     }
@@ -340,14 +340,14 @@ impl Cluster {
         self
     }
 
-    pub(crate) fn only_stands(mut self, standers: &[usize]) -> Cluster {
-        self.standers = standers.to_vec();
+    pub(crate) fn only_candidates(mut self, candidates: &[usize]) -> Cluster {
+        self.candidates = candidates.to_vec();
         self
     }
 
     /// Delivers messages only between these senders and receivers.
-    pub(crate) fn only_ways(mut self, ways: &[(usize, usize)]) -> Cluster {
-        self.ways = ways.to_vec();
+    pub(crate) fn only_links(mut self, links: &[(usize, usize)]) -> Cluster {
+        self.links = links.to_vec();
         self
     }
 
@@ -397,7 +397,7 @@ impl fmt::Display for Cluster {
             (self.broken_applier.is_some(), "a broken applier"),
             (self.comes_late, "nobody waits for the primary"),
         ];
-        for (_, what) in modes.into_iter().filter(|(is_so, _)| *is_so) {
+        for (_, what) in modes.into_iter().filter(|(enabled, _)| *enabled) {
             write!(f, ", {what}")?;
         }
         if let Some(set_up) = &self.set_up {
@@ -409,16 +409,16 @@ impl fmt::Display for Cluster {
         if !self.changes.is_empty() {
             write!(f, ", {} config changes", self.changes.len())?;
         }
-        if self.standers.is_empty() {
+        if self.candidates.is_empty() {
             write!(f, ", nobody stands unasked")?;
-        } else if self.standers.len() < self.slots.len() {
-            let names: Vec<_> = self.standers.iter().map(|at| format!("n{}", at + 1)).collect();
+        } else if self.candidates.len() < self.slots.len() {
+            let names: Vec<_> = self.candidates.iter().map(|at| format!("n{}", at + 1)).collect();
             write!(f, ", only {} may stand", names.join(" "))?;
         }
-        if !self.ways.is_empty() {
-            let ways: Vec<_> =
-                self.ways.iter().map(|(from, to)| format!("n{}→n{}", from + 1, to + 1)).collect();
-            write!(f, ", messages only {}", ways.join(" "))?;
+        if !self.links.is_empty() {
+            let links: Vec<_> =
+                self.links.iter().map(|(from, to)| format!("n{}→n{}", from + 1, to + 1)).collect();
+            write!(f, ", messages only {}", links.join(" "))?;
         }
         Ok(())
     }

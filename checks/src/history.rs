@@ -24,7 +24,7 @@ pub(crate) struct History {
     /// I7 is broken.
     pub(crate) superseded_config_won: bool,
     /// T1 is violated: a target campaigned without the old primary's final set.
-    pub(crate) stood_too_soon: bool,
+    pub(crate) campaigned_too_soon: bool,
     /// W1 is violated: a rewind removed an acknowledged transaction.
     pub(crate) dropped_acknowledged: bool,
     /// C1 is broken: a config was changed before it had settled.
@@ -34,9 +34,9 @@ pub(crate) struct History {
     /// W2: the nodes that have completed a rescue.
     pub(crate) rescuers: BTreeSet<usize>,
     /// A handover's target has campaigned.
-    pub(crate) target_stood: bool,
+    pub(crate) target_campaigned: bool,
     /// T5 is broken: a leader yielded to a node that had not executed all of its transactions.
-    pub(crate) yielded_in_vain: bool,
+    pub(crate) yielded_to_unready: bool,
 }
 
 impl History {
@@ -58,9 +58,9 @@ impl History {
         self.acknowledged.retain(|(_, item)| !items.contains(item));
     }
 
-    pub(crate) fn target_stands(&mut self, wanted: &GtidSet, has: &GtidSet) {
-        self.target_stood = true;
-        self.stood_too_soon |= !has.contains_set(wanted);
+    pub(crate) fn check_target(&mut self, wanted: &GtidSet, has: &GtidSet) {
+        self.target_campaigned = true;
+        self.campaigned_too_soon |= !has.contains_set(wanted);
     }
 }
 
@@ -73,7 +73,8 @@ impl State {
         });
         let (Some(leader), Some(target)) = (self.nodes.get(at), target) else { return };
         let is_lacked = |item: &Item| matches!(item, Item::Client { .. }) && !target.mysqld.has(*item);
-        self.history.yielded_in_vain |= target.mysqld.has_backlog || leader.mysqld.log.iter().any(is_lacked);
+        self.history.yielded_to_unready |=
+            target.mysqld.has_backlog || leader.mysqld.log.iter().any(is_lacked);
     }
 
     pub(crate) fn note_leader(&mut self, at: usize, config: ConfigId) {

@@ -6,27 +6,27 @@
 //! does not, is in the README beside this crate.
 
 mod agent;
+mod agent_rules;
 mod cluster;
-mod duties;
-mod finding;
-mod happen;
 mod history;
 mod invariants;
-mod lost;
 mod model;
 mod mutants;
 mod mysqld;
 mod network;
+mod quorum_loss;
 mod runs;
+mod search;
 mod setup;
 mod state;
 mod takeover;
+mod transitions;
 
+pub use agent_rules::{AgentRule, AgentRules};
 pub use cluster::{Bounds, Change, Cluster, Elections, Prelude};
-pub use duties::{Duties, Duty};
-pub use finding::{Finding, Run};
 pub use model::Action;
 pub use mutants::mutants;
 pub use network::Envelope;
 pub use runs::{Effort, runs};
+pub use search::{Run, SearchResult};
 pub use state::State;

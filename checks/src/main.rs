@@ -7,9 +7,9 @@
 
 use std::process::ExitCode;
 use std::time::Duration;
-use xenon_checks::{Effort, Finding, Run, mutants, runs};
+use xenon_checks::{Effort, Run, SearchResult, mutants, runs};
 
-struct Asked {
+struct Options {
     effort: Effort,
     trace: bool,
     seconds: Option<u64>,
@@ -17,41 +17,41 @@ struct Asked {
 }
 
 fn main() -> ExitCode {
-    let mut asked = Asked { effort: Effort::Usual, trace: false, seconds: None, name: String::new() };
+    let mut options = Options { effort: Effort::Usual, trace: false, seconds: None, name: String::new() };
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
-            "--deep" => asked.effort = Effort::Deep,
-            "--test" => asked.effort = Effort::Test,
-            "--trace" => asked.trace = true,
-            "--seconds" => asked.seconds = arguments.next().and_then(|seconds| seconds.parse().ok()),
-            name => name.clone_into(&mut asked.name),
+            "--deep" => options.effort = Effort::Deep,
+            "--test" => options.effort = Effort::Test,
+            "--trace" => options.trace = true,
+            "--seconds" => options.seconds = arguments.next().and_then(|seconds| seconds.parse().ok()),
+            name => name.clone_into(&mut options.name),
         }
     }
     let mut code = ExitCode::SUCCESS;
-    println!("{}", Finding::header());
-    for run in all(&asked) {
-        let finding = run.check();
-        println!("{finding}");
-        if let (true, Some((_, way))) = (asked.trace, &finding.counterexample) {
-            println!("  {}", way.join("\n  "));
+    println!("{}", SearchResult::header());
+    for run in all(&options) {
+        let result = run.check();
+        println!("{result}");
+        if let (true, Some((_, trace))) = (options.trace, &result.counterexample) {
+            println!("  {}", trace.join("\n  "));
         }
-        if let Some(wrong) = finding.wrong {
-            eprintln!("{}: {wrong}", finding.name);
+        if let Some(failure) = result.failure {
+            eprintln!("{}: {failure}", result.name);
             code = ExitCode::FAILURE;
         }
     }
     code
 }
 
-fn all(asked: &Asked) -> Vec<Run> {
-    let mut all = runs(asked.effort);
-    if asked.effort == Effort::Usual {
+fn all(options: &Options) -> Vec<Run> {
+    let mut all = runs(options.effort);
+    if options.effort == Effort::Usual {
         all.extend(mutants());
     }
-    all.retain(|run| run.name.contains(&asked.name));
+    all.retain(|run| run.name.contains(&options.name));
     for run in &mut all {
-        run.limit = asked.seconds.map_or(run.limit, Duration::from_secs);
+        run.limit = options.seconds.map_or(run.limit, Duration::from_secs);
     }
     all
 }

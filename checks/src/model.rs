@@ -5,7 +5,7 @@ use crate::invariants;
 use crate::network::Envelope;
 use crate::setup::formed;
 use crate::state::State;
-use crate::takeover::group_that_replicates;
+use crate::takeover::existing_topology;
 use stateright::{Model, Property};
 use xenon_election::{Message, Timer};
 
@@ -79,7 +79,7 @@ pub enum Action {
     /// C4: the agent is started for the first time.
     StartAgent(usize),
     /// C4: the agent classifies its possibly errant transactions from the binary log.
-    Judge(usize),
+    Classify(usize),
     /// The agent crashes and starts again.
     Restart(usize),
     /// The server is killed.
@@ -105,7 +105,7 @@ pub enum Action {
     /// F2: an operator lets an INVALID node lead.
     LeadWithErrant(usize),
     /// C6: all hosts that can be lost fail permanently.
-    BeLost,
+    LoseHosts,
     /// C6: an operator runs `force-majority` on this node.
     ForceMajority(usize),
     /// C6: a lost node returns with its old record and data.
@@ -134,13 +134,13 @@ impl Model for Cluster {
 
     fn init_states(&self) -> Vec<State> {
         match &self.set_up {
-            Some(set_up) => vec![group_that_replicates(self, set_up)],
+            Some(set_up) => vec![existing_topology(self, set_up)],
             None => vec![formed(self)],
         }
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        let is_there = |to: usize| state.nodes.get(to).is_some_and(|node| !node.takeover.is_to_come);
+        let is_there = |to: usize| state.nodes.get(to).is_some_and(|node| !node.takeover.not_started);
         for envelope in state.network.iter().filter(|envelope| is_there(envelope.to)) {
             actions.push(Action::Deliver(envelope.clone()));
             let heartbeat = matches!(envelope.message, Message::Heartbeat { .. });
@@ -155,8 +155,8 @@ impl Model for Cluster {
                 true => {}
             }
         }
-        if !self.mortal.is_empty() && state.spent.losses == 0 {
-            actions.push(Action::BeLost);
+        if !self.losable.is_empty() && state.spent.losses == 0 {
+            actions.push(Action::LoseHosts);
         }
     }
 
@@ -165,7 +165,7 @@ impl Model for Cluster {
         self.act(&mut state, action)?;
         state.forget_settled();
         if self.is_sound() {
-            state.network.forget_void(&state.nodes);
+            state.network.drop_obsolete(&state.nodes);
         }
         let beyond = state.nodes.iter().any(|node| node.term() > self.last_term(node.term()));
         (!beyond && state != *last).then_some(state)

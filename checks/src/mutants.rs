@@ -1,31 +1,31 @@
 //! The mutants. Each disables one rule, and names the invariant that must then fail.
 
+use crate::agent_rules::{AgentRule, AgentRules};
 use crate::cluster::{Change, Cluster, Elections};
-use crate::duties::{Duties, Duty};
-use crate::finding::Run;
 use crate::model::Action;
 use crate::runs::{
-    alone, alone_with_a_tail, crash_behind_a_backlog, election_behind_a_handover, five_one_of_which_forgot,
+    alone, alone_with_a_tail, crash_behind_a_backlog, election_behind_a_handover, five_after_relay_log_loss,
     fourth_that_waits_for_one, rewound_too_far, three_left_of_seven,
 };
+use crate::search::Run;
 use std::time::Duration;
 use xenon_election::{Rule, Rules, Standing};
 
 /// A search for each mutant.
 pub fn mutants() -> Vec<Run> {
-    let mut runs = of_elections();
-    runs.extend(of_leading());
-    runs.extend(of_handing_over());
-    runs.extend(of_yielding());
-    runs.extend(of_config_changes());
-    runs.extend(of_servers());
+    let mut runs = election_mutants();
+    runs.extend(leadership_mutants());
+    runs.extend(handover_mutants());
+    runs.extend(yield_mutants());
+    runs.extend(membership_mutants());
+    runs.extend(server_mutants());
     runs
 }
 
 /// The rule that a mutant disables.
 enum Broken {
     Rule(Rule),
-    Duty(Duty),
+    AgentRule(AgentRule),
 }
 
 impl From<Rule> for Broken {
@@ -34,16 +34,16 @@ impl From<Rule> for Broken {
     }
 }
 
-impl From<Duty> for Broken {
-    fn from(duty: Duty) -> Broken {
-        Broken::Duty(duty)
+impl From<AgentRule> for Broken {
+    fn from(duty: AgentRule) -> Broken {
+        Broken::AgentRule(duty)
     }
 }
 
 fn mutant(name: &'static str, broken: impl Into<Broken>, within: Cluster, breaks: &'static str) -> Run {
     let cluster = match broken.into() {
         Broken::Rule(rule) => Cluster { rules: Rules::without(rule), ..within },
-        Broken::Duty(duty) => Cluster { duties: Duties::without(duty), ..within },
+        Broken::AgentRule(duty) => Cluster { agent_rules: AgentRules::without(duty), ..within },
     };
     Run { name, cluster, breaks: Some(breaks), limit: Duration::from_secs(120) }
 }
@@ -52,16 +52,16 @@ fn three() -> Cluster {
     Cluster::of_voters(3)
 }
 
-fn of_elections() -> Vec<Run> {
+fn election_mutants() -> Vec<Run> {
     let plain = || three().writes(1);
-    let with_idle = three().and(Some(Standing::Idle)).writes(1).only_stands(&[1]);
+    let with_idle = three().with_node(Some(Standing::Idle)).writes(1).only_candidates(&[1]);
     vec![
-        mutant("S1 sends before it has saved", Duty::SaveFirst, three().restarts(1), "I1"),
+        mutant("S1 sends before it has saved", AgentRule::SaveFirst, three().restarts(1), "I1"),
         mutant("S3 votes with what power loss left", Rule::WeighPossibleLoss, plain().power_losses(1), "I2"),
         mutant(
             "S3 is trusted while commits wait",
             Rule::OutwaitCommits,
-            five_one_of_which_forgot().beats(3),
+            five_after_relay_log_loss().beats(3),
             "I2",
         ),
         mutant("S3 leads without rows", Rule::NoticeLostRows, plain().row_losses(1), "I2"),
@@ -70,17 +70,17 @@ fn of_elections() -> Vec<Run> {
         mutant("V3 votes twice in a term", Rule::OneVoteATerm, plain(), "I1"),
         mutant("V3 votes before its receiver stops", Rule::FreezeBeforeVote, plain(), "I2"),
         mutant("V3 compares no positions", Rule::ComparePositions, plain(), "I2"),
-        mutant("V3 spares any receiver", Duty::SpareCandidatesOnly, plain(), "I2"),
-        mutant("V4 an unreadable position is empty", Duty::ReadPosition, plain().crashes(1), "I2"),
-        mutant("F2 all own transactions are harmless", Duty::JudgeByTheLog, plain().once(), "I2"),
-        mutant("V5 a primary votes and acknowledges", Duty::CloseBeforeReading, plain().slow(), "I2"),
+        mutant("V3 spares any receiver", AgentRule::SpareCandidatesOnly, plain(), "I2"),
+        mutant("V4 an unreadable position is empty", AgentRule::ReadPosition, plain().crashes(1), "I2"),
+        mutant("F2 all own transactions are harmless", AgentRule::ClassifyFromBinlog, plain().once(), "I2"),
+        mutant("V5 a primary votes and acknowledges", AgentRule::CloseBeforeReading, plain().slow(), "I2"),
         mutant("V6 an idle member votes", Rule::OnlyVotersVote, with_idle, "I2"),
         mutant("L3 compares data only", Rule::CompareMarkers, three().terms(3), "I2"),
         mutant("L3 compares markers only", Rule::CompareData, plain(), "I2"),
     ]
 }
 
-fn of_yielding() -> Vec<Run> {
+fn yield_mutants() -> Vec<Run> {
     let rewound = crash_behind_a_backlog(Action::Rewind(0));
     vec![
         mutant("T5 yields to a lagging replica", Rule::YieldToApplied, rewound, "T5 ready"),
@@ -88,9 +88,9 @@ fn of_yielding() -> Vec<Run> {
     ]
 }
 
-fn of_leading() -> Vec<Run> {
-    let four = || Cluster::of_voters(4).writes(1).changes(&[Change::Remove(3)]).only_stands(&[1]);
-    let with_idle = three().and(Some(Standing::Idle)).writes(1).only_stands(&[1]);
+fn leadership_mutants() -> Vec<Run> {
+    let four = || Cluster::of_voters(4).writes(1).changes(&[Change::Remove(3)]).only_candidates(&[1]);
+    let with_idle = three().with_node(Some(Standing::Idle)).writes(1).only_candidates(&[1]);
     let only_the_fourth_has_it = vec![
         Action::Write(0),
         Action::Receive(3),
@@ -98,8 +98,8 @@ fn of_leading() -> Vec<Run> {
         Action::ChangeConfig(0, Change::Remove(3)),
     ];
     let restarted = three().restarts(1).beats(1).once();
-    let leased = three().beats(1).elections(Elections::Timed).only_stands(&[1]).once();
-    let timed = three().restarts(1).elections(Elections::Timed).only_stands(&[1]).once();
+    let leased = three().beats(1).elections(Elections::Timed).only_candidates(&[1]).once();
+    let timed = three().restarts(1).elections(Elections::Timed).only_candidates(&[1]).once();
     vec![
         mutant("L4 W falls at once", Rule::LargerW, four(), "I2"),
         mutant("L4 W falls before strays have stopped", Rule::WaitForStrays, four(), "I2"),
@@ -111,26 +111,26 @@ fn of_leading() -> Vec<Run> {
         ),
         mutant("L4 everybody acknowledges", Rule::OnlyVotersAcknowledge, with_idle, "I2"),
         mutant("T3 resumes without a majority", Rule::MajorityToResume, timed, "I5"),
-        mutant("T3 resumes what it has not won", Duty::ResumeAsPrimary, restarted, "I1"),
+        mutant("T3 resumes what it has not won", AgentRule::ResumeAsPrimary, restarted, "I1"),
         mutant("D4 goes on without a majority", Rule::MajorityToResume, leased, "I5"),
     ]
 }
 
-fn of_handing_over() -> Vec<Run> {
+fn handover_mutants() -> Vec<Run> {
     let handing_over = || three().writes(1).handovers(1);
-    let prepared = || three().writes(1).handover_prepared().once().only_stands(&[1]);
+    let prepared = || three().writes(1).handover_prepared().once().only_candidates(&[1]);
     vec![
         mutant("T1 the target stands too soon", Rule::CatchUpFirst, handing_over(), "T1 set"),
         mutant(
             "T1 the final set is read too soon",
-            Duty::CloseBeforeHandingOver,
-            handing_over().only_stands(&[1]).once(),
+            AgentRule::CloseBeforeHandingOver,
+            handing_over().only_candidates(&[1]).once(),
             "T1 set",
         ),
         mutant(
             "T1 a write passes read_only",
-            Duty::StopWritesThatPassReadOnly,
-            handing_over().only_stands(&[1]).once(),
+            AgentRule::StopWritesThatPassReadOnly,
+            handing_over().only_candidates(&[1]).once(),
             "I2",
         ),
         mutant("T1 given up, and left closed", Rule::OpenAgain, handing_over(), "T1 undone"),
@@ -151,13 +151,13 @@ fn of_handing_over() -> Vec<Run> {
     ]
 }
 
-fn of_config_changes() -> Vec<Run> {
+fn membership_mutants() -> Vec<Run> {
     let remove = || three().changes(&[Change::Remove(2)]);
     let four = Cluster::of_voters(4).beats(2).once().changes(&[Change::Remove(3)]);
     // n2 was down, and commits did not wait for it.
     let degraded = vec![Action::Crash(1), Action::Write(0), Action::Acknowledge(0), Action::Recover(1)];
-    let growing = Cluster::of_voters(2).and(None).crashes(1).writes(1).changes(&[Change::Add(2)]);
-    let pair = growing.beats(2).once().only_stands(&[1]).after(degraded);
+    let growing = Cluster::of_voters(2).with_node(None).crashes(1).writes(1).changes(&[Change::Add(2)]);
+    let pair = growing.beats(2).once().only_candidates(&[1]).after(degraded);
     let two_leave = Change::RemoveBoth(4, 1);
     let acknowledged_by_them = vec![
         Action::Write(0),
@@ -170,7 +170,7 @@ fn of_config_changes() -> Vec<Run> {
     let five = two_of_five.terms(1).after(acknowledged_by_them);
     let both = || three().changes(&[Change::RemoveBoth(2, 1)]).beats(2).once();
     // n1 hears nothing of the elections that the others hold before they are lost.
-    let parted = three().terms(3).only_stands(&[1]).once();
+    let parted = three().terms(3).only_candidates(&[1]).once();
     vec![
         mutant("V3 votes for an old config", Rule::RefuseOldConfig, remove(), "I7"),
         mutant("C1 two voters leave at once", Rule::OneVoterAtATime, both(), "I7"),
@@ -179,14 +179,14 @@ fn of_config_changes() -> Vec<Run> {
         mutant("C5 waits for nobody among three", Rule::LowerOnlyAlone, three().writes(1), "I2"),
         mutant("C5 a third voter comes in too soon", Rule::HardenBeforeThird, pair, "I2"),
         mutant("C6 most that are left are enough", Rule::AskAllWhenForced, three_left_of_seven(), "I2"),
-        mutant("C6 goes on in the next term", Duty::GoOnInLaterTerm, parted.loses(&[1, 2], 1), "I1"),
+        mutant("C6 goes on in the next term", AgentRule::ForceLaterTerm, parted.may_lose(&[1, 2], 1), "I1"),
         mutant("C2 takes an older config", Rule::NewerConfigsOnly, remove().overtaking(), "I7"),
     ]
 }
 
-fn of_servers() -> Vec<Run> {
+fn server_mutants() -> Vec<Run> {
     let crash = || three().writes(1).crashes(1);
-    let taken_over = |set_up: &[usize]| three().that_replicates(set_up).terms(3).once();
+    let taken_over = |set_up: &[usize]| three().existing_topology(set_up).terms(3).once();
     let rescued = || alone_with_a_tail().terms(3).rescues(1).once();
     // n1 and n3 have the write, n2 does not. n3 leads next, and dies when nobody else has its marker.
     let led_alone = vec![
@@ -197,28 +197,34 @@ fn of_servers() -> Vec<Run> {
         Action::Crash(0),
         Action::CampaignNow(2),
     ];
-    let out_of_order = three().terms(4).writes(1).crashes(3).rescues(1).once().only_stands(&[1, 2]);
-    let out_of_order = out_of_order.after_all_of(led_alone).then(vec![Action::Crash(2), Action::Recover(1)]);
+    let out_of_order = three().terms(4).writes(1).crashes(3).rescues(1).once().only_candidates(&[1, 2]);
+    let out_of_order =
+        out_of_order.after_settling(led_alone).then(vec![Action::Crash(2), Action::Recover(1)]);
     let lost_tail = vec![Action::Write(0), Action::Crash(0), Action::CampaignNow(1)];
     let reuse =
-        three().terms(3).writes(2).crashes(1).only_stands(&[0]).beats(3).once().after_all_of(lost_tail);
+        three().terms(3).writes(2).crashes(1).only_candidates(&[0]).beats(3).once().after_settling(lost_tail);
     vec![
-        mutant("L5 a server is started writable", Duty::StartReadOnly, crash(), "I2"),
-        mutant("D2 a deposed server says OK", Duty::KeepSemiSync, three().writes(1), "I2"),
-        mutant("C4 what was set up is errant", Duty::AcceptOwnHistory, taken_over(&[2]), "C4 set up"),
-        mutant("C4 only below the old primary", Duty::AcceptBelowAnyLeader, taken_over(&[2]), "C4 set up"),
-        mutant("C4 a replica stands first", Duty::LetSourceLead, taken_over(&[1, 2]), "C4 first"),
+        mutant("L5 a server is started writable", AgentRule::StartReadOnly, crash(), "I2"),
+        mutant("D2 a deposed server says OK", AgentRule::KeepSemiSync, three().writes(1), "I2"),
+        mutant("C4 what was set up is errant", AgentRule::AcceptOwnHistory, taken_over(&[2]), "C4 set up"),
+        mutant(
+            "C4 only below the old primary",
+            AgentRule::AcceptBelowAnyLeader,
+            taken_over(&[2]),
+            "C4 set up",
+        ),
+        mutant("C4 a replica stands first", AgentRule::LetSourceLead, taken_over(&[1, 2]), "C4 first"),
         mutant("W2 counts what is yet to be applied", Rule::ApplyRescued, rescued(), "I2"),
-        mutant("W2 applies the end first", Duty::RescueInOrder, out_of_order, "I2"),
+        mutant("W2 applies the end first", AgentRule::RescueInOrder, out_of_order, "I2"),
         mutant("F2 an errant node follows", Rule::ErrantDoNotFollow, crash(), "F2"),
-        mutant("W1 rewinds what the leader has", Duty::RewindWhatLeaderLacks, crash(), "W1"),
+        mutant("W1 rewinds what the leader has", AgentRule::RewindWhatLeaderLacks, crash(), "W1"),
         mutant(
             "W4 votes with what a copy lacks",
             Rule::WeighPossibleLoss,
             three().writes(1).rebuilds(1),
             "I2",
         ),
-        mutant("I4 goes on as it was", Duty::RenameForgetful, alone().binlog_losses(1), "I4"),
-        mutant("W1 keeps its server_uuid", Duty::NewServerUuid, reuse, "I4"),
+        mutant("I4 goes on as it was", AgentRule::NewUuidAfterGtidLoss, alone().binlog_losses(1), "I4"),
+        mutant("W1 keeps its server_uuid", AgentRule::NewServerUuid, reuse, "I4"),
     ]
 }

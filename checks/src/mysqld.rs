@@ -49,7 +49,7 @@ pub(crate) struct Mysqld {
     /// S3: the transactions in the GTID set whose rows a power loss has removed.
     pub(crate) rowless: BTreeSet<Item>,
     /// S3, I4: a power loss has removed the end of the unsynced binary log.
-    pub(crate) has_forgotten: bool,
+    pub(crate) has_lost_gtids: bool,
     /// T5: the applier is busy with a long statement, so a promotion cannot proceed.
     pub(crate) has_backlog: bool,
     /// The replication source, while the receiver runs.
@@ -90,7 +90,7 @@ impl Mysqld {
             silent: BTreeSet::new(),
             lost: BTreeSet::new(),
             rowless: BTreeSet::new(),
-            has_forgotten: false,
+            has_lost_gtids: false,
             has_backlog: false,
             source: None,
             acknowledges: false,
@@ -126,7 +126,7 @@ impl Mysqld {
     }
 
     /// Returns `gtid_executed`, which excludes waiting commits.
-    pub(crate) fn shown(&self) -> GtidSet {
+    pub(crate) fn executed(&self) -> GtidSet {
         as_set(self.log.iter().filter(|item| !self.waits_with(**item)))
     }
 

@@ -51,18 +51,18 @@ impl Network {
 
     /// Removes messages that can no longer have an effect, since terms only rise and a node campaigns once per term.
     /// This omits only replies that would inform their sender of a newer term.
-    pub(crate) fn forget_void(&mut self, nodes: &[Arc<Node>]) {
+    pub(crate) fn drop_obsolete(&mut self, nodes: &[Arc<Node>]) {
         self.0.retain(|_, envelope| nodes.get(envelope.to).is_some_and(|node| can_matter(envelope, node)));
     }
 }
 
 fn can_matter(envelope: &Envelope, to: &Node) -> bool {
     let term = to.term();
-    let stands = to.core.state() == Shown::Candidate;
+    let campaigns = to.core.state() == Shown::Candidate;
     match &envelope.message {
         Message::VoteReply { term: of, refusal } => match refusal {
             None | Some(Refusal::Behind { .. } | Refusal::Doubtful { .. }) => {
-                *of == term && stands || *of > term
+                *of == term && campaigns || *of > term
             }
             Some(_) => *of > term,
         },

@@ -1,8 +1,8 @@
 //! The models that check the unmodified protocol.
 
 use crate::cluster::{Change, Cluster, Elections};
-use crate::finding::Run;
 use crate::model::Action;
+use crate::search::Run;
 use std::time::Duration;
 use xenon_election::{Standing, Timer};
 
@@ -48,7 +48,7 @@ pub(crate) fn alone_with_a_tail() -> Cluster {
 
 /// W2: only n3, whose applier is broken, has received a write.
 fn only_in_a_relay_log() -> Cluster {
-    let cluster = three().writes(2).terms(3).rescues(1).once().only_stands(&[1]);
+    let cluster = three().writes(2).terms(3).rescues(1).once().only_candidates(&[1]);
     Cluster { broken_applier: Some(2), ..cluster }.then(vec![Action::Write(0), Action::Receive(2)])
 }
 
@@ -62,24 +62,30 @@ fn lost_tail_of_three() -> Cluster {
 fn invalid(writes: u8) -> Cluster {
     let beat = Action::Beat(1);
     let back = vec![Action::Recover(0), beat.clone(), beat.clone(), beat];
-    let parted = three().writes(writes).crashes(1).beats(3).once().after_all_of(errant()).then(back);
+    let parted = three().writes(writes).crashes(1).beats(3).once().after_settling(errant()).then(back);
     parted.terms(3).errant_leaders(1)
 }
 
 /// V2: n1's agent is partitioned while its server runs. A full network would give millions of states.
 fn two_that_freeze_each_other() -> Cluster {
-    three().writes(1).slow().freezes_early().once().only_stands(&[1, 2]).only_ways(&[(1, 2), (2, 1)])
+    three().writes(1).slow().freezes_early().once().only_candidates(&[1, 2]).only_links(&[(1, 2), (2, 1)])
 }
 
 /// T1: the agents of n4 and n5 are partitioned while their servers run.
 fn five_handing_over() -> Cluster {
-    let ways = [(0, 1), (1, 0), (1, 2), (2, 1)];
-    Cluster::of_voters(5).writes(1).handover_prepared().once().only_ways(&ways).only_stands(&[1])
+    let links = [(0, 1), (1, 0), (1, 2), (2, 1)];
+    Cluster::of_voters(5).writes(1).handover_prepared().once().only_links(&links).only_candidates(&[1])
 }
 
 /// T1: an agent may restart with the record that it saved in advance. A full network would give over a million states.
 fn crash_in_a_handover() -> Cluster {
-    three().writes(1).handover_prepared().restarts(1).once().only_stands(&[1]).only_ways(&[(0, 1), (1, 0)])
+    three()
+        .writes(1)
+        .handover_prepared()
+        .restarts(1)
+        .once()
+        .only_candidates(&[1])
+        .only_links(&[(0, 1), (1, 0)])
 }
 
 /// T1: writes are closed, and then `more` happens. n3 acknowledges to the target and never hears that it leads; then the old
@@ -87,7 +93,7 @@ fn crash_in_a_handover() -> Cluster {
 fn election_behind(more: Vec<Action>) -> Cluster {
     let closed =
         three().terms(3).writes(1).handover_prepared().then([vec![Action::Quiesced(0)], more].concat());
-    closed.once().only_stands(&[0]).only_ways(&[(0, 1), (1, 0), (0, 2), (2, 0)])
+    closed.once().only_candidates(&[0]).only_links(&[(0, 1), (1, 0), (0, 2), (2, 0)])
 }
 
 /// Two more observations of the old primary are on their way to n3, and lack what the target will write.
@@ -109,53 +115,53 @@ fn power_loss_behind_a_handover() -> Cluster {
 /// n3.
 fn change_behind_a_handover() -> Cluster {
     let closed = three().writes(1).handover_prepared().then(vec![Action::Quiesced(0)]);
-    closed.beats(2).changes(&[Change::Remove(2)]).once().only_stands(&[1]).only_ways(&[(0, 1), (1, 0)])
+    closed.beats(2).changes(&[Change::Remove(2)]).once().only_candidates(&[1]).only_links(&[(0, 1), (1, 0)])
 }
 
 /// One voter and one idle member.
 pub(crate) fn alone() -> Cluster {
-    Cluster::of_voters(1).and(Some(Standing::Idle)).writes(2).once()
+    Cluster::of_voters(1).with_node(Some(Standing::Idle)).writes(2).once()
 }
 
 /// S3: a write waits for two replicas. n2 acknowledges it, loses it in a power failure, and then receives three
 /// heartbeats. n5 may acknowledge, and n3 may vote.
-pub(crate) fn five_one_of_which_forgot() -> Cluster {
+pub(crate) fn five_after_relay_log_loss() -> Cluster {
     let beat = Action::Beat(0);
     let written = vec![Action::Write(0), Action::Receive(1), Action::LosePower(1, 1)];
     let forgot = [written, vec![beat.clone(), beat.clone(), beat]].concat();
-    let ways = [(0, 1), (3, 1), (1, 3), (3, 2), (2, 3)];
+    let links = [(0, 1), (3, 1), (1, 3), (3, 2), (2, 3)];
     let five = Cluster::of_voters(5).writes(1).power_losses(1).once();
-    five.only_ways(&ways).only_stands(&[3]).after_hearing_of(forgot)
+    five.only_links(&links).only_candidates(&[3]).after_delivering(forgot)
 }
 
 /// S3: the only replica that had an acknowledged write has lost it with its host.
-fn three_one_of_which_forgot() -> Cluster {
+fn three_after_relay_log_loss() -> Cluster {
     let written = vec![Action::Write(0), Action::Receive(1), Action::Acknowledge(0), Action::LosePower(1, 1)];
     let forgot = [written, vec![Action::Beat(0), Action::Beat(0)]].concat();
-    let ways = [(0, 1), (2, 1), (1, 2)];
-    three().writes(2).power_losses(1).once().only_ways(&ways).after_hearing_of(forgot)
+    let links = [(0, 1), (2, 1), (1, 2)];
+    three().writes(2).power_losses(1).once().only_links(&links).after_delivering(forgot)
 }
 
 /// L4: n1 reaches only n2, and n2 campaigns with the vote of n3.
 pub(crate) fn fourth_that_waits_for_one() -> Cluster {
-    let ways = [(0, 1), (1, 0), (1, 2), (2, 1)];
-    three().joined_by_a_fourth_that_wait_for_one().writes(1).once().only_ways(&ways).only_stands(&[1])
+    let links = [(0, 1), (1, 0), (1, 2), (2, 1)];
+    three().with_fourth_single_ack_node().writes(1).once().only_links(&links).only_candidates(&[1])
 }
 
 /// C6: four of seven voters are lost, and n5 is the only survivor with the acknowledged write.
 pub(crate) fn three_left_of_seven() -> Cluster {
     let written = [Action::Write(0), Action::Receive(1), Action::Receive(2), Action::Receive(4)];
-    let lost = [Action::Acknowledge(0), Action::BeLost];
-    let seven = Cluster::of_voters(7).terms(1).writes(1).loses(&[0, 1, 2, 3], 1).once();
-    seven.only_stands(&[4, 5]).after([written.to_vec(), lost.to_vec()].concat())
+    let lost = [Action::Acknowledge(0), Action::LoseHosts];
+    let seven = Cluster::of_voters(7).terms(1).writes(1).may_lose(&[0, 1, 2, 3], 1).once();
+    seven.only_candidates(&[4, 5]).after([written.to_vec(), lost.to_vec()].concat())
 }
 
 /// C6: three of five voters are lost, and two operators independently force a majority.
 fn two_left_of_five() -> Cluster {
     let written = [Action::Write(0), Action::Receive(1), Action::Receive(4)];
-    let lost = [Action::Acknowledge(0), Action::BeLost];
-    let five = Cluster::of_voters(5).terms(1).writes(1).loses(&[0, 1, 2], 2).once();
-    five.only_stands(&[3, 4]).after([written.to_vec(), lost.to_vec()].concat())
+    let lost = [Action::Acknowledge(0), Action::LoseHosts];
+    let five = Cluster::of_voters(5).terms(1).writes(1).may_lose(&[0, 1, 2], 2).once();
+    five.only_candidates(&[3, 4]).after([written.to_vec(), lost.to_vec()].concat())
 }
 
 /// The primary died with a tail that nobody else has, and another one leads.
@@ -168,8 +174,8 @@ fn errant() -> Vec<Action> {
 pub(crate) fn crash_behind_a_backlog(restart: Action) -> Cluster {
     let written = [Action::Write(0), Action::Receive(1), Action::Receive(2), Action::Acknowledge(0)];
     let crashed = [Action::Lag(1), Action::Lag(2), Action::Write(0), Action::Crash(0), restart];
-    let cluster = three().terms(3).writes(2).crashes(1).beats(1).once().only_stands(&[]);
-    cluster.after_hearing_of([written.to_vec(), crashed.to_vec()].concat())
+    let cluster = three().terms(3).writes(2).crashes(1).beats(1).once().only_candidates(&[]);
+    cluster.after_delivering([written.to_vec(), crashed.to_vec()].concat())
 }
 
 /// T5, MariaDB: the rewind has also removed the acknowledged write, which n1 fetches from the leader.
@@ -179,32 +185,35 @@ pub(crate) fn rewound_too_far() -> Cluster {
 
 fn test() -> Vec<Named> {
     vec![
-        ("elections and writes", three().writes(1).slow().only_stands(&[1])),
-        ("voters freeze early", three().writes(1).slow().freezes_early().once().only_stands(&[1])),
-        ("an agent crashes", three().restarts(1).once().only_stands(&[1])),
+        ("elections and writes", three().writes(1).slow().only_candidates(&[1])),
+        ("voters freeze early", three().writes(1).slow().freezes_early().once().only_candidates(&[1])),
+        ("an agent crashes", three().restarts(1).once().only_candidates(&[1])),
         ("a message arrives twice", three().writes(1).repeats(1)),
-        ("with pre-votes", three().writes(1).elections(Elections::PreVotes).only_stands(&[0, 1])),
-        ("with leases", three().beats(1).once().elections(Elections::Timed).only_stands(&[1])),
+        ("with pre-votes", three().writes(1).elections(Elections::PreVotes).only_candidates(&[0, 1])),
+        ("with leases", three().beats(1).once().elections(Elections::Timed).only_candidates(&[1])),
         ("a config change", three().changes(&[Change::Remove(2)]).once()),
-        ("a server crashes", three().writes(1).crashes(1).only_stands(&[1])),
-        ("replicas are flushed", three().flushes(1).once().only_stands(&[1])),
-        ("an errant node that may lead", invalid(2).only_stands(&[0])),
-        ("a host loses power", three().writes(1).power_losses(1).only_stands(&[1, 2])),
-        ("a host loses power and rows", three().writes(1).row_losses(1).only_stands(&[1, 2])),
-        ("a host of five loses power", five_one_of_which_forgot().beats(6)),
-        ("a group is taken over", three().that_replicates(&[1, 2]).once().only_stands(&[0])),
+        ("a server crashes", three().writes(1).crashes(1).only_candidates(&[1])),
+        ("replicas are flushed", three().flushes(1).once().only_candidates(&[1])),
+        ("an errant node that may lead", invalid(2).only_candidates(&[0])),
+        ("a host loses power", three().writes(1).power_losses(1).only_candidates(&[1, 2])),
+        ("a host loses power and rows", three().writes(1).row_losses(1).only_candidates(&[1, 2])),
+        ("a host of five loses power", five_after_relay_log_loss().beats(6)),
+        ("a group is taken over", three().existing_topology(&[1, 2]).once().only_candidates(&[0])),
         ("GTIDs are forgotten", alone().binlog_losses(1)),
-        ("a rebuild", three().writes(1).rebuilds(1).once().only_stands(&[1])),
+        ("a rebuild", three().writes(1).rebuilds(1).once().only_candidates(&[1])),
         ("two voters", Cluster::of_voters(2).writes(1).restarts(1).once()),
-        ("a handover", three().writes(1).handovers(1).once().only_stands(&[1])),
+        ("a handover", three().writes(1).handovers(1).once().only_candidates(&[1])),
         (
             "a handover, prepared",
-            three().writes(1).handover_prepared().then(vec![Action::Write(0)]).once().only_stands(&[1]),
+            three().writes(1).handover_prepared().then(vec![Action::Write(0)]).once().only_candidates(&[1]),
         ),
-        ("a yield with a tail", crash_behind_a_backlog(Action::Recover(0)).only_ways(&[(0, 1), (1, 0)])),
+        ("a yield with a tail", crash_behind_a_backlog(Action::Recover(0)).only_links(&[(0, 1), (1, 0)])),
         ("a rescue from a relay log", only_in_a_relay_log()),
         ("a rescue", alone_with_a_tail().terms(3).rescues(1).once()),
-        ("a majority is gone for good", three().loses(&[1, 2], 1).returns(1).once().only_stands(&[0, 1])),
+        (
+            "a majority is gone for good",
+            three().may_lose(&[1, 2], 1).returns(1).once().only_candidates(&[0, 1]),
+        ),
         ("two operators go on", two_left_of_five()),
     ]
 }
@@ -212,9 +221,9 @@ fn test() -> Vec<Named> {
 fn usual() -> Vec<Named> {
     let remove = &[Change::Remove(2)];
     let out_and_in = &[Change::Remove(2), Change::Add(2)];
-    let growing = Cluster::of_voters(2).and(None).writes(1).changes(&[Change::Add(2)]).once();
-    let taken_over = || three().that_replicates(&[1, 2]).writes(1).once();
-    let crashed = |writes| three().writes(writes).crashes(1).once().after_all_of(errant());
+    let growing = Cluster::of_voters(2).with_node(None).writes(1).changes(&[Change::Add(2)]).once();
+    let taken_over = || three().existing_topology(&[1, 2]).writes(1).once();
+    let crashed = |writes| three().writes(writes).crashes(1).once().after_settling(errant());
     vec![
         ("elections and writes", three().writes(2).slow()),
         ("voters freeze early", two_that_freeze_each_other()),
@@ -224,15 +233,18 @@ fn usual() -> Vec<Named> {
         ("with pre-votes", three().writes(1).elections(Elections::PreVotes)),
         (
             "with leases, an agent crashes",
-            three().restarts(1).once().elections(Elections::Timed).only_stands(&[1]),
+            three().restarts(1).once().elections(Elections::Timed).only_candidates(&[1]),
         ),
-        ("with leases", three().beats(1).once().elections(Elections::Timed).only_stands(&[1])),
+        ("with leases", three().beats(1).once().elections(Elections::Timed).only_candidates(&[1])),
         ("a config change", three().writes(1).changes(remove).once()),
         ("overtaken news", three().changes(remove).overtaking().once()),
-        ("two voters leave", three().beats(2).changes(&[Change::RemoveBoth(2, 1)]).once().only_stands(&[1])),
-        ("a voter leaves and comes back", three().beats(1).changes(out_and_in).once().only_stands(&[1])),
+        (
+            "two voters leave",
+            three().beats(2).changes(&[Change::RemoveBoth(2, 1)]).once().only_candidates(&[1]),
+        ),
+        ("a voter leaves and comes back", three().beats(1).changes(out_and_in).once().only_candidates(&[1])),
         ("a server crashes", three().writes(2).crashes(1)),
-        ("replicas are flushed", three().writes(1).flushes(2).once().only_stands(&[1])),
+        ("replicas are flushed", three().writes(1).flushes(2).once().only_candidates(&[1])),
         ("an errant node", crashed(1).beats(3)),
         ("an errant node that may lead", invalid(2)),
         ("a rewound server leads", crashed(2).terms(3)),
@@ -248,35 +260,38 @@ fn usual() -> Vec<Named> {
         ("a yield after a rewind", crash_behind_a_backlog(Action::Rewind(0))),
         ("a yield after a fetch", rewound_too_far()),
         ("a handover of five", five_handing_over()),
-        ("a handover, a server crashes", three().writes(1).handovers(1).crashes(1).once().only_stands(&[1])),
-        ("a handover and a config change", three().handovers(1).changes(remove).once().only_stands(&[1])),
+        (
+            "a handover, a server crashes",
+            three().writes(1).handovers(1).crashes(1).once().only_candidates(&[1]),
+        ),
+        ("a handover and a config change", three().handovers(1).changes(remove).once().only_candidates(&[1])),
         ("a host loses power", three().writes(1).power_losses(1)),
         ("a host loses power and rows", three().writes(1).row_losses(1)),
-        ("a host of five loses power", five_one_of_which_forgot().beats(6)),
-        ("a host loses power, and catches up", three_one_of_which_forgot().beats(5)),
-        ("a group is taken over", taken_over().terms(3).only_stands(&[0, 1])),
-        ("a group is taken over late", taken_over().late().only_stands(&[0, 1])),
+        ("a host of five loses power", five_after_relay_log_loss().beats(6)),
+        ("a host loses power, and catches up", three_after_relay_log_loss().beats(5)),
+        ("a group is taken over", taken_over().terms(3).only_candidates(&[0, 1])),
+        ("a group is taken over late", taken_over().late().only_candidates(&[0, 1])),
         ("GTIDs are forgotten", alone().terms(3).binlog_losses(2)),
         ("a replica forgets GTIDs", three().writes(2).binlog_losses(1).once()),
         (
             "rows are lost, and a rebuild",
-            three().writes(1).row_losses(1).rebuilds(1).once().only_stands(&[1, 2]),
+            three().writes(1).row_losses(1).rebuilds(1).once().only_candidates(&[1, 2]),
         ),
         ("a rebuild", three().writes(1).rebuilds(1).once()),
-        ("two rebuilds", three().writes(1).rebuilds(2).once().only_stands(&[1])),
+        ("two rebuilds", three().writes(1).rebuilds(2).once().only_candidates(&[1])),
         ("two voters", Cluster::of_voters(2).writes(2).restarts(1).once()),
-        ("two voters, and a third", growing.beats(2).only_stands(&[1])),
-        ("five voters", Cluster::of_voters(5).writes(1).only_stands(&[1]).once()),
+        ("two voters, and a third", growing.beats(2).only_candidates(&[1])),
+        ("five voters", Cluster::of_voters(5).writes(1).only_candidates(&[1]).once()),
         ("a fourth node, one acknowledgement", fourth_that_waits_for_one()),
         ("two voters, rescues", alone_with_a_tail().terms(4).rescues(2).restarts(1).once()),
-        ("a majority is gone for good", three().writes(2).loses(&[1, 2], 1).returns(1).once()),
+        ("a majority is gone for good", three().writes(2).may_lose(&[1, 2], 1).returns(1).once()),
         (
             "a pair's primary is gone for good",
-            Cluster::of_voters(2).writes(2).loses(&[0], 1).returns(1).once(),
+            Cluster::of_voters(2).writes(2).may_lose(&[0], 1).returns(1).once(),
         ),
         ("two operators go on", two_left_of_five().writes(2).returns(1)),
         ("three left of seven", three_left_of_seven()),
-        ("three voters, a rescue", lost_tail_of_three().terms(3).rescues(1).once().only_stands(&[1])),
+        ("three voters, a rescue", lost_tail_of_three().terms(3).rescues(1).once().only_candidates(&[1])),
     ]
 }
 
@@ -287,25 +302,31 @@ fn deep() -> Vec<Named> {
     vec![
         ("three terms, an agent crashes", three().terms(3).restarts(1).once()),
         ("a slow message twice", three().writes(1).repeats(1).slow()),
-        ("pre-votes, an agent crashes", three().restarts(1).elections(pre_votes).only_stands(&[1]).once()),
+        (
+            "pre-votes, an agent crashes",
+            three().restarts(1).elections(pre_votes).only_candidates(&[1]).once(),
+        ),
         ("leases of all", three().beats(1).once().elections(Elections::Timed)),
-        ("overtaken news for all", three().changes(remove).overtaking().only_stands(&[1])),
-        ("two voters leave, and a write", three().writes(1).beats(1).changes(both).once().only_stands(&[1])),
+        ("overtaken news for all", three().changes(remove).overtaking().only_candidates(&[1])),
+        (
+            "two voters leave, and a write",
+            three().writes(1).beats(1).changes(both).once().only_candidates(&[1]),
+        ),
         ("an errant node that is needed for long", invalid(2).beats(4)),
         (
             "replicas are flushed, a server crashes",
-            three().writes(1).flushes(1).crashes(1).once().only_stands(&[1]),
+            three().writes(1).flushes(1).crashes(1).once().only_candidates(&[1]),
         ),
         (
             "a prepared handover, a server crashes",
-            three().writes(1).handover_prepared().crashes(1).once().only_stands(&[1]),
+            three().writes(1).handover_prepared().crashes(1).once().only_candidates(&[1]),
         ),
         ("two crashes", three().writes(2).crashes(2).once()),
         ("a handover, a crash, and all stand", three().writes(1).handovers(1).crashes(1).once()),
         (
             "handover, config change and write",
-            three().writes(1).handovers(1).changes(remove).once().only_stands(&[1]),
+            three().writes(1).handovers(1).changes(remove).once().only_candidates(&[1]),
         ),
-        ("five voters, two stand", Cluster::of_voters(5).writes(1).only_stands(&[1, 2]).once()),
+        ("five voters, two stand", Cluster::of_voters(5).writes(1).only_candidates(&[1, 2]).once()),
     ]
 }

@@ -1,6 +1,6 @@
 //! Builds the initial state: a formed cluster in which n1 is the writable primary of term 1.
 
-use crate::cluster::{Cluster, Moves};
+use crate::cluster::{AutoActions, Cluster};
 use crate::history::History;
 use crate::model::{Action, Spent};
 use crate::mysqld::{CLUSTER, Mysqld};
@@ -13,7 +13,7 @@ use xenon_election::{ConfigId, Event, GroupConfig, LocalView, Member, Message, R
 /// Elects n1 through the core's own steps, and then runs the prelude.
 pub(crate) fn formed(cluster: &Cluster) -> State {
     // All messages arrive during the setup.
-    let cluster = &Cluster { ways: Vec::new(), ..cluster.clone() };
+    let cluster = &Cluster { links: Vec::new(), ..cluster.clone() };
     let slots = cluster.slots.iter().enumerate();
     let members =
         slots.filter_map(|(at, slot)| slot.map(|standing| (name(at), Member::new(standing)))).collect();
@@ -54,7 +54,7 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
         apply(cluster, &mut state, action.clone());
         settle_as_far(cluster, &mut state, cluster.prelude.after_each);
     }
-    if cluster.prelude.and_all_that_follows {
+    if cluster.prelude.then_settles {
         old = settle(cluster, &mut state);
     }
     for action in &cluster.prelude.then {
@@ -68,10 +68,10 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
 
 /// Runs all automatic actions to completion. Returns the delivered heartbeats.
 fn settle(cluster: &Cluster, state: &mut State) -> Vec<Envelope> {
-    settle_as_far(cluster, state, Moves::Everything)
+    settle_as_far(cluster, state, AutoActions::Everything)
 }
 
-fn settle_as_far(cluster: &Cluster, state: &mut State, moves: Moves) -> Vec<Envelope> {
+fn settle_as_far(cluster: &Cluster, state: &mut State, moves: AutoActions) -> Vec<Envelope> {
     let mut heartbeats = Vec::new();
     while let Some(action) = next(cluster, state, moves) {
         apply(cluster, state, action.clone());
@@ -93,7 +93,7 @@ fn apply(cluster: &Cluster, state: &mut State, action: Action) {
 }
 
 /// Returns an automatic action that changes the state.
-fn next(cluster: &Cluster, state: &State, moves: Moves) -> Option<Action> {
+fn next(cluster: &Cluster, state: &State, moves: AutoActions) -> Option<Action> {
     let mut actions = Vec::new();
     cluster.actions(state, &mut actions);
     actions.into_iter().find(|action| {
@@ -111,9 +111,9 @@ fn next(cluster: &Cluster, state: &State, moves: Moves) -> Option<Action> {
                 | Action::Mark(_)
         );
         let moves = match moves {
-            Moves::Nothing => false,
-            Moves::Messages => is_message,
-            Moves::Everything => is_message || is_of_server,
+            AutoActions::Nothing => false,
+            AutoActions::Messages => is_message,
+            AutoActions::Everything => is_message || is_of_server,
         };
         moves && cluster.next_state(state, action.clone()).is_some()
     })

@@ -32,7 +32,7 @@ pub(crate) struct Node {
     pub(crate) unsaved: Option<Record>,
     pub(crate) mysqld: Mysqld,
     /// The last observation passed to the core.
-    pub(crate) told: LocalView,
+    pub(crate) last_view: LocalView,
     /// F2: the node has a new leader, and must observe its server before it follows.
     pub(crate) observation_due: bool,
     /// The last term of which a leader is known here.
@@ -100,7 +100,7 @@ impl Node {
     }
 
     /// Returns whether the node leads and directs its server to be the primary.
-    pub(crate) fn rules(&self) -> bool {
+    pub(crate) fn is_confirmed_leader(&self) -> bool {
         self.leads() && matches!(self.core.directive(), Directive::Lead { .. })
     }
 
@@ -109,7 +109,7 @@ impl Node {
     }
 
     /// Returns whether a new plan would start the receiver.
-    pub(crate) fn is_to_be_pointed_again(&self) -> bool {
+    pub(crate) fn needs_receiver_start(&self) -> bool {
         let follows = matches!(self.core.directive(), Directive::Follow { .. });
         follows && self.mysqld.source.is_none() && self.freeze.is_none() && !self.mysqld.down
     }
@@ -187,7 +187,7 @@ impl State {
             });
             ServerView {
                 server_uuid: uuid_of(mysqld.uuid),
-                received: mysqld.shown(),
+                received: mysqld.executed(),
                 unapplied: u64::from(mysqld.has_backlog),
                 behind_ms: 0,
                 acknowledging: mysqld.source.is_some() && mysqld.acknowledges,
@@ -201,7 +201,7 @@ impl State {
                 // The model sets W together with the config.
                 waits_for: None,
                 waiting_commits: u32::try_from(mysqld.awaited().len()).unwrap_or(u32::MAX),
-                lost_rows: (mysqld.has_forgotten || !mysqld.rowless.is_empty())
+                lost_rows: (mysqld.has_lost_gtids || !mysqld.rowless.is_empty())
                     .then(|| "the host lost power".to_owned()),
                 ..ServerView::default()
             }

@@ -3,8 +3,8 @@
 //! The real [`xenon_plan::takeover`] decides which local transactions may stay and which node campaigns first. The rest
 //! mirrors `crates/node/src/server/harmless.rs`.
 
+use crate::agent_rules::AgentRule;
 use crate::cluster::Cluster;
-use crate::duties::Duty;
 use crate::history::History;
 use crate::model::Spent;
 use crate::mysqld::{CLUSTER, Item, Mysqld, Primary, as_set, uuid_of};
@@ -22,7 +22,7 @@ use xenon_plan::takeover::{OwnHistory, lets_its_source_lead, may_stay, source};
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) struct Takeover {
     /// The agent has not been started yet.
-    pub(crate) is_to_come: bool,
+    pub(crate) not_started: bool,
     /// The server's source before the first election.
     source: Option<Uuid>,
     /// The server's own transactions from before the first election.
@@ -34,7 +34,7 @@ pub(crate) struct Takeover {
     /// The unclassified transactions for which candidates were refused.
     asked: GtidSet,
     /// The transactions that were classified from the binary log.
-    judged: GtidSet,
+    classified: GtidSet,
     /// The local transactions that are accepted as harmless.
     stays: GtidSet,
 }
@@ -43,7 +43,7 @@ pub(crate) struct Takeover {
 const NOT_REACHED: u32 = 2003;
 
 /// Builds the initial state: n1 is a semi-sync primary, its replicas have caught up, and no agent runs.
-pub(crate) fn group_that_replicates(cluster: &Cluster, set_up: &[usize]) -> State {
+pub(crate) fn existing_topology(cluster: &Cluster, set_up: &[usize]) -> State {
     let members = (0..cluster.slots.len()).map(|at| (name(at), Member::new(Standing::Voter))).collect();
     let config = GroupConfig {
         cluster: CLUSTER,
@@ -77,7 +77,7 @@ pub(crate) fn group_that_replicates(cluster: &Cluster, set_up: &[usize]) -> Stat
         }
         let record = Record { config: Some(config.clone()), ..Record::default() };
         let (mut node, _) = cluster.start(at, record, mysqld, LocalView::default(), 0);
-        node.takeover.is_to_come = true;
+        node.takeover.not_started = true;
         Arc::new(node)
     };
     State {
@@ -110,7 +110,10 @@ impl Cluster {
     /// Adds the accepted transactions, and any reason not to campaign yet, to an observation.
     pub(crate) fn add_to_view(&self, state: &State, node: &Node, view: &mut LocalView) {
         view.harmless.union_with(&node.takeover.stays);
-        if node.core.has_never_had_a_leader() && !self.comes_late && self.duties.keep(Duty::LetSourceLead) {
+        if node.core.has_never_had_a_leader()
+            && !self.comes_late
+            && self.agent_rules.keep(AgentRule::LetSourceLead)
+        {
             view.unfit = lets_its_source_lead(&server_state(state, node));
         }
     }
@@ -124,7 +127,13 @@ impl Cluster {
     }
 
     /// V3: queues the transactions that a refused candidate lacks for classification.
-    pub(crate) fn judge_what_is_lacked(&self, state: &mut State, at: usize, to: &NodeId, message: &Message) {
+    pub(crate) fn classify_after_refusal(
+        &self,
+        state: &mut State,
+        at: usize,
+        to: &NodeId,
+        message: &Message,
+    ) {
         let Some(node) = state.node(at).filter(|_| matches!(message, Message::VoteReply { .. })) else {
             return;
         };
@@ -137,23 +146,23 @@ impl Cluster {
         if uuid.is_some() && uuid == node.takeover.source {
             node.takeover.lacked.union_with(&lacked);
         }
-        let unknown = lacked.subtract(&node.takeover.judged);
+        let unknown = lacked.subtract(&node.takeover.classified);
         node.takeover.asked.union_with(&unknown);
     }
 
     /// Returns the transactions that the agent has yet to classify.
-    pub(crate) fn to_be_judged(&self, node: &Node) -> GtidSet {
+    pub(crate) fn unclassified(&self, node: &Node) -> GtidSet {
         if !self.takes_over() || node.leads() {
             return GtidSet::new();
         }
         let unexplained = node.core.unexplained().union(&node.takeover.asked);
-        unexplained.subtract(&node.takeover.judged).intersect(&node.mysqld.received())
+        unexplained.subtract(&node.takeover.classified).intersect(&node.mysqld.received())
     }
 
-    pub(crate) fn judge(&self, state: &mut State, at: usize) -> Option<()> {
-        let wanted = self.to_be_judged(state.nodes.get(at)?);
+    pub(crate) fn classify(&self, state: &mut State, at: usize) -> Option<()> {
+        let wanted = self.unclassified(state.nodes.get(at)?);
         let takeover = &mut state.node(at)?.takeover;
-        takeover.judged.union_with(&wanted);
+        takeover.classified.union_with(&wanted);
         takeover.asked = GtidSet::new();
         self.accept_own_history(state, at);
         Some(())
@@ -167,20 +176,21 @@ impl Cluster {
         let Some(node) = state.node(at) else { return };
         if let Some((_, leader)) = node.core.followed()
             && node.takeover.source.is_some()
-            && (leader.server_uuid == node.takeover.source || self.duties.keep(Duty::AcceptBelowAnyLeader))
+            && (leader.server_uuid == node.takeover.source
+                || self.agent_rules.keep(AgentRule::AcceptBelowAnyLeader))
         {
             let unexplained = node.core.unexplained().intersect(&node.takeover.own);
             node.takeover.lacked.union_with(&unexplained);
         }
-        let Takeover { lacked, judged, .. } = &node.takeover;
+        let Takeover { lacked, classified, .. } = &node.takeover;
         let history = OwnHistory {
             uuid: &uuid_of(node.mysqld.uuid),
             lacked,
-            set_up: &set_up(&node.mysqld).intersect(judged),
+            set_up: &set_up(&node.mysqld).intersect(classified),
             purged: &GtidSet::new(),
         };
         let stays = may_stay(history);
-        if self.duties.keep(Duty::AcceptOwnHistory) && !node.takeover.stays.contains_set(&stays) {
+        if self.agent_rules.keep(AgentRule::AcceptOwnHistory) && !node.takeover.stays.contains_set(&stays) {
             node.takeover.stays.union_with(&stays);
             self.observe(state, at);
         }
@@ -190,7 +200,7 @@ impl Cluster {
     pub(crate) fn takes_set_up_for_errant(&self, node: &Node) -> bool {
         let errant = &node.core.record().errant;
         let set_up = as_set([&Item::SetUp { server: node.mysqld.uuid }]);
-        !errant.is_empty() && set_up.contains_set(errant) && self.to_be_judged(node).is_empty()
+        !errant.is_empty() && set_up.contains_set(errant) && self.unclassified(node).is_empty()
     }
 }
 
@@ -214,10 +224,8 @@ fn server_state(state: &State, node: &Node) -> ServerState {
     let is_reached = source.is_none_or(|source| !source.mysqld.down);
     let replication = source_uuid.map(|uuid| Replication {
         source: SourceAddress { host: "n1".to_owned(), port: 0 },
-        user: String::new(),
         auto_position: true,
         ssl: true,
-        verified_ca: None,
         connect_retry_s: 1,
         source_uuid: Some(uuid),
         receiver: match (source.is_some(), is_reached) {
@@ -226,53 +234,20 @@ fn server_state(state: &State, node: &Node) -> ServerState {
             (false, _) => ReceiverState::Stopped,
         },
         applier_running: true,
-        retrieved: GtidSet::new(),
-        receiver_error: String::new(),
         receiver_errno: if is_reached { 0 } else { NOT_REACHED },
-        applier_error: String::new(),
-        applier_errno: 0,
-        seconds_behind: None,
-        lag_us: None,
-        left_out: String::new(),
-        delay_s: 0,
-        source_log_file: String::new(),
-        read_source_log_pos: 0,
+        ..Replication::default()
     });
     ServerState {
         server_uuid: uuid_of(mysqld.uuid),
-        version: String::new(),
         server_id: 1,
         read_only: !mysqld.writable,
         super_read_only: !mysqld.writable,
-        executed: mysqld.shown(),
-        purged: GtidSet::new(),
+        executed: mysqld.executed(),
         replication,
-        semi_sync_source: None,
-        semi_sync_replica: None,
-        pid_file: String::new(),
-        data_dir: String::new(),
         gtid_mode_on: true,
         log_bin: true,
         log_replica_updates: true,
-        offline_mode: false,
-        relay_log_recovery: false,
-        synced: false,
-        relay_logs_end_with_source: false,
-        takes_in_order: false,
-        folder: None,
-        gtid_domain: 0,
-        waits_for_one: false,
-        unacknowledged_commits: 0,
-        dump_thread_stuck: false,
-        unacknowledged_marker: None,
         commits: CommitSync { binlog: true, redo: RedoSync::Synced },
-        unlogged: String::new(),
-        undecided_xa: Default::default(),
-        unchecked_xa: Default::default(),
-        logs_statements: false,
-        passes_over: String::new(),
-        connections: None,
-        binlog_file: String::new(),
-        binlog_position: 0,
+        ..ServerState::default()
     }
 }

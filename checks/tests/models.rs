@@ -2,14 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap here is a failed test")]
 
-use xenon_checks::{Effort, Finding, Run, mutants, runs};
+use xenon_checks::{Effort, Run, SearchResult, mutants, runs};
 
-fn check(among: Vec<Run>, name: &str) -> Finding {
+fn check(among: Vec<Run>, name: &str) -> SearchResult {
     let run = among.into_iter().find(|run| run.name == name).unwrap();
-    let finding = run.check();
-    println!("{finding}");
-    assert_eq!(finding.wrong, None);
-    finding
+    let result = run.check();
+    println!("{result}");
+    assert_eq!(result.failure, None);
+    result
 }
 
 fn holds(name: &str) {

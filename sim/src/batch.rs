@@ -1,7 +1,7 @@
 //! Runs many seeds on all cores. Each run is single-threaded, so thread scheduling does not affect its outcome.
 
-use crate::run::{Outcome, Subject, View, run, schedule_of};
-use crate::schedule::Wanted;
+use crate::run::{LogOptions, Outcome, Subject, run, schedule_of};
+use crate::schedule::Constraints;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -15,7 +15,7 @@ pub struct Batch {
     /// The number of seeds; 0 runs until interrupted.
     pub count: u64,
     /// The constraints on the generated clusters.
-    pub wanted: Wanted,
+    pub wanted: Constraints,
     /// The code under test.
     pub subject: Subject,
     /// Ends at the first failure.
@@ -45,7 +45,7 @@ pub struct Summary {
     pub longest_healing_ms: u64,
 }
 
-const PROGRESS: Duration = Duration::from_secs(15);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
 impl Batch {
     /// Runs the batch. `progress` receives a line a few times a minute, and one for each failure.
@@ -57,7 +57,7 @@ impl Batch {
         let (next, stop) = (AtomicU64::new(0), AtomicBool::new(false));
         let summary = Mutex::new(Summary::default());
         let began = Instant::now();
-        let told = Mutex::new(began);
+        let printed = Mutex::new(began);
         std::thread::scope(|scope| {
             for _ in 0..threads {
                 scope.spawn(|| {
@@ -73,9 +73,9 @@ impl Batch {
                         if self.stops_at_failure && !summary.failures.is_empty() {
                             stop.store(true, Ordering::Relaxed);
                         }
-                        let mut told = told.lock().unwrap_or_else(PoisonError::into_inner);
-                        if told.elapsed() > PROGRESS {
-                            *told = Instant::now();
+                        let mut printed = printed.lock().unwrap_or_else(PoisonError::into_inner);
+                        if printed.elapsed() > PROGRESS_INTERVAL {
+                            *printed = Instant::now();
                             progress(&summary.line(began.elapsed()));
                         }
                     }
@@ -90,12 +90,12 @@ impl Batch {
 
     fn one(&self, seed: u64) -> Result<Outcome, String> {
         let schedule = schedule_of(seed, self.wanted);
-        guarded(|| run(&schedule, self.subject, View::default()))
+        catch_panic(|| run(&schedule, self.subject, LogOptions::default()))
     }
 }
 
 /// Converts a panic into an error.
-pub(crate) fn guarded<T>(run: impl FnOnce() -> T) -> Result<T, String> {
+pub(crate) fn catch_panic<T>(run: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(run)).map_err(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
@@ -116,7 +116,7 @@ impl Summary {
                 self.virtual_s += outcome.took_us / 1_000_000;
                 self.longest_healing_ms =
                     self.longest_healing_ms.max(outcome.healing_us.unwrap_or(0) / 1_000);
-                outcome.violation.map(|broken| format!("{}: {}", broken.invariant, broken.sentence))
+                outcome.violation.map(|broken| format!("{}: {}", broken.invariant, broken.message))
             }
         };
         if let Some(failure) = failure {

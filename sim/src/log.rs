@@ -14,7 +14,7 @@ impl Log {
     }
 
     /// Adds a line. `what` is evaluated only if logging is enabled, which it is not in most runs.
-    pub(crate) fn tell(&mut self, now: Us, node: &str, kind: &str, what: impl FnOnce() -> String) {
+    pub(crate) fn write(&mut self, now: Us, node: &str, kind: &str, what: impl FnOnce() -> String) {
         if self.wanted {
             let (s, us) = (now / 1_000_000, now % 1_000_000);
             self.lines.push(format!("{s:>5}.{us:06}  {node:<4} {kind:<8} {}", what()));

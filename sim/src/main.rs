@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 use xenon_sim::{
-    Batch, Outcome, SIZES, Schedule, Soak, Subject, View, Wanted, run, scale, schedule_of, shrink,
+    Batch, Constraints, LogOptions, Outcome, SIZES, Schedule, Soak, Subject, run, scale, schedule_of, shrink,
 };
 
 /// Runs are dominated by small allocations.
@@ -48,10 +48,10 @@ struct Arguments {
     from: u64,
     seed: Option<u64>,
     schedule: Option<PathBuf>,
-    wanted: Wanted,
+    wanted: Constraints,
     threads: usize,
     subject: Subject,
-    view: View,
+    view: LogOptions,
     shrink: bool,
     keep_going: bool,
     scale: bool,
@@ -84,8 +84,8 @@ fn main() -> ExitCode {
         (None, None) => None,
     };
     match schedule {
-        Some(schedule) => one(&schedule, &arguments, arguments.shrink),
-        None => many(&arguments),
+        Some(schedule) => run_one(&schedule, &arguments, arguments.shrink),
+        None => run_batch(&arguments),
     }
 }
 
@@ -102,7 +102,7 @@ fn soak(minutes: u64, arguments: &Arguments) -> ExitCode {
         "\n{}\n\nthe same schedule again (keep it in a file for sim --schedule), shortened:\n",
         failure.broken
     );
-    one(&failure.schedule, arguments, true)
+    run_one(&failure.schedule, arguments, true)
 }
 
 /// Prints the cost of elections by cluster size.
@@ -118,23 +118,26 @@ fn read(path: &PathBuf) -> Result<Schedule, String> {
     std::fs::read_to_string(path).map_err(|error| error.to_string())?.parse()
 }
 
-fn one(schedule: &Schedule, arguments: &Arguments, shorten: bool) -> ExitCode {
+fn run_one(schedule: &Schedule, arguments: &Arguments, shorten: bool) -> ExitCode {
     say!("{schedule}");
-    let outcome = run(schedule, arguments.subject, View { log: true, ..arguments.view });
+    let outcome = run(schedule, arguments.subject, LogOptions { log: true, ..arguments.view });
     if arguments.view.log {
         outcome.lines.iter().for_each(|line| say!("{line}"));
         say!();
     }
-    let code = tell(&outcome, !arguments.view.log);
+    let code = print_outcome(&outcome, !arguments.view.log);
     if shorten && outcome.violation.is_some() {
         let shortest = shrink(schedule, arguments.subject);
         say!("\nthe shortest that still fails so:\n\n{shortest}");
-        tell(&run(&shortest, arguments.subject, View { log: true, ..View::default() }), true);
+        print_outcome(
+            &run(&shortest, arguments.subject, LogOptions { log: true, ..LogOptions::default() }),
+            true,
+        );
     }
     code
 }
 
-fn tell(outcome: &Outcome, with_lines: bool) -> ExitCode {
+fn print_outcome(outcome: &Outcome, with_lines: bool) -> ExitCode {
     let Some(violation) = &outcome.violation else {
         say!(
             "clean: {} elections, {} writes acknowledged, {} messages, {:.1} virtual seconds",
@@ -150,11 +153,11 @@ fn tell(outcome: &Outcome, with_lines: bool) -> ExitCode {
         outcome.lines.iter().skip(from).for_each(|line| say!("{line}"));
         say!();
     }
-    say!("{} is broken: {}", violation.invariant, violation.sentence);
+    say!("{} is broken: {}", violation.invariant, violation.message);
     ExitCode::FAILURE
 }
 
-fn many(arguments: &Arguments) -> ExitCode {
+fn run_batch(arguments: &Arguments) -> ExitCode {
     let batch = Batch {
         from: arguments.from,
         count: arguments.seeds,
@@ -166,7 +169,7 @@ fn many(arguments: &Arguments) -> ExitCode {
     let summary = batch.run(&|line| say!("{line}"));
     let Some((seed, _)) = summary.failures.first() else { return ExitCode::SUCCESS };
     say!("\nseed {seed} again, shortened (sim --seed {seed} --log shows all of it):\n");
-    one(&schedule_of(*seed, arguments.wanted), arguments, true)
+    run_one(&schedule_of(*seed, arguments.wanted), arguments, true)
 }
 
 fn arguments() -> Result<Arguments, String> {
@@ -175,10 +178,10 @@ fn arguments() -> Result<Arguments, String> {
         from: 1,
         seed: None,
         schedule: None,
-        wanted: Wanted::default(),
+        wanted: Constraints::default(),
         threads: 0,
         subject: Subject::real(),
-        view: View::default(),
+        view: LogOptions::default(),
         shrink: false,
         keep_going: false,
         scale: false,
@@ -200,7 +203,7 @@ fn arguments() -> Result<Arguments, String> {
             "--soak" => arguments.soak_minutes = Some(number(value()?)?),
             "--scale" => arguments.scale = true,
             "--log" => arguments.view.log = true,
-            "--messages" => arguments.view = View { log: true, messages: true },
+            "--messages" => arguments.view = LogOptions { log: true, messages: true },
             "--shrink" => arguments.shrink = true,
             "--keep-going" => arguments.keep_going = true,
             _ => return Err(format!("{word:?} is not understood")),

@@ -3,10 +3,10 @@
 use crate::invariants::Violation;
 use crate::log::Log;
 use crate::mutants::Mutant;
-use crate::schedule::{Schedule, Wanted, generate};
+use crate::schedule::{Constraints, Schedule, generate};
 use crate::world::Setup;
 use crate::world::World;
-use crate::world::situation::Coverage;
+use crate::world::coverage::Coverage;
 use xenon_election::{Rule, Rules};
 
 /// The code under test: the real code or a mutant.
@@ -18,7 +18,7 @@ pub struct Subject {
 
 /// The logging options of a run.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct View {
+pub struct LogOptions {
     /// Log every event.
     pub log: bool,
     /// Also log every message between agents.
@@ -99,16 +99,16 @@ const RULES: [(&str, Rule); 24] = [
 ];
 
 /// The schedule of a seed.
-pub fn schedule_of(seed: u64, wanted: Wanted) -> Schedule {
+pub fn schedule_of(seed: u64, wanted: Constraints) -> Schedule {
     generate::schedule(seed, wanted)
 }
 
 /// Runs a schedule deterministically.
-pub fn run(schedule: &Schedule, subject: Subject, view: View) -> Outcome {
+pub fn run(schedule: &Schedule, subject: Subject, view: LogOptions) -> Outcome {
     let setup = Setup {
         rules: subject.rules,
         mutant: subject.mutant,
-        messages_are_told: view.messages,
+        logs_messages: view.messages,
         ..Setup::new(schedule.seed)
     };
     outcome_of(World::new(schedule, setup, Log::new(view.log))).0

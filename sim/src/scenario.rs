@@ -7,7 +7,7 @@ use crate::log::Log;
 use crate::mysqld::Process;
 use crate::schedule::text::fault;
 use crate::schedule::{Entry, Schedule};
-use crate::world::queue::{Happening, MS, Us};
+use crate::world::queue::{Event, MS, Us};
 use crate::world::{Setup, World};
 use std::time::Duration;
 use xenon_api::{NodeStatus, Reply, Request};
@@ -58,7 +58,7 @@ impl Scenario {
     pub fn formed_with(line: &str, fence_device: Option<FenceDevice>) -> Scenario {
         let schedule: Schedule = line.parse().unwrap_or_else(|why| panic!("{line:?}: {why}"));
         let schedule = Schedule { length_ms: LENGTH_MS, ..schedule };
-        let setup = Setup { clients: 6, restless: true, fence_device, ..Setup::new(schedule.seed) };
+        let setup = Setup { clients: 6, eager_clients: true, fence_device, ..Setup::new(schedule.seed) };
         let world = World::new(&schedule, setup, Log::new(true));
         let mut scenario = Scenario { world };
         scenario.run_until("all members follow, and clients are served", ANSWER_TIMEOUT, |it| {
@@ -89,13 +89,13 @@ impl Scenario {
         self.assert_sound();
     }
 
-    /// Runs until `is_so` holds.
+    /// Runs until `condition` holds.
     ///
     /// # Panics
     /// It does not hold within the bound, or an invariant is broken.
-    pub fn run_until(&mut self, what: &str, within: Duration, is_so: impl Fn(&Scenario) -> bool) {
+    pub fn run_until(&mut self, what: &str, within: Duration, condition: impl Fn(&Scenario) -> bool) {
         let until = self.world.now + us(within);
-        while !is_so(self) {
+        while !condition(self) {
             assert!(self.world.now < until, "not within {within:?}: {what}");
             self.run_for(Duration::from_millis(1));
         }
@@ -105,13 +105,13 @@ impl Scenario {
     ///
     /// # Panics
     /// The fault is not understood.
-    pub fn fault(&mut self, words: &str) {
-        let fault = fault(words).unwrap_or_else(|why| panic!("{why}"));
+    pub fn fault(&mut self, text: &str) {
+        let fault = fault(text).unwrap_or_else(|why| panic!("{why}"));
         let index = self.world.schedule.entries.len();
         self.world.schedule.entries.push(Entry { at_ms: self.world.now / MS, fault });
         self.world.begin_fault(index);
         if let Some(for_ms) = fault.for_ms() {
-            self.world.plan(for_ms * MS, Happening::FaultEnds(index));
+            self.world.enqueue(for_ms * MS, Event::FaultEnds(index));
         }
     }
 
@@ -131,7 +131,7 @@ impl Scenario {
 
     fn assert_sound(&self) {
         if let Some(violation) = &self.world.history.violation {
-            panic!("{} is broken: {}", violation.invariant, violation.sentence);
+            panic!("{} is broken: {}", violation.invariant, violation.message);
         }
     }
 
@@ -147,8 +147,8 @@ impl Scenario {
     }
 
     /// Injects an input that the simulated host never produces.
-    pub fn tell(&mut self, node: usize, input: xenon_node::Input) {
-        self.world.tell_agent(node - 1, MS, input);
+    pub fn inject(&mut self, node: usize, input: xenon_node::Input) {
+        self.world.send_input(node - 1, MS, input);
     }
 
     /// Keeps a node's applier inside one long statement, or lets it finish.
@@ -167,10 +167,10 @@ impl Scenario {
     }
 
     /// Counts the lines of this node's log that contain the text.
-    pub fn logged(&self, node: usize, words: &str) -> usize {
+    pub fn logged(&self, node: usize, text: &str) -> usize {
         let its = format!("{} log ", self.world.nodes[node - 1].id);
         let lines = self.world.log.lines().iter();
-        lines.filter(|line| line.contains(words) && line.contains(&its)).count()
+        lines.filter(|line| line.contains(text) && line.contains(&its)).count()
     }
 
     fn is_witness(&self, node: usize) -> bool {

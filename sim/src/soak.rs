@@ -3,12 +3,12 @@
 //! Runs are deterministic, so a fault added to an earlier schedule hits exactly the state that was recorded for that
 //! time. Its consequences provide new states for later runs.
 
-use crate::batch::guarded;
+use crate::batch::catch_panic;
 use crate::rng::Rng;
 use crate::run::{Outcome, Subject, run_covered};
-use crate::schedule::{Entry, Schedule, Wanted, generate};
+use crate::schedule::{Constraints, Entry, Schedule, generate};
+use crate::world::coverage::Coverage;
 use crate::world::queue::MS;
-use crate::world::situation::Coverage;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -31,7 +31,7 @@ pub struct Soak {
     /// The first seed.
     pub from: u64,
     /// The constraints on the generated clusters.
-    pub wanted: Wanted,
+    pub wanted: Constraints,
     /// The code under test.
     pub subject: Subject,
     /// Threads; 0 = one for each core.
@@ -88,7 +88,7 @@ impl Soak {
                             let seed = self.from + state.runs;
                             state.next(seed, self.wanted)
                         };
-                        let outcome = guarded(|| run_covered(&schedule, self.subject));
+                        let outcome = catch_panic(|| run_covered(&schedule, self.subject));
                         let mut state = locked();
                         state.add(schedule, outcome);
                         if state.printed.is_none_or(|at| at.elapsed() > PROGRESS_INTERVAL) {
@@ -107,7 +107,7 @@ impl Soak {
 
 impl State {
     /// The next schedule: a new one, or an earlier one with one more fault.
-    fn next(&mut self, seed: u64, wanted: Wanted) -> Schedule {
+    fn next(&mut self, seed: u64, wanted: Constraints) -> Schedule {
         let mut rng = Rng::of(seed, STREAM);
         let fresh = generate::schedule(seed, wanted);
         if self.moments.is_empty() || rng.percent(FRESH_PERCENT) {
@@ -160,7 +160,7 @@ impl State {
             }
         }
         if let Some(broken) = outcome.violation {
-            let broken = format!("{}: {}", broken.invariant, broken.sentence);
+            let broken = format!("{}: {}", broken.invariant, broken.message);
             self.failure.get_or_insert(Failure { schedule, broken });
         }
     }

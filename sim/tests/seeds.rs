@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a failed unwrap here is a failed test")]
 
-use xenon_sim::{Batch, Schedule, Subject, View, Wanted, fleet, run, schedule_of};
+use xenon_sim::{Batch, Constraints, LogOptions, Schedule, Subject, fleet, run, schedule_of};
 
 /// Seeds of the clean batch.
 const SEEDS: u64 = 200;
 
 fn batch(from: u64, count: u64, subject: Subject) -> Batch {
-    Batch { from, count, wanted: Wanted::default(), subject, stops_at_failure: true, threads: 0 }
+    Batch { from, count, wanted: Constraints::default(), subject, stops_at_failure: true, threads: 0 }
 }
 
 #[test]
@@ -21,21 +21,24 @@ fn i1_to_i8_hold_in_some_hundred_runs() {
 #[test]
 fn a_seed_tells_the_same_story_twice() {
     for seed in [3, 7, 53] {
-        let schedule = schedule_of(seed, Wanted::default());
-        let view = View { log: true, messages: true };
+        let schedule = schedule_of(seed, Constraints::default());
+        let view = LogOptions { log: true, messages: true };
         let once = run(&schedule, Subject::real(), view);
         assert_eq!(once, run(&schedule, Subject::real(), view));
         assert!(once.lines.len() > 50);
-        assert_ne!(once.lines, run(&schedule_of(seed + 1, Wanted::default()), Subject::real(), view).lines);
+        assert_ne!(
+            once.lines,
+            run(&schedule_of(seed + 1, Constraints::default()), Subject::real(), view).lines
+        );
     }
 }
 
 /// Whoever looks must not change what happens.
 #[test]
 fn the_log_changes_nothing() {
-    let schedule = schedule_of(53, Wanted::default());
-    let told = run(&schedule, Subject::real(), View { log: true, messages: false });
-    let untold = run(&schedule, Subject::real(), View::default());
+    let schedule = schedule_of(53, Constraints::default());
+    let told = run(&schedule, Subject::real(), LogOptions { log: true, messages: false });
+    let untold = run(&schedule, Subject::real(), LogOptions::default());
     assert_eq!(told.took_us, untold.took_us);
     assert_eq!(told.messages, untold.messages);
 }
@@ -47,7 +50,7 @@ fn kept_schedules_are_clean() {
         let path = entry.unwrap().path();
         let text = std::fs::read_to_string(&path).unwrap();
         let schedule: Schedule = text.parse().unwrap();
-        let violation = run(&schedule, Subject::real(), View::default()).violation;
+        let violation = run(&schedule, Subject::real(), LogOptions::default()).violation;
         let is_open = text.starts_with("# open");
         assert!(is_open || violation.is_none(), "{}: {violation:?}", path.display());
         println!("{}: {violation:?}", path.display());
@@ -85,7 +88,7 @@ const COPY_BESIDE_A_MARKER: &str = "seed 2 nodes 3 mariadb 1 length 45000
     40000 host-lost n1";
 
 /// n3 has to fetch transactions from n2, which cannot apply them.
-const RESCUE: &str = "seed 2 nodes 3 length 20000
+const RESCUE_TIMEOUT: &str = "seed 2 nodes 3 length 20000
     5000 applier-broken n2 15000
     6000 cut n1 n3 servers 14000
     7500 leader-lost";
@@ -100,7 +103,7 @@ fn commits_that_nobody_releases_cost_a_failover() {
     let schedule = "seed 1 nodes 3 mariadb 1 length 10000\n8000 lost-acks 100 2000".parse().unwrap();
     let (_, mutant) = Subject::mutants().into_iter().find(|(name, _)| *name == "release-nothing").unwrap();
     let elections =
-        [Subject::real(), mutant].map(|subject| run(&schedule, subject, View::default()).elections);
+        [Subject::real(), mutant].map(|subject| run(&schedule, subject, LogOptions::default()).elections);
     assert_eq!(elections, [1, 2]);
 }
 
@@ -113,7 +116,7 @@ fn what_is_rarely_met_is_found_by_its_schedule() {
         ("count-unacknowledged-marker", COPY_BESIDE_A_MARKER, "L2"),
         ("marker-waits-for-ever", COPY_BESIDE_A_MARKER, "I8"),
         ("chosen-node-leads", include_str!("../schedules/all-may-lack-rows.txt"), "I8"),
-        ("rescue-with-a-hole", RESCUE, "W2"),
+        ("rescue-with-a-hole", RESCUE_TIMEOUT, "W2"),
         ("kill-hard", CUT_OFF, "I2"),
         ("pass-over-own", CUT_OFF, "I6"),
         ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),
@@ -124,9 +127,9 @@ fn what_is_rarely_met_is_found_by_its_schedule() {
         ),
     ] {
         let schedule: Schedule = text.parse().unwrap();
-        assert_eq!(run(&schedule, Subject::real(), View::default()).violation, None);
+        assert_eq!(run(&schedule, Subject::real(), LogOptions::default()).violation, None);
         let (_, subject) = mutants.iter().find(|(known, _)| *known == name).unwrap();
-        let violation = run(&schedule, *subject, View::default()).violation.expect(name);
+        let violation = run(&schedule, *subject, LogOptions::default()).violation.expect(name);
         assert_eq!(violation.invariant, invariant, "{name}: {violation:?}");
     }
 }

@@ -1,12 +1,12 @@
 //! The protocol's invariants (section 10), and reachability properties which show that the search is not vacuous.
 
-mod i1;
-mod i2;
-mod i3;
-mod i4;
-mod i5;
-mod i7;
-mod orders;
+mod i1_one_leader;
+mod i2_acknowledged;
+mod i3_stale_primary;
+mod i4_identity;
+mod i5_address;
+mod i7_config;
+mod ordering;
 
 use crate::cluster::{Cluster, Elections};
 use crate::mysqld::Item;
@@ -17,18 +17,18 @@ use xenon_election::State as Shown;
 
 pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     let mut properties = vec![
-        Property::always("I1", |_, state: &State| i1::holds(state)),
-        Property::always("I2", |_, state: &State| i2::holds(state)),
-        Property::always("I3", |_, state: &State| i3::holds(state)),
-        Property::always("I4", |_, state: &State| i4::holds(state)),
-        Property::always("I7", |_, state: &State| i7::holds(state)),
+        Property::always("I1", |_, state: &State| i1_one_leader::holds(state)),
+        Property::always("I2", |_, state: &State| i2_acknowledged::holds(state)),
+        Property::always("I3", |_, state: &State| i3_stale_primary::holds(state)),
+        Property::always("I4", |_, state: &State| i4_identity::holds(state)),
+        Property::always("I7", |_, state: &State| i7_config::holds(state)),
     ];
     // A core detects errant transactions only after a new observation.
     if cluster.slots.len() <= 3 || cluster.replies() {
-        properties.push(Property::always("F2", |_, state: &State| orders::errant_do_not_follow(state)));
+        properties.push(Property::always("F2", |_, state: &State| ordering::errant_do_not_follow(state)));
     }
     if cluster.elections == Elections::Timed {
-        properties.push(Property::always("I5", |_, state: &State| i5::holds(state)));
+        properties.push(Property::always("I5", |_, state: &State| i5_address::holds(state)));
     }
     if cluster.takes_over() {
         properties.push(Property::always("C4 set up", |cluster: &Cluster, state: &State| {
@@ -42,24 +42,24 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     }
     if cluster.bounds.crashes > 0 {
         properties
-            .push(Property::always("W1", |_, state: &State| orders::rewinds_drop_no_acknowledged(state)));
+            .push(Property::always("W1", |_, state: &State| ordering::rewinds_drop_no_acknowledged(state)));
     }
     if !cluster.changes.is_empty() {
         properties.push(Property::always("C1 settled", |_, state: &State| {
-            orders::changes_follow_settled_configs(state)
+            ordering::changes_follow_settled_configs(state)
         }));
         properties.push(Property::always("C1 carried over", |_, state: &State| {
-            orders::nothing_is_left_behind(state)
+            ordering::nothing_is_left_behind(state)
         }));
     }
     if cluster.bounds.handovers > 0 {
-        properties.push(Property::always("T1 set", |_, state: &State| orders::target_has_the_set(state)));
+        properties.push(Property::always("T1 set", |_, state: &State| ordering::target_has_the_set(state)));
         properties.push(Property::always("T1 undone", |_, state: &State| {
-            orders::undone_handovers_leave_it_open(state)
+            ordering::undone_handovers_leave_it_open(state)
         }));
     }
     if cluster.has_backlogs() {
-        properties.push(Property::always("T5 ready", |_, state: &State| !state.history.yielded_in_vain));
+        properties.push(Property::always("T5 ready", |_, state: &State| !state.history.yielded_to_unready));
     }
     if cluster.bounds.depth == 0 {
         properties.extend(reachable(cluster));
@@ -154,7 +154,7 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
     }
     if cluster.bounds.handovers > 0 {
         properties.push(Property::sometimes("a handover to its end", |_, state: &State| {
-            state.history.target_stood && leads(state, 2)
+            state.history.target_campaigned && leads(state, 2)
         }));
     }
     if cluster.prepares_handovers && cluster.bounds.terms >= 3 {

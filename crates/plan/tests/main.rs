@@ -1,6 +1,7 @@
 //! The crate's integration tests, linked as one executable. Every file in this directory must be listed here.
 
 mod applier;
+mod blockers;
 mod commits;
 mod converge;
 mod depose;
@@ -11,16 +12,15 @@ mod follow;
 mod formation;
 mod freeze;
 mod health;
-mod hindrances;
 mod invalid;
 mod model;
-mod opened;
+mod non_members;
 mod promote;
 mod purge;
+mod read_only_watch;
 mod rebuild;
 mod removed;
 mod rewind;
 mod start_command;
-mod strangers;
 mod support;
 mod takeover;

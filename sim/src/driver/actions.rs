@@ -1,17 +1,17 @@
 //! Executes the node's actions on the simulated host.
 
-use super::Waits;
-use super::observer::why_not;
+use super::ReplyTo;
+use super::observer::connection_error;
 use crate::schedule::text::node_of;
 use crate::world::World;
-use crate::world::queue::{Happening, MS};
+use crate::world::queue::{Event, MS};
 use std::net::{IpAddr, Ipv4Addr};
 use xenon_api::{Envelope, Reply, Request};
 use xenon_election::NodeId;
 use xenon_node::{Action, FollowUp, Input, Note, SurvivorAnswer, purge_answer};
 
 impl World {
-    pub(super) fn carry_out(&mut self, at: usize, action: Action) {
+    pub(super) fn execute(&mut self, at: usize, action: Action) {
         match action {
             Action::Save(record) => {
                 if let Some(agent) = self.nodes[at].agent.as_mut() {
@@ -21,18 +21,18 @@ impl World {
             }
             Action::Note(note) => self.write_note(at, note),
             Action::Send { to, envelope } => self.send(at, &to, *envelope),
-            Action::Tell { node, request } => self.call(at, &node, request, Waits::Nobody),
+            Action::Tell { node, request } => self.call(at, &node, request, ReplyTo::Nobody),
             Action::TellLeader { leader, follow_up } => {
                 for FollowUp { what, quarantined, decide } in follow_up {
                     let node = self.nodes[at].id.clone();
                     let request = Request::FollowUp { node, what, quarantined, decide };
-                    self.call(at, &leader, request, Waits::Nobody);
+                    self.call(at, &leader, request, ReplyTo::Nobody);
                 }
             }
             Action::Answer { caller, reply } => self.on_answer(caller, Some(reply)),
-            Action::Log { text, .. } | Action::Warn(text) => self.tell(at, "log", || text),
+            Action::Log { text, .. } | Action::Warn(text) => self.log_event(at, "log", || text),
             Action::Throttle(step) => self.throttle(at, step),
-            Action::Observe => self.poke(at),
+            Action::Observe => self.request_observation(at),
             Action::Operate { id, op, clear } => self.operate(at, id, *op, clear),
             Action::Abandon => self.abandon(at),
             Action::Ask(question) => self.ask(at, question),
@@ -46,45 +46,46 @@ impl World {
             Action::EndSessions { sessions, .. } => {
                 sessions.into_iter().for_each(|session| self.close_at_source(session));
             }
-            Action::Judge { reading, wanted, search, .. } => self.judge(at, reading, &wanted, &search),
+            Action::Judge { reading, wanted, search, .. } => self.classify(at, reading, &wanted, &search),
             Action::FindTail { set, .. } => self.find_tail(at, &set),
             Action::KeepTail { new, .. } => self.keep_tail(at, new),
             Action::CutTail => self.cut_tail(at),
-            Action::ForgetRewind => self.nodes[at].dead.rewind = None,
+            Action::ForgetRewind => self.nodes[at].rewind_state.rewind = None,
             Action::AskEnd(_) => self.ask_end(at),
             Action::RenameServer { server_uuid, .. } => self.rename_server(at, server_uuid),
             Action::CompareTables { .. } => {
                 // Simulated servers have no tables that could differ.
-                self.tell_agent(at, 5 * MS, Input::Compared(Ok(Default::default())));
+                self.send_input(at, 5 * MS, Input::Compared(Ok(Default::default())));
             }
             Action::Rebuild { id, work, order } => self.work_on_rebuild(at, id, work, &order),
             Action::ListBlockers { pause, .. } => {
                 let server = &self.nodes[at].mysqld;
-                let work = server.lets_agent_in().then(|| server.work()).ok_or_else(|| why_not(server));
+                let work =
+                    server.accepts_agent().then(|| server.work()).ok_or_else(|| connection_error(server));
                 let (purged, activity) = Default::default();
                 let work =
                     Input::Preflight(Box::new(xenon_node::Preflight { work, login: None, purged, activity }));
                 let pause = u64::try_from(pause.as_micros()).unwrap_or(0);
-                self.tell_agent(at, pause + 2 * MS, work);
+                self.send_input(at, pause + 2 * MS, work);
             }
             // Simulated nodes have no client ports. Some drains take their full time, so that faults can strike during one.
             Action::DrainPorts { drain, timeout_ms, .. } => {
                 let delay = if drain.term % 5 == 0 { timeout_ms * MS } else { 0 };
-                self.tell_agent(at, delay, Input::PortsDrained { drain, late: Vec::new() });
+                self.send_input(at, delay, Input::PortsDrained { drain, late: Vec::new() });
             }
             Action::AwaitDrain { .. } | Action::ListPinned { .. } | Action::DescribeSession { .. } => {}
             Action::AskSources { own, servers } => {
                 let answers = servers.into_iter().filter_map(|(id, ..)| {
                     let server = &self.nodes[node_of(id.as_str())?];
                     let replication =
-                        server.mysqld.lets_agent_in().then(|| self.server_state(server.at).replication)?;
+                        server.mysqld.accepts_agent().then(|| self.server_state(server.at).replication)?;
                     Some((id, replication.and_then(|replication| replication.source_uuid)))
                 });
                 let servers = answers.collect();
-                self.tell_agent(at, 3 * MS, Input::Sources { own, servers });
+                self.send_input(at, 3 * MS, Input::Sources { own, servers });
             }
             Action::ObserveDuties { .. } => {
-                self.tell_agent(at, 2 * MS, Input::Duties(Box::default()));
+                self.send_input(at, 2 * MS, Input::Duties(Box::default()));
             }
             Action::AskSurvivors { others, question } => {
                 let answers = others.into_iter().map(|id| {
@@ -97,7 +98,7 @@ impl World {
                     (id, answer)
                 });
                 let answers = answers.collect();
-                self.tell_agent(at, 5 * MS, Input::Survivors(question, answers));
+                self.send_input(at, 5 * MS, Input::Survivors(question, answers));
             }
             Action::AskForPurge(config) => {
                 let others =
@@ -106,7 +107,7 @@ impl World {
                     Some((id.to_string(), purge_answer(*self.status_of(at, id).ok()?, &config)))
                 });
                 let answers = answers.collect();
-                self.tell_agent(at, 5 * MS, Input::PurgeAnswers(answers));
+                self.send_input(at, 5 * MS, Input::PurgeAnswers(answers));
             }
             Action::Purge { within } => self.purge(at, within.as_ref()),
             Action::InspectNewcomers { newcomers, known } => {
@@ -122,14 +123,14 @@ impl World {
                 });
             }
             Action::People { request: Request::FormationFacts, caller, snapshot } => {
-                self.tell_agent(
+                self.send_input(
                     at,
                     2 * MS,
                     Input::Answered(caller, self.formation_facts(at, snapshot.never_led)),
                 );
             }
             Action::DescribeDonor { order, caller } => {
-                self.tell_agent(at, 2 * MS, Input::Answered(caller, super::facts::donor_facts(order.facts)));
+                self.send_input(at, 2 * MS, Input::Answered(caller, super::facts::donor_facts(order.facts)));
             }
             Action::Address(order) => self.on_address_request(at, order),
             Action::RunHook { up, .. } => self.run_hook(at, up),
@@ -163,12 +164,12 @@ impl World {
     fn save(&mut self, at: usize) {
         if let Some((landed, for_ms)) = self.nodes[at].kill_at_save.take() {
             if landed {
-                self.land(at);
+                self.persist_record(at);
             }
             self.kill_agent(at, for_ms);
             return;
         }
-        let disk = &self.nodes[at].saves;
+        let disk = &self.nodes[at].state_disk;
         let (delay, landed, answered) = match (disk.fail, disk.stall) {
             // A failed write may still reach the disk.
             (true, _) => (self.rng.between(MS / 10, 5 * MS), self.rng.percent(30), false),
@@ -176,14 +177,14 @@ impl World {
             _ => (self.rng.skewed(MS / 10, 20 * MS), true, true),
         };
         let Some(agent) = self.nodes[at].agent.as_ref().map(|agent| agent.number) else { return };
-        self.plan(delay, Happening::Saved { at, agent, landed, answered });
+        self.enqueue(delay, Event::Saved { at, agent, landed, answered });
     }
 
-    fn land(&mut self, at: usize) {
+    fn persist_record(&mut self, at: usize) {
         let record = self.nodes[at].agent.as_ref().and_then(|agent| agent.saving.clone());
         if let Some(record) = record {
             self.nodes[at].record = Some(*record);
-            self.note_settled();
+            self.record_settled_config();
         }
     }
 
@@ -192,7 +193,7 @@ impl World {
             return;
         }
         if landed {
-            self.land(at);
+            self.persist_record(at);
         }
         let Some(agent) = self.agent(at, number) else { return };
         agent.saving = None;
@@ -215,7 +216,8 @@ impl World {
     /// Writes the pending state files. After a disk fault they stay pending until it ends or the agent dies.
     pub(crate) fn write_notes(&mut self, at: usize) {
         let node = &mut self.nodes[at];
-        let Some(agent) = node.agent.as_mut().filter(|_| !node.saves.fail && !node.saves.stall) else {
+        let Some(agent) = node.agent.as_mut().filter(|_| !node.state_disk.fail && !node.state_disk.stall)
+        else {
             return;
         };
         for (file, text) in std::mem::take(&mut agent.unwritten) {
@@ -229,9 +231,9 @@ impl World {
     fn send(&mut self, at: usize, to: &NodeId, envelope: Envelope) {
         let Some(to) = node_of(to.as_str()).filter(|to| *to < self.nodes.len()) else { return };
         self.messages += 1;
-        if self.log.is_wanted() && self.setup.messages_are_told {
+        if self.log.is_wanted() && self.setup.logs_messages {
             let text = format!("→ {} {:?}", self.nodes[to].id, envelope.message);
-            self.tell(at, "send", || text);
+            self.log_event(at, "send", || text);
         }
         if !self.nodes[to].host_up || self.network.agents_cut(at, to) || self.network.loses(&mut self.rng) {
             return;
@@ -241,7 +243,7 @@ impl World {
         for envelope in std::iter::repeat_n(envelope, times) {
             let delay = self.network.agent_delay(&mut self.rng);
             let input = Box::new(Input::Peer(Box::new(envelope), address(at)));
-            self.plan(delay, Happening::Input { at: to, agent: receiver, input });
+            self.enqueue(delay, Event::Input { at: to, agent: receiver, input });
         }
     }
 }

@@ -4,7 +4,7 @@ use super::Agent;
 use super::observer::Observer;
 use crate::mysqld::Process;
 use crate::world::World;
-use crate::world::queue::{Happening, MS, SECOND, Us};
+use crate::world::queue::{Event, MS, SECOND, Us};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use xenon_config::{Config, Hook};
@@ -21,22 +21,22 @@ impl World {
         if self.nodes[at].agent.is_none() {
             return;
         }
-        self.tell(at, "agent", || "is killed".to_owned());
+        self.log_event(at, "agent", || "is killed".to_owned());
         self.drop_agent(at);
-        self.plan(for_ms * MS, Happening::AgentStarts { at });
+        self.enqueue(for_ms * MS, Event::AgentStarts { at });
     }
 
     /// Sends SIGTERM. The agent exits after a handover, and is restarted later.
     pub(crate) fn stop_agent(&mut self, at: usize, for_ms: u64) {
         self.nodes[at].restarts_after = for_ms * MS;
-        self.tell(at, "agent", || "is to end".to_owned());
-        self.tell_agent(at, MS / 10, Input::Stop);
+        self.log_event(at, "agent", || "is to end".to_owned());
+        self.send_input(at, MS / 10, Input::Stop);
     }
 
     pub(super) fn agent_ends(&mut self, at: usize) {
-        self.tell(at, "agent", || "has ended".to_owned());
+        self.log_event(at, "agent", || "has ended".to_owned());
         self.drop_agent(at);
-        self.plan(self.nodes[at].restarts_after, Happening::AgentStarts { at });
+        self.enqueue(self.nodes[at].restarts_after, Event::AgentStarts { at });
     }
 
     /// Removes the agent. Its pending statements may still take effect until the next agent kills them.
@@ -57,7 +57,7 @@ impl World {
         let agent = node.agents;
         let hangs = node.mysqld.hung && node.mysqld.process == Process::Running;
         let first_observation: Us = if hangs { SECOND } else { self.rng.between(5 * MS, 60 * MS) };
-        self.plan(first_observation, Happening::AgentBooted { at, agent });
+        self.enqueue(first_observation, Event::AgentBooted { at, agent });
     }
 
     pub(crate) fn on_agent_booted(&mut self, at: usize, number: u64) {
@@ -66,11 +66,12 @@ impl World {
             return;
         }
         let record = node.record.clone().unwrap_or_default();
-        let server = node.mysqld.lets_agent_in().then(|| self.server_state(at));
+        let server = node.mysqld.accepts_agent().then(|| self.server_state(at));
         let resumes = is_primary_of(server.as_ref(), &record);
-        let mysqld = (!node.witness && node.mysqld.process != Process::Down).then(|| self.known(at, false));
+        let mysqld =
+            (!node.witness && node.mysqld.process != Process::Down).then(|| self.process_info(at, false));
         let address = self.address_found(at, resumes);
-        self.tell(at, "agent", || format!("starts; primary of its term: {resumes}"));
+        self.log_event(at, "agent", || format!("starts; primary of its term: {resumes}"));
         let node = &self.nodes[at];
         let note = |file| node.notes.get(&file).cloned();
         let start = Start {
@@ -97,18 +98,18 @@ impl World {
                 maintenance: note(NoteFile::Maintenance),
                 fencing: note(NoteFile::Fencing),
                 pause_end: note(NoteFile::PauseEnd),
-                rewind: node.dead.rewind.clone(),
-                rebuild: node.folders.left(),
+                rewind: node.rewind_state.rewind.clone(),
+                rebuild: node.rebuild_files.saved_rebuild(),
                 ..Notes::default()
             },
             address,
         };
         let process = start.mysqld.is_some().then_some(node.mysqld.number);
-        let node = Node::start(start, self.moment(at, self.now), super::BEGAN_UNIX_MS + self.now / MS);
+        let node = Node::start(start, self.host_clock(at, self.now), super::BEGAN_UNIX_MS + self.now / MS);
         if let Some(scheduled) = self.nodes[at].scheduled.take()
             && node.status().planned_switchover.as_ref() != Some(&scheduled)
         {
-            self.history.broken("T1", format!("a restart of its agent has lost this: {scheduled}"));
+            self.history.violate("T1", format!("a restart of its agent has lost this: {scheduled}"));
         }
         let agent = Agent {
             number,
@@ -130,10 +131,10 @@ impl World {
         };
         self.nodes[at].agent = Some(agent);
         if !self.nodes[at].witness {
-            self.poke(at);
-            self.plan(0, Happening::Probe { at, agent: number });
+            self.request_observation(at);
+            self.enqueue(0, Event::Probe { at, agent: number });
         }
-        self.tell_agent(at, 0, Input::Wake);
+        self.send_input(at, 0, Input::Wake);
         self.run_agent(at);
     }
 
@@ -176,7 +177,7 @@ impl World {
             return;
         }
         agent.hung = hung;
-        self.tell(at, "agent", || if hung { "hangs" } else { "goes on" }.to_owned());
+        self.log_event(at, "agent", || if hung { "hangs" } else { "goes on" }.to_owned());
         self.run_agent(at);
         if !hung {
             self.wake_operation(at);

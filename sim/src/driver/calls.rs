@@ -2,16 +2,16 @@
 
 use crate::schedule::text::node_of;
 use crate::world::World;
-use crate::world::queue::{Happening, MS, SECOND, Us};
+use crate::world::queue::{Event, MS, SECOND, Us};
 use std::sync::mpsc::Sender;
 use xenon_api::{Call, NodeStatus, PROTOCOL_VERSION, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_node::{Caller, Input};
 
-const PATIENCE: Us = 3 * SECOND;
+const TIMEOUT: Us = 3 * SECOND;
 
 /// The recipient of a reply.
-pub(crate) enum Waits {
+pub(crate) enum ReplyTo {
     Nobody,
     Operator,
     /// C6: an operator confirms the plan at this node.
@@ -32,29 +32,29 @@ pub(crate) enum Waits {
 
 impl World {
     /// Sends a request to an agent, which may be on the same host.
-    pub(crate) fn call(&mut self, from: usize, to: &NodeId, request: Request, waits: Waits) {
+    pub(crate) fn call(&mut self, from: usize, to: &NodeId, request: Request, waits: ReplyTo) {
         let caller = self.next_caller(waits);
         let call =
             Call { version: PROTOCOL_VERSION, who: format!("agent of {}", self.nodes[from].id), request };
         match node_of(to.as_str()).filter(|to| self.reaches(from, *to)) {
             Some(to) => {
                 let delay = self.network.agent_delay(&mut self.rng);
-                self.tell_agent(to, delay, Input::Call(Box::new(call), caller));
-                self.plan(PATIENCE, Happening::CallEnds { caller });
+                self.send_input(to, delay, Input::Call(Box::new(call), caller));
+                self.enqueue(TIMEOUT, Event::CallEnds { caller });
             }
-            None => self.plan(MS, Happening::CallEnds { caller }),
+            None => self.enqueue(MS, Event::CallEnds { caller }),
         }
     }
 
     /// Sends a xenoncli request to the local agent.
     pub(crate) fn command(&mut self, at: usize, request: Request) {
-        self.tell(at, "asked", || format!("{request:?}"));
-        let caller = self.next_caller(Waits::Operator);
+        self.log_event(at, "asked", || format!("{request:?}"));
+        let caller = self.next_caller(ReplyTo::Operator);
         let call = Call { version: PROTOCOL_VERSION, who: "operator".to_owned(), request };
-        self.tell_agent(at, MS, Input::Call(Box::new(call), caller));
+        self.send_input(at, MS, Input::Call(Box::new(call), caller));
     }
 
-    pub(super) fn next_caller(&mut self, waits: Waits) -> Caller {
+    pub(super) fn next_caller(&mut self, waits: ReplyTo) -> Caller {
         let caller = Caller(Caller::FIRST + self.calls);
         self.calls += 1;
         self.callers.insert(caller, waits);
@@ -78,25 +78,25 @@ impl World {
     /// Delivers a reply. `None` stands for a timeout.
     pub(crate) fn on_answer(&mut self, caller: Caller, reply: Option<Reply>) {
         match (self.callers.remove(&caller), reply) {
-            (Some(Waits::MajorityPlan { at }), Some(Reply::Ok(Response::Majority(plan)))) => {
+            (Some(ReplyTo::MajorityPlan { at }), Some(Reply::Ok(Response::Majority(plan)))) => {
                 self.confirm_majority(at, &plan)
             }
-            (Some(Waits::Operator | Waits::MajorityPlan { .. }), Some(reply)) => {
-                self.log.tell(self.now, "-", "answer", || match &reply {
+            (Some(ReplyTo::Operator | ReplyTo::MajorityPlan { .. }), Some(reply)) => {
+                self.log.write(self.now, "-", "answer", || match &reply {
                     Reply::Ok(response) => format!("{response:?}"),
                     Reply::Refused(refused) => format!("refused: {refused}"),
                 });
                 self.answer = Some(reply);
             }
-            (Some(Waits::Procedure { at, answer }), reply) => {
+            (Some(ReplyTo::Procedure { at, answer }), reply) => {
                 // The procedure is gone if its agent has ended.
                 let _ = answer.send(reply);
                 self.poll_procedures(at);
             }
-            (Some(Waits::Tail { at, op }), _) => {
+            (Some(ReplyTo::Tail { at, op }), _) => {
                 self.on_tail(at, op, Err("it does not answer".to_owned()));
             }
-            (Some(Waits::Nobody | Waits::Operator | Waits::MajorityPlan { .. }) | None, _) => {}
+            (Some(ReplyTo::Nobody | ReplyTo::Operator | ReplyTo::MajorityPlan { .. }) | None, _) => {}
         }
     }
 }

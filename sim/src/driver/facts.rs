@@ -8,7 +8,7 @@ use xenon_api::{
 impl World {
     pub(super) fn formation_facts(&self, at: usize, never_led: bool) -> Reply {
         let node = &self.nodes[at];
-        let state = (!node.witness && node.mysqld.lets_agent_in()).then(|| self.server_state(at));
+        let state = (!node.witness && node.mysqld.accepts_agent()).then(|| self.server_state(at));
         let server = state.map(|state| ServerData {
             uuid: state.server_uuid,
             received: state.received(),

@@ -2,7 +2,7 @@
 
 use crate::schedule::text::node_of;
 use crate::world::World;
-use crate::world::queue::{Happening, MS, Us};
+use crate::world::queue::{Event, MS, Us};
 use xenon_config::FencePolicy;
 use xenon_election::Term;
 use xenon_node::{FenceAction, FenceEvent, Input};
@@ -33,13 +33,13 @@ impl World {
             FenceAction::Probe { attempt, node, timeout } => {
                 let reachable = self.status_of(at, &node).is_ok();
                 let delay = if reachable { MS } else { timeout.as_micros() as Us };
-                self.tell_agent(at, delay, Input::Fence(attempt, FenceEvent::Probed { reachable }));
+                self.send_input(at, delay, Input::Fence(attempt, FenceEvent::Probed { reachable }));
                 running
             }
             FenceAction::Run { attempt, target, term, until } => {
                 let takes = self.setup.fence_device.map_or(0, |device| device.takes_ms * MS);
-                self.plan(takes, Happening::FenceEnds { at });
-                let (ends, killed) = (self.now + takes, self.time_of(at, until));
+                self.enqueue(takes, Event::FenceEnds { at });
+                let (ends, killed) = (self.now + takes, self.virtual_time(at, until));
                 node_of(target.node.as_str()).map(|target| FenceCommand {
                     attempt,
                     target,
@@ -49,7 +49,7 @@ impl World {
                 })
             }
             FenceAction::Extend(until) => running.map(|command| match command.killed > self.now {
-                true => FenceCommand { killed: self.time_of(at, until), ..command },
+                true => FenceCommand { killed: self.virtual_time(at, until), ..command },
                 false => command,
             }),
             FenceAction::Kill => None,
@@ -67,9 +67,9 @@ impl World {
         if works {
             let core = self.nodes[target].agent.as_ref().map(|agent| agent.core());
             if core.is_some_and(|core| core.is_confirmed_leader() && core.record().term > term) {
-                let sentence =
+                let message =
                     format!("{} powers off the newer leader {}", self.nodes[at].id, self.nodes[target].id);
-                self.history.broken("D5", sentence);
+                self.history.violate("D5", message);
             }
             self.history.fenced.push(target);
             self.cut_power(target);
@@ -78,6 +78,6 @@ impl World {
             }
         }
         let result = if works { Ok(()) } else { Err("the power switch does not answer".to_owned()) };
-        self.tell_agent(at, MS, Input::Fence(attempt, FenceEvent::Finished(result)));
+        self.send_input(at, MS, Input::Fence(attempt, FenceEvent::Finished(result)));
     }
 }

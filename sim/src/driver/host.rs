@@ -1,8 +1,8 @@
 //! Runs the node's procedures in virtual time.
 
-use super::{DATA, Waits};
+use super::{DATA_DIR, ReplyTo};
 use crate::world::World;
-use crate::world::queue::{Happening, MS, Us};
+use crate::world::queue::{Event, MS, Us};
 use std::future::poll_fn;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -54,7 +54,7 @@ impl World {
     pub(super) fn poll_procedures(&mut self, at: usize) {
         let Some(agent) = &mut self.nodes[at].agent else { return };
         if agent.hung {
-            return self.wake_after(100 * MS, Waits::Procedure { at, answer: channel().0 });
+            return self.wake_after(100 * MS, ReplyTo::Procedure { at, answer: channel().0 });
         }
         let (mut results, mut requests) = (Vec::new(), Vec::new());
         agent.procedures.retain_mut(|procedure| {
@@ -64,7 +64,7 @@ impl World {
             polled.map(|result| results.push(result)).is_pending()
         });
         for (io, answer) in requests {
-            let waits = Waits::Procedure { at, answer };
+            let waits = ReplyTo::Procedure { at, answer };
             match io {
                 Io::Call(node, request) => self.call(at, &node, *request, waits),
                 Io::Sleep(duration) => self.wake_after(duration.as_micros() as Us, waits),
@@ -75,13 +75,13 @@ impl World {
             }
         }
         for result in results {
-            self.tell_agent(at, MS, result);
+            self.send_input(at, MS, result);
         }
     }
 
-    fn wake_after(&mut self, delay: Us, waits: Waits) {
+    fn wake_after(&mut self, delay: Us, waits: ReplyTo) {
         let caller = self.next_caller(waits);
-        self.plan(delay, Happening::CallEnds { caller });
+        self.enqueue(delay, Event::CallEnds { caller });
     }
 }
 
@@ -128,7 +128,7 @@ impl Host for SimHost {
     }
 
     async fn disk_space(&self) -> Result<DiskSpace, String> {
-        Ok(DiskSpace { data: DATA.into(), free_bytes: u64::MAX, kept: 0 })
+        Ok(DiskSpace { data: DATA_DIR.into(), free_bytes: u64::MAX, kept: 0 })
     }
 
     async fn copy_tools(&self) -> (Vec<ToolSeen>, Option<String>) {

@@ -3,29 +3,29 @@
 mod actions;
 mod boot;
 mod calls;
-mod dead;
 mod facts;
 mod fencing;
 mod host;
+mod log_files;
 mod observer;
 mod operation;
 mod process;
-mod questions;
+mod queries;
 mod rebuild;
 mod service_address;
 mod statement;
 mod throttle;
 
-pub(crate) use calls::Waits;
-pub(crate) use dead::Dead;
+pub(crate) use calls::ReplyTo;
 pub use fencing::FenceDevice;
+pub(crate) use log_files::RewindState;
 pub(crate) use operation::Operation;
-pub(crate) use operation::Turn;
-pub(crate) use questions::DATA;
-pub(crate) use rebuild::{Copying, Folders};
+pub(crate) use operation::StatementState;
+pub(crate) use queries::DATA_DIR;
+pub(crate) use rebuild::{Copying, RebuildFiles};
 
 use crate::world::World;
-use crate::world::queue::{Happening, MS, SECOND, Us};
+use crate::world::queue::{Event, MS, SECOND, Us};
 use observer::Observer;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -33,11 +33,11 @@ use xenon_election::{Election, Record, Term};
 use xenon_node::{Input, Node, NoteFile, Target};
 
 /// The most inputs queued for a hung agent. A real sender would block on further ones until they are outdated.
-const INBOX: usize = 200;
+const INBOX_MAX: usize = 200;
 /// The shortest time between two timer wake-ups.
-const TURN: Us = MS / 10;
+const WAKE_INTERVAL_MIN: Us = MS / 10;
 /// This many consecutive immediate wake-ups count as a busy loop.
-const HOT: u32 = 100;
+const BUSY_LOOP_WAKES: u32 = 100;
 /// The wall clock at the start of a run, in Unix milliseconds.
 pub(crate) const BEGAN_UNIX_MS: u64 = 1_800_000_000_000;
 
@@ -78,12 +78,12 @@ impl Agent {
 
 impl World {
     /// Converts virtual time to a host's monotonic clock, which drifts slightly.
-    pub(crate) fn moment(&self, at: usize, now: Us) -> Instant {
+    pub(crate) fn host_clock(&self, at: usize, now: Us) -> Instant {
         self.zero + Duration::from_micros(now * SECOND / self.nodes[at].second)
     }
 
     /// Converts a reading of a host's monotonic clock to virtual time.
-    fn time_of(&self, at: usize, moment: Instant) -> Us {
+    fn virtual_time(&self, at: usize, moment: Instant) -> Us {
         let shown = moment.saturating_duration_since(self.zero).as_nanos().div_ceil(1_000);
         let shown = Us::try_from(shown).unwrap_or(Us::MAX / SECOND / 2);
         (shown * self.nodes[at].second).div_ceil(SECOND)
@@ -92,7 +92,7 @@ impl World {
     /// Queues an input and runs the agent.
     pub(crate) fn on_input(&mut self, at: usize, number: u64, input: Input) {
         let Some(agent) = self.agent(at, number) else { return };
-        if agent.inbox.len() < INBOX {
+        if agent.inbox.len() < INBOX_MAX {
             agent.inbox.push_back(input);
         }
         self.run_agent(at);
@@ -104,9 +104,9 @@ impl World {
     }
 
     /// Delivers an input to a node's agent after `delay`.
-    pub(crate) fn tell_agent(&mut self, at: usize, delay: Us, input: Input) {
+    pub(crate) fn send_input(&mut self, at: usize, delay: Us, input: Input) {
         let Some(agent) = self.nodes[at].agent.as_ref().map(|agent| agent.number) else { return };
-        self.plan(delay, Happening::Input { at, agent, input: Box::new(input) });
+        self.enqueue(delay, Event::Input { at, agent, input: Box::new(input) });
     }
 
     pub(crate) fn on_agent_wakes(&mut self, at: usize, number: u64) {
@@ -123,19 +123,19 @@ impl World {
     /// Runs the agent's event loop until it is idle or waits for the disk.
     pub(crate) fn run_agent(&mut self, at: usize) {
         loop {
-            self.note_leadership(at);
+            self.check_leadership(at);
             let Some(agent) = self.nodes[at].agent.as_mut() else { return };
             if agent.hung || agent.saving.is_some() {
                 return;
             }
             if let Some(action) = agent.node.poll() {
-                self.carry_out(at, action);
+                self.execute(at, action);
             } else if agent.node.may_stop() {
                 return self.agent_ends(at);
             } else if let Some(input) = agent.inbox.pop_front() {
-                self.on_driven(at, &input);
+                self.watch_started_process(at, &input);
                 self.turn(at, input);
-            } else if !self.wakes(at) {
+            } else if !self.fire_timer(at) {
                 return;
             }
         }
@@ -143,29 +143,29 @@ impl World {
 
     /// Passes one input to the node.
     fn turn(&mut self, at: usize, input: Input) {
-        let (now, unix_ms) = (self.moment(at, self.now), BEGAN_UNIX_MS + self.now / MS);
+        let (now, unix_ms) = (self.host_clock(at, self.now), BEGAN_UNIX_MS + self.now / MS);
         if let Some(agent) = self.nodes[at].agent.as_mut() {
             agent.node.handle(now, unix_ms, input);
         }
         self.check_throttle(at);
-        self.note_situation(at);
+        self.record_state(at);
     }
 
     /// Fires the node's timer if it is due, and schedules it otherwise. Returns whether it fired.
-    fn wakes(&mut self, at: usize) -> bool {
+    fn fire_timer(&mut self, at: usize) -> bool {
         let now = self.now;
         let Some(wanted) = self.nodes[at].agent.as_ref().and_then(|agent| agent.node.wake_at()) else {
             return false;
         };
-        let due = self.time_of(at, wanted);
+        let due = self.virtual_time(at, wanted);
         let Some(agent) = self.nodes[at].agent.as_mut() else { return false };
         let (last, often) = agent.woken;
-        let next = due.max(last + TURN);
+        let next = due.max(last + WAKE_INTERVAL_MIN);
         if next <= now {
-            agent.woken = (now, if now - last <= 2 * TURN { often + 1 } else { 0 });
-            if often > HOT {
-                let sentence = format!("{} turns without end though nothing happens", self.nodes[at].id);
-                self.history.broken("busy", sentence);
+            agent.woken = (now, if now - last <= 2 * WAKE_INTERVAL_MIN { often + 1 } else { 0 });
+            if often > BUSY_LOOP_WAKES {
+                let message = format!("{} turns without end though nothing happens", self.nodes[at].id);
+                self.history.violate("busy", message);
             }
             self.turn(at, Input::Wake);
             return true;
@@ -173,7 +173,7 @@ impl World {
         if agent.wakes_at.is_none_or(|at| at > next) {
             agent.wakes_at = Some(next);
             let number = agent.number;
-            self.queue.plan(next, Happening::AgentWakes { at, agent: number });
+            self.queue.enqueue(next, Event::AgentWakes { at, agent: number });
         }
         false
     }

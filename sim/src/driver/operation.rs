@@ -4,12 +4,12 @@
 //! A statement takes effect when it ends. An aborted statement may or may not have taken effect. If it is waiting in
 //! the server, it continues until the next operation's control connection kills it.
 
-use super::Waits;
+use super::ReplyTo;
 use crate::mutants::Mutant;
 use crate::mysqld::{Closing, Process, Tx, Waiter};
 use crate::schedule::text::node_of;
 use crate::world::World;
-use crate::world::queue::{Happening, MS, SECOND, Us};
+use crate::world::queue::{Event, MS, SECOND, Us};
 use std::collections::VecDeque;
 use std::time::Duration;
 use xenon_election::Ticket;
@@ -20,12 +20,12 @@ use xenon_node::{
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Planned, Step};
 
-const STATEMENT: Us = 5 * SECOND;
-const APPLY_PIECE: Us = 2 * SECOND;
-const QUIESCE: Us = 2_000 * MS;
-const CATCH_UP: Us = 5 * SECOND;
-const MARKER: Us = 5 * SECOND;
-const RESCUE: Us = 60 * SECOND;
+const STATEMENT_TIMEOUT: Us = 5 * SECOND;
+const APPLY_WAIT: Us = 2 * SECOND;
+const QUIESCE_TIMEOUT: Us = 2_000 * MS;
+const CATCH_UP_TIMEOUT: Us = 5 * SECOND;
+const MARKER_TIMEOUT: Us = 5 * SECOND;
+const RESCUE_TIMEOUT: Us = 60 * SECOND;
 const NO_ANSWER: &str = "no answer in time";
 /// The time that the MySQL client adds to a statement's timeout before it aborts the statement.
 const GRACE: Us = SECOND;
@@ -83,7 +83,7 @@ enum Stage {
 }
 
 /// The result of polling a statement.
-pub(crate) enum Turn {
+pub(crate) enum StatementState {
     Ended(StepOutcome),
     Waits,
     Failed(String),
@@ -101,11 +101,11 @@ impl World {
     pub(super) fn operate(&mut self, at: usize, id: u64, op: Op, clear: bool) {
         let mut drain_left = 0;
         let (purpose, steps) = match op {
-            Op::Steps(mut steps, around) => {
+            Op::Steps(mut steps, context) => {
                 if let Some(mutant) = &self.setup.mutant {
                     mutant.change(&mut steps);
                 }
-                drain_left = us(around.drain);
+                drain_left = us(context.drain);
                 (Purpose::Plan, steps)
             }
             Op::Freeze(_, freeze) => {
@@ -142,24 +142,24 @@ impl World {
             clear,
             began_us: now,
             ready_us: now,
-            until_us: if stage == Stage::Rescue { now + RESCUE } else { now },
+            until_us: if stage == Stage::Rescue { now + RESCUE_TIMEOUT } else { now },
             outcome: None,
             tail: None,
             marker: None,
         });
-        self.give_marker_up(at);
+        self.kill_abandoned_marker(at);
         if stage == Stage::Rescue {
             self.ask_for_tail(at, id);
-            self.plan(RESCUE, Happening::Operation { at, op: id });
+            self.enqueue(RESCUE_TIMEOUT, Event::Operation { at, op: id });
         }
-        self.plan(0, Happening::Operation { at, op: id });
+        self.enqueue(0, Event::Operation { at, op: id });
     }
 
     /// Polls the current statement again, after a change that it may be waiting for.
     pub(crate) fn wake_operation(&mut self, at: usize) {
         if let Some(operation) = &self.nodes[at].operation {
             let op = operation.id;
-            self.plan(0, Happening::Operation { at, op });
+            self.enqueue(0, Event::Operation { at, op });
         }
     }
 
@@ -186,18 +186,18 @@ impl World {
     /// Executes the statements that were aborted, but not killed, while the server hung.
     pub(crate) fn run_orphans(&mut self, at: usize) {
         for step in std::mem::take(&mut self.nodes[at].orphans) {
-            self.tell(at, "orphan", || format!("takes effect late: {step}"));
+            self.log_event(at, "orphan", || format!("takes effect late: {step}"));
             self.statement(at, &step, false);
         }
     }
 
     pub(crate) fn on_operation(&mut self, at: usize, op: u64) {
         let hung = self.nodes[at].agent.as_ref().is_some_and(|agent| agent.hung);
-        while !hung && self.go_on(at, op) {}
+        while !hung && self.advance_operation(at, op) {}
     }
 
     /// Advances the operation by one stage. Returns whether it can advance again at once.
-    fn go_on(&mut self, at: usize, op: u64) -> bool {
+    fn advance_operation(&mut self, at: usize, op: u64) -> bool {
         let now = self.now;
         let Some(operation) = self.nodes[at].operation.as_ref().filter(|operation| operation.id == op) else {
             return false;
@@ -209,7 +209,7 @@ impl World {
             Stage::Next => self.next_step(at),
             Stage::Control => self.take_control(at),
             Stage::Statement => self.check_statement(at),
-            Stage::Rescue => self.go_on_rescuing(at),
+            Stage::Rescue => self.advance_rescue(at),
             Stage::Observe => self.observe(at),
         }
     }
@@ -229,7 +229,7 @@ impl World {
                 _ => true,
             };
             return if observes {
-                self.begin_statement(at, Stage::Observe, STATEMENT)
+                self.begin_statement(at, Stage::Observe, STATEMENT_TIMEOUT)
             } else {
                 self.done(at, None)
             };
@@ -249,15 +249,15 @@ impl World {
             return true;
         }
         if operation.control.is_none() {
-            return self.begin_statement(at, Stage::Control, STATEMENT);
+            return self.begin_statement(at, Stage::Control, STATEMENT_TIMEOUT);
         }
         let until = match (&planned.step, &operation.purpose) {
-            (Step::CloseWrites, Purpose::Quiesce(_)) => QUIESCE,
+            (Step::CloseWrites, Purpose::Quiesce(_)) => QUIESCE_TIMEOUT,
             (Step::CloseWrites, _) => operation.drain,
-            (Step::WaitApplied { .. }, Purpose::CatchUp(_)) => CATCH_UP,
-            (Step::WaitApplied { .. }, _) => APPLY_PIECE,
-            (Step::WriteMarker { .. }, _) => MARKER,
-            _ => STATEMENT,
+            (Step::WaitApplied { .. }, Purpose::CatchUp(_)) => CATCH_UP_TIMEOUT,
+            (Step::WaitApplied { .. }, _) => APPLY_WAIT,
+            (Step::WriteMarker { .. }, _) => MARKER_TIMEOUT,
+            _ => STATEMENT_TIMEOUT,
         };
         self.begin_statement(at, Stage::Statement, until)
     }
@@ -280,9 +280,9 @@ impl World {
         operation.ready_us = self.now + delay;
         operation.until_us = self.now + bound;
         let op = operation.id;
-        self.queue.plan(operation.ready_us, Happening::Operation { at, op });
-        self.queue.plan(operation.until_us, Happening::Operation { at, op });
-        self.queue.plan(operation.until_us + GRACE, Happening::Operation { at, op });
+        self.queue.enqueue(operation.ready_us, Event::Operation { at, op });
+        self.queue.enqueue(operation.until_us, Event::Operation { at, op });
+        self.queue.enqueue(operation.until_us + GRACE, Event::Operation { at, op });
         false
     }
 
@@ -339,9 +339,9 @@ impl World {
         let late = self.now >= operation.until_us;
         let Some(step) = operation.steps.front().map(|planned| planned.step.clone()) else { return false };
         match self.statement(at, &step, late) {
-            Turn::Waits => false,
-            Turn::Failed(why) => self.failed(at, why),
-            Turn::Ended(outcome) => self.ended(at, outcome),
+            StatementState::Waits => false,
+            StatementState::Failed(why) => self.failed(at, why),
+            StatementState::Ended(outcome) => self.ended(at, outcome),
         }
     }
 
@@ -357,7 +357,7 @@ impl World {
             Purpose::Plan => {
                 operation.changed = true;
                 self.report(at, Err(why));
-                return self.stop_here(at);
+                return self.skip_remaining_steps(at);
             }
             Purpose::Freeze(freeze) if why == NO_ANSWER => freeze.failed(FreezeError::Timeout(why)),
             Purpose::Freeze(freeze) => freeze.failed(FreezeError::Failed(why)),
@@ -371,7 +371,7 @@ impl World {
     }
 
     fn ended(&mut self, at: usize, outcome: StepOutcome) -> bool {
-        let executed = self.shown(at, &self.nodes[at].mysqld.executed);
+        let executed = self.visible_set(at, &self.nodes[at].mysqld.executed);
         let Some(operation) = self.nodes[at].operation.as_mut() else { return false };
         operation.changed = true;
         let timed_out = matches!(outcome, StepOutcome::DrainTimedOut);
@@ -380,7 +380,7 @@ impl World {
             Purpose::Plan => {
                 operation.opened |= operation.steps.front().is_some_and(|planned| planned.step == Step::Open);
                 self.report(at, Ok(outcome));
-                if stops { self.stop_here(at) } else { self.begin_next(at) }
+                if stops { self.skip_remaining_steps(at) } else { self.begin_next(at) }
             }
             Purpose::Freeze(freeze) if timed_out => {
                 operation.outcome = Some(freeze.failed(FreezeError::NotDrained));
@@ -390,7 +390,7 @@ impl World {
                 let result = Err("running statements did not end".to_owned());
                 operation.outcome = Some(OperationOutcome::Quiesced { ticket: *ticket, result });
                 self.open_server(at);
-                self.stop_here(at)
+                self.skip_remaining_steps(at)
             }
             Purpose::Quiesce(ticket) => {
                 operation.outcome =
@@ -419,7 +419,7 @@ impl World {
     }
 
     /// Skips the rest of the plan. An observation follows.
-    fn stop_here(&mut self, at: usize) -> bool {
+    fn skip_remaining_steps(&mut self, at: usize) -> bool {
         let Some(operation) = self.nodes[at].operation.as_mut() else { return false };
         operation.steps.clear();
         operation.stage = Stage::Next;
@@ -448,7 +448,7 @@ impl World {
     fn read_dead(&mut self, at: usize) -> bool {
         let server = &self.nodes[at].mysqld;
         let result = match server.process {
-            Process::Down => Ok(self.shown(at, &server.on_disk())),
+            Process::Down => Ok(self.visible_set(at, &server.on_disk())),
             _ => Err("mysqld runs".to_owned()),
         };
         if let Some(operation) = self.nodes[at].operation.as_mut() {
@@ -463,13 +463,13 @@ impl World {
             return;
         };
         let (request, from) = (Box::new(order.request.clone()), node_of(order.from.as_str()));
-        let caller = self.next_caller(Waits::Tail { at, op });
+        let caller = self.next_caller(ReplyTo::Tail { at, op });
         match from.filter(|from| self.reaches(at, *from)) {
             Some(from) => {
-                self.tell_agent(from, MS, Input::Stream(request, caller));
-                self.plan(10 * SECOND, Happening::CallEnds { caller });
+                self.send_input(from, MS, Input::Stream(request, caller));
+                self.enqueue(10 * SECOND, Event::CallEnds { caller });
             }
-            None => self.plan(MS, Happening::CallEnds { caller }),
+            None => self.enqueue(MS, Event::CallEnds { caller }),
         }
     }
 
@@ -481,7 +481,7 @@ impl World {
     }
 
     /// Applies the relay log, and then the fetched transactions.
-    fn go_on_rescuing(&mut self, at: usize) -> bool {
+    fn advance_rescue(&mut self, at: usize) -> bool {
         if let Err(why) = self.server_answers(at) {
             return self.failed(at, why);
         }
@@ -501,11 +501,11 @@ impl World {
         };
         let gtids: GtidSet = tail.iter().map(|tx| tx.gtid).collect();
         let (ticket, received, lacks) = (*ticket, order.received.clone(), order.lacks.clone());
-        if !self.shown(at, &gtids).contains_set(&lacks) {
+        if !self.visible_set(at, &gtids).contains_set(&lacks) {
             return self.failed(at, "its binary log does not hold all that it has".to_owned());
         }
         let server = &self.nodes[at].mysqld;
-        if !self.shown(at, &server.executed).contains_set(&received) {
+        if !self.visible_set(at, &server.executed).contains_set(&received) {
             self.start_applier(at);
             return false;
         }
@@ -531,7 +531,7 @@ impl World {
             operation.outcome =
                 Some(OperationOutcome::Rescued { ticket, result: Ok((tail.len() as u64, 100)) });
         }
-        self.begin_statement(at, Stage::Observe, STATEMENT)
+        self.begin_statement(at, Stage::Observe, STATEMENT_TIMEOUT)
     }
 
     fn report(&mut self, at: usize, result: Result<StepOutcome, String>) {
@@ -541,7 +541,7 @@ impl World {
         let (op, agent) = (operation.id, operation.agent);
         let took = Duration::from_micros(now - operation.began_us);
         let input = Box::new(Input::Step(Box::new(StepReport { op, planned, took, result })));
-        self.plan(MS / 20, Happening::Input { at, agent, input });
+        self.enqueue(MS / 20, Event::Input { at, agent, input });
     }
 
     fn done(&mut self, at: usize, state: Option<ServerState>) -> bool {
@@ -549,7 +549,7 @@ impl World {
         let what = operation.outcome.unwrap_or(OperationOutcome::Steps);
         let done = Done { op: operation.id, what, state: state.map(Box::new), cleared: operation.clear };
         let input = Box::new(Input::Done(Box::new(done)));
-        self.plan(MS / 10, Happening::Input { at, agent: operation.agent, input });
+        self.enqueue(MS / 10, Event::Input { at, agent: operation.agent, input });
         false
     }
 }

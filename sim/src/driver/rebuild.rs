@@ -4,7 +4,7 @@ use crate::mutants::Mutant;
 use crate::mysqld::{Data, Process};
 use crate::schedule::text::node_of;
 use crate::world::World;
-use crate::world::queue::{Happening, MS, SECOND, Us};
+use crate::world::queue::{Event, MS, SECOND, Us};
 use std::path::PathBuf;
 use xenon_api::{BlockCause, BlockedRepair};
 use xenon_node::{Input, LeftRebuild, PhaseEvent, PhaseOutcome, PhaseRequest, Work, admission};
@@ -13,7 +13,7 @@ use xenon_plan::rebuild::{Journal, OnDisk};
 
 /// The on-disk state of a rebuild: its journal, the copy and the old data directory.
 #[derive(Default)]
-pub(crate) struct Folders {
+pub(crate) struct RebuildFiles {
     journal: Option<Journal>,
     copy: Option<Data>,
     old: Option<Data>,
@@ -32,8 +32,8 @@ pub(crate) struct Copying {
     commits: Option<usize>,
 }
 
-impl Folders {
-    pub(super) fn left(&self) -> Option<LeftRebuild> {
+impl RebuildFiles {
+    pub(super) fn saved_rebuild(&self) -> Option<LeftRebuild> {
         let on_disk = match (&self.copy, &self.old) {
             (_, Some(_)) => OnDisk::After,
             (Some(_), None) => OnDisk::Before,
@@ -46,16 +46,16 @@ impl Folders {
 
 impl World {
     pub(super) fn work_on_rebuild(&mut self, at: usize, id: u64, work: Work, order: &PhaseRequest) {
-        let can_save = !self.nodes[at].saves.fail && !self.nodes[at].saves.stall;
-        let folders = &mut self.nodes[at].folders;
+        let can_save = !self.nodes[at].state_disk.fail && !self.nodes[at].state_disk.stall;
+        let rebuild_files = &mut self.nodes[at].rebuild_files;
         let report = move |what| Input::Rebuild(Box::new(PhaseEvent { work: id, what }));
         let what = match work {
             Work::Note | Work::GiveUp => {
                 if matches!(work, Work::GiveUp) {
-                    folders.copy = None;
+                    rebuild_files.copy = None;
                 }
                 if can_save {
-                    folders.journal = Some(order.journal.clone());
+                    rebuild_files.journal = Some(order.journal.clone());
                 }
                 PhaseOutcome::Noted(
                     can_save.then_some(()).ok_or_else(|| "the disk does not answer".to_owned()),
@@ -72,7 +72,7 @@ impl World {
                 "make one",
             )))),
             Work::Copy { .. } => return self.begin_copy(at, id, order),
-            Work::Verify => PhaseOutcome::Verified(match folders.copy {
+            Work::Verify => PhaseOutcome::Verified(match rebuild_files.copy {
                 Some(_) => Ok(Some(PathBuf::from("/old"))),
                 None => Err("there is no copy".to_owned()),
             }),
@@ -85,26 +85,26 @@ impl World {
             Work::Settle => PhaseOutcome::Settled(self.settle(at, order)),
             Work::PutBack => PhaseOutcome::PutBack(self.put_back(at)),
             Work::Clean => {
-                folders.old = None;
+                rebuild_files.old = None;
                 PhaseOutcome::Cleaned(Ok(None))
             }
         };
         let delay = self.rng.skewed(MS, 100 * MS);
-        self.tell_rebuild(at, id, delay, what);
+        self.send_rebuild_outcome(at, id, delay, what);
     }
 
-    fn tell_rebuild(&mut self, at: usize, work: u64, delay: Us, what: PhaseOutcome) {
-        self.tell_agent(at, delay, Input::Rebuild(Box::new(PhaseEvent { work, what })));
+    fn send_rebuild_outcome(&mut self, at: usize, work: u64, delay: Us, what: PhaseOutcome) {
+        self.send_input(at, delay, Input::Rebuild(Box::new(PhaseEvent { work, what })));
     }
 
     fn begin_copy(&mut self, at: usize, work: u64, order: &PhaseRequest) {
-        self.nodes[at].folders.copy = None;
+        self.nodes[at].rebuild_files.copy = None;
         let donor = order.journal.donor.as_ref().and_then(|donor| node_of(&donor.id));
         let agent = self.nodes[at].agent.as_ref().map(|agent| agent.number);
         let (Some(donor), Some(agent)) = (donor, agent) else { return };
         let process = self.nodes[donor].mysqld.number;
         let delay = self.rng.skewed(200 * MS, 8 * SECOND);
-        self.plan(delay, Happening::Copied(Copying { at, agent, work, donor, process, commits: None }));
+        self.enqueue(delay, Event::Copied(Copying { at, agent, work, donor, process, commits: None }));
     }
 
     /// Completes a copy. As with CLONE, it has the donor's data as of its end.
@@ -117,19 +117,19 @@ impl World {
         let wanted = commits.unwrap_or(server.binlog.len());
         if server.is_mariadb && server.committed < wanted && server.number == process {
             let copying = Copying { commits: Some(wanted), ..copying };
-            return self.plan(SECOND / 2, Happening::Copied(copying));
+            return self.enqueue(SECOND / 2, Event::Copied(copying));
         }
         let is_open = !self.network.servers_cut(at, donor) && !self.network.servers_cut(donor, at);
         let copied = if server.answers() && server.number == process && is_open {
             let keeps = self.setup.mutant == Some(Mutant::CopyKeepsItsUuid);
             let uuid = if keeps { self.nodes[donor].mysqld.uuid } else { self.uuid_of_copy(at) };
             let folder = self.next_uuid();
-            self.nodes[at].folders.copy = Some(self.nodes[donor].mysqld.copy(uuid, folder));
+            self.nodes[at].rebuild_files.copy = Some(self.nodes[donor].mysqld.copy(uuid, folder));
             Ok(())
         } else {
             Err("the donor was lost".to_owned())
         };
-        self.tell_rebuild(at, work, MS, PhaseOutcome::Copied(copied));
+        self.send_rebuild_outcome(at, work, MS, PhaseOutcome::Copied(copied));
     }
 
     fn swap(&mut self, at: usize) -> Result<(), String> {
@@ -137,12 +137,12 @@ impl World {
         if node.mysqld.process != Process::Down {
             return Err("mysqld runs".to_owned());
         }
-        let copy = node.folders.copy.take().ok_or("there is no copy")?;
+        let copy = node.rebuild_files.copy.take().ok_or("there is no copy")?;
         let old = node.mysqld.swap(copy);
-        let given_up = old.received();
-        node.folders.old = Some(old);
-        self.check_given_up(at, &given_up);
-        self.tell(at, "rebuild", || "has a copy in the place of its data".to_owned());
+        let replaced = old.received();
+        node.rebuild_files.old = Some(old);
+        self.check_replaced_data(at, &replaced);
+        self.log_event(at, "rebuild", || "has a copy in the place of its data".to_owned());
         Ok(())
     }
 
@@ -151,7 +151,7 @@ impl World {
         if node.mysqld.process != Process::Down {
             return Err("mysqld runs".to_owned());
         }
-        if let Some(old) = node.folders.old.take() {
+        if let Some(old) = node.rebuild_files.old.take() {
             node.mysqld.swap(old);
         }
         Ok(())
@@ -160,7 +160,7 @@ impl World {
     /// Removes the copied replication source, and checks that the copy has the donor's transactions.
     fn settle(&mut self, at: usize, order: &PhaseRequest) -> Result<(), String> {
         let server = &mut self.nodes[at].mysqld;
-        if !server.lets_agent_in() {
+        if !server.accepts_agent() {
             return Err("mysqld does not answer".to_owned());
         }
         let stands_still = server.receiver == ReceiverState::Stopped && !server.applier;
@@ -168,7 +168,7 @@ impl World {
             server.forget_source();
         }
         let wanted = order.journal.donor.as_ref().map(|donor| donor.executed.clone()).unwrap_or_default();
-        let lacks = wanted.subtract(&self.shown(at, &self.nodes[at].mysqld.in_binlog));
+        let lacks = wanted.subtract(&self.visible_set(at, &self.nodes[at].mysqld.in_binlog));
         if lacks.is_empty() { Ok(()) } else { Err(format!("the copy lacks {lacks}")) }
     }
 }

@@ -1,7 +1,7 @@
 //! Simulates moving the service address. Each run uses either hooks, or the agent's native moves with their watchdog.
 
 use crate::world::World;
-use crate::world::queue::{Happening, MS, Us};
+use crate::world::queue::{Event, MS, Us};
 use std::time::Instant;
 use xenon_node::{AddressEvent, AddressRequest, HookFailure, Input};
 
@@ -15,7 +15,7 @@ impl World {
         let (agent, hook) = (agent.number, agent.hook.0);
         let delay = self.rng.skewed(2 * MS, 100 * MS);
         let done = !self.rng.percent(2);
-        self.plan(delay, Happening::Hook { at, agent, hook, up, done });
+        self.enqueue(delay, Event::Hook { at, agent, hook, up, done });
     }
 
     /// Kills a running start command.
@@ -35,13 +35,13 @@ impl World {
             self.disturb(at, HOOK_RETRY_MS);
         }
         let result = if done { Ok(String::new()) } else { Err(HookFailure::NotDone("killed".to_owned())) };
-        self.tell_agent(at, MS / 10, Input::Hook { up, result });
+        self.send_input(at, MS / 10, Input::Hook { up, result });
     }
 
     fn hold_address(&mut self, at: usize, held: bool) {
         if self.nodes[at].address_held != held {
             self.nodes[at].address_held = held;
-            self.tell(at, "address", || if held { "held here" } else { "not here" }.to_owned());
+            self.log_event(at, "address", || if held { "held here" } else { "not here" }.to_owned());
         }
     }
 
@@ -50,26 +50,26 @@ impl World {
             AddressRequest::Prepare => {}
             AddressRequest::Take { until } => {
                 let delay = self.rng.skewed(MS / 10, 20 * MS);
-                self.may_stay(at, until);
+                self.extend_address(at, until);
                 self.nodes[at].address_wanted = true;
-                self.plan(delay, Happening::AddressTaken { at });
+                self.enqueue(delay, Event::AddressTaken { at });
             }
-            AddressRequest::Hold { until } => self.may_stay(at, until),
+            AddressRequest::Hold { until } => self.extend_address(at, until),
             AddressRequest::Drop => {
                 self.nodes[at].address_wanted = false;
                 let removed = usize::from(self.nodes[at].address_held);
                 self.hold_address(at, false);
-                let news = AddressEvent::Dropped { removed, reset: 0, ms: 0.1 };
-                self.tell_agent(at, MS / 10, Input::Address(Box::new(news)));
+                let event = AddressEvent::Dropped { removed, reset: 0, ms: 0.1 };
+                self.send_input(at, MS / 10, Input::Address(Box::new(event)));
             }
         }
     }
 
-    fn may_stay(&mut self, at: usize, until: Instant) {
-        let until = self.time_of(at, until);
+    fn extend_address(&mut self, at: usize, until: Instant) {
+        let until = self.virtual_time(at, until);
         if self.nodes[at].address_until != until {
             self.nodes[at].address_until = until;
-            self.queue.plan(until, Happening::AddressLapses { at, until });
+            self.queue.enqueue(until, Event::AddressLapses { at, until });
         }
     }
 
@@ -80,8 +80,8 @@ impl World {
         }
         self.hold_address(at, true);
         let places = vec![("192.0.2.1/32".to_owned(), "eth0".to_owned())];
-        let news = AddressEvent::Taken { places, missing: Vec::new(), others: Vec::new(), ms: 0.1 };
-        self.tell_agent(at, MS / 10, Input::Address(Box::new(news)));
+        let event = AddressEvent::Taken { places, missing: Vec::new(), others: Vec::new(), ms: 0.1 };
+        self.send_input(at, MS / 10, Input::Address(Box::new(event)));
     }
 
     /// I5: the watchdog removes an expired address, even if the agent is dead.
@@ -89,7 +89,7 @@ impl World {
         if self.nodes[at].address_until == until && self.nodes[at].address_wanted {
             self.nodes[at].address_wanted = false;
             self.hold_address(at, false);
-            self.tell_agent(at, MS / 10, Input::Address(Box::new(AddressEvent::Lapsed)));
+            self.send_input(at, MS / 10, Input::Address(Box::new(AddressEvent::Lapsed)));
         }
     }
 }

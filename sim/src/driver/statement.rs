@@ -1,6 +1,6 @@
 //! Executes plan steps on the simulated server, with the safety checks of `crates/mysql/src/control`.
 
-use super::operation::Turn;
+use super::operation::StatementState;
 use crate::mutants::Mutant;
 use crate::mysqld::{Channel, Closing, MARKER, Tx, Waiter};
 use crate::world::World;
@@ -9,15 +9,16 @@ use xenon_node::StepOutcome;
 use xenon_plan::Step;
 use xenon_plan::observation::{ReceiverState, SourceAddress};
 
-const LEFT: &str = "received transactions are not applied yet, and would be lost, or a thread runs (S3)";
+const RELAY_LOG_REFUSAL: &str =
+    "received transactions are not applied yet, and would be lost, or a thread runs (S3)";
 
-fn refused(why: &str) -> Turn {
-    Turn::Failed(why.to_owned())
+fn refused(why: &str) -> StatementState {
+    StatementState::Failed(why.to_owned())
 }
 
 impl World {
     /// Executes or polls a step on a responsive server. `late` is set once its deadline has passed.
-    pub(crate) fn statement(&mut self, at: usize, step: &Step, late: bool) -> Turn {
+    pub(crate) fn statement(&mut self, at: usize, step: &Step, late: bool) -> StatementState {
         let unchecked = self.setup.mutant.as_ref().is_some_and(|mutant| mutant.skips_the_checks());
         if self.nodes[at].mysqld.is_mariadb
             && let Some(turn) = self.mariadb_statement(at, step, late, unchecked)
@@ -31,7 +32,9 @@ impl World {
             Step::StartMysqld | Step::KillMysqld | Step::AddressUp | Step::AddressDown => {}
             Step::CloseWrites => return self.close(at, late),
             Step::KillSessions => self.kill_sessions(at),
-            Step::EnsureAccount { .. } => return Turn::Ended(StepOutcome::Account(Default::default())),
+            Step::EnsureAccount { .. } => {
+                return StatementState::Ended(StepOutcome::Account(Default::default()));
+            }
             Step::SetVariables { .. } => {}
             Step::StartApplier => self.start_applier(at),
             Step::RepairData
@@ -64,9 +67,9 @@ impl World {
             }
             Step::WaitApplied { set } => {
                 return match (self.has_applied(at, set), late) {
-                    (true, _) => Turn::Ended(StepOutcome::Done(None)),
-                    (false, true) => Turn::Ended(StepOutcome::NotYet),
-                    (false, false) => Turn::Waits,
+                    (true, _) => StatementState::Ended(StepOutcome::Done(None)),
+                    (false, true) => StatementState::Ended(StepOutcome::NotYet),
+                    (false, false) => StatementState::Waits,
                 };
             }
             Step::ResetSource { source } => {
@@ -81,12 +84,12 @@ impl World {
             Step::SemiSyncSourceOn { acknowledgements, only_while_connected } => {
                 if !server.source_on {
                     server.acknowledged.clear();
-                    server.gave_up_waiting = false;
+                    server.fell_back_to_async = false;
                 }
                 server.source_on = true;
                 server.source_is_set_up = true;
                 server.only_while_connected = *only_while_connected;
-                server.gave_up_waiting &= *only_while_connected;
+                server.fell_back_to_async &= *only_while_connected;
                 server.wait_for = *acknowledgements;
                 self.count_clients(at);
                 self.release(at);
@@ -101,17 +104,21 @@ impl World {
             }
             Step::GoOnline => {
                 server.offline = false;
-                server.let_pool_in();
+                server.connect_pool();
             }
             Step::SemiSyncSourceOff => {
                 if !server.source_on {
-                    return Turn::Ended(StepOutcome::Done(None));
+                    return StatementState::Ended(StepOutcome::Done(None));
                 }
                 if !unchecked && !server.super_read_only {
                     return refused("waiting commits would be acknowledged to their clients");
                 }
-                if !unchecked && server.has_clients_commits_under_way() {
-                    return if late { refused("commits under way do not end") } else { Turn::Waits };
+                if !unchecked && server.has_pending_client_commits() {
+                    return if late {
+                        refused("commits under way do not end")
+                    } else {
+                        StatementState::Waits
+                    };
                 }
                 server.source_on = false;
                 self.release(at);
@@ -135,15 +142,21 @@ impl World {
             Step::WriteEmpties { gtids } => self.write_empties(at, gtids),
             Step::Open => {
                 self.opened += 1;
-                self.write_on(at);
+                self.adopt_term(at);
                 self.open_server(at);
             }
         }
-        Turn::Ended(StepOutcome::Done(None))
+        StatementState::Ended(StepOutcome::Done(None))
     }
 
     /// Executes the steps that differ on MariaDB. Returns `None` for the others.
-    fn mariadb_statement(&mut self, at: usize, step: &Step, late: bool, unchecked: bool) -> Option<Turn> {
+    fn mariadb_statement(
+        &mut self,
+        at: usize,
+        step: &Step,
+        late: bool,
+        unchecked: bool,
+    ) -> Option<StatementState> {
         let unapplied = !unchecked && !self.server_state(at).unapplied().is_empty();
         let counts_one = self.setup.mutant != Some(Mutant::FourthVoter);
         let server = &mut self.nodes[at].mysqld;
@@ -153,8 +166,8 @@ impl World {
             Step::ReleaseCommits { .. } if self.setup.mutant == Some(Mutant::ReleaseNothing) => {
                 "a planted mistake"
             }
-            Step::StartReceiver if !server.applier && unapplied => LEFT,
-            Step::ForgetSource | Step::ResetSource { .. } if unapplied || threads => LEFT,
+            Step::StartReceiver if !server.applier && unapplied => RELAY_LOG_REFUSAL,
+            Step::ForgetSource | Step::ResetSource { .. } if unapplied || threads => RELAY_LOG_REFUSAL,
             Step::Repoint { .. } => "relay logs would be lost",
             Step::SemiSyncSourceOn { acknowledgements, .. } if *acknowledgements > 1 && counts_one => {
                 "MariaDB's commits wait for one acknowledgement, and more are needed"
@@ -162,21 +175,21 @@ impl World {
             Step::WriteEmpties { .. } => "MariaDB writes no empty transactions",
             Step::ForgetSource => {
                 server.forget_source();
-                return Some(Turn::Ended(StepOutcome::Done(None)));
+                return Some(StatementState::Ended(StepOutcome::Done(None)));
             }
             Step::ResetSource { source } => {
-                server.slave_pos = server.goes_on_after();
+                server.slave_pos = server.resume_position();
                 self.reset_source(at, source);
-                return Some(Turn::Ended(StepOutcome::Done(None)));
+                return Some(StatementState::Ended(StepOutcome::Done(None)));
             }
             // `read_only` does not apply to the agent's account.
-            Step::AllowOwnWrites => return Some(Turn::Ended(StepOutcome::Done(None))),
+            Step::AllowOwnWrites => return Some(StatementState::Ended(StepOutcome::Done(None))),
             Step::ForgetOwn { gtids } => {
                 server.applier = false;
                 server.forget_own(gtids);
                 self.stop_receiver(at);
                 self.close_all_of(at);
-                return Some(Turn::Ended(StepOutcome::Done(None)));
+                return Some(StatementState::Ended(StepOutcome::Done(None)));
             }
             Step::WriteMarker { term, .. } => return Some(self.write_mariadb_marker(at, *term, late)),
             _ => return None,
@@ -185,23 +198,23 @@ impl World {
     }
 
     /// Sets `super_read_only`, which waits for pending commits until its deadline.
-    fn close(&mut self, at: usize, late: bool) -> Turn {
+    fn close(&mut self, at: usize, late: bool) -> StatementState {
         let server = &mut self.nodes[at].mysqld;
         if server.read_only && server.super_read_only {
-            return Turn::Ended(StepOutcome::Done(None));
+            return StatementState::Ended(StepOutcome::Done(None));
         }
         if late {
             server.closing = Closing::No;
             // A killed statement leaves `read_only` either on or off. Both were seen on real servers.
             server.read_only = !server.is_mariadb && self.rng.percent(50);
-            return Turn::Ended(StepOutcome::DrainTimedOut);
+            return StatementState::Ended(StepOutcome::DrainTimedOut);
         }
         server.closing = Closing::Wanted;
         self.close_if_drained(at);
         if self.nodes[at].mysqld.closing == Closing::No {
-            Turn::Ended(StepOutcome::Done(None))
+            StatementState::Ended(StepOutcome::Done(None))
         } else {
-            Turn::Waits
+            StatementState::Waits
         }
     }
 
@@ -211,11 +224,11 @@ impl World {
         server.read_only = false;
         server.super_read_only = false;
         server.closing = Closing::No;
-        server.let_pool_in();
+        server.connect_pool();
     }
 
     /// T1: lets a handover's target write in its own term while it has only the previous term's marker.
-    fn write_on(&mut self, at: usize) {
+    fn adopt_term(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(core) = node.agent.as_ref().map(|agent| agent.core()).filter(|core| core.opens_at_once())
         else {
@@ -227,7 +240,7 @@ impl World {
         }
     }
 
-    fn write_marker(&mut self, at: usize, gtid: Gtid, late: bool) -> Turn {
+    fn write_marker(&mut self, at: usize, gtid: Gtid, late: bool) -> StatementState {
         let server = &mut self.nodes[at].mysqld;
         if !server.in_binlog.contains(&gtid) && !server.disk_full {
             if server.term != gtid.number {
@@ -240,10 +253,10 @@ impl World {
         match (self.nodes[at].mysqld.executed.contains(&gtid), late) {
             (true, _) => {
                 self.history.marker_acknowledged(gtid.number);
-                Turn::Ended(StepOutcome::Done(None))
+                StatementState::Ended(StepOutcome::Done(None))
             }
             (false, true) => refused("nobody acknowledged the marker in time"),
-            (false, false) => Turn::Waits,
+            (false, false) => StatementState::Waits,
         }
     }
 
@@ -254,7 +267,7 @@ impl World {
         server.channel = Some(Channel { source: source.clone(), configured: true });
     }
 
-    fn repoint(&mut self, at: usize, source: &SourceAddress, unchecked: bool) -> Turn {
+    fn repoint(&mut self, at: usize, source: &SourceAddress, unchecked: bool) -> StatementState {
         let server = &mut self.nodes[at].mysqld;
         if server.receiver != ReceiverState::Stopped {
             return refused("the receiver runs");
@@ -270,6 +283,6 @@ impl World {
             // A restarted applier fails again between the check and the statement, which then deletes the relay logs.
             self.reset_source(at, source);
         }
-        Turn::Ended(StepOutcome::Done(None))
+        StatementState::Ended(StepOutcome::Done(None))
     }
 }

@@ -9,14 +9,16 @@ impl World {
         let node = &mut self.nodes[at];
         let (server, mut takes) = (&mut node.mysqld, MS);
         let outcome = match step {
-            ThrottleStep::Change(_) | ThrottleStep::Forget if node.saves.fail || node.saves.stall => {
+            ThrottleStep::Change(_) | ThrottleStep::Forget
+                if node.state_disk.fail || node.state_disk.stall =>
+            {
                 Err("the disk does not answer".to_owned())
             }
             ThrottleStep::Forget => {
                 node.notes.remove(&NoteFile::Throttle);
                 Ok(None)
             }
-            _ if !server.lets_agent_in() => Err("mysqld does not answer".to_owned()),
+            _ if !server.accepts_agent() => Err("mysqld does not answer".to_owned()),
             ThrottleStep::Hold(time) => {
                 takes = time.as_micros() as Us;
                 server.commits_held_until = self.now + takes;
@@ -31,6 +33,6 @@ impl World {
                 Ok(Some(server.group_commit))
             }
         };
-        self.tell_agent(at, takes, Input::Throttled(outcome));
+        self.send_input(at, takes, Input::Throttled(outcome));
     }
 }

@@ -5,7 +5,7 @@ use xenon_election::State;
 
 impl World {
     /// Detects a new leader. Runs after every turn of an agent.
-    pub(crate) fn note_leadership(&mut self, at: usize) {
+    pub(crate) fn check_leadership(&mut self, at: usize) {
         let Some(agent) = self.nodes[at].agent.as_mut() else { return };
         let leads = agent.core().state() == State::Leader;
         if leads == agent.led {
@@ -20,13 +20,13 @@ impl World {
     fn on_elected(&mut self, at: usize) {
         let Some(agent) = self.nodes[at].agent.as_ref() else { return };
         let term = agent.core().record().term;
-        self.tell(at, "leader", || format!("leads in term {term}"));
+        self.log_event(at, "leader", || format!("leads in term {term}"));
         match self.history.leaders.get(&term) {
             // T3: the same leader has resumed its term.
             Some((other, _)) if *other == at => {}
             Some((other, _)) => {
                 let (other, me) = (self.nodes[*other].id.clone(), self.nodes[at].id.clone());
-                self.history.broken("I1", format!("both {other} and {me} lead in term {term}"));
+                self.history.violate("I1", format!("both {other} and {me} lead in term {term}"));
             }
             None => {
                 let received = self.nodes[at].mysqld.on_disk();

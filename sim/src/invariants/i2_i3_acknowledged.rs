@@ -27,9 +27,8 @@ impl World {
                 continue;
             }
             let (id, lost) = (&self.nodes[at].id, acknowledged.subtract(received));
-            let sentence =
-                format!("{id} leads in term {term} without {lost}, acknowledged in term {earlier}");
-            return self.history.broken("I2", sentence);
+            let message = format!("{id} leads in term {term} without {lost}, acknowledged in term {earlier}");
+            return self.history.violate("I2", message);
         }
     }
 
@@ -48,10 +47,10 @@ impl World {
             .map(|(term, (leader, _))| (*term, *leader));
         let Some((term, leader)) = lacking else { return };
         let invariant = if self.history.markers.contains(&term) { "I3" } else { "I2" };
-        let sentence = format!(
+        let message = format!(
             "{} acknowledges {} of term {} to a client, which {} has led term {term} without",
             self.nodes[at].id, tx.gtid, tx.term, self.nodes[leader].id
         );
-        self.history.broken(invariant, sentence);
+        self.history.violate(invariant, message);
     }
 }

@@ -7,9 +7,9 @@ impl super::History {
     pub(crate) fn check_identity(&mut self, _at: usize, tx: &Tx) {
         let known = self.identities.entry(tx.gtid).or_insert(*tx);
         if known.content != tx.content {
-            let sentence =
+            let message =
                 format!("{} stands for two transactions (of terms {} and {})", tx.gtid, known.term, tx.term);
-            self.broken("I4", sentence);
+            self.violate("I4", message);
         }
     }
 }

@@ -26,18 +26,18 @@ impl World {
             return;
         };
         let node = &self.nodes[older];
-        let to_blame = node.agent.as_ref().is_some_and(|agent| !agent.hung)
+        let is_violation = node.agent.as_ref().is_some_and(|agent| !agent.hung)
             && self.now > node.disturbed_until
             && self.now - since > GRACE;
-        if to_blame {
+        if is_violation {
             let ids: Vec<_> = holders.iter().map(|at| self.nodes[*at].id.to_string()).collect();
-            let sentence = format!(
+            let message = format!(
                 "{} hold the address and may write, for {} ms; {} should have let go",
                 ids.join(" and "),
                 (self.now - since) / 1000,
                 node.id
             );
-            self.history.broken("I5", sentence);
+            self.history.violate("I5", message);
         }
     }
 }

@@ -1,34 +1,34 @@
 //! I6: after the faults end, one leader serves within a bounded time. Every member follows it, has all transactions and
 //! reports no possible loss.
 
-use super::BOUND;
+use super::RECOVERY_TIMEOUT;
 use crate::world::World;
-use crate::world::queue::{Happening, MS, SECOND, Us};
+use crate::world::queue::{Event, MS, SECOND, Us};
 use xenon_election::{Directive, Standing};
 
-const AGAIN: Us = 250 * MS;
+const POLL_INTERVAL: Us = 250 * MS;
 
 impl World {
     pub(crate) fn inspect(&mut self) {
         let Some(healed) = self.healed else { return };
-        match self.lacking() {
+        match self.convergence_problem() {
             _ if self.awaits_primary.is_some() => self.check_no_dead_end(healed),
             None if self.now > healed + 3 * SECOND => {
                 self.settled = Some(self.now);
-                return self.tell(0, "settled", || "all is well".to_owned());
+                return self.log_event(0, "settled", || "all is well".to_owned());
             }
-            Some(what) if self.now > healed + BOUND => {
-                let sentence = format!("{} s after everything healed {what}", BOUND / SECOND);
-                return self.history.broken("I6", sentence);
+            Some(what) if self.now > healed + RECOVERY_TIMEOUT => {
+                let message = format!("{} s after everything healed {what}", RECOVERY_TIMEOUT / SECOND);
+                return self.history.violate("I6", message);
             }
             _ => {}
         }
         self.follow_status();
-        self.plan(AGAIN, Happening::Inspect);
+        self.enqueue(POLL_INTERVAL, Event::Inspect);
     }
 
     /// Returns the first reason why the cluster has not converged.
-    fn lacking(&self) -> Option<String> {
+    fn convergence_problem(&self) -> Option<String> {
         let Some(leader) = self.leader() else { return Some("nobody leads".to_owned()) };
         let node = &self.nodes[leader];
         let core = node.agent.as_ref()?.core();
@@ -90,7 +90,7 @@ impl World {
         let more = server.executed.subtract(&source.mysqld.executed);
         let more = self.history.clusters.iter().fold(more, |more, cluster| more.without_uuid(cluster));
         // A MariaDB rescue may skip a marker or a FLUSH. It changes no rows, and the leader's position covers it.
-        let covered = self.shown(leader, &source.mysqld.executed);
+        let covered = self.visible_set(leader, &source.mysqld.executed);
         let skipped = server.binlog.iter().filter(|tx| tx.is_empty() && covered.contains(&tx.gtid));
         let more = more.subtract(&skipped.map(|tx| tx.gtid).collect());
         if !more.is_empty() {

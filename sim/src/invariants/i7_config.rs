@@ -6,7 +6,7 @@ use xenon_election::{ConfigId, NodeId, State};
 
 impl World {
     /// C1: records the newest config that a majority has saved in its leader's term. Runs after every save.
-    pub(crate) fn note_settled(&mut self) {
+    pub(crate) fn record_settled_config(&mut self) {
         let mut newest = self.history.settled;
         for node in &self.nodes {
             let Some(agent) = node.agent.as_ref().filter(|agent| agent.core().state() == State::Leader)
@@ -44,9 +44,8 @@ impl World {
         // A leader elected late in an older term has no one left to follow it.
         if before < settled && config.version <= settled.version && term > settled.term {
             let id = &self.nodes[at].id;
-            let sentence =
-                format!("{id} wins term {term} with config {before}, though {settled} had settled");
-            self.history.broken("I7", sentence);
+            let message = format!("{id} wins term {term} with config {before}, though {settled} had settled");
+            self.history.violate("I7", message);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! I8: if a majority of the voters is up and the members that are up hold every acknowledged transaction, a primary
 //! opens. It does so by itself or after one decision that the status proposes. Lost hosts stay down until then.
 
-use super::BOUND;
+use super::RECOVERY_TIMEOUT;
 use crate::world::queue::{SECOND, Us};
 use crate::world::{Node, World};
 use xenon_election::GroupConfig;
@@ -16,10 +16,11 @@ impl World {
         if has_progress && is_open || !self.survivors_suffice() {
             self.awaits_primary = None;
             self.return_lost_hosts();
-        } else if self.now > healed + BOUND {
+        } else if self.now > healed + RECOVERY_TIMEOUT {
             let status = self.read_status().map(|health| health.text).unwrap_or_default();
-            let sentence = format!("no write succeeds for {} s; the status says: {status}", BOUND / SECOND);
-            self.history.broken("I8", sentence);
+            let message =
+                format!("no write succeeds for {} s; the status says: {status}", RECOVERY_TIMEOUT / SECOND);
+            self.history.violate("I8", message);
         }
     }
 
@@ -27,7 +28,7 @@ impl World {
     pub(crate) fn note_decision(&mut self) {
         self.decisions += 1;
         if self.decisions > if self.hidden_conflict { 2 } else { 1 } {
-            self.history.broken("I8", "the status asks for a second decision".to_owned());
+            self.history.violate("I8", "the status asks for a second decision".to_owned());
         }
     }
 

@@ -26,7 +26,7 @@ impl World {
             (_, _, false) => "its commits wait for nobody",
             _ => return,
         };
-        let sentence = format!("{} lets a client write, but {problem}", node.id);
-        self.history.broken("L2", sentence);
+        let message = format!("{} lets a client write, but {problem}", node.id);
+        self.history.violate("L2", message);
     }
 }

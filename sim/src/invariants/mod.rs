@@ -10,7 +10,7 @@ mod i8_no_dead_end;
 mod l2_open;
 mod s3_relay_logs;
 mod throttle;
-mod w_data;
+mod w_last_copy;
 
 use crate::mysqld::Tx;
 use crate::world::queue::{SECOND, Us};
@@ -19,7 +19,7 @@ use xenon_election::{ConfigId, Term};
 use xenon_gtid::{Gtid, GtidSet, Uuid};
 
 /// The time that a cluster has to recover (I6, I8).
-const BOUND: Us = 180 * SECOND;
+const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct Violation {
     /// The invariant's name in the protocol: I1 … I8, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
-    pub sentence: String,
+    pub message: String,
 }
 
 /// The past events that the invariants need.
@@ -59,9 +59,9 @@ pub(crate) struct History {
 }
 
 impl History {
-    pub(crate) fn broken(&mut self, invariant: &'static str, sentence: String) {
+    pub(crate) fn violate(&mut self, invariant: &'static str, message: String) {
         // Keep only the first violation, because later ones are its consequences.
-        self.violation.get_or_insert(Violation { invariant, sentence });
+        self.violation.get_or_insert(Violation { invariant, message });
     }
 
     /// Returns the number of transactions acknowledged to clients.

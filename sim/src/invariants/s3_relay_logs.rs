@@ -11,9 +11,9 @@ impl World {
         let received: GtidSet = server.relay.iter().map(|tx| tx.gtid).collect();
         let lost = applicable(&received, &server.in_binlog).subtract(&server.in_binlog);
         if !lost.is_empty() {
-            let sentence =
+            let message =
                 format!("{} deletes its relay logs with {lost}, which is not applied", self.nodes[at].id);
-            self.history.broken("S3", sentence);
+            self.history.violate("S3", message);
         }
     }
 }

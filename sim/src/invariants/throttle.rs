@@ -18,7 +18,7 @@ impl World {
     pub(crate) fn check_throttle(&mut self, at: usize) {
         let node = &self.nodes[at];
         let is_needless = self.is_throttled(at)
-            && node.mysqld.lets_agent_in()
+            && node.mysqld.accepts_agent()
             && node.agent.as_ref().is_some_and(|agent| {
                 let is_wanted = || {
                     agent.node.status().flow_control.is_some_and(|it| it.delay_us > 0 || it.error.is_some())
@@ -31,7 +31,8 @@ impl World {
             let since = before.map_or(self.now, |(since, _)| since);
             self.history.needless_throttles.insert(at, (since, self.now));
             if self.now > since + GRACE {
-                self.history.broken("throttle", format!("{} still delays commits without a reason", node.id));
+                self.history
+                    .violate("throttle", format!("{} still delays commits without a reason", node.id));
             }
         }
     }

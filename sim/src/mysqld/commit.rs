@@ -1,6 +1,6 @@
 //! The AFTER_SYNC commit path: write the binlog, wait for acknowledgements, commit in the engine, answer the client.
 
-use super::{Closing, NOTHING, Process, Tx, Waiter, Waiting};
+use super::{Closing, NO_ROWS, Process, Tx, Waiter, Waiting};
 use crate::world::World;
 use xenon_gtid::{Gtid, GtidSet, SourceInterval};
 
@@ -46,7 +46,7 @@ impl World {
         if !server.answers() || server.disk_full || self.nodes[at].witness {
             return;
         }
-        let tx = Tx { gtid: server.next_gtid(), content: NOTHING, term: server.term };
+        let tx = Tx { gtid: server.next_gtid(), content: NO_ROWS, term: server.term };
         // Like a marker, it does not hold super_read_only while it waits (seen on 9.7.4).
         self.append(at, tx, Waiter::Marker);
     }
@@ -69,7 +69,7 @@ impl World {
                 let gtid = Gtid { uuid, tag, number };
                 let server = &self.nodes[at].mysqld;
                 if !server.in_binlog.contains(&gtid) && !server.disk_full {
-                    let tx = Tx { gtid, content: NOTHING, term: server.term };
+                    let tx = Tx { gtid, content: NO_ROWS, term: server.term };
                     self.append(at, tx, Waiter::Marker);
                 }
             }
@@ -85,7 +85,7 @@ impl World {
         if waiter == Waiter::Applier {
             server.slave_pos = Some(tx.gtid);
         }
-        if tx.content == NOTHING {
+        if tx.content == NO_ROWS {
             server.harmless.insert(tx.gtid);
         }
         server.waiting.push_back(Waiting { index: server.binlog.len() - 1, waiter });
@@ -95,7 +95,7 @@ impl World {
 
     /// Commits the transactions that have enough acknowledgements, in binlog order.
     pub(crate) fn release(&mut self, at: usize) {
-        if !self.nodes[at].mysqld.works() {
+        if !self.nodes[at].mysqld.makes_progress() {
             return;
         }
         let until = self.nodes[at].mysqld.releasable();
@@ -117,7 +117,7 @@ impl World {
             };
             server.waiting.pop_front();
             match waiting.waiter {
-                Waiter::Client { client, turn } => self.told_ok(at, client, turn, &tx),
+                Waiter::Client { client, turn } => self.acknowledge_to_client(at, client, turn, &tx),
                 Waiter::Applier => self.applied(at),
                 Waiter::Nobody | Waiter::Marker => {}
             }
@@ -131,7 +131,7 @@ impl World {
     /// Completes a pending `SET super_read_only` once no write blocks it.
     pub(crate) fn close_if_drained(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
-        if server.closing != Closing::No && server.works() && !server.has_writes_under_way() {
+        if server.closing != Closing::No && server.makes_progress() && !server.has_pending_writes() {
             server.read_only = true;
             server.super_read_only = true;
             server.closing = Closing::No;
@@ -141,7 +141,9 @@ impl World {
     /// Kills all application sessions. Their commits keep waiting (D2).
     pub(crate) fn kill_sessions(&mut self, at: usize) {
         let server = &self.nodes[at].mysqld;
-        if self.setup.mutant == Some(crate::mutants::Mutant::KillHard) && server.is_mariadb && server.works()
+        if self.setup.mutant == Some(crate::mutants::Mutant::KillHard)
+            && server.is_mariadb
+            && server.makes_progress()
         {
             self.commit_until(at, server.binlog.len());
         }
@@ -173,7 +175,7 @@ impl super::Mysqld {
     /// Returns the length of the binlog prefix that W replicas have acknowledged, or the whole length without
     /// semi-sync.
     fn releasable(&self) -> usize {
-        if !self.source_on || self.gave_up_waiting {
+        if !self.source_on || self.fell_back_to_async {
             return self.binlog.len();
         }
         let mut acknowledged: Vec<usize> = self.acknowledged.values().copied().collect();

@@ -2,15 +2,15 @@
 
 use super::Tx;
 use crate::world::World;
-use crate::world::queue::{Happening, MS, SECOND, Us};
+use crate::world::queue::{Event, MS, SECOND, Us};
 use std::collections::VecDeque;
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
 
 /// The acknowledgement delay of a dump thread that must first kill its predecessor, as measured on a real server.
-const ZOMBIE: Us = 900 * MS;
+const ZOMBIE_DUMP_DELAY: Us = 900 * MS;
 /// The polling interval of a blocked stream.
-const RETRY: Us = 100 * MS;
+const RETRY_INTERVAL: Us = 100 * MS;
 
 #[derive(Debug)]
 pub(crate) struct Link {
@@ -33,7 +33,7 @@ pub(crate) struct Link {
     /// The time since which a network partition has blocked the stream.
     blocked_since: Option<Us>,
     /// The time after which the replica closes a blocked connection.
-    patience: Us,
+    timeout: Us,
 }
 
 impl World {
@@ -46,7 +46,7 @@ impl World {
             .map(|(id, _)| *id)
             .collect();
         // The new dump thread ends the old one of the same replica.
-        let delay = if olds.is_empty() { 0 } else { ZOMBIE };
+        let delay = if olds.is_empty() { 0 } else { ZOMBIE_DUMP_DELAY };
         for old in olds {
             self.close_at_source(old);
         }
@@ -63,7 +63,7 @@ impl World {
             || server.replica_on && self.setup.mutant != Some(crate::mutants::Mutant::PassOverOwn);
         let (had, next) = if server.is_mariadb {
             // MariaDB sends everything after one position.
-            let next = self.nodes[source].mysqld.place_after(self.nodes[replica].mysqld.wanted_after());
+            let next = self.nodes[source].mysqld.index_after(self.nodes[replica].mysqld.requested_position());
             (GtidSet::new(), next.unwrap_or(self.nodes[source].mysqld.binlog.len()))
         } else {
             let had = server.executed.union(&server.retrieved).union(&server.in_binlog);
@@ -71,7 +71,7 @@ impl World {
             let next = log.iter().position(|tx| !had.contains(&tx.gtid)).unwrap_or(log.len());
             (had, next)
         };
-        let patience = self.rng.between(2 * SECOND, 20 * SECOND);
+        let timeout = self.rng.between(2 * SECOND, 20 * SECOND);
         let link = Link {
             source,
             replica,
@@ -85,11 +85,11 @@ impl World {
             source_open: true,
             replica_open: true,
             blocked_since: None,
-            patience,
+            timeout,
         };
         self.links.insert(id, link);
         let delay = delay + self.rng.between(MS / 2, 3 * MS);
-        self.plan(delay, Happening::DumpBegins { link: id });
+        self.enqueue(delay, Event::DumpBegins { link: id });
     }
 
     pub(crate) fn on_dump_begins(&mut self, id: u64) {
@@ -98,8 +98,8 @@ impl World {
         if !link.source_open {
             return;
         }
-        if !self.nodes[source].mysqld.works() {
-            return self.plan(RETRY, Happening::DumpBegins { link: id });
+        if !self.nodes[source].mysqld.makes_progress() {
+            return self.enqueue(RETRY_INTERVAL, Event::DumpBegins { link: id });
         }
         link.began = true;
         let (replica, next, semi_sync) = (link.replica, link.next, link.semi_sync);
@@ -113,7 +113,7 @@ impl World {
 
     /// Sends new binlog transactions to all connected replicas.
     pub(crate) fn send_to_replicas(&mut self, at: usize) {
-        if !self.nodes[at].mysqld.works() {
+        if !self.nodes[at].mysqld.makes_progress() {
             return;
         }
         let now = self.now;
@@ -130,15 +130,15 @@ impl World {
                     skipped.push((link.replica, link.semi_sync, link.next));
                     continue;
                 }
-                let way = self.network.server_delay(&mut self.rng);
+                let delay = self.network.server_delay(&mut self.rng);
                 let last = link.down.back().map_or(0, |(arrival, ..)| *arrival);
-                let arrival = (now + way).max(last);
+                let arrival = (now + delay).max(last);
                 link.down.push_back((arrival, link.next - 1, *tx));
                 arrivals.push((arrival, *id));
             }
         }
         for (arrival, link) in arrivals {
-            self.queue.plan(arrival, Happening::Down { link });
+            self.queue.enqueue(arrival, Event::Down { link });
         }
         for (replica, semi_sync, until) in skipped {
             if semi_sync {
@@ -168,8 +168,8 @@ impl World {
                 return;
             }
             let server = &self.nodes[replica].mysqld;
-            if !server.works() || server.disk_full {
-                return self.plan(RETRY, Happening::Down { link: id });
+            if !server.makes_progress() || server.disk_full {
+                return self.enqueue(RETRY_INTERVAL, Event::Down { link: id });
             }
             let Some(link) = self.links.get_mut(&id) else { return };
             link.down.pop_front();
@@ -177,12 +177,12 @@ impl World {
             let semi_sync = link.semi_sync;
             self.receive(replica, tx);
             if semi_sync && !self.network.loses_ack(&mut self.rng) {
-                let way = self.network.server_delay(&mut self.rng);
+                let delay = self.network.server_delay(&mut self.rng);
                 let Some(link) = self.links.get_mut(&id) else { return };
                 let last = link.up.back().map_or(0, |(arrival, _)| *arrival);
-                let arrival = (self.now + way).max(last);
+                let arrival = (self.now + delay).max(last);
                 link.up.push_back((arrival, index + 1));
-                self.queue.plan(arrival, Happening::Acknowledged { link: id });
+                self.queue.enqueue(arrival, Event::Acknowledged { link: id });
             }
         }
         let Some(link) = self.links.get(&id) else { return };
@@ -191,8 +191,8 @@ impl World {
                 return self.blocked(id);
             }
             let replica = link.replica;
-            if !self.nodes[replica].mysqld.works() {
-                return self.plan(RETRY, Happening::Down { link: id });
+            if !self.nodes[replica].mysqld.makes_progress() {
+                return self.enqueue(RETRY_INTERVAL, Event::Down { link: id });
             }
             self.close_at_replica(id);
             self.receiver_lost(replica);
@@ -212,8 +212,8 @@ impl World {
                 link.up.clear();
                 break;
             }
-            if !self.path_is_open(replica, source) || !self.nodes[source].mysqld.works() {
-                return self.plan(RETRY, Happening::Acknowledged { link: id });
+            if !self.path_is_open(replica, source) || !self.nodes[source].mysqld.makes_progress() {
+                return self.enqueue(RETRY_INTERVAL, Event::Acknowledged { link: id });
             }
             if let Some(link) = self.links.get_mut(&id) {
                 link.up.pop_front();
@@ -229,9 +229,9 @@ impl World {
         if until > *acknowledged {
             *acknowledged = until;
         }
-        if server.gave_up_waiting && until == server.binlog.len() {
+        if server.fell_back_to_async && until == server.binlog.len() {
             // Semi-sync resumes when a replica has caught up.
-            server.gave_up_waiting = false;
+            server.fell_back_to_async = false;
             self.count_clients(source);
         }
         self.release(source);
@@ -243,9 +243,9 @@ impl World {
             return;
         }
         let too_few = self.semi_sync_clients(at) < self.nodes[at].mysqld.wait_for;
-        if too_few && !self.nodes[at].mysqld.gave_up_waiting {
-            self.nodes[at].mysqld.gave_up_waiting = true;
-            self.tell(at, "mysqld", || "commits go on without a replica".to_owned());
+        if too_few && !self.nodes[at].mysqld.fell_back_to_async {
+            self.nodes[at].mysqld.fell_back_to_async = true;
+            self.log_event(at, "mysqld", || "commits go on without a replica".to_owned());
             self.release(at);
         }
     }
@@ -256,13 +256,13 @@ impl World {
         let Some(link) = self.links.get_mut(&id) else { return };
         let since = *link.blocked_since.get_or_insert(now);
         let replica = link.replica;
-        if now - since < link.patience {
-            return self.plan(RETRY, Happening::Down { link: id });
+        if now - since < link.timeout {
+            return self.enqueue(RETRY_INTERVAL, Event::Down { link: id });
         }
         let is_open = link.replica_open;
-        if is_open && !self.nodes[replica].mysqld.works() {
+        if is_open && !self.nodes[replica].mysqld.makes_progress() {
             // A hung replica notices the timeout when it resumes.
-            return self.plan(RETRY, Happening::Down { link: id });
+            return self.enqueue(RETRY_INTERVAL, Event::Down { link: id });
         }
         self.close_at_replica(id);
         if is_open {
@@ -277,8 +277,8 @@ impl World {
         link.source_open = false;
         link.up.clear();
         self.count_clients(source);
-        let way = self.network.server_delay(&mut self.rng);
-        self.plan(way, Happening::Down { link: id });
+        let delay = self.network.server_delay(&mut self.rng);
+        self.enqueue(delay, Event::Down { link: id });
         self.forget_closed(id);
     }
 

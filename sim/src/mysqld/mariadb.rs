@@ -4,7 +4,7 @@
 //! (`xenon_gtid::mariadb`).
 
 use super::{MARKER, Mysqld, Tx, Waiter};
-use crate::driver::Turn;
+use crate::driver::StatementState;
 use crate::mutants::Mutant;
 use crate::world::World;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ pub(crate) fn server_uuid(at: usize) -> Uuid {
 }
 
 /// Reduces a set to each server's last sequence number. `markers` is the cluster's UUID.
-fn shown(set: &GtidSet, markers: Option<Uuid>) -> GtidSet {
+fn visible_set(set: &GtidSet, markers: Option<Uuid>) -> GtidSet {
     let mut shown = GtidSet::new();
     for uuid in set.uuids() {
         if let (Some((domain, server_id)), Some(number)) = (server_of(&uuid), set.last_number(&uuid)) {
@@ -74,7 +74,7 @@ impl Mysqld {
 
     /// Returns the position from which to replicate. A former primary includes its own writes, and a replica does not.
     /// The server was the primary if it wrote in a later term than all others.
-    pub(crate) fn goes_on_after(&self) -> Option<Gtid> {
+    pub(crate) fn resume_position(&self) -> Option<Gtid> {
         let (own, others) = (
             last_of(&self.in_binlog.only_uuid(&self.uuid)),
             last_of(&self.in_binlog.without_uuid(&self.uuid)),
@@ -116,7 +116,7 @@ impl Mysqld {
     }
 
     /// Returns the binlog index of the next transaction for a replica at position `last`.
-    pub(super) fn place_after(&self, last: Option<Gtid>) -> Result<usize, &'static str> {
+    pub(super) fn index_after(&self, last: Option<Gtid>) -> Result<usize, &'static str> {
         let next = match last {
             None => 0,
             Some(last) if self.last().is_none_or(|here| here.number < last.number) => {
@@ -133,7 +133,7 @@ impl Mysqld {
     }
 
     /// Returns the position that a starting receiver requests.
-    pub(super) fn wanted_after(&self) -> Option<Gtid> {
+    pub(super) fn requested_position(&self) -> Option<Gtid> {
         self.relay.back().map(|tx| tx.gtid).or(self.slave_pos)
     }
 
@@ -152,13 +152,13 @@ impl Mysqld {
 
 impl World {
     /// A set as this node's agent sees it.
-    pub(crate) fn shown(&self, at: usize, set: &GtidSet) -> GtidSet {
+    pub(crate) fn visible_set(&self, at: usize, set: &GtidSet) -> GtidSet {
         let node = &self.nodes[at];
         if !node.mysqld.is_mariadb {
             return set.clone();
         }
         let config = node.record.as_ref().and_then(|record| record.config.as_ref());
-        shown(set, config.map(|config| config.cluster))
+        visible_set(set, config.map(|config| config.cluster))
     }
 
     /// Returns whether the server has applied the set, as the agent's wait decides that.
@@ -170,7 +170,7 @@ impl World {
         // MASTER_GTID_WAIT counts only replicated transactions.
         let replicated = last_of(&server.in_binlog.without_uuid(&server.uuid));
         let reached = |last: &Position| replicated.is_some_and(|here| here.number >= last.number);
-        self.shown(at, &server.in_binlog).contains_set(set)
+        self.visible_set(at, &server.in_binlog).contains_set(set)
             || xenon_gtid::mariadb::last_of_domains(set).iter().all(reached)
     }
 
@@ -178,12 +178,12 @@ impl World {
     pub(super) fn as_mariadb(&self, at: usize, state: ServerState) -> ServerState {
         let server = &self.nodes[at].mysqld;
         let replication = state.replication.map(|mut replication| {
-            replication.retrieved = self.shown(at, &server.received());
+            replication.retrieved = self.visible_set(at, &server.received());
             replication
         });
         let mut state = ServerState {
             // The set includes commits that wait for an acknowledgement.
-            executed: self.shown(at, &server.in_binlog),
+            executed: self.visible_set(at, &server.in_binlog),
             purged: GtidSet::new(),
             super_read_only: state.read_only,
             replication,
@@ -222,7 +222,7 @@ impl World {
     }
 
     /// L3: writes a no-op statement as the term's first transaction, or again if no acknowledgement is known.
-    pub(crate) fn write_mariadb_marker(&mut self, at: usize, term: Term, late: bool) -> Turn {
+    pub(crate) fn write_mariadb_marker(&mut self, at: usize, term: Term, late: bool) -> StatementState {
         let written = self.nodes[at].operation.as_ref().and_then(|operation| operation.marker);
         let gtid = match written {
             Some(gtid) => gtid,
@@ -231,18 +231,22 @@ impl World {
                 let last = server.last().map_or(0, |last| last.number);
                 let number = match term_of(last) {
                     later if later > term => {
-                        return Turn::Failed(format!("the binary log is in term {later} already"));
+                        return StatementState::Failed(format!("the binary log is in term {later} already"));
                     }
                     same if same == term => {
                         if server.read_only && self.unacknowledged_marker(at).is_none() {
-                            return Turn::Ended(StepOutcome::Done(None));
+                            return StatementState::Ended(StepOutcome::Done(None));
                         }
                         last + 1
                     }
                     _ => first_number(term),
                 };
                 if server.disk_full {
-                    return if late { Turn::Failed("the disk is full".to_owned()) } else { Turn::Waits };
+                    return if late {
+                        StatementState::Failed("the disk is full".to_owned())
+                    } else {
+                        StatementState::Waits
+                    };
                 }
                 let gtid = Gtid::untagged(server.uuid, number);
                 let server = &mut self.nodes[at].mysqld;
@@ -261,24 +265,24 @@ impl World {
                     agent.acknowledged_marker = term;
                 }
                 self.history.marker_acknowledged(term);
-                Turn::Ended(StepOutcome::Done(None))
+                StatementState::Ended(StepOutcome::Done(None))
             }
-            (false, true) => Turn::Failed("nobody acknowledged the marker in time".to_owned()),
-            (false, false) => Turn::Waits,
+            (false, true) => StatementState::Failed("nobody acknowledged the marker in time".to_owned()),
+            (false, false) => StatementState::Waits,
         }
     }
 }
 
 impl World {
     /// Kills an abandoned marker before a new operation. That commits it locally, unless an earlier commit is waiting.
-    pub(crate) fn give_marker_up(&mut self, at: usize) {
+    pub(crate) fn kill_abandoned_marker(&mut self, at: usize) {
         let server = &self.nodes[at].mysqld;
         let is_first = server
             .waiting
             .front()
             .is_some_and(|first| first.waiter == Waiter::Marker && first.index == server.committed);
         if server.is_mariadb
-            && server.works()
+            && server.makes_progress()
             && is_first
             && self.setup.mutant != Some(Mutant::MarkerWaitsForEver)
         {
@@ -293,7 +297,7 @@ impl World {
 }
 
 /// F2: classifies transactions. Each also stands for the unused numbers since its server's previous one.
-pub(crate) fn judge(server: &Mysqld, wanted: &GtidSet) -> Judged {
+pub(crate) fn classify(server: &Mysqld, wanted: &GtidSet) -> Judged {
     let (mut judged, mut before) = (Judged::default(), BTreeMap::new());
     for (index, tx) in server.binlog.iter().enumerate() {
         let last = before.insert(tx.gtid.uuid, tx.gtid.number).unwrap_or(0);
@@ -308,7 +312,7 @@ pub(crate) fn judge(server: &Mysqld, wanted: &GtidSet) -> Judged {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mysqld::NOTHING;
+    use crate::mysqld::NO_ROWS;
 
     fn server() -> Mysqld {
         let mut server = Mysqld::new(server_uuid(0));
@@ -318,7 +322,7 @@ mod tests {
 
     fn write(server: &mut Mysqld, at: usize, number: u64) {
         let gtid = Gtid::untagged(server_uuid(at), number);
-        server.binlog.push(Tx { gtid, content: NOTHING, term: 0 });
+        server.binlog.push(Tx { gtid, content: NO_ROWS, term: 0 });
         server.in_binlog.insert(gtid);
     }
 
@@ -338,7 +342,7 @@ mod tests {
         write(&mut server, 0, 7);
         write(&mut server, 1, first_number(2));
         let markers = Uuid::from_bytes([9; 16]);
-        let seen = shown(&server.in_binlog, Some(markers));
+        let seen = visible_set(&server.in_binlog, Some(markers));
         assert!(seen.contains(&Gtid::untagged(server_uuid(0), 3)));
         assert_eq!(seen.last_number(&markers), Some(2));
     }
@@ -348,12 +352,12 @@ mod tests {
         let mut server = server();
         (1..=3).for_each(|number| write(&mut server, 0, number));
         let gtid = |number| Some(Gtid::untagged(server_uuid(0), number));
-        assert_eq!(server.place_after(gtid(2)), Ok(2));
-        assert_eq!(server.place_after(None), Ok(0));
+        assert_eq!(server.index_after(gtid(2)), Ok(2));
+        assert_eq!(server.index_after(None), Ok(0));
         server.purged_until = 2;
-        assert!(server.place_after(gtid(1)).is_err_and(|why| why.contains("purged")));
-        assert!(server.place_after(gtid(4)).is_err_and(xenon_plan::is_ahead_of_source));
+        assert!(server.index_after(gtid(1)).is_err_and(|why| why.contains("purged")));
+        assert!(server.index_after(gtid(4)).is_err_and(xenon_plan::is_ahead_of_source));
         write(&mut server, 1, 5);
-        assert!(server.place_after(gtid(4)).is_err_and(|why| why.contains("diverged")));
+        assert!(server.index_after(gtid(4)).is_err_and(|why| why.contains("diverged")));
     }
 }

@@ -1,12 +1,12 @@
 //! A simulated mysqld with the behaviour that matters to the protocol. sim/README.md lists the omissions.
 
 pub(crate) mod commit;
-pub(crate) mod life;
+pub(crate) mod lifecycle;
 pub(crate) mod link;
 pub(crate) mod mariadb;
+pub(crate) mod observation;
 pub(crate) mod pool;
-pub(crate) mod receive;
-pub(crate) mod show;
+pub(crate) mod replica;
 
 use crate::world::queue::Us;
 use pool::Pooled;
@@ -30,7 +30,7 @@ pub(crate) struct Tx {
 }
 
 /// The content of a transaction that changes no rows (F2): FLUSH, or an empty one in its place.
-pub(crate) const NOTHING: u64 = 0;
+pub(crate) const NO_ROWS: u64 = 0;
 /// The bit in the content of every marker. The rest names the node that wrote it, so two nodes' markers of one term are
 /// two transactions (I4).
 pub(crate) const MARKER: u64 = 1 << 62;
@@ -38,7 +38,7 @@ pub(crate) const MARKER: u64 = 1 << 62;
 impl Tx {
     /// The transaction changes no rows.
     pub(crate) fn is_empty(&self) -> bool {
-        self.content == NOTHING || self.content & MARKER != 0
+        self.content == NO_ROWS || self.content & MARKER != 0
     }
 }
 
@@ -162,7 +162,7 @@ pub(crate) struct Mysqld {
     /// `wait_no_replica` is off, so commits do not wait while too few replicas are connected.
     pub(crate) only_while_connected: bool,
     /// Commits are asynchronous until a replica has caught up.
-    pub(crate) gave_up_waiting: bool,
+    pub(crate) fell_back_to_async: bool,
     /// `offline_mode`.
     pub(crate) offline: bool,
     pub(crate) group_commit: GroupCommit,
@@ -262,7 +262,7 @@ impl Mysqld {
             source_on: false,
             wait_for: 1,
             only_while_connected: false,
-            gave_up_waiting: false,
+            fell_back_to_async: false,
             offline: false,
             group_commit: OPERATORS_GROUP_COMMIT,
             commits_held_until: 0,
@@ -332,7 +332,7 @@ impl Mysqld {
     }
 
     /// Returns whether the server's threads make progress.
-    pub(crate) fn works(&self) -> bool {
+    pub(crate) fn makes_progress(&self) -> bool {
         matches!(self.process, Process::Running | Process::Ending) && !self.hung
     }
 
@@ -342,7 +342,7 @@ impl Mysqld {
     }
 
     /// Returns whether the server accepts its agent's statements.
-    pub(crate) fn lets_agent_in(&self) -> bool {
+    pub(crate) fn accepts_agent(&self) -> bool {
         self.answers() && !self.denies_agent
     }
 
@@ -369,14 +369,14 @@ impl Mysqld {
     }
 
     /// Returns whether disabling semi-sync would release a client's commit.
-    pub(crate) fn has_clients_commits_under_way(&self) -> bool {
+    pub(crate) fn has_pending_client_commits(&self) -> bool {
         self.waiting.iter().any(|waiting| matches!(waiting.waiter, Waiter::Client { .. } | Waiter::Nobody))
     }
 
     /// Returns whether a commit or statement blocks `super_read_only`. The agent's marker does so only on MariaDB
     /// (checked against MySQL 9.7.4).
-    pub(crate) fn has_writes_under_way(&self) -> bool {
+    pub(crate) fn has_pending_writes(&self) -> bool {
         let holds = |waiting: &Waiting| self.is_mariadb || waiting.waiter != Waiter::Marker;
-        self.is_written_to() || self.waiting.iter().any(holds)
+        self.has_long_write() || self.waiting.iter().any(holds)
     }
 }

@@ -25,7 +25,7 @@ impl World {
         let server = &mut self.nodes[at].mysqld;
         if server.takes_writes() && server.answers() && server.pooled == Some(Pooled::Idle) {
             server.pooled = Some(Pooled::Writes { huge });
-            self.tell(at, "client", || "begins a long statement".to_owned());
+            self.log_event(at, "client", || "begins a long statement".to_owned());
         }
     }
 
@@ -54,20 +54,20 @@ impl World {
 
 impl Mysqld {
     /// Connects the pooled client if the server is writable.
-    pub(crate) fn let_pool_in(&mut self) {
+    pub(crate) fn connect_pool(&mut self) {
         if self.takes_writes() {
             self.pooled.get_or_insert(Pooled::Idle);
         }
     }
 
     /// A long statement or its rollback is under way: `super_read_only` waits for it.
-    pub(super) fn is_written_to(&self) -> bool {
+    pub(super) fn has_long_write(&self) -> bool {
         matches!(self.pooled, Some(Pooled::Writes { .. } | Pooled::RollsBack))
     }
 
     /// T1: returns the process list.
     pub(crate) fn work(&self) -> Vec<Work> {
         let work = Work { statement: "UPDATE all of it".to_owned(), seconds: 60, ..Work::default() };
-        self.is_written_to().then_some(work).into_iter().collect()
+        self.has_long_write().then_some(work).into_iter().collect()
     }
 }

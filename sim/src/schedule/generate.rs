@@ -1,7 +1,7 @@
 //! Generates a schedule from a seed. Each seed uses only a few kinds of fault, which explores more than injecting all
 //! kinds in every run.
 
-use super::{Entry, Fault, Schedule, Traffic, Wanted};
+use super::{Constraints, Entry, Fault, Schedule, Traffic};
 use crate::rng::Rng;
 use std::sync::LazyLock;
 
@@ -13,10 +13,10 @@ const SERVER_STREAM: u64 = 6;
 const MARIADB_PERCENT: u64 = 40;
 
 /// Generates one fault for a cluster of the given size.
-type Maker = fn(&mut Rng, usize) -> Fault;
+type Generator = fn(&mut Rng, usize) -> Fault;
 
 /// The kinds of fault, each with a weight.
-const KINDS: &[(u64, Maker)] = &[
+const KINDS: &[(u64, Generator)] = &[
     (6, |rng, nodes| Fault::AgentKill { node: rng.index(nodes), for_ms: short(rng) }),
     (3, |rng, nodes| Fault::AgentRestart { node: rng.index(nodes), for_ms: short(rng) }),
     (3, |rng, nodes| Fault::AgentKillAtSave {
@@ -62,7 +62,7 @@ const KINDS: &[(u64, Maker)] = &[
 ];
 
 /// The kinds of fault for runs that focus on membership changes.
-const CHANGES: &[(u64, Maker)] = &[
+const CHANGES: &[(u64, Generator)] = &[
     (6, |rng, nodes| Fault::Add { node: rng.index(nodes) }),
     (6, |rng, nodes| Fault::Remove { node: rng.index(nodes) }),
     (3, |rng, nodes| Fault::HandOver { target: rng.percent(50).then(|| rng.index(nodes)) }),
@@ -74,7 +74,7 @@ const CHANGES: &[(u64, Maker)] = &[
 ];
 
 /// The schedule of this seed: of three or five nodes, sometimes another number, and perhaps a spare.
-pub(crate) fn schedule(seed: u64, wanted: Wanted) -> Schedule {
+pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     let mut rng = Rng::of(seed, STREAM);
     let nodes = wanted.nodes.unwrap_or_else(|| [3, 3, 3, 3, 5, 5, 5, 4, 2, 2, 1][rng.index(11)]);
     let mariadb = wanted.mariadb.unwrap_or_else(|| Rng::of(seed, SERVER_STREAM).percent(MARIADB_PERCENT));
@@ -92,14 +92,14 @@ fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
     let wanted = rng.between(2, 8);
     // Some runs change members constantly, because the risks show only when changes overlap.
     let of = if rng.percent(12) { CHANGES } else { KINDS };
-    let kinds: Vec<Maker> = (0..wanted).map(|_| kind(rng, of)).collect();
+    let kinds: Vec<Generator> = (0..wanted).map(|_| kind(rng, of)).collect();
     let count = rng.between(1, length_ms / 1_200);
     let mut entries: Vec<Entry> = (0..count)
         .map(|_| {
-            let maker = kinds.get(rng.index(kinds.len())).copied().unwrap_or(split);
+            let generator = kinds.get(rng.index(kinds.len())).copied().unwrap_or(split);
             // A few faults hit while the cluster forms.
             let from_ms = if rng.percent(5) { 0 } else { 3_000 };
-            Entry { at_ms: rng.between(from_ms, length_ms), fault: maker(rng, nodes + spares) }
+            Entry { at_ms: rng.between(from_ms, length_ms), fault: generator(rng, nodes + spares) }
         })
         .collect();
     // Faults that are close together find more bugs.
@@ -117,7 +117,7 @@ fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
 pub(crate) fn kinds() -> &'static [String] {
     static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
         let mut rng = Rng::new(0);
-        KINDS.iter().map(|(_, maker)| maker(&mut rng, 2).kind()).collect()
+        KINDS.iter().map(|(_, generator)| generator(&mut rng, 2).kind()).collect()
     });
     &NAMES
 }
@@ -125,17 +125,17 @@ pub(crate) fn kinds() -> &'static [String] {
 /// Generates a fault of this kind. A single-node fault targets `node`.
 pub(crate) fn aimed(kind: &str, node: usize, nodes: usize, rng: &mut Rng) -> Option<Fault> {
     let at = kinds().iter().position(|known| known == kind)?;
-    let (_, maker) = KINDS.get(at)?;
-    let faults = (0..nodes * 16).map(|_| maker(rng, nodes));
+    let (_, generator) = KINDS.get(at)?;
+    let faults = (0..nodes * 16).map(|_| generator(rng, nodes));
     faults.into_iter().find(|fault| fault.node().is_none_or(|about| about == node))
 }
 
-fn kind(rng: &mut Rng, of: &[(u64, Maker)]) -> Maker {
+fn kind(rng: &mut Rng, of: &[(u64, Generator)]) -> Generator {
     let sum = of.iter().map(|(weight, _)| weight).sum();
     let mut at = rng.below(sum);
-    for (weight, maker) in of {
+    for (weight, generator) in of {
         if at < *weight {
-            return *maker;
+            return *generator;
         }
         at -= weight;
     }

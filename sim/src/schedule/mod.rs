@@ -29,7 +29,7 @@ pub struct Schedule {
 
 /// Constraints on generated schedules. With `None`, the seed decides.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Wanted {
+pub struct Constraints {
     /// Number of voters.
     pub nodes: Option<usize>,
     /// MariaDB servers, or MySQL servers.

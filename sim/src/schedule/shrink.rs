@@ -1,7 +1,7 @@
 //! The shortest schedule that still breaks the same invariant.
 
 use super::Schedule;
-use crate::run::{Subject, View, run};
+use crate::run::{LogOptions, Subject, run};
 
 /// Removes entries, in ever smaller chunks, and shortens the run while it still violates the same invariant.
 pub fn shrink(schedule: &Schedule, subject: Subject) -> Schedule {
@@ -20,7 +20,7 @@ pub fn shrink(schedule: &Schedule, subject: Subject) -> Schedule {
 }
 
 fn broken(schedule: &Schedule, subject: Subject) -> Option<&'static str> {
-    run(schedule, subject, View::default()).violation.map(|violation| violation.invariant)
+    run(schedule, subject, LogOptions::default()).violation.map(|violation| violation.invariant)
 }
 
 fn drop_entries(best: &mut Schedule, fails: &impl Fn(&Schedule) -> bool) {

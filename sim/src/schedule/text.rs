@@ -100,14 +100,14 @@ impl fmt::Display for Fault {
 }
 
 /// A tokenizer for one line.
-struct Words<'a> {
+struct Tokens<'a> {
     line: &'a str,
     rest: std::str::SplitWhitespace<'a>,
 }
 
-impl<'a> Words<'a> {
-    fn of(line: &'a str) -> Words<'a> {
-        Words { line, rest: line.split_whitespace() }
+impl<'a> Tokens<'a> {
+    fn of(line: &'a str) -> Tokens<'a> {
+        Tokens { line, rest: line.split_whitespace() }
     }
 
     fn word(&mut self) -> Result<&'a str, String> {
@@ -144,7 +144,7 @@ impl std::str::FromStr for Schedule {
 
     fn from_str(text: &str) -> Result<Schedule, String> {
         let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-        let mut head = Words::of(lines.next().ok_or("the schedule is empty")?);
+        let mut head = Tokens::of(lines.next().ok_or("the schedule is empty")?);
         let mut schedule = Schedule {
             seed: 0,
             nodes: 0,
@@ -175,80 +175,80 @@ impl std::str::FromStr for Schedule {
 }
 
 fn entry(line: &str) -> Result<Entry, String> {
-    let mut words = Words::of(line);
-    let at_ms = words.number()?;
-    Ok(Entry { at_ms, fault: fault_of(&mut words)? })
+    let mut tokens = Tokens::of(line);
+    let at_ms = tokens.number()?;
+    Ok(Entry { at_ms, fault: fault_of(&mut tokens)? })
 }
 
 /// Parses a fault, which is a line of a schedule without its time.
-pub(crate) fn fault(words: &str) -> Result<Fault, String> {
-    fault_of(&mut Words::of(words))
+pub(crate) fn fault(tokens: &str) -> Result<Fault, String> {
+    fault_of(&mut Tokens::of(tokens))
 }
 
-fn fault_of(words: &mut Words<'_>) -> Result<Fault, String> {
+fn fault_of(tokens: &mut Tokens<'_>) -> Result<Fault, String> {
     use Fault as F;
-    let fault = match words.word()? {
-        "agent-kill" => F::AgentKill { node: words.node()?, for_ms: words.number()? },
-        "agent-restart" => F::AgentRestart { node: words.node()?, for_ms: words.number()? },
+    let fault = match tokens.word()? {
+        "agent-kill" => F::AgentKill { node: tokens.node()?, for_ms: tokens.number()? },
+        "agent-restart" => F::AgentRestart { node: tokens.node()?, for_ms: tokens.number()? },
         "agent-kill-at-save" => F::AgentKillAtSave {
-            node: words.node()?,
-            landed: words.word()? == "after",
-            for_ms: words.number()?,
+            node: tokens.node()?,
+            landed: tokens.word()? == "after",
+            for_ms: tokens.number()?,
         },
-        "agent-hang" => F::AgentHang { node: words.node()?, for_ms: words.number()? },
-        "server-kill" => F::ServerKill { node: words.node()? },
-        "server-hang" => F::ServerHang { node: words.node()?, for_ms: words.number()? },
-        "server-stop" => F::ServerStop { node: words.node()? },
-        "flush" => F::Flush { node: words.node()? },
-        "server-slow" => F::ServerSlow { node: words.node()?, for_ms: words.number()? },
-        "applier-broken" => F::ApplierBroken { node: words.node()?, for_ms: words.number()? },
-        "applier-slow" => F::ApplierSlow { node: words.node()?, for_ms: words.number()? },
-        "power-loss" => F::PowerLoss { node: words.node()?, for_ms: words.number()? },
+        "agent-hang" => F::AgentHang { node: tokens.node()?, for_ms: tokens.number()? },
+        "server-kill" => F::ServerKill { node: tokens.node()? },
+        "server-hang" => F::ServerHang { node: tokens.node()?, for_ms: tokens.number()? },
+        "server-stop" => F::ServerStop { node: tokens.node()? },
+        "flush" => F::Flush { node: tokens.node()? },
+        "server-slow" => F::ServerSlow { node: tokens.node()?, for_ms: tokens.number()? },
+        "applier-broken" => F::ApplierBroken { node: tokens.node()?, for_ms: tokens.number()? },
+        "applier-slow" => F::ApplierSlow { node: tokens.node()?, for_ms: tokens.number()? },
+        "power-loss" => F::PowerLoss { node: tokens.node()?, for_ms: tokens.number()? },
         "cut" => F::Cut {
-            from: words.node()?,
-            to: words.node()?,
-            traffic: words.traffic()?,
-            for_ms: words.number()?,
+            from: tokens.node()?,
+            to: tokens.node()?,
+            traffic: tokens.traffic()?,
+            for_ms: tokens.number()?,
         },
         "split" => {
-            let names = words.word()?;
+            let names = tokens.word()?;
             let mut nodes = names.split('+').map(|name| node_of(name).filter(|node| *node < 32));
             let group = nodes
                 .try_fold(0, |bits, node| Some(bits | 1 << node?))
-                .ok_or_else(|| format!("{names:?} in {:?} is no group of nodes", words.line))?;
-            F::Split { group, traffic: words.traffic()?, for_ms: words.number()? }
+                .ok_or_else(|| format!("{names:?} in {:?} is no group of nodes", tokens.line))?;
+            F::Split { group, traffic: tokens.traffic()?, for_ms: tokens.number()? }
         }
-        "loss" => F::Loss { percent: words.number()?, for_ms: words.number()? },
-        "delay" => F::Delay { up_to_ms: words.number()?, for_ms: words.number()? },
-        "lag" => F::Lag { up_to_ms: words.number()?, for_ms: words.number()? },
-        "repeat" => F::Repeat { percent: words.number()?, for_ms: words.number()? },
-        "lost-acks" => F::LostAcks { percent: words.number()?, for_ms: words.number()? },
-        "saves-fail" => F::SavesFail { node: words.node()?, for_ms: words.number()? },
-        "saves-stall" => F::SavesStall { node: words.node()?, for_ms: words.number()? },
-        "disk-full" => F::DiskFull { node: words.node()?, for_ms: words.number()? },
-        "agent-denied" => F::AgentDenied { node: words.node()?, for_ms: words.number()? },
-        "connections-full" => F::ConnectionsFull { node: words.node()?, for_ms: words.number()? },
-        "long-statement" => F::LongStatement { node: words.node()?, for_ms: words.number()? },
-        "huge-statement" => F::HugeStatement { node: words.node()?, for_ms: words.number()? },
-        "drop-relay-logs" => F::DropRelayLogs { node: words.node()? },
+        "loss" => F::Loss { percent: tokens.number()?, for_ms: tokens.number()? },
+        "delay" => F::Delay { up_to_ms: tokens.number()?, for_ms: tokens.number()? },
+        "lag" => F::Lag { up_to_ms: tokens.number()?, for_ms: tokens.number()? },
+        "repeat" => F::Repeat { percent: tokens.number()?, for_ms: tokens.number()? },
+        "lost-acks" => F::LostAcks { percent: tokens.number()?, for_ms: tokens.number()? },
+        "saves-fail" => F::SavesFail { node: tokens.node()?, for_ms: tokens.number()? },
+        "saves-stall" => F::SavesStall { node: tokens.node()?, for_ms: tokens.number()? },
+        "disk-full" => F::DiskFull { node: tokens.node()?, for_ms: tokens.number()? },
+        "agent-denied" => F::AgentDenied { node: tokens.node()?, for_ms: tokens.number()? },
+        "connections-full" => F::ConnectionsFull { node: tokens.node()?, for_ms: tokens.number()? },
+        "long-statement" => F::LongStatement { node: tokens.node()?, for_ms: tokens.number()? },
+        "huge-statement" => F::HugeStatement { node: tokens.node()?, for_ms: tokens.number()? },
+        "drop-relay-logs" => F::DropRelayLogs { node: tokens.node()? },
         "leader-lost" => F::LeaderLost,
-        "host-lost" => F::HostLost { node: words.node()? },
-        "relax-sync" => F::RelaxSync { node: words.node()? },
-        "errant-write" => F::ErrantWrite { node: words.node()? },
-        "skip-errors" => F::SkipErrors { node: words.node()?, for_ms: words.number()? },
-        "pause" => F::Pause { for_ms: words.number()? },
-        "maintenance" => F::Maintenance { node: words.node()?, for_ms: words.number()? },
+        "host-lost" => F::HostLost { node: tokens.node()? },
+        "relax-sync" => F::RelaxSync { node: tokens.node()? },
+        "errant-write" => F::ErrantWrite { node: tokens.node()? },
+        "skip-errors" => F::SkipErrors { node: tokens.node()?, for_ms: tokens.number()? },
+        "pause" => F::Pause { for_ms: tokens.number()? },
+        "maintenance" => F::Maintenance { node: tokens.node()?, for_ms: tokens.number()? },
         "prefer" => F::Prefer {
-            node: words.node()?,
-            priority: u32::try_from(words.number()?).map_err(|error| error.to_string())?,
+            node: tokens.node()?,
+            priority: u32::try_from(tokens.number()?).map_err(|error| error.to_string())?,
         },
-        "handover" => F::HandOver { target: node_of(words.word()?) },
-        "switchover" => F::Switchover { target: node_of(words.word()?), in_ms: words.number()? },
-        "rebuild" => F::Rebuild { node: words.node()? },
-        "add" => F::Add { node: words.node()? },
-        "remove" => F::Remove { node: words.node()? },
-        "disable" => F::Disable { node: words.node()?, for_ms: words.number()? },
-        word => return Err(format!("{word:?} in {:?} is no fault", words.line)),
+        "handover" => F::HandOver { target: node_of(tokens.word()?) },
+        "switchover" => F::Switchover { target: node_of(tokens.word()?), in_ms: tokens.number()? },
+        "rebuild" => F::Rebuild { node: tokens.node()? },
+        "add" => F::Add { node: tokens.node()? },
+        "remove" => F::Remove { node: tokens.node()? },
+        "disable" => F::Disable { node: tokens.node()?, for_ms: tokens.number()? },
+        word => return Err(format!("{word:?} in {:?} is no fault", tokens.line)),
     };
     Ok(fault)
 }
@@ -256,18 +256,18 @@ fn fault_of(words: &mut Words<'_>) -> Result<Fault, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schedule::{Wanted, generate};
+    use crate::schedule::{Constraints, generate};
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn text_round_trips() {
         for seed in 0..300 {
-            let schedule = generate::schedule(seed, Wanted::default());
+            let schedule = generate::schedule(seed, Constraints::default());
             assert_eq!(schedule.to_string().parse::<Schedule>(), Ok(schedule));
         }
     }
 
     #[test]
-    fn a_mistake_is_named() {
+    fn reports_parse_errors() {
         let error = "seed 1 nodes 3 spares 0 length 9\n5 cut n1 n0 all 7".parse::<Schedule>().unwrap_err();
         assert_eq!(error, "\"n0\" in \"5 cut n1 n0 all 7\" is no node");
     }

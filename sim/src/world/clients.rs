@@ -1,15 +1,15 @@
 //! Simulated applications. Each writes one transaction at a time to any server that accepts it.
 
 use super::World;
-use super::queue::{Happening, MS, SECOND, Us};
+use super::queue::{Event, MS, SECOND, Us};
 use crate::mysqld::commit::Write;
 use crate::mysqld::{OPERATORS_GROUP_COMMIT, Tx};
 use crate::schedule::Fault;
 
 /// The time after which a client stops waiting and retries. Its commit keeps waiting.
-const PATIENCE: Us = 4 * SECOND;
+const TIMEOUT: Us = 4 * SECOND;
 /// The timeout of eager clients (see `Setup`).
-const RESTLESS_PATIENCE: Us = 300 * MS;
+const EAGER_TIMEOUT: Us = 300 * MS;
 
 /// One application session.
 #[derive(Debug, Default)]
@@ -27,17 +27,17 @@ impl World {
             return;
         }
         if self.clients[client].waiting && self.awaits_release() {
-            return self.plan(SECOND, Happening::Client { client, turn });
+            return self.enqueue(SECOND, Event::Client { client, turn });
         }
         let turn = turn + 1;
         self.clients[client] = Client { turn, waiting: true };
-        let Some(at) = self.where_to() else { return self.next_turn(client, 50 * MS) };
+        let Some(at) = self.choose_server() else { return self.next_turn(client, 50 * MS) };
         match self.write(at, client, turn) {
             Write::Refused => self.next_turn(client, 30 * MS),
             Write::UnderWay if !self.clients[client].waiting => {}
             Write::Silence | Write::UnderWay => {
-                let patience = if self.setup.restless { RESTLESS_PATIENCE } else { PATIENCE };
-                self.plan(patience, Happening::Client { client, turn });
+                let timeout = if self.setup.eager_clients { EAGER_TIMEOUT } else { TIMEOUT };
+                self.enqueue(timeout, Event::Client { client, turn });
             }
         }
     }
@@ -49,8 +49,8 @@ impl World {
     }
 
     /// Chooses a server: usually the holder of the service address, and sometimes a random node.
-    fn where_to(&mut self) -> Option<usize> {
-        if self.setup.restless {
+    fn choose_server(&mut self) -> Option<usize> {
+        if self.setup.eager_clients {
             let open: Vec<usize> =
                 (0..self.nodes.len()).filter(|at| self.nodes[*at].mysqld.takes_writes()).collect();
             return open.get(self.rng.index(open.len())).copied();
@@ -70,11 +70,11 @@ impl World {
         state.waiting = false;
         let turn = state.turn;
         let pause = self.rng.between(pause / 2, pause * 3);
-        self.plan(pause, Happening::Client { client, turn });
+        self.enqueue(pause, Event::Client { client, turn });
     }
 
     /// Records an acknowledged commit. It must never be lost, even if its client has timed out.
-    pub(crate) fn told_ok(&mut self, at: usize, client: usize, turn: u64, tx: &Tx) {
+    pub(crate) fn acknowledge_to_client(&mut self, at: usize, client: usize, turn: u64, tx: &Tx) {
         self.check_ok(at, tx);
         if self.clients[client].turn == turn && self.clients[client].waiting {
             // The model charges the delay of flow control to the client after its commit.

@@ -1,11 +1,11 @@
 //! Starts and ends each kind of fault.
 
 use super::World;
-use super::queue::{Happening, MS, SECOND, Us};
+use super::queue::{Event, MS, SECOND, Us};
 use crate::schedule::{Fault, Traffic};
 
 /// The time that an agent gets to recover from a fault before I5 applies again.
-const COMES_TO_ITSELF: Us = 3 * SECOND;
+const RECOVERY_GRACE: Us = 3 * SECOND;
 
 impl Traffic {
     pub(crate) fn agents(self) -> bool {
@@ -20,11 +20,11 @@ impl Traffic {
 impl World {
     pub(crate) fn begin_fault(&mut self, index: usize) {
         let Some(fault) = self.schedule.entries.get(index).map(|entry| entry.fault) else { return };
-        if self.healed.is_some() || !self.is_about_these_nodes(fault) {
+        if self.healed.is_some() || !self.targets_existing_nodes(fault) {
             return;
         }
-        self.log.tell(self.now, "-", "fault", || fault.to_string());
-        self.note_met(&fault.kind(), fault.node());
+        self.log.write(self.now, "-", "fault", || fault.to_string());
+        self.record_fault(&fault.kind(), fault.node());
         use Fault as F;
         match fault {
             F::AgentKill { node, for_ms } => {
@@ -62,11 +62,11 @@ impl World {
             F::LostAcks { percent, .. } => self.network.lost_acks_percent = percent,
             F::SavesFail { node, for_ms } => {
                 self.disturb(node, for_ms);
-                self.nodes[node].saves.fail = true;
+                self.nodes[node].state_disk.fail = true;
             }
             F::SavesStall { node, for_ms } => {
                 self.disturb(node, for_ms);
-                self.nodes[node].saves.stall = true;
+                self.nodes[node].state_disk.stall = true;
             }
             F::DiskFull { node, .. } => self.nodes[node].mysqld.disk_full = true,
             F::AgentDenied { node, .. } => self.nodes[node].mysqld.denies_agent = true,
@@ -106,10 +106,10 @@ impl World {
 
     pub(crate) fn end_fault(&mut self, index: usize) {
         let Some(fault) = self.schedule.entries.get(index).map(|entry| entry.fault) else { return };
-        if self.healed.is_some() || !self.is_about_these_nodes(fault) {
+        if self.healed.is_some() || !self.targets_existing_nodes(fault) {
             return;
         }
-        self.log.tell(self.now, "-", "over", || fault.to_string());
+        self.log.write(self.now, "-", "over", || fault.to_string());
         use Fault as F;
         match fault {
             F::AgentHang { node, .. } => self.hang_agent(node, false),
@@ -129,11 +129,11 @@ impl World {
             F::Repeat { .. } => self.network.repeat_percent = 0,
             F::LostAcks { .. } => self.network.lost_acks_percent = 0,
             F::SavesFail { node, .. } => {
-                self.nodes[node].saves.fail = false;
+                self.nodes[node].state_disk.fail = false;
                 self.write_notes(node);
             }
             F::SavesStall { node, .. } => {
-                self.nodes[node].saves.stall = false;
+                self.nodes[node].state_disk.stall = false;
                 self.write_notes(node);
             }
             F::DiskFull { node, .. } => self.fill_disk(node, false),
@@ -147,7 +147,7 @@ impl World {
     }
 
     /// A shrunk or handwritten schedule may name nodes that do not exist.
-    fn is_about_these_nodes(&self, fault: Fault) -> bool {
+    fn targets_existing_nodes(&self, fault: Fault) -> bool {
         use Fault as F;
         let count = self.nodes.len();
         match fault {
@@ -158,7 +158,7 @@ impl World {
     }
 
     pub(crate) fn disturb(&mut self, at: usize, for_ms: u64) {
-        let until = self.now + for_ms * MS + COMES_TO_ITSELF;
+        let until = self.now + for_ms * MS + RECOVERY_GRACE;
         let node = &mut self.nodes[at];
         node.disturbed_until = node.disturbed_until.max(until);
     }
@@ -187,7 +187,7 @@ impl World {
         if !self.nodes[at].host_up {
             return;
         }
-        self.tell(at, "host", || "loses power".to_owned());
+        self.log_event(at, "host", || "loses power".to_owned());
         self.drop_agent(at);
         self.lose_power(at);
     }
@@ -214,19 +214,19 @@ impl World {
             return;
         }
         self.nodes[at].host_up = true;
-        self.tell(at, "host", || "has power again".to_owned());
+        self.log_event(at, "host", || "has power again".to_owned());
         let boots = self.rng.between(200 * MS, 2 * SECOND);
-        self.plan(boots, Happening::AgentStarts { at });
+        self.enqueue(boots, Event::AgentStarts { at });
     }
 
     /// Ends every fault except lost hosts and stray rows. A pause or a disabled node is left for the operator to find.
     pub(crate) fn heal(&mut self) {
         self.healed = Some(self.now);
-        self.log.tell(self.now, "-", "heal", || "every fault ends".to_owned());
+        self.log.write(self.now, "-", "heal", || "every fault ends".to_owned());
         self.network.heal();
         for at in 0..self.nodes.len() {
             let node = &mut self.nodes[at];
-            node.saves = super::Saves::default();
+            node.state_disk = super::DiskFaults::default();
             node.kill_at_save = None;
             node.skips_errors = false;
             node.mysqld.slow = false;
@@ -242,6 +242,6 @@ impl World {
             self.restore_power(at);
         }
         self.awaits_primary = Some(self.history.acknowledged_count());
-        self.plan(SECOND, Happening::Inspect);
+        self.enqueue(SECOND, Event::Inspect);
     }
 }

@@ -1,14 +1,14 @@
 //! The state of a run: nodes, networks, clients and virtual time.
 
 pub(crate) mod clients;
+pub(crate) mod coverage;
 pub(crate) mod faults;
 pub(crate) mod network;
 pub(crate) mod operator;
 pub(crate) mod queue;
 mod remedies;
-pub(crate) mod situation;
 
-use crate::driver::{Agent, Dead, Folders, Operation, Waits};
+use crate::driver::{Agent, Operation, RebuildFiles, ReplyTo, RewindState};
 use crate::invariants::History;
 use crate::log::Log;
 use crate::mutants::Mutant;
@@ -18,9 +18,9 @@ use crate::mysqld::mariadb;
 use crate::rng::Rng;
 use crate::schedule::{Schedule, text};
 use clients::Client;
+use coverage::Coverage;
 use network::Network;
-use queue::{Happening, MS, Queue, SECOND, Us};
-use situation::Coverage;
+use queue::{Event, MS, Queue, SECOND, Us};
 use std::collections::BTreeMap;
 use std::time::Instant;
 use xenon_api::Reply;
@@ -35,10 +35,10 @@ pub(crate) struct Setup {
     pub(crate) seed: u64,
     pub(crate) rules: Rules,
     pub(crate) mutant: Option<Mutant>,
-    pub(crate) messages_are_told: bool,
+    pub(crate) logs_messages: bool,
     pub(crate) clients: usize,
     /// Clients find any writable server and time out quickly, so an outage shows at once.
-    pub(crate) restless: bool,
+    pub(crate) eager_clients: bool,
     /// The time at which the cluster is formed.
     pub(crate) forms_at_us: Us,
     pub(crate) fence_device: Option<crate::FenceDevice>,
@@ -51,9 +51,9 @@ impl Setup {
             seed,
             rules: Rules::all(),
             mutant: None,
-            messages_are_told: false,
+            logs_messages: false,
             clients: 3,
-            restless: false,
+            eager_clients: false,
             forms_at_us: 2 * SECOND,
             fence_device: None,
         }
@@ -62,7 +62,7 @@ impl Setup {
 
 /// The faults of the disk that holds an agent's state.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Saves {
+pub(crate) struct DiskFaults {
     pub(crate) fail: bool,
     pub(crate) stall: bool,
 }
@@ -91,7 +91,7 @@ pub(crate) struct Node {
     pub(crate) second: Us,
     /// The agent's record, on disk.
     pub(crate) record: Option<Record>,
-    pub(crate) saves: Saves,
+    pub(crate) state_disk: DiskFaults,
     /// The agent is killed at its next save: whether after the record reached the disk, and for how long.
     pub(crate) kill_at_save: Option<(bool, u64)>,
     /// The agent's state files.
@@ -110,8 +110,8 @@ pub(crate) struct Node {
     /// I5 is not enforced for this node before this time, because a fault has hit its agent.
     pub(crate) disturbed_until: Us,
     pub(crate) operation: Option<Operation>,
-    pub(crate) dead: Dead,
-    pub(crate) folders: Folders,
+    pub(crate) rewind_state: RewindState,
+    pub(crate) rebuild_files: RebuildFiles,
     /// The statements that were aborted while the server hung.
     pub(crate) orphans: Vec<Step>,
     pub(crate) mysqld: Mysqld,
@@ -132,7 +132,7 @@ pub(crate) struct World {
     /// The agents move the service address themselves, and no hook does.
     pub(crate) native: bool,
     /// The callers that wait for a reply.
-    pub(crate) callers: BTreeMap<Caller, Waits>,
+    pub(crate) callers: BTreeMap<Caller, ReplyTo>,
     /// The last answer to an operator.
     pub(crate) answer: Option<Reply>,
     /// Counts calls.
@@ -217,19 +217,19 @@ impl World {
     fn begin(&mut self) {
         for at in 0..self.nodes.len() {
             let delay = self.rng.between(0, 300 * MS);
-            self.plan(delay, Happening::AgentStarts { at });
+            self.enqueue(delay, Event::AgentStarts { at });
         }
         for client in 0..self.clients.len() {
-            self.plan(SECOND, Happening::Client { client, turn: 0 });
+            self.enqueue(SECOND, Event::Client { client, turn: 0 });
         }
         for (index, entry) in self.schedule.entries.iter().enumerate() {
-            self.queue.plan(entry.at_ms * MS, Happening::Fault(index));
+            self.queue.enqueue(entry.at_ms * MS, Event::Fault(index));
             if let Some(for_ms) = entry.fault.for_ms() {
-                self.queue.plan((entry.at_ms + for_ms) * MS, Happening::FaultEnds(index));
+                self.queue.enqueue((entry.at_ms + for_ms) * MS, Event::FaultEnds(index));
             }
         }
-        self.queue.plan(self.schedule.length_ms * MS, Happening::Heal);
-        self.plan(self.setup.forms_at_us, Happening::Form);
+        self.queue.enqueue(self.schedule.length_ms * MS, Event::Heal);
+        self.enqueue(self.setup.forms_at_us, Event::Form);
     }
 
     /// Returns an unused `server_uuid`.
@@ -250,13 +250,13 @@ impl World {
         }
     }
 
-    pub(crate) fn plan(&mut self, delay: Us, what: Happening) {
-        self.queue.plan(self.now + delay, what);
+    pub(crate) fn enqueue(&mut self, delay: Us, what: Event) {
+        self.queue.enqueue(self.now + delay, what);
     }
 
     /// Logs an event on a node.
-    pub(crate) fn tell(&mut self, at: usize, kind: &str, what: impl FnOnce() -> String) {
-        self.log.tell(self.now, self.nodes[at].id.as_str(), kind, what);
+    pub(crate) fn log_event(&mut self, at: usize, kind: &str, what: impl FnOnce() -> String) {
+        self.log.write(self.now, self.nodes[at].id.as_str(), kind, what);
     }
 
     /// Runs until the cluster converges, an invariant is violated or no events remain.
@@ -264,7 +264,7 @@ impl World {
         while self.history.violation.is_none() && self.settled.is_none() {
             let Some((at_us, what)) = self.queue.next() else { return };
             self.now = self.now.max(at_us);
-            self.happen(what);
+            self.dispatch(what);
         }
     }
 
@@ -273,7 +273,7 @@ impl World {
         while !reached(self) && self.history.violation.is_none() {
             let Some((at_us, what)) = self.queue.next() else { return };
             self.now = self.now.max(at_us);
-            self.happen(what);
+            self.dispatch(what);
         }
     }
 
@@ -285,46 +285,46 @@ impl World {
                 return;
             };
             self.now = self.now.max(at_us);
-            self.happen(what);
+            self.dispatch(what);
         }
     }
 
-    fn happen(&mut self, what: Happening) {
-        use Happening as H;
+    fn dispatch(&mut self, what: Event) {
+        use Event as E;
         match what {
-            H::Fault(index) => self.begin_fault(index),
-            H::FaultEnds(index) => self.end_fault(index),
-            H::Heal => self.heal(),
-            H::Inspect => self.inspect(),
-            H::Form => self.form(),
-            H::AgentStarts { at } => self.on_agent_starts(at),
-            H::AgentBooted { at, agent } => self.on_agent_booted(at, agent),
-            H::AgentWakes { at, agent } => self.on_agent_wakes(at, agent),
-            H::Input { at, agent, input } => self.on_input(at, agent, *input),
-            H::Saved { at, agent, landed, answered } => self.on_saved(at, agent, landed, answered),
-            H::Observe { at, agent, turn } => self.on_observation(at, agent, turn),
-            H::LookReads { at, agent, began_us } => self.on_look_reads(at, agent, began_us),
-            H::Probe { at, agent } => self.on_probe(at, agent),
-            H::ProbeEnds { at, agent, began_us } => self.on_probe_ends(at, agent, began_us),
-            H::Disk { at, agent } => self.on_disk_attempt(at, agent),
-            H::Operation { at, op } => self.on_operation(at, op),
-            H::CallEnds { caller } => self.on_answer(caller, None),
-            H::Tail { at, op, tail } => self.on_tail(at, op, *tail),
-            H::Copied(copying) => self.on_copied(copying),
-            H::FenceEnds { at } => self.on_fence_ends(at),
-            H::Hook { at, agent, hook, up, done } => self.on_hook_ends(at, agent, hook, up, done),
-            H::AddressTaken { at } => self.on_address_taken(at),
-            H::AddressLapses { at, until } => self.on_address_lapses(at, until),
-            H::Up { at, process } => self.on_up(at, process),
-            H::ShutdownReleases { at, process } => self.on_shutdown_releases(at, process),
-            H::ShutdownEnds { at, process } => self.on_shutdown_ends(at, process),
-            H::Connect { at, process, receiver } => self.on_connect(at, process, receiver),
-            H::Connected { at, process, receiver } => self.on_connected(at, process, receiver),
-            H::DumpBegins { link } => self.on_dump_begins(link),
-            H::Down { link } => self.on_down(link),
-            H::Acknowledged { link } => self.on_acknowledged(link),
-            H::Apply { at, process } => self.on_apply(at, process),
-            H::Client { client, turn } => self.on_client(client, turn),
+            E::Fault(index) => self.begin_fault(index),
+            E::FaultEnds(index) => self.end_fault(index),
+            E::Heal => self.heal(),
+            E::Inspect => self.inspect(),
+            E::Form => self.form(),
+            E::AgentStarts { at } => self.on_agent_starts(at),
+            E::AgentBooted { at, agent } => self.on_agent_booted(at, agent),
+            E::AgentWakes { at, agent } => self.on_agent_wakes(at, agent),
+            E::Input { at, agent, input } => self.on_input(at, agent, *input),
+            E::Saved { at, agent, landed, answered } => self.on_saved(at, agent, landed, answered),
+            E::Observe { at, agent, turn } => self.on_observation(at, agent, turn),
+            E::ObservationReads { at, agent, began_us } => self.on_observation_reads(at, agent, began_us),
+            E::Probe { at, agent } => self.on_probe(at, agent),
+            E::ProbeEnds { at, agent, began_us } => self.on_probe_ends(at, agent, began_us),
+            E::Disk { at, agent } => self.on_disk_attempt(at, agent),
+            E::Operation { at, op } => self.on_operation(at, op),
+            E::CallEnds { caller } => self.on_answer(caller, None),
+            E::Tail { at, op, tail } => self.on_tail(at, op, *tail),
+            E::Copied(copying) => self.on_copied(copying),
+            E::FenceEnds { at } => self.on_fence_ends(at),
+            E::Hook { at, agent, hook, up, done } => self.on_hook_ends(at, agent, hook, up, done),
+            E::AddressTaken { at } => self.on_address_taken(at),
+            E::AddressLapses { at, until } => self.on_address_lapses(at, until),
+            E::Up { at, process } => self.on_up(at, process),
+            E::ShutdownReleases { at, process } => self.on_shutdown_releases(at, process),
+            E::ShutdownEnds { at, process } => self.on_shutdown_ends(at, process),
+            E::Connect { at, process, receiver } => self.on_connect(at, process, receiver),
+            E::Connected { at, process, receiver } => self.on_connected(at, process, receiver),
+            E::DumpBegins { link } => self.on_dump_begins(link),
+            E::Down { link } => self.on_down(link),
+            E::Acknowledged { link } => self.on_acknowledged(link),
+            E::Apply { at, process } => self.on_apply(at, process),
+            E::Client { client, turn } => self.on_client(client, turn),
         }
     }
 }
@@ -345,7 +345,7 @@ impl Node {
             // A drift of 3% far exceeds that of real clocks, and is within the lease's margin.
             second: rng.between(970_000, 1_030_000),
             record: None,
-            saves: Saves::default(),
+            state_disk: DiskFaults::default(),
             kill_at_save: None,
             notes: BTreeMap::new(),
             scheduled: None,
@@ -357,8 +357,8 @@ impl Node {
             agents: 0,
             disturbed_until: 0,
             operation: None,
-            dead: Dead::default(),
-            folders: Folders::default(),
+            rewind_state: RewindState::default(),
+            rebuild_files: RebuildFiles::default(),
             orphans: Vec::new(),
             mysqld: Mysqld::new(Uuid::default()),
         }

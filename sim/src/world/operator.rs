@@ -1,7 +1,7 @@
 //! Sends the requests of xenoncli on behalf of a simulated operator.
 
 use super::World;
-use super::queue::{Happening, MS, SECOND};
+use super::queue::{Event, MS, SECOND};
 use xenon_api::{RebuildOptions, Request};
 use xenon_election::{NodeId, State};
 
@@ -14,7 +14,7 @@ impl World {
         if self.nodes[0].record.as_ref().is_some_and(|record| record.config.is_some()) {
             return;
         }
-        self.plan(SECOND, Happening::Form);
+        self.enqueue(SECOND, Event::Form);
         let others = self.nodes.iter().take(self.schedule.nodes).skip(1);
         let nodes: Vec<NodeId> = others.map(|node| node.id.clone()).collect();
         self.command(0, Request::ClusterAdd { nodes, idle: false });
@@ -72,10 +72,10 @@ impl World {
             (Some(leader), false) => self.command(leader, Request::Resume),
             (None, true) => {}
             (None, false) => {
-                let told = self.now as usize;
-                let certain = told % self.nodes.len();
+                let bits = self.now as usize;
+                let certain = bits % self.nodes.len();
                 for at in 0..self.nodes.len() {
-                    if at == certain || (told >> 8) >> (at % 16) & 1 == 1 {
+                    if at == certain || (bits >> 8) >> (at % 16) & 1 == 1 {
                         self.command(at, Request::Resume);
                     }
                 }

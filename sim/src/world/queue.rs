@@ -17,7 +17,7 @@ pub(crate) const SECOND: Us = 1_000_000;
 /// A scheduled event. An event for an agent or server carries its process number, and is ignored after that process
 /// exits.
 #[derive(Debug)]
-pub(crate) enum Happening {
+pub(crate) enum Event {
     /// A scheduled fault begins.
     Fault(usize),
     /// A scheduled fault ends.
@@ -41,7 +41,7 @@ pub(crate) enum Happening {
     /// An observation begins.
     Observe { at: usize, agent: u64, turn: u64 },
     /// An observation reaches the server.
-    LookReads { at: usize, agent: u64, began_us: Us },
+    ObservationReads { at: usize, agent: u64, began_us: Us },
     /// A probe begins.
     Probe { at: usize, agent: u64 },
     /// A probe ends.
@@ -90,13 +90,13 @@ pub(crate) enum Happening {
 #[derive(Default)]
 pub(crate) struct Queue {
     heap: BinaryHeap<Reverse<(Us, u64, usize)>>,
-    slots: Vec<Option<Happening>>,
+    slots: Vec<Option<Event>>,
     free: Vec<usize>,
     planned: u64,
 }
 
 impl Queue {
-    pub(crate) fn plan(&mut self, at_us: Us, what: Happening) {
+    pub(crate) fn enqueue(&mut self, at_us: Us, what: Event) {
         self.planned += 1;
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
@@ -106,14 +106,14 @@ impl Queue {
         self.heap.push(Reverse((at_us, self.planned, slot)));
     }
 
-    pub(crate) fn next(&mut self) -> Option<(Us, Happening)> {
+    pub(crate) fn next(&mut self) -> Option<(Us, Event)> {
         let Reverse((at_us, _, slot)) = self.heap.pop()?;
         self.free.push(slot);
         Some((at_us, self.slots[slot].take()?))
     }
 
     /// The next event, if it is due by `until`.
-    pub(crate) fn next_by(&mut self, until: Us) -> Option<(Us, Happening)> {
+    pub(crate) fn next_by(&mut self, until: Us) -> Option<(Us, Event)> {
         self.heap.peek().filter(|Reverse((at_us, ..))| *at_us <= until)?;
         self.next()
     }

@@ -3,7 +3,7 @@
 
 use super::World;
 use super::queue::{SECOND, Us};
-use crate::driver::Waits;
+use crate::driver::ReplyTo;
 use crate::schedule::text::node_of;
 use std::time::Duration;
 use xenon_api::{Command, MajorityPlan, NodeStatus, Request};
@@ -20,7 +20,7 @@ impl World {
         }
         self.status_read = self.now;
         let Some(health) = self.read_status() else { return };
-        self.log.tell(self.now, "-", "status", || format!("{health:?}"));
+        self.log.write(self.now, "-", "status", || format!("{health:?}"));
         for remedy in health.remedies() {
             self.run_remedy(remedy);
         }
@@ -58,7 +58,7 @@ impl World {
             Command::ForceMajority { .. } => {
                 self.note_decision();
                 let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
-                self.call(at, &remedy.node, request, Waits::MajorityPlan { at });
+                self.call(at, &remedy.node, request, ReplyTo::MajorityPlan { at });
             }
             // Agents cannot be started on a lost host, and the other commands bring no primary.
             _ => {}

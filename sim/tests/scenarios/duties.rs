@@ -24,7 +24,7 @@ fn it_is_warned_of_beyond_a_lost_lease_and_until_another_node_leads() {
             by_hand: vec![BY_HAND.to_owned()],
             ..DutiesOutcome::default()
         };
-        cluster.tell(leader, Input::Duties(Box::new(left)));
+        cluster.inject(leader, Input::Duties(Box::new(left)));
         cluster.run_until("both are warned of", 21 * SECOND, |it| warned(it) == [true; 2]);
 
         for node in [former, third] {

@@ -3,7 +3,7 @@
 use crate::{SECOND, SEEDS, another_serves, ask, others, status};
 use xenon_api::{Code, Command, Request};
 use xenon_config::FencePolicy;
-use xenon_sim::{FenceDevice, Scenario, Wanted, schedule_of};
+use xenon_sim::{Constraints, FenceDevice, Scenario, schedule_of};
 
 const WORKING: FenceDevice = FenceDevice { takes_ms: 8_000, works: true, policy: FencePolicy::Wait };
 const STARTED: &str = "its agent is unreachable";
@@ -126,7 +126,7 @@ fn the_wait_policy_retries_until_the_operator_skips_fencing() {
 fn random_faults_break_no_invariant_with_fencing() {
     let fenced = (1..=100).map(|seed| {
         let device = FenceDevice { takes_ms: 50 + seed % 5 * 700, works: seed % 3 != 0, ..WORKING };
-        Scenario::replayed_with(&schedule_of(seed, Wanted::default()), device).fenced().len()
+        Scenario::replayed_with(&schedule_of(seed, Constraints::default()), device).fenced().len()
     });
     assert!(fenced.sum::<usize>() > 0);
 }

@@ -3,7 +3,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap here is a failed test")]
 
-mod beside;
 mod candidate;
 mod config;
 mod errant;
@@ -15,7 +14,9 @@ mod harmless;
 mod kit;
 mod leader;
 mod pair;
+mod peer_reports;
 mod possible_loss;
+mod preferences;
 mod prevotes;
 mod rescue;
 mod reserves;
@@ -25,5 +26,4 @@ mod script;
 mod show;
 mod suspended;
 mod votes;
-mod wishes;
 mod yielding;

@@ -2,11 +2,11 @@
 
 /// The agent rules in force: all, or all but one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Duties(Option<Duty>);
+pub struct AgentRules(Option<AgentRule>);
 
 /// An agent rule that a mutant can disable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Duty {
+pub enum AgentRule {
     /// S1: a message that depends on the record is sent only after the record is on disk.
     SaveFirst,
     /// V4: a position that cannot be read is not taken for an empty one.
@@ -14,9 +14,9 @@ pub enum Duty {
     /// V3: a freeze stops every receiver that is not connected to the candidate.
     SpareCandidatesOnly,
     /// F2: a transaction is harmless only if the binlog shows that it changes no rows.
-    JudgeByTheLog,
+    ClassifyFromBinlog,
     /// C6: the survivors continue in a term that the lost nodes cannot have reached.
-    GoOnInLaterTerm,
+    ForceLaterTerm,
     /// C4: a replica's local setup transactions from before the cluster are harmless.
     AcceptOwnHistory,
     /// C4: those transactions are accepted under any leader.
@@ -44,21 +44,21 @@ pub enum Duty {
     /// W1: a rewound server gets a new `server_uuid`.
     NewServerUuid,
     /// I4: a server that has lost GTIDs gets a new `server_uuid` if no other voter has data.
-    RenameForgetful,
+    NewUuidAfterGtidLoss,
 }
 
-impl Duties {
+impl AgentRules {
     /// Enables every rule.
-    pub const fn all() -> Duties {
-        Duties(None)
+    pub const fn all() -> AgentRules {
+        AgentRules(None)
     }
 
     /// Disables one rule.
-    pub const fn without(duty: Duty) -> Duties {
-        Duties(Some(duty))
+    pub const fn without(duty: AgentRule) -> AgentRules {
+        AgentRules(Some(duty))
     }
 
-    pub(crate) fn keep(self, duty: Duty) -> bool {
+    pub(crate) fn keep(self, duty: AgentRule) -> bool {
         self.0 != Some(duty)
     }
 }

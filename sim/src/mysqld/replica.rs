@@ -3,7 +3,7 @@
 use super::{Mysqld, Process, Tx, Waiter};
 use crate::schedule::text::node_of;
 use crate::world::World;
-use crate::world::queue::{Happening, MS, SECOND};
+use crate::world::queue::{Event, MS, SECOND};
 use xenon_plan::observation::ReceiverState;
 
 impl Mysqld {
@@ -18,7 +18,7 @@ impl Mysqld {
 /// Error 1236 when the source cannot serve this replica.
 fn may_follow(own: &Mysqld, source: &Mysqld) -> Result<(), &'static str> {
     if own.is_mariadb {
-        return source.place_after(own.wanted_after()).map(|_| ());
+        return source.index_after(own.requested_position()).map(|_| ());
     }
     let more = own.on_disk().only_uuid(&source.uuid).subtract(&source.in_binlog);
     if !more.is_empty() {
@@ -76,7 +76,7 @@ impl World {
         let server = &self.nodes[at].mysqld;
         let (process, receiver) = (server.number, server.receiver_number);
         let delay = self.rng.between(within * 3 / 4, within);
-        self.plan(delay, Happening::Connect { at, process, receiver });
+        self.enqueue(delay, Event::Connect { at, process, receiver });
     }
 
     fn connects(&self, at: usize, process: u64, receiver: u64) -> bool {
@@ -95,7 +95,7 @@ impl World {
             return self.try_to_connect(at, SECOND);
         }
         let handshake = self.rng.skewed(5 * MS, 25 * MS);
-        self.plan(handshake, Happening::Connected { at, process, receiver });
+        self.enqueue(handshake, Event::Connected { at, process, receiver });
     }
 
     pub(crate) fn on_connected(&mut self, at: usize, process: u64, receiver: u64) {
@@ -103,7 +103,7 @@ impl World {
             return;
         }
         let Some(source) = self.source_of(at) else { return self.try_to_connect(at, SECOND) };
-        if !self.nodes[at].mysqld.works() {
+        if !self.nodes[at].mysqld.makes_progress() {
             return self.try_to_connect(at, SECOND);
         }
         let (own, theirs) = (&self.nodes[at].mysqld, &self.nodes[source].mysqld);
@@ -144,7 +144,7 @@ impl World {
         server.retrieved.insert(tx.gtid);
         server.relay.push_back(tx);
         server.received.1 = self.now;
-        self.go_on_applying(at);
+        self.schedule_apply(at);
     }
 
     /// START REPLICA SQL_THREAD.
@@ -156,7 +156,7 @@ impl World {
             }
             server.applier_error = "";
             server.applier = true;
-            self.go_on_applying(at);
+            self.schedule_apply(at);
         }
     }
 
@@ -174,7 +174,7 @@ impl World {
         server.delete_relay_logs();
     }
 
-    pub(crate) fn go_on_applying(&mut self, at: usize) {
+    pub(crate) fn schedule_apply(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
         if !server.applier || server.applying || server.relay.is_empty() {
             return;
@@ -183,7 +183,7 @@ impl World {
         let (slow, process) = (server.applier_slow || server.slow, server.number);
         let longest = if slow { 300 * MS } else { 2 * MS };
         let delay = self.rng.between(longest / 20, longest);
-        self.plan(delay, Happening::Apply { at, process });
+        self.enqueue(delay, Event::Apply { at, process });
     }
 
     pub(crate) fn on_apply(&mut self, at: usize, process: u64) {
@@ -195,8 +195,8 @@ impl World {
             server.applying = false;
             return;
         }
-        if !server.works() || server.disk_full || server.applier_busy {
-            return self.plan(100 * MS, Happening::Apply { at, process });
+        if !server.makes_progress() || server.disk_full || server.applier_busy {
+            return self.enqueue(100 * MS, Event::Apply { at, process });
         }
         let Some(tx) = server.relay.front().copied() else { return };
         if server.in_binlog.contains(&tx.gtid) {
@@ -204,7 +204,7 @@ impl World {
             if server.executed.contains(&tx.gtid) {
                 return self.applied(at);
             }
-            return self.plan(100 * MS, Happening::Apply { at, process });
+            return self.enqueue(100 * MS, Event::Apply { at, process });
         }
         server.hit_stray_row = server.has_stray_row && !tx.is_empty();
         if server.hit_stray_row {
@@ -216,12 +216,12 @@ impl World {
                 // I8: the first decision could not announce this conflict, so it does not cover overwriting rows.
                 self.hidden_conflict = true;
             }
-            self.tell(at, "mysqld", || format!("cannot apply {}: duplicate entry", tx.gtid));
+            self.log_event(at, "mysqld", || format!("cannot apply {}: duplicate entry", tx.gtid));
             return self.wake_operation(at);
         }
         if server.refuses(&tx.gtid) {
             server.stop_out_of_order();
-            self.tell(at, "mysqld", || format!("cannot apply {}: its binlog is further", tx.gtid));
+            self.log_event(at, "mysqld", || format!("cannot apply {}: its binlog is further", tx.gtid));
             return self.wake_operation(at);
         }
         self.append(at, tx, Waiter::Applier);
@@ -232,7 +232,7 @@ impl World {
         let server = &mut self.nodes[at].mysqld;
         server.relay.pop_front();
         server.applying = false;
-        self.go_on_applying(at);
+        self.schedule_apply(at);
         self.wake_operation(at);
     }
 }

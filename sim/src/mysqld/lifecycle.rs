@@ -2,7 +2,7 @@
 
 use super::{Closing, Process, Waiter};
 use crate::world::World;
-use crate::world::queue::{Happening, MS, SECOND};
+use crate::world::queue::{Event, MS, SECOND};
 use xenon_plan::observation::ReceiverState;
 
 impl World {
@@ -25,8 +25,8 @@ impl World {
         server.io_pos = None;
         let process = server.number;
         let recovery = self.rng.between(SECOND, 3 * SECOND);
-        self.plan(recovery, Happening::Up { at, process });
-        self.tell(at, "mysqld", || "starts".to_owned());
+        self.enqueue(recovery, Event::Up { at, process });
+        self.log_event(at, "mysqld", || "starts".to_owned());
         Some(process)
     }
 
@@ -37,7 +37,7 @@ impl World {
             return;
         }
         if server.hung {
-            return self.plan(100 * MS, Happening::Up { at, process });
+            return self.enqueue(100 * MS, Event::Up { at, process });
         }
         server.process = Process::Running;
         server.committed = server.binlog.len();
@@ -47,7 +47,7 @@ impl World {
         server.super_read_only = true;
         server.source_on = false;
         server.only_while_connected = false;
-        server.gave_up_waiting = false;
+        server.fell_back_to_async = false;
         server.offline = false;
         (server.group_commit, server.commits_held_until) = (super::OPERATORS_GROUP_COMMIT, 0);
         server.source_is_set_up = false;
@@ -55,7 +55,7 @@ impl World {
         server.acknowledged.clear();
         // L5: MariaDB must start as a semi-sync replica, or it would skip its own transactions from the source.
         server.replica_on = server.is_mariadb;
-        self.tell(at, "mysqld", || "answers".to_owned());
+        self.log_event(at, "mysqld", || "answers".to_owned());
         self.wake_operation(at);
     }
 
@@ -88,7 +88,7 @@ impl World {
         // Set the state that recovery will derive from the binlog.
         server.committed = server.binlog.len();
         server.executed = server.in_binlog.clone();
-        self.tell(at, "mysqld", || format!("is gone: {why}; {} commits waited", waiting.len()));
+        self.log_event(at, "mysqld", || format!("is gone: {why}; {} commits waited", waiting.len()));
         self.nodes[at].orphans.clear();
         self.close_all_of(at);
         for waiting in waiting {
@@ -105,7 +105,7 @@ impl World {
         let server = &mut self.nodes[at].mysqld;
         if server.process != Process::Down && !server.hung {
             server.hung = true;
-            self.tell(at, "mysqld", || "hangs".to_owned());
+            self.log_event(at, "mysqld", || "hangs".to_owned());
         }
     }
 
@@ -116,12 +116,12 @@ impl World {
             return;
         }
         server.hung = false;
-        self.tell(at, "mysqld", || "goes on".to_owned());
+        self.log_event(at, "mysqld", || "goes on".to_owned());
         self.run_orphans(at);
         self.send_to_replicas(at);
         self.release(at);
         self.close_if_drained(at);
-        self.go_on_applying(at);
+        self.schedule_apply(at);
         self.wake_operation(at);
     }
 
@@ -134,12 +134,12 @@ impl World {
         server.process = Process::Ending;
         server.shutdown_had_begun = true;
         let process = server.number;
-        self.tell(at, "mysqld", || "begins to shut down in order".to_owned());
+        self.log_event(at, "mysqld", || "begins to shut down in order".to_owned());
         // A shutdown first closes all sessions, including the agent's monitoring session.
         self.agent_sees_shutdown(at);
         let (release, end) = (self.rng.between(20 * MS, 800 * MS), self.rng.between(900 * MS, 2 * SECOND));
-        self.plan(release, Happening::ShutdownReleases { at, process });
-        self.plan(end, Happening::ShutdownEnds { at, process });
+        self.enqueue(release, Event::ShutdownReleases { at, process });
+        self.enqueue(end, Event::ShutdownEnds { at, process });
     }
 
     /// A MySQL shutdown acknowledges waiting commits if too few replicas are connected (seen on 9.7.4). MariaDB closes
@@ -150,7 +150,7 @@ impl World {
             return;
         }
         if server.hung {
-            return self.plan(20 * MS, Happening::ShutdownReleases { at, process });
+            return self.enqueue(20 * MS, Event::ShutdownReleases { at, process });
         }
         let too_few = self.semi_sync_clients(at) < self.nodes[at].mysqld.wait_for;
         let server = &self.nodes[at].mysqld;
@@ -170,7 +170,7 @@ impl World {
             return;
         }
         if server.hung {
-            return self.plan(20 * MS, Happening::ShutdownEnds { at, process });
+            return self.enqueue(20 * MS, Event::ShutdownEnds { at, process });
         }
         self.end_server(at, "shut down in order");
         let server = &mut self.nodes[at].mysqld;
@@ -199,7 +199,7 @@ impl World {
         let kept = self.rng.index(server.relay.len() + 1);
         let lost: Vec<_> = server.relay.drain(kept..).collect();
         server.forget_received(&lost);
-        self.tell(at, "host", || format!("lost {} events of its relay log", lost.len()));
+        self.log_event(at, "host", || format!("lost {} events of its relay log", lost.len()));
     }
 }
 

@@ -6,5 +6,10 @@
 use crate::state::State;
 
 pub(crate) fn holds(state: &State) -> bool {
-    state.nodes.iter().filter(|node| node.address && node.rules() && node.mysqld.writable).count() <= 1
+    state
+        .nodes
+        .iter()
+        .filter(|node| node.address && node.is_confirmed_leader() && node.mysqld.writable)
+        .count()
+        <= 1
 }

@@ -1,7 +1,7 @@
 //! The model's transitions: which actions are enabled, and their effects.
 
+use crate::agent_rules::AgentRule;
 use crate::cluster::{Change, Cluster, Elections};
-use crate::duties::Duty;
 use crate::model::Action;
 use crate::mysqld::{Item, Primary, ServerUuid, as_set, marker, uuid_of};
 use crate::network::Envelope;
@@ -15,7 +15,7 @@ impl Cluster {
     /// Lists a node's enabled actions, except message deliveries.
     pub(crate) fn actions_of_node(&self, at: usize, node: &Node, state: &State, actions: &mut Vec<Action>) {
         let spent = &state.spent;
-        if node.takeover.is_to_come {
+        if node.takeover.not_started {
             actions.push(Action::StartAgent(at));
             return self.actions_of_server(at, node, state, actions);
         }
@@ -29,11 +29,11 @@ impl Cluster {
             }
         };
         may(node.observation_due, Action::Observe(at));
-        may(!self.to_be_judged(node).is_empty(), Action::Judge(at));
+        may(!self.unclassified(node).is_empty(), Action::Classify(at));
         may(node.unsaved.is_some(), Action::Saved(at));
         may(node.freeze.is_some(), Action::Freeze(at));
         may(node.frozen.is_some(), Action::Frozen(at));
-        may(node.is_to_be_pointed_again(), Action::Replan(at));
+        may(node.needs_receiver_start(), Action::Replan(at));
         may(spent.restarts < self.bounds.restarts, Action::Restart(at));
         let is_errant = !node.core.record().errant.is_empty();
         may(is_errant && spent.errant_leaders < self.bounds.errant_leaders, Action::LeadWithErrant(at));
@@ -70,8 +70,8 @@ impl Cluster {
             may(true, Action::NotRescued(at));
         }
         if state.spent.rebuilds < self.bounds.rebuilds && !node.leads() {
-            let may_give = |donor: &usize| *donor != at && may_give(state, *donor, node);
-            actions.extend((0..self.slots.len()).filter(may_give).map(|donor| Action::Copy(at, donor)));
+            let may_be_donor = |donor: &usize| *donor != at && may_be_donor(state, *donor, node);
+            actions.extend((0..self.slots.len()).filter(may_be_donor).map(|donor| Action::Copy(at, donor)));
         }
         if node.copy.is_some() && !node.leads() {
             actions.push(Action::Swap(at));
@@ -110,7 +110,7 @@ impl Cluster {
             }
         }
         let passes_read_only = mysqld.primary.is_some_and(|primary| primary.open)
-            && !self.duties.keep(Duty::StopWritesThatPassReadOnly);
+            && !self.agent_rules.keep(AgentRule::StopWritesThatPassReadOnly);
         may(
             (mysqld.writable || passes_read_only) && state.spent.writes < self.bounds.writes,
             Action::Write(at),
@@ -127,8 +127,8 @@ impl Cluster {
         may(mysqld.writable && mysqld.marker_due().is_some(), Action::Mark(at));
         if let Some(Primary { term, open: false, marks_later, .. }) = mysqld.primary {
             let enough = marker(term).is_some_and(|item| state.has_enough(at, item));
-            let waits = !marks_later && self.duties.keep(Duty::MarkerFirst);
-            may(node.rules() && (enough || !waits), Action::Open(at));
+            let waits = !marks_later && self.agent_rules.keep(AgentRule::MarkerFirst);
+            may(node.is_confirmed_leader() && (enough || !waits), Action::Open(at));
         }
     }
 
@@ -140,8 +140,9 @@ impl Cluster {
         let elsewhere = node.core.harmless_elsewhere();
         let of = |server: ServerUuid| [Item::Flush { server }, Item::SetUp { server }];
         let servers = state.nodes.iter().flat_map(|other| of(other.mysqld.uuid));
-        let is_lacked =
-            |item: &Item| !node.mysqld.has(*item) && elsewhere.contains_set(&as_set([item])) && node.rules();
+        let is_lacked = |item: &Item| {
+            !node.mysqld.has(*item) && elsewhere.contains_set(&as_set([item])) && node.is_confirmed_leader()
+        };
         servers.filter(is_lacked).collect()
     }
 
@@ -163,9 +164,9 @@ impl Cluster {
     fn timers(&self, at: usize, node: &Node, state: &State, actions: &mut Vec<Action>) {
         for (timer, armed) in &node.armed {
             // Skip the pre-vote of a node that cannot campaign within the bounds.
-            let may_stand = node.term() < self.last_term(node.term()) && self.standers.contains(&at);
-            let idle = *timer == Timer::Election && !may_stand;
-            if !idle && may_run_out(armed, state) {
+            let may_campaign = node.term() < self.last_term(node.term()) && self.candidates.contains(&at);
+            let idle = *timer == Timer::Election && !may_campaign;
+            if !idle && may_expire(armed, state) {
                 actions.push(Action::Fire(at, *timer));
             }
         }
@@ -173,7 +174,7 @@ impl Cluster {
 
     fn may_campaign_now(&self, at: usize, node: &Node) -> bool {
         self.elections == Elections::CampaignNow
-            && self.standers.contains(&at)
+            && self.candidates.contains(&at)
             && !node.leads()
             && node.term() < self.last_term(node.term())
     }
@@ -183,7 +184,7 @@ impl Cluster {
         let node = state.nodes.get(at)?;
         let led = |term: Term| state.history.leaders.get(&term);
         let is_own_marker = |term| led(Term::from(term)).is_some_and(|(leader, _)| *leader == at);
-        if !self.duties.keep(Duty::RewindWhatLeaderLacks) {
+        if !self.agent_rules.keep(AgentRule::RewindWhatLeaderLacks) {
             let own = node.mysqld.uuid;
             let is_own = |item| matches!(item, Item::Client { server, .. } if server == own);
             return node.mysqld.own_tail(is_own, is_own_marker);
@@ -244,7 +245,7 @@ impl Cluster {
                 state.node(at)?.observation_due = false;
                 self.observe(state, at);
             }
-            Action::Judge(at) => self.judge(state, at)?,
+            Action::Classify(at) => self.classify(state, at)?,
             Action::StartAgent(at) => {
                 self.restart(state, at)?;
                 self.observe(state, at);
@@ -270,7 +271,7 @@ impl Cluster {
                 self.step(state, at, Event::Timer(Timer::LeaderFresh));
                 self.step(state, at, Event::Request(Request::LeadWithErrant));
             }
-            Action::BeLost => self.be_lost(state)?,
+            Action::LoseHosts => self.lose_hosts(state)?,
             Action::ForceMajority(at) => self.force_majority(state, at)?,
             Action::Return(at) => {
                 state.spent.returns += 1;
@@ -312,7 +313,7 @@ impl Cluster {
         mysqld.silent.retain(|item| copy.contains(item));
         mysqld.log = copy;
         mysqld.rowless.clear();
-        mysqld.has_forgotten = false;
+        mysqld.has_lost_gtids = false;
         mysqld.uuid.generation += 1;
         self.start_server(state, at)?;
         self.step(state, at, Event::CopyProved);
@@ -324,7 +325,7 @@ impl Cluster {
             Action::Quiesced(at) => {
                 let node = state.node(at)?;
                 let ticket = node.quiesce.take()?;
-                node.mysqld.writable &= !self.duties.keep(Duty::CloseBeforeHandingOver);
+                node.mysqld.writable &= !self.agent_rules.keep(AgentRule::CloseBeforeHandingOver);
                 let result = Ok(node.mysqld.received());
                 self.step(state, at, Event::Quiesced { ticket, result });
             }
@@ -344,7 +345,7 @@ impl Cluster {
             Action::Fetch(at) => {
                 let dead = state.nodes.get(at)?.rescue_of;
                 let (here, dead) = (&state.nodes.get(at)?.mysqld, &state.nodes.get(dead)?.mysqld);
-                let next = match self.duties.keep(Duty::RescueInOrder) {
+                let next = match self.agent_rules.keep(AgentRule::RescueInOrder) {
                     true => here.next_from(dead)?,
                     false => dead.log.iter().rev().copied().find(|item| !here.has(*item))?,
                 };
@@ -453,12 +454,12 @@ impl Cluster {
                 state.lose(at, &lost);
                 let node = state.node(at)?;
                 node.mysqld.crash();
-                node.mysqld.has_forgotten = true;
+                node.mysqld.has_lost_gtids = true;
                 node.boots += 1;
                 self.restart(state, at)?;
             }
             Action::Recover(at) => {
-                self.rename_forgetful(state, at)?;
+                self.prevent_gtid_reuse(state, at)?;
                 self.start_server(state, at)?;
             }
             Action::Rewind(at) => {
@@ -467,7 +468,7 @@ impl Cluster {
                 state.history.drop_items(&dropped);
                 let mysqld = &mut state.node(at)?.mysqld;
                 mysqld.log.truncate(begin);
-                if self.duties.keep(Duty::NewServerUuid) {
+                if self.agent_rules.keep(AgentRule::NewServerUuid) {
                     mysqld.uuid.generation += 1;
                 }
                 if self.has_backlogs() {
@@ -487,7 +488,7 @@ impl Cluster {
     fn crash(&self, state: &mut State, at: usize) -> Option<()> {
         state.spent.crashes += 1;
         let node = state.node(at)?;
-        let primary = node.mysqld.primary.filter(|_| !self.duties.keep(Duty::StartReadOnly));
+        let primary = node.mysqld.primary.filter(|_| !self.agent_rules.keep(AgentRule::StartReadOnly));
         node.mysqld.crash();
         let term = node.term();
         self.observe(state, at);
@@ -500,16 +501,16 @@ impl Cluster {
     }
 
     /// I4: gives the only server with data a new UUID after it has lost GTIDs. The record is updated first.
-    fn rename_forgetful(&self, state: &mut State, at: usize) -> Option<()> {
+    fn prevent_gtid_reuse(&self, state: &mut State, at: usize) -> Option<()> {
         let node = state.nodes.get(at)?;
         let ran = RunHistory {
-            commits: Some(CommitSync { binlog: !node.mysqld.has_forgotten, redo: RedoSync::Synced }),
+            commits: Some(CommitSync { binlog: !node.mysqld.has_lost_gtids, redo: RedoSync::Synced }),
             boot: Some("before".to_owned()),
             ..RunHistory::default()
         };
         if !node.core.has_the_only_data()
             || !may_reuse_gtids(Some(&ran), Some("now"))
-            || !self.duties.keep(Duty::RenameForgetful)
+            || !self.agent_rules.keep(AgentRule::NewUuidAfterGtidLoss)
         {
             return Some(());
         }
@@ -517,7 +518,7 @@ impl Cluster {
         let by = Replaced::Rewound { server_uuid: uuid_of(name) };
         self.step(state, at, Event::DataReplaced { by, reason: "it did not sync its binary log".to_owned() });
         let mysqld = &mut state.node(at)?.mysqld;
-        (mysqld.uuid, mysqld.has_forgotten) = (name, false);
+        (mysqld.uuid, mysqld.has_lost_gtids) = (name, false);
         Some(())
     }
 
@@ -540,7 +541,7 @@ impl Cluster {
             self.step(state, at, Event::Timer(Timer::Election));
         }
         if self.takes_over() {
-            self.look_if_news(state, at);
+            self.observe_if_changed(state, at);
         }
         let term = state.nodes.get(at)?.term();
         let message = Message::TimeoutNow { term, after: None };
@@ -550,7 +551,7 @@ impl Cluster {
 }
 
 /// W4: a donor must have all of the recipient's transactions, and no possible loss.
-fn may_give(state: &State, donor: usize, to: &Node) -> bool {
+fn may_be_donor(state: &State, donor: usize, to: &Node) -> bool {
     state.nodes.get(donor).is_some_and(|donor| {
         let has_all = to.mysqld.log.iter().all(|item| donor.mysqld.has(*item));
         has_all && !donor.mysqld.down && donor.core.record().possible_loss.is_none()
@@ -559,7 +560,7 @@ fn may_give(state: &State, donor: usize, to: &Node) -> bool {
 
 /// The model's only timing assumption: a lease is shorter than T. A lease that began before a timer was armed therefore
 /// expires first (L1, V1).
-fn may_run_out(armed: &Armed, state: &State) -> bool {
+fn may_expire(armed: &Armed, state: &State) -> bool {
     let Armed::After(rounds) = armed else { return true };
     state.nodes.iter().zip(rounds).all(|(node, sent)| match node.armed.get(&Timer::Lease) {
         Some(Armed::Lease(round)) => round > sent,

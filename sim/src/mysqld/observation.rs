@@ -2,7 +2,7 @@
 
 use super::Mysqld;
 use super::mariadb::server_id;
-use crate::driver::DATA;
+use crate::driver::DATA_DIR;
 use crate::world::World;
 use xenon_plan::NO_TIMEOUT_MS;
 use xenon_plan::observation::{
@@ -36,13 +36,13 @@ impl World {
                 wait_no_replica: !server.only_while_connected,
                 clients: self.semi_sync_clients(at),
                 waiting_sessions: u32::try_from(server.waiting.len()).unwrap_or(u32::MAX),
-                operational: server.source_on && !server.gave_up_waiting,
+                operational: server.source_on && !server.fell_back_to_async,
             }),
             semi_sync_replica: Some(SemiSyncReplica {
                 enabled: server.replica_on,
                 operational: server.replica_operational,
             }),
-            data_dir: DATA.to_owned(),
+            data_dir: DATA_DIR.to_owned(),
             gtid_mode_on: true,
             log_bin: true,
             log_replica_updates: true,

@@ -6,15 +6,15 @@ use xenon_election::{Directive, Reserves, Term};
 
 /// T1: a handover's target has the old primary's final set when it campaigns.
 pub(crate) fn target_has_the_set(state: &State) -> bool {
-    !state.history.stood_too_soon
+    !state.history.campaigned_too_soon
 }
 
 /// T1: a promoted leader is writable unless a handover is closing writes.
 pub(crate) fn undone_handovers_leave_it_open(state: &State) -> bool {
-    !state.nodes.iter().any(|node| is_shut_by_mistake(node))
+    !state.nodes.iter().any(|node| is_wrongly_closed(node))
 }
 
-fn is_shut_by_mistake(node: &Node) -> bool {
+fn is_wrongly_closed(node: &Node) -> bool {
     let directed_to_be_open = matches!(node.core.directive(), Directive::Lead { closed: false, .. });
     let is_open = node.mysqld.primary.is_some_and(|primary| primary.open);
     directed_to_be_open && node.leads() && is_open && !node.mysqld.writable && node.quiesce.is_none()
@@ -24,7 +24,9 @@ fn is_shut_by_mistake(node: &Node) -> bool {
 pub(crate) fn errant_do_not_follow(state: &State) -> bool {
     state.nodes.iter().all(|node| {
         let leader = node.mysqld.source.and_then(|source| state.nodes.get(source));
-        let Some(leader) = leader.filter(|leader| leader.rules() && leader.term() == node.term()) else {
+        let Some(leader) =
+            leader.filter(|leader| leader.is_confirmed_leader() && leader.term() == node.term())
+        else {
             return true;
         };
         // A node that has lost contact with the leader keeps its last directive.

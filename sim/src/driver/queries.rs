@@ -1,6 +1,6 @@
 //! Answers the node's queries other than observations, as in `crates/agent/src/io/questions.rs`.
 
-use super::observer::why_not;
+use super::observer::connection_error;
 use crate::mutants::Mutant;
 use crate::world::World;
 use crate::world::queue::MS;
@@ -10,13 +10,13 @@ use xenon_node::{Input, Question};
 use xenon_plan::{AcknowledgingList, AcknowledgingReplica, Committing, LogPaths, Purged, ServerPaths};
 
 /// The data directory of every server.
-pub(crate) const DATA: &str = "/data";
+pub(crate) const DATA_DIR: &str = "/data";
 
 impl World {
     pub(super) fn ask(&mut self, at: usize, question: Question) {
-        let (server, began) = (&self.nodes[at].mysqld, self.moment(at, self.now));
-        if !server.lets_agent_in() {
-            let error = why_not(server);
+        let (server, began) = (&self.nodes[at].mysqld, self.host_clock(at, self.now));
+        if !server.accepts_agent() {
+            let error = connection_error(server);
             let answer = match question {
                 // The node repeats these queries.
                 Question::ServerPaths | Question::Logs => return,
@@ -31,20 +31,23 @@ impl World {
                     Input::HowItEnded { start, has_shut_down: server.ended_cleanly }
                 }
             };
-            return self.tell_agent(at, 2 * MS, answer);
+            return self.send_input(at, 2 * MS, answer);
         }
         let answer = match question {
             Question::ServerPaths => {
-                let places =
-                    ServerPaths { data: PathBuf::from(DATA), binlog: Some(PathBuf::from(DATA)), redo: None };
+                let places = ServerPaths {
+                    data: PathBuf::from(DATA_DIR),
+                    binlog: Some(PathBuf::from(DATA_DIR)),
+                    redo: None,
+                };
                 Input::ServerPaths {
                     places: Box::new(places),
-                    disks: vec![PathBuf::from(DATA)],
+                    disks: vec![PathBuf::from(DATA_DIR)],
                     as_root: false,
                 }
             }
             Question::Logs => Input::Logs(Box::new(LogPaths {
-                data_dir: PathBuf::from(DATA),
+                data_dir: PathBuf::from(DATA_DIR),
                 binlog_index: Some(PathBuf::from("/data/binlog.index")),
                 relay_log_index: PathBuf::from("/data/relay.index"),
                 log_replica_updates: true,
@@ -69,7 +72,7 @@ impl World {
                 let list = AcknowledgingList { now_ms: 0, replicas: replicas.collect(), under_way };
                 Input::WhoAcknowledges { began, result: Ok(list) }
             }
-            Question::Connections => Input::Connections(Err(why_not(server))),
+            Question::Connections => Input::Connections(Err(connection_error(server))),
             Question::ApplierTables => Input::ApplierTables(Vec::new()),
             Question::Locks => Input::Locks(Ok(Vec::new())),
             Question::HowItEnded { start, .. } => {
@@ -77,15 +80,15 @@ impl World {
             }
         };
         let delay = self.rng.skewed(MS / 2, 5 * MS);
-        self.tell_agent(at, delay, answer);
+        self.send_input(at, delay, answer);
     }
 
     /// Purges binlogs. Each simulated file holds one transaction, and the newest files stay.
     pub(super) fn purge(&mut self, at: usize, within: Option<&GtidSet>) {
         let server = &mut self.nodes[at].mysqld;
-        if !server.lets_agent_in() {
-            let error = why_not(server);
-            return self.tell_agent(at, MS, Input::Purged(Box::new(Err(error))));
+        if !server.accepts_agent() {
+            let error = connection_error(server);
+            return self.send_input(at, MS, Input::Purged(Box::new(Err(error))));
         }
         let (before, all) = (server.purged_until, server.executed.clone());
         let within = if self.setup.mutant == Some(Mutant::PurgeWhatOthersLack) { Some(&all) } else { within };
@@ -103,6 +106,6 @@ impl World {
         let files = (server.purged_until - before) as u64;
         let purged = Purged { files, first_left: server.purged_until.to_string(), ..Purged::default() };
         self.check_purge(at, &now_purged);
-        self.tell_agent(at, 2 * MS, Input::Purged(Box::new(Ok(purged))));
+        self.send_input(at, 2 * MS, Input::Purged(Box::new(Ok(purged))));
     }
 }

@@ -13,15 +13,15 @@ impl World {
     /// Checks a rewind. `committed` has the truncated transactions that the storage engine had already committed.
     pub(crate) fn check_cut(&mut self, at: usize, gtids: &GtidSet, committed: &GtidSet) {
         if !committed.is_empty() {
-            let sentence =
+            let message =
                 format!("{} cuts {committed} off, which its engine had committed", self.nodes[at].id);
-            return self.history.broken("W1", sentence);
+            return self.history.violate("W1", message);
         }
         self.check_last_copy("W1", at, gtids);
     }
 
     /// Checks the data that a rebuild has replaced.
-    pub(crate) fn check_given_up(&mut self, at: usize, gtids: &GtidSet) {
+    pub(crate) fn check_replaced_data(&mut self, at: usize, gtids: &GtidSet) {
         self.check_last_copy("W4", at, gtids);
     }
 
@@ -29,7 +29,7 @@ impl World {
     pub(crate) fn check_rescued(&mut self, at: usize, fetched: &GtidSet) {
         let hole = fetched.subtract(&self.nodes[at].mysqld.executed);
         if !hole.is_empty() {
-            self.history.broken("W2", format!("{} finishes a rescue without {hole}", self.nodes[at].id));
+            self.history.violate("W2", format!("{} finishes a rescue without {hole}", self.nodes[at].id));
         }
     }
 
@@ -57,8 +57,8 @@ impl World {
         };
         if let Some(node) = self.nodes.iter().find(needs) {
             let lacks = gtids.subtract(&node.mysqld.on_disk());
-            let sentence = format!("{} purges {lacks}, which {} still needs", self.nodes[at].id, node.id);
-            self.history.broken("purge", sentence);
+            let message = format!("{} purges {lacks}, which {} still needs", self.nodes[at].id, node.id);
+            self.history.violate("purge", message);
         }
     }
 
@@ -68,9 +68,9 @@ impl World {
             lost = lost.subtract(&node.mysqld.on_disk());
         }
         if !lost.is_empty() {
-            let sentence =
+            let message =
                 format!("{} gives up {lost}, which was acknowledged and nobody else has", self.nodes[at].id);
-            self.history.broken(rule, sentence);
+            self.history.violate(rule, message);
         }
     }
 }

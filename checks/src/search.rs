@@ -20,7 +20,7 @@ pub struct Run {
 
 /// The result of a search.
 #[derive(Debug, Clone)]
-pub struct Finding {
+pub struct SearchResult {
     /// The name of the search.
     pub name: &'static str,
     /// A description of the bounds.
@@ -32,14 +32,14 @@ pub struct Finding {
     /// The run time.
     pub took: Duration,
     /// The failure, if any: a violated property with its trace, or a mutant that was not caught.
-    pub wrong: Option<String>,
+    pub failure: Option<String>,
     /// A mutant's counterexample: the violated property and its trace.
     pub counterexample: Option<(&'static str, Vec<String>)>,
 }
 
 impl Run {
     /// Searches all states within the bounds, or until the mutant is caught.
-    pub fn check(&self) -> Finding {
+    pub fn check(&self) -> SearchResult {
         let began = Instant::now();
         let finish = match self.breaks {
             Some(property) => HasDiscoveries::AnyOf([property].into_iter().collect()),
@@ -52,24 +52,24 @@ impl Run {
         }
         let checker = checker.finish_when(finish).spawn_bfs().join();
         let took = began.elapsed();
-        let (mut wrong, mut counterexample) = (None, None);
+        let (mut failure, mut counterexample) = (None, None);
         match self.breaks {
             Some(property) => match checker.discovery(property) {
-                Some(path) => counterexample = Some((property, told(path))),
-                None => wrong = Some(format!("the mutant does not break {property}")),
+                Some(path) => counterexample = Some((property, format_trace(path))),
+                None => failure = Some(format!("the mutant does not break {property}")),
             },
-            None => wrong = broken(&self.cluster, &checker),
+            None => failure = broken(&self.cluster, &checker),
         }
-        if wrong.is_none() && self.breaks.is_none() && took >= self.limit {
-            wrong = Some("not everything was searched within the time".to_owned());
+        if failure.is_none() && self.breaks.is_none() && took >= self.limit {
+            failure = Some("not everything was searched within the time".to_owned());
         }
-        Finding {
+        SearchResult {
             name: self.name,
             bounds: self.cluster.to_string(),
             states: checker.unique_state_count(),
             depth: checker.max_depth(),
             took,
-            wrong,
+            failure,
             counterexample,
         }
     }
@@ -81,7 +81,11 @@ fn broken(cluster: &Cluster, checker: &impl Checker<Cluster>) -> Option<String> 
         match property.expectation {
             stateright::Expectation::Always => {
                 if let Some(path) = found {
-                    return Some(format!("{} is broken:\n  {}", property.name, told(path).join("\n  ")));
+                    return Some(format!(
+                        "{} is broken:\n  {}",
+                        property.name,
+                        format_trace(path).join("\n  ")
+                    ));
                 }
             }
             _ if found.is_none() => return Some(format!("never: {}", property.name)),
@@ -91,11 +95,11 @@ fn broken(cluster: &Cluster, checker: &impl Checker<Cluster>) -> Option<String> 
     None
 }
 
-fn told(path: stateright::Path<crate::State, crate::Action>) -> Vec<String> {
+fn format_trace(path: stateright::Path<crate::State, crate::Action>) -> Vec<String> {
     path.into_actions().iter().map(|action| format!("{action:?}")).collect()
 }
 
-impl Finding {
+impl SearchResult {
     /// Returns the table header.
     pub fn header() -> String {
         let titles = format!(
@@ -106,13 +110,13 @@ impl Finding {
     }
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for SearchResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Finding { name, bounds, states, depth, .. } = self;
+        let SearchResult { name, bounds, states, depth, .. } = self;
         let seconds = self.took.as_secs_f64();
-        let outcome = match (&self.wrong, &self.counterexample) {
+        let outcome = match (&self.failure, &self.counterexample) {
             (Some(_), _) => "WRONG".to_owned(),
-            (None, Some((property, way))) => format!("{property} broken in {} steps", way.len()),
+            (None, Some((property, trace))) => format!("{property} broken in {} steps", trace.len()),
             (None, None) => "all hold".to_owned(),
         };
         write!(f, "| {name:<38} | {bounds:<70} | {states:>9} | {depth:>5} | {seconds:>6.1} | {outcome} |")

@@ -1,10 +1,10 @@
 //! Simulates direct access to log files: scans (F2), rewinds (W1) and rescues (W2).
 
-use super::Waits;
+use super::ReplyTo;
 use crate::mutants::Mutant;
 use crate::mysqld::{Process, Tx, mariadb};
 use crate::world::World;
-use crate::world::queue::{Happening, MS};
+use crate::world::queue::{Event, MS};
 use std::path::PathBuf;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_node::{
@@ -16,7 +16,7 @@ use xenon_plan::{Judged, Search};
 
 /// An agent's progress in rewinding a dead server.
 #[derive(Default)]
-pub(crate) struct Dead {
+pub(crate) struct RewindState {
     /// The binlog index at which the last found tail begins.
     tail: Option<usize>,
     /// The rewind journal, which survives an agent restart.
@@ -31,7 +31,7 @@ fn named(tx: &Tx) -> Named {
 
 impl World {
     /// F2: classifies transactions by whether they change rows.
-    pub(super) fn judge(&mut self, at: usize, reading: Reading, wanted: &GtidSet, search: &Search) {
+    pub(super) fn classify(&mut self, at: usize, reading: Reading, wanted: &GtidSet, search: &Search) {
         let server = &self.nodes[at].mysqld;
         let from = match search {
             Search::Since(place) => usize::try_from(place.position).unwrap_or(0),
@@ -41,11 +41,11 @@ impl World {
         let found: GtidSet = log.iter().map(|tx| tx.gtid).filter(|gtid| wanted.contains(gtid)).collect();
         let harmless = found.intersect(&server.harmless);
         let judged = match server.is_mariadb {
-            true => mariadb::judge(server, wanted),
+            true => mariadb::classify(server, wanted),
             false => Judged { others: found.subtract(&harmless), harmless, set_up: GtidSet::new() },
         };
         let delay = self.rng.skewed(MS, if reading == Reading::Soon { 20 * MS } else { 300 * MS });
-        self.tell_agent(at, delay, Input::Judged { reading, judged: Ok(judged) });
+        self.send_input(at, delay, Input::Judged { reading, judged: Ok(judged) });
     }
 
     /// Returns the index of the first transaction in a dead server's binlog that `set` lacks.
@@ -60,7 +60,7 @@ impl World {
 
     pub(super) fn find_tail(&mut self, at: usize, set: &GtidSet) {
         let first = self.tail_outside(at, set);
-        self.nodes[at].dead.tail = first.clone().ok().flatten();
+        self.nodes[at].rewind_state.tail = first.clone().ok().flatten();
         let server = &self.nodes[at].mysqld;
         let tail = first.map(|first| {
             let log = server.binlog.get(first?..)?;
@@ -82,14 +82,14 @@ impl World {
         });
         let found = TailFound { tail, shut_down: server.shutdown_had_begun };
         let delay = self.rng.skewed(MS, 50 * MS);
-        self.tell_agent(at, delay, Input::Tail(found));
+        self.send_input(at, delay, Input::Tail(found));
     }
 
     /// W3: quarantines the tail.
     pub(super) fn keep_tail(&mut self, at: usize, new_server_uuid: Uuid) {
         let more = usize::from(self.setup.mutant == Some(Mutant::CutOneTooMany));
         let node = &self.nodes[at];
-        let tail = node.dead.tail.map(|first| first.saturating_sub(more));
+        let tail = node.rewind_state.tail.map(|first| first.saturating_sub(more));
         let kept = match tail.and_then(|first| node.mysqld.binlog.get(first..)) {
             None => Err("the tail is not known any more".to_owned()),
             Some(log) => {
@@ -106,9 +106,9 @@ impl World {
                 }))
             }
         };
-        self.nodes[at].dead.kept_after = self.nodes[at].mysqld.number;
-        self.nodes[at].dead.rewind = kept.as_ref().ok().map(|rewind| Rewind::clone(rewind));
-        self.tell_agent(at, 5 * MS, Input::Rewind(RewindOutcome::Kept(kept)));
+        self.nodes[at].rewind_state.kept_after = self.nodes[at].mysqld.number;
+        self.nodes[at].rewind_state.rewind = kept.as_ref().ok().map(|rewind| Rewind::clone(rewind));
+        self.send_input(at, 5 * MS, Input::Rewind(RewindOutcome::Kept(kept)));
     }
 
     /// W1: truncates the binlog.
@@ -117,10 +117,12 @@ impl World {
         let unsynced = if self.nodes[at].mysqld.is_mariadb { self.rng.index(3) } else { 0 };
         let node = &mut self.nodes[at];
         let server = &mut node.mysqld;
-        let cut = match &mut node.dead.rewind {
+        let cut = match &mut node.rewind_state.rewind {
             _ if server.process != Process::Down => Err("mysqld runs"),
             None => Err("no rewind was begun"),
-            Some(_) if node.dead.kept_after != server.number => Err("a mysqld was started there meanwhile"),
+            Some(_) if node.rewind_state.kept_after != server.number => {
+                Err("a mysqld was started there meanwhile")
+            }
             Some(rewind) => {
                 let first = server.binlog.iter().position(|tx| rewind.gtids.contains(&tx.gtid));
                 let first = first.unwrap_or(server.binlog.len());
@@ -146,13 +148,13 @@ impl World {
         };
         let cut = cut.map_err(|why| NotCut { why: why.to_owned(), may_repeat: false });
         let delay = self.rng.skewed(MS, 20 * MS);
-        self.tell_agent(at, delay, Input::Rewind(RewindOutcome::Cut(cut)));
+        self.send_input(at, delay, Input::Rewind(RewindOutcome::Cut(cut)));
     }
 
     /// I4: reports whether the server was shut down cleanly.
     pub(super) fn ask_end(&mut self, at: usize) {
         let in_order = self.nodes[at].mysqld.ended_cleanly;
-        self.tell_agent(at, 5 * MS, Input::Numbers(NumbersOutcome::Ended { in_order }));
+        self.send_input(at, 5 * MS, Input::Numbers(NumbersOutcome::Ended { in_order }));
     }
 
     pub(super) fn rename_server(&mut self, at: usize, server_uuid: Uuid) {
@@ -164,8 +166,8 @@ impl World {
                 Ok(())
             }
         };
-        let news = NumbersOutcome::Renamed { server_uuid, result };
-        self.tell_agent(at, 2 * MS, Input::Numbers(news));
+        let event = NumbersOutcome::Renamed { server_uuid, result };
+        self.send_input(at, 2 * MS, Input::Numbers(event));
     }
 
     /// W2: sends the requested log tail, or the reason for a refusal.
@@ -180,9 +182,9 @@ impl World {
         };
         let delay = self.rng.skewed(2 * MS, 400 * MS);
         let served = tail.as_ref().map(|tail| (tail.len() as u64, 100)).map_err(Clone::clone);
-        self.tell_agent(at, delay, Input::Served(served));
-        if let Some(Waits::Tail { at, op }) = self.callers.remove(&caller) {
-            self.plan(delay, Happening::Tail { at, op, tail: Box::new(tail) });
+        self.send_input(at, delay, Input::Served(served));
+        if let Some(ReplyTo::Tail { at, op }) = self.callers.remove(&caller) {
+            self.enqueue(delay, Event::Tail { at, op, tail: Box::new(tail) });
         }
     }
 
@@ -192,7 +194,7 @@ impl World {
         let logs = server.binlog[server.purged_until..].iter().chain(unapplied);
         let tail: Vec<Tx> = logs.filter(|tx| !skipped.contains(&tx.gtid)).copied().collect();
         let found: GtidSet = tail.iter().map(|tx| tx.gtid).collect();
-        match skipped.contains_set(&server.purged) && self.shown(at, &found).contains_set(required) {
+        match skipped.contains_set(&server.purged) && self.visible_set(at, &found).contains_set(required) {
             true => Ok(tail),
             false => Err("its logs no longer hold all that the candidate lacks".to_owned()),
         }

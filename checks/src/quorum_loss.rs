@@ -3,16 +3,16 @@
 //! The real agent checks that too many members are unreachable; the model uses the actual state. The command may run on
 //! any survivor, because the most recent one is elected anyway.
 
+use crate::agent_rules::AgentRule;
 use crate::cluster::Cluster;
-use crate::duties::Duty;
 use crate::state::{Node, State, index};
 use xenon_election::{Event, NodeId, Request, Timer};
 
 impl Cluster {
     /// Loses the nodes. Transactions that no survivor has are exempt from the invariants.
-    pub(crate) fn be_lost(&self, state: &mut State) -> Option<()> {
+    pub(crate) fn lose_hosts(&self, state: &mut State) -> Option<()> {
         state.spent.losses += 1;
-        for at in &self.mortal {
+        for at in &self.losable {
             let node = state.node(*at)?;
             node.is_lost = true;
             // If the node returns, its server starts read-only (L5).
@@ -23,7 +23,7 @@ impl Cluster {
         history
             .acknowledged
             .retain(|(_, item)| nodes.iter().any(|node| is_left(node) && node.mysqld.has(*item)));
-        network.forget_to(&self.mortal);
+        network.forget_to(&self.losable);
         Some(())
     }
 
@@ -42,7 +42,8 @@ impl Cluster {
         let record = state.nodes.get(at)?.core.record();
         let members = record.config.as_ref()?.members.keys();
         let lost = members.filter(|id| is_lost(state, id)).cloned().collect();
-        let term = if self.duties.keep(Duty::GoOnInLaterTerm) { self.forced_term() } else { record.term };
+        let term =
+            if self.agent_rules.keep(AgentRule::ForceLaterTerm) { self.forced_term() } else { record.term };
         self.step(state, at, Event::Request(Request::ForceMajority { lost, term, repair: false }));
         Some(())
     }

@@ -25,7 +25,7 @@ impl World {
         let core = agent.core();
         match core.state() {
             _ if agent.node.is_rebuilding() => "rebuilds",
-            _ if node.dead.rewind.is_some() => "rewinds",
+            _ if node.rewind_state.rewind.is_some() => "rewinds",
             State::Candidate => "campaigns",
             State::Leader if core.is_handing_over() => "hands over",
             State::Leader if !core.is_open_leader() => "opens",
@@ -42,7 +42,7 @@ impl World {
     }
 
     /// Records the node's state after a turn.
-    pub(crate) fn note_situation(&mut self, at: usize) {
+    pub(crate) fn record_state(&mut self, at: usize) {
         if self.coverage.is_none() || self.healed.is_some() {
             return;
         }
@@ -57,7 +57,7 @@ impl World {
     }
 
     /// Records the start of a fault on `node`, or on all nodes.
-    pub(crate) fn note_met(&mut self, kind: &str, node: Option<usize>) {
+    pub(crate) fn record_fault(&mut self, kind: &str, node: Option<usize>) {
         if self.coverage.is_none() {
             return;
         }
