@@ -28,6 +28,7 @@ use xenon_api::EventKind;
 use xenon_channel::{Client, ClientOptions, Identity};
 use xenon_config::{Config, Endpoint};
 use xenon_election::{NodeId, Record, Rules};
+use xenon_host::boot_id;
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
 use xenon_mysqld::{Defaults, Mysqld, Rewind};
 use xenon_node::{LeftRebuild, Node, NoteFile, Start, is_primary_of};
@@ -294,12 +295,6 @@ async fn first_record(
     let count = record.config.as_ref().map_or(0, |config| config.members.len());
     events.push(EventKind::Config, format!("{count} members taken over from the Go tool's peers.json"));
     Ok(record)
-}
-
-/// S3: returns the kernel's boot ID, which reveals a reboot.
-fn boot_id() -> Option<String> {
-    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    Some(text.trim().to_owned()).filter(|id| !id.is_empty())
 }
 
 #[cfg(test)]

@@ -33,12 +33,8 @@ pub(crate) fn start(level: LogLevel, format: LogFormat) -> Flush {
         LogLevel::Warning => LevelFilter::WARN,
         LogLevel::Error | LogLevel::Panic => LevelFilter::ERROR,
     };
-    // Libraries log for developers, so only their warnings and errors are shown.
-    let filter = Targets::new()
-        .with_default(level.min(LevelFilter::WARN))
-        .with_target("xenon", level)
-        .with_target("xenon_channel", level)
-        .with_target("xenon_mysql", level);
+    // Libraries log for developers, so only their warnings and errors are shown. A target matches as a prefix.
+    let filter = Targets::new().with_default(level.min(LevelFilter::WARN)).with_target("xenon", level);
     let registry = tracing_subscriber::registry().with(filter);
     let writer = Lines { lines: lines.clone(), lost };
     let layer = tracing_subscriber::fmt::layer();

@@ -169,9 +169,7 @@ pub(crate) fn remove(path: &Path) -> Result<(), CopyError> {
 
 /// Syncs a directory, so that changes to its entries survive a power loss. Blocking.
 pub(crate) fn sync_folder(folder: &Path) -> Result<(), CopyError> {
-    File::open(folder)
-        .and_then(|folder| folder.sync_all())
-        .map_err(|error| CopyError::io("cannot sync", folder, error))
+    xenon_host::sync_dir(folder).map_err(|error| CopyError::io("cannot sync", folder, error))
 }
 
 #[cfg(test)]

@@ -284,6 +284,6 @@ pub(crate) fn unexpected_response(node: &str) -> Failure {
 /// `user@host`, for the agents' event logs.
 fn who() -> String {
     let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|name| std::env::var(name).ok());
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let host = xenon_host::hostname();
     format!("{}@{}", user.as_deref().unwrap_or("someone"), host.trim())
 }

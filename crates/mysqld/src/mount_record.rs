@@ -1,18 +1,16 @@
 //! Records the data directory's mount point, so that an unmounted disk is not mistaken for lost data. A rebuild would
 //! fill the underlying file system, and the next mount would hide the copy.
 
-use std::io::{self, ErrorKind, Write};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
+use xenon_host::{remove_if_exists, replace_file};
 
 use crate::logs::position::server_uuid_in;
 use crate::{Defaults, MysqldOptions};
-
-static NEXT: AtomicU64 = AtomicU64::new(0);
 
 /// The recorded location and identity of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,13 +45,7 @@ pub fn note_disk(options: &MysqldOptions) -> io::Result<()> {
     if read(&path).as_ref() == Some(&note) {
         return Ok(());
     }
-    // Two may do so at once.
-    let number = NEXT.fetch_add(1, Ordering::Relaxed);
-    let beside = path.with_extension(format!("disk.new{number}"));
-    let mut file = std::fs::File::create(&beside)?;
-    file.write_all(&serde_json::to_vec(&note)?)?;
-    file.sync_all()?;
-    std::fs::rename(&beside, &path)
+    replace_file(&path, &serde_json::to_vec(&note)?, None)
 }
 
 /// Where the disk of the data directory was mounted, when none is there now. Blocking.
@@ -73,10 +65,7 @@ pub(crate) fn noted_folder(options: &MysqldOptions) -> Option<PathBuf> {
 /// # Errors
 /// The file cannot be removed.
 pub fn forget_disk(options: &MysqldOptions) -> io::Result<()> {
-    match std::fs::remove_file(options.disk_path()) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+    remove_if_exists(&options.disk_path())
 }
 
 /// As [`disk_missing`], and what is in the directory is another server's data: most likely that of the time before the disk. What

@@ -395,7 +395,7 @@ fn make_folder(path: &Path) -> Result<(), QuarantineError> {
 }
 
 fn sync_folder(path: &Path) -> Result<(), QuarantineError> {
-    let synced = File::open(path).and_then(|folder| folder.sync_all());
+    let synced = xenon_host::sync_dir(path);
     synced.map_err(|source| QuarantineError { path: path.to_owned(), source })
 }
 

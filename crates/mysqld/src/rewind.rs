@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use xenon_binlog::written_by;
 use xenon_gtid::{GtidSet, Uuid, mariadb};
-use xenon_host::replace_file;
+use xenon_host::{remove_if_exists, replace_file};
 use xenon_plan::LogPaths;
 
 use crate::logs::files::{beginning, listed};
@@ -204,10 +204,8 @@ impl Rewind {
     /// The file cannot be removed.
     pub fn forget(meta_dir: &Path) -> Result<(), RewindError> {
         let path = meta_dir.join(FILE);
-        match std::fs::remove_file(&path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("remove", &path)(error)),
-            _ => sync_parent(&path),
-        }
+        remove_if_exists(&path).map_err(io_error("remove", &path))?;
+        sync_parent(&path)
     }
 
     /// The same, with all steps done: to be verified.
@@ -312,12 +310,8 @@ impl Rewind {
 
     fn remove_later(&self) -> Result<(), RewindError> {
         for path in &self.later_files {
-            match std::fs::remove_file(path) {
-                Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(io_error("remove", path)(error));
-                }
-                _ => sync_parent(path)?,
-            }
+            remove_if_exists(path).map_err(io_error("remove", path))?;
+            sync_parent(path)?;
             remove_positions(path)?;
         }
         Ok(())
@@ -367,10 +361,7 @@ fn remove_positions(binlog: &Path) -> Result<(), RewindError> {
     let mut path = binlog.as_os_str().to_owned();
     path.push(".idx");
     let path = PathBuf::from(path);
-    match std::fs::remove_file(&path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("remove", &path)(error)),
-        _ => Ok(()),
-    }
+    remove_if_exists(&path).map_err(io_error("remove", &path))
 }
 
 fn replace(path: &Path, bytes: &[u8], like: Option<&std::fs::Metadata>) -> Result<(), RewindError> {
@@ -379,7 +370,7 @@ fn replace(path: &Path, bytes: &[u8], like: Option<&std::fs::Metadata>) -> Resul
 
 fn sync_parent(path: &Path) -> Result<(), RewindError> {
     let Some(folder) = path.parent() else { return Ok(()) };
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(io_error("make durable", folder))
+    xenon_host::sync_dir(folder).map_err(io_error("make durable", folder))
 }
 
 /// I4: the dead server of this directory goes on under another `server_uuid`, and gives out no GTID that it gave out

@@ -68,7 +68,7 @@ async fn a_kill_is_seen_at_once_and_the_process_is_found_again() {
     assert!(seen.iter().any(|(how, _)| *how == SeenBy::ProcStat));
     // One that was found, not started here: no exit status, all the rest.
     let found = Mysqld::find(&server.options, server.mysql_client.observe(SECOND)).await.unwrap();
-    server.mysql_client.terminate(found).unwrap();
+    server.mysql_client.terminate(&found).unwrap();
     found.wait_exit().await.unwrap();
     found.gone(LONG).await.unwrap();
     assert_eq!(found.exit_record().await.code, None);

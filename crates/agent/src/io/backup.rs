@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use xenon_backup::{BackupOrigin, StreamSettings};
+use xenon_host::replace_file;
 use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
 
 /// The state file in `raft.meta-datadir`.
@@ -98,11 +99,7 @@ pub(super) async fn remove(context: Arc<Context>, number: u64, to: PathBuf) {
 
 async fn write_note(note: &Path, to: &Path) -> Result<(), String> {
     let (note, to) = (note.to_owned(), to.to_owned());
-    let write = move || {
-        let mut file = std::fs::File::create(&note)?;
-        std::io::Write::write_all(&mut file, to.as_os_str().as_encoded_bytes())?;
-        file.sync_all()
-    };
+    let write = move || replace_file(&note, to.as_os_str().as_encoded_bytes(), None);
     match tokio::task::spawn_blocking(write).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(format!("the agent cannot record the backup's location: {error}")),

@@ -11,6 +11,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use xenon_api::{Event, EventQuery, Report, ReportHead};
+use xenon_host::AtomicWrite;
 
 /// Lines that may wait for the disk.
 const QUEUE: usize = 4096;
@@ -219,11 +220,7 @@ impl Files {
         let path = folder.join(format!("{id}.json"));
         let write = || {
             make_folder(&folder)?;
-            let new = path.with_extension("new");
-            let mut file =
-                OpenOptions::new().write(true).create(true).truncate(true).mode(0o640).open(&new)?;
-            file.write_all(bytes)?;
-            std::fs::rename(&new, &path)?;
+            AtomicWrite { mode: 0o640, durable: false, ..AtomicWrite::default() }.write(&path, bytes)?;
             for old in report_files(&folder)?.into_iter().rev().skip(REPORTS_MAX) {
                 let _ = std::fs::remove_file(old);
             }

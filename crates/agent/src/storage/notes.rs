@@ -11,6 +11,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
+use xenon_host::{AtomicWrite, remove_if_exists, replace_file};
 use xenon_node::NoteFile;
 
 /// Size of a note that is written in place, bytes.
@@ -119,10 +120,7 @@ fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>, failed: &watch:
 
 fn write(path: &Path, file: NoteFile, text: Option<&[u8]>, later: Option<&mut Unsynced>) -> io::Result<()> {
     match text {
-        None => match std::fs::remove_file(path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        },
+        None => remove_if_exists(path),
         Some(text) if is_in_place(file) => write_in_place(path, text, later).inspect_err(|_| {
             // A stale note would be incomplete, or would start a cancelled switchover.
             discard(path);
@@ -131,17 +129,15 @@ fn write(path: &Path, file: NoteFile, text: Option<&[u8]>, later: Option<&mut Un
             if std::fs::read(path).is_ok_and(|known| known == text) {
                 return Ok(());
             }
-            let new = path.with_extension("new");
-            std::fs::write(&new, text)?;
-            std::fs::rename(&new, path)
+            AtomicWrite { mode: 0o666, durable: false, ..AtomicWrite::default() }.write(path, text)
         }
     }
 }
 
 /// Removes a stale note durably. After a power loss, a stale run history could permit an unsafe rewind (W1).
 fn discard(path: &Path) {
-    let removed = std::fs::remove_file(path)
-        .and_then(|()| path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all()));
+    let removed =
+        std::fs::remove_file(path).and_then(|()| path.parent().map_or(Ok(()), xenon_host::sync_dir));
     if let Err(error) = removed {
         // The caller has reported the failed write.
         tracing::debug!(%error, "{} could not be removed", path.display());
@@ -205,12 +201,7 @@ fn write_in_place(path: &Path, text: &[u8], later: Option<&mut Unsynced>) -> io:
         later.add(path);
         return Ok(());
     }
-    let new = path.with_extension("new");
-    let mut file = File::create(&new)?;
-    file.write_all(&bytes)?;
-    file.sync_all()?;
-    std::fs::rename(&new, path)?;
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    replace_file(path, &bytes, None)
 }
 
 fn padded(text: &[u8]) -> io::Result<Vec<u8>> {

@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use xenon_host::set_owner;
+use xenon_host::{remove_if_exists, set_owner};
 
 use crate::CopyError;
 use crate::work_dir::sync_folder;
@@ -113,12 +113,7 @@ pub(crate) fn is_of_57(data: &Path) -> bool {
 pub fn strip_identity(data: &Path) -> Result<(), CopyError> {
     for name in ["auto.cnf", "mysqld-auto.cnf", "mysqld-auto.cnf.backup"] {
         let path = data.join(name);
-        match std::fs::remove_file(&path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                return Err(CopyError::io("cannot remove", &path, error));
-            }
-            _ => {}
-        }
+        remove_if_exists(&path).map_err(|error| CopyError::io("cannot remove", &path, error))?;
     }
     sync_folder(data)
 }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use xenon_host::remove_if_exists;
 use xenon_mysqld::close_at_start;
 
 use super::keyring::is_component_file;
@@ -37,10 +38,7 @@ pub fn keep_settings(old: &Path, copy: &Path) -> Result<(), CopyError> {
     names.retain(|name| is_the_nodes_own(name));
     for name in names {
         let (path, to) = (old.join(&name), copy.join(&name));
-        let copied = match std::fs::remove_file(&to) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-            _ => copy_entry(&path, &to),
-        };
+        let copied = remove_if_exists(&to).and_then(|()| copy_entry(&path, &to));
         copied.map_err(|error| CopyError::io("cannot copy", &path, error))?;
     }
     close_copy(copy)?;

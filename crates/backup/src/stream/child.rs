@@ -259,11 +259,8 @@ pub async fn end_marked(folder: &Path) -> Result<(), StreamError> {
 
 /// Each is held before its mark is looked at, so that its number cannot be another's when it is killed. Blocking.
 fn marked(folder: &Path) -> Vec<(Pid, OwnedFd)> {
-    let Ok(processes) = std::fs::read_dir("/proc") else { return Vec::new() };
     let wanted = [MARK.as_bytes(), b"=", folder.as_os_str().as_bytes()].concat();
-    processes
-        .flatten()
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw))
+    xenon_host::processes()
         .filter_map(|pid| Some((pid, pidfd_open(pid, PidfdFlags::empty()).ok()?)))
         .filter(|(pid, _)| {
             let path = format!("/proc/{}/environ", pid.as_raw_nonzero());

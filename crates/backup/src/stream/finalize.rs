@@ -1,11 +1,11 @@
 //! Turns a prepared copy into a data directory: removes tool and donor files, and sets the GTID position.
 
-use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
 use xenon_dialect::Flavor;
 use xenon_gtid::GtidSet;
+use xenon_host::remove_if_exists;
 use xenon_mysql::link::{Purpose, until};
 use xenon_mysql::literal::quoted;
 use xenon_mysql::{MysqlClient, ServerFacts, note_applied, note_executed};
@@ -34,12 +34,8 @@ pub fn tidy_copy(folder: &Path) -> Result<(), StreamError> {
         let name = entry.file_name();
         let is_file = entry.file_type().is_ok_and(|kind| kind.is_file() || kind.is_symlink());
         if is_file && name.to_str().is_some_and(is_not_data) {
-            match std::fs::remove_file(entry.path()) {
-                Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(StreamError::io("cannot remove", &entry.path(), error));
-                }
-                _ => {}
-            }
+            remove_if_exists(&entry.path())
+                .map_err(|error| StreamError::io("cannot remove", &entry.path(), error))?;
         }
     }
     sync_folder(folder)?;

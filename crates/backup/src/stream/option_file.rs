@@ -5,6 +5,7 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use xenon_host::remove_if_exists;
 use xenon_mysql::Secret;
 
 use crate::StreamError;
@@ -24,12 +25,7 @@ impl OptionFile {
     pub(super) fn write(folder: &Path, server: &Path, password: &Secret) -> Result<Self, StreamError> {
         let path = folder.join("login.cnf");
         let text = text(server, password)?;
-        match std::fs::remove_file(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(StreamError::io("cannot remove", &path, error));
-            }
-            _ => {}
-        }
+        remove_if_exists(&path).map_err(|error| StreamError::io("cannot remove", &path, error))?;
         let mut options = OpenOptions::new();
         let file = options.write(true).create_new(true).mode(0o600).open(&path);
         let made = Self { path: path.clone() };

@@ -202,7 +202,7 @@ fn is_loopback_host(address: &str) -> bool {
 /// Returns the short host name. Loopback nodes get none, because they would all share it.
 fn default_node_name(address: &str) -> Option<Name> {
     let host = match address.parse::<IpAddr>() {
-        Ok(_) => std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default(),
+        Ok(_) => xenon_host::hostname(),
         Err(_) => address.to_owned(),
     };
     let name = host.trim().split('.').next()?.parse().ok()?;

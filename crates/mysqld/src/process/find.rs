@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use rustix::process::Pid;
+use xenon_host::processes;
 use xenon_plan::SqlError;
 use xenon_plan::observation::ServerState;
 
@@ -110,11 +111,6 @@ pub fn hold_all_below(folder: &Path) -> Vec<Mysqld> {
 
 fn works_in(pid: Pid, data_dir: &Path) -> bool {
     std::fs::canonicalize(data_dir).is_ok_and(|folder| working_folder(pid) == Some(folder))
-}
-
-fn processes() -> impl Iterator<Item = Pid> {
-    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw))
 }
 
 fn working_folder(pid: Pid) -> Option<PathBuf> {

@@ -1,10 +1,10 @@
 //! `mysqld.pid` in the agent's directory: identifies the agent's mysqld, even if a later process has the same number.
 
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 use rustix::process::Pid;
-use xenon_host::read_stat;
+use xenon_host::{read_stat, replace_file};
 
 use crate::options::print_defaults::PRINT_DEFAULTS;
 
@@ -25,11 +25,8 @@ impl ProcessRecord {
 
     /// Written beside, then renamed: a crash in between leaves the old one. Blocking.
     pub(super) fn save(&self, path: &Path) -> io::Result<()> {
-        let beside = path.with_extension("pid.new");
-        let mut file = std::fs::File::create(&beside)?;
-        writeln!(file, "{} {} {}", self.pid.as_raw_nonzero(), self.start_ticks, self.boot)?;
-        file.sync_all()?;
-        std::fs::rename(&beside, path)
+        let line = format!("{} {} {}\n", self.pid.as_raw_nonzero(), self.start_ticks, self.boot);
+        replace_file(path, line.as_bytes(), None)
     }
 
     /// `None` when there is none that can be read. Blocking.
@@ -66,9 +63,7 @@ pub(super) fn is_mysqld(pid: Pid) -> bool {
 }
 
 fn boot_id() -> String {
-    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-    let text = text.trim();
-    if text.is_empty() { "unknown".to_owned() } else { text.to_owned() }
+    xenon_host::boot_id().unwrap_or_else(|| "unknown".to_owned())
 }
 
 #[cfg(test)]

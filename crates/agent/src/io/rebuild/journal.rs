@@ -2,11 +2,9 @@
 
 use crate::io::copy::CopyPaths;
 use serde::{Deserialize, Serialize};
-use std::fs::{File, OpenOptions};
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use xenon_host::replace_file;
 use xenon_plan::rebuild::Journal;
 
 /// The journal's name in `raft.meta-datadir`.
@@ -42,14 +40,7 @@ pub(crate) fn load(folder: &Path) -> Option<JournalFile> {
 pub(super) async fn save(file: &Path, kept: JournalFile) -> Result<(), String> {
     let text = serde_json::to_vec_pretty(&kept).map_err(|error| error.to_string())?;
     let path = file.to_owned();
-    let write = move || -> std::io::Result<()> {
-        let new = path.with_extension("new");
-        let mut out = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        out.write_all(&text)?;
-        out.sync_all()?;
-        std::fs::rename(&new, &path)?;
-        path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
-    };
+    let write = move || replace_file(&path, &text, None);
     match tokio::time::timeout(SAVE_TIMEOUT, tokio::task::spawn_blocking(write)).await {
         Ok(Ok(result)) => result.map_err(|error| format!("{}: {error}", file.display())),
         Ok(Err(_)) => Err("its worker thread has exited".to_owned()),
