@@ -9,22 +9,19 @@ use xenon_mysqld::version_of;
 use xenon_plan::SqlError;
 use xenon_plan::rebuild::CopyMethod;
 
-/// Tables that are named at most; all are counted.
+/// The maximum number of tables that a message names.
 const NAMED_MAX: usize = 20;
 
-/// Tables whose rows are not copied, by their engine: a copy has them, empty.
+/// Tables that would be empty in a copy because of their storage engine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeftOut {
-    /// How many.
+    /// The total number of such tables.
     pub count: u64,
-    /// The first of them, `schema.table (ENGINE)`, at most 20.
+    /// Up to 20 names, as `schema.table (ENGINE)`.
     pub names: Vec<String>,
 }
 
 /// Returns the reason why CLONE or a backup tool would not copy all data of this server, if there is one.
-///
-/// # Errors
-/// See [`SqlError`].
 pub async fn physical_copy_obstacle(
     client: &MysqlClient,
     method: CopyMethod,
@@ -44,22 +41,14 @@ pub async fn physical_copy_obstacle(
     Ok((count > 0).then(|| format!("it has {count} table(s) {which}: {}", names.join(", "))))
 }
 
-/// The tables of applications that a CLONE of this server would copy without their rows (MyISAM, CSV, ARCHIVE …).
-/// A copy that must lose nothing is not made while there are any.
-///
-/// # Errors
-/// See [`SqlError`].
+/// Lists the user tables whose rows CLONE does not copy, such as MyISAM, CSV and ARCHIVE tables.
 pub async fn left_out_by_clone(client: &MysqlClient, deadline: Duration) -> Result<LeftOut, SqlError> {
     // MEMORY tables are empty after each restart anyway, and the rows of the others live elsewhere.
     let engines = "NOT IN ('InnoDB', 'MEMORY', 'BLACKHOLE', 'FEDERATED', 'PERFORMANCE_SCHEMA', 'MRG_MYISAM')";
     tables_of(client, "looking for tables that CLONE leaves out", engines, deadline).await
 }
 
-/// As [`left_out_by_clone`], for a copy by stream: the tools copy all engines that come with the server but
-/// those whose rows are in files of another program's.
-///
-/// # Errors
-/// See [`SqlError`].
+/// Lists the user tables of third-party engines, whose files the backup tools do not copy.
 pub async fn left_out_by_stream(client: &MysqlClient, deadline: Duration) -> Result<LeftOut, SqlError> {
     let engines = "IN ('Columnstore', 'Mroonga', 'TokuDB')";
     tables_of(client, "looking for tables that a stream leaves out", engines, deadline).await
@@ -92,11 +81,8 @@ async fn tables_of(
     Ok(LeftOut { count, names: rows.iter().filter_map(|row| text(row, 0)).collect() })
 }
 
-/// Files of tables outside of the data directory (`DATA DIRECTORY`, general tablespaces elsewhere), at most 20. A
-/// copy would have them at the same paths, where another node's own may lie.
-///
-/// # Errors
-/// See [`SqlError`].
+/// Lists up to 20 tablespaces outside the data directory. A copy would use the same paths, where the recipient may have
+/// files of its own.
 pub async fn files_outside(client: &MysqlClient, deadline: Duration) -> Result<Vec<String>, SqlError> {
     let what = "looking for tablespaces outside of the data folder";
     let sql = |dialect: &Dialect| {
@@ -113,11 +99,9 @@ pub async fn files_outside(client: &MysqlClient, deadline: Duration) -> Result<V
     Ok(sets.iter().flatten().filter_map(|row| text(row, 0)).collect())
 }
 
-/// The plugin's library.
 const LIBRARY: &str = "mysql_clone.so";
 
-/// Why this host's mysqld program cannot receive a CLONE: it is too old, or its library is not there. `None` when it
-/// can, as far as that can be seen without starting it.
+/// Returns the reason why the local mysqld cannot receive a CLONE, as far as is known without starting it.
 pub async fn clone_missing(options: &xenon_mysqld::MysqldOptions) -> Option<String> {
     let dialect = version_of(&options.mysqld).await.ok()?;
     if !dialect.has_clone() {
@@ -132,7 +116,7 @@ pub async fn clone_missing(options: &xenon_mysqld::MysqldOptions) -> Option<Stri
 
 fn library_missing(options: &xenon_mysqld::MysqldOptions) -> Option<String> {
     let defaults = xenon_mysqld::Defaults::of(options).ok()?;
-    // Only a directory that is named is surely the right one; where none is, only the server knows.
+    // Only the server knows its default plugin directory, so check only a configured one.
     let folder = std::path::PathBuf::from(defaults.value("plugin_dir")?);
     let missing = folder.is_dir() && !folder.join(LIBRARY).exists();
     missing.then(|| format!("its server's plugin_dir {} has no {LIBRARY}", folder.display()))

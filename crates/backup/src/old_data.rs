@@ -12,10 +12,10 @@ use xenon_mysqld::{
 use crate::scratch::blocking;
 use crate::{CopyError, Swap};
 
-/// Old data, and what must be known of it before it may be removed.
+/// The replaced data of a rebuild, and the details for its quarantine summary.
 #[derive(Debug, Clone)]
 pub struct OldData {
-    /// The node's own options: its old server had the same.
+    /// The node's mysqld program and options.
     pub mysqld: MysqldOptions,
     /// The completed swap, which locates the old data. No mysqld runs there.
     pub swap: Swap,
@@ -29,18 +29,16 @@ pub struct OldData {
     pub node: String,
     /// The operation, such as `rebuild`, for the quarantine directory's name.
     pub reason: String,
-    /// Why it was dropped, in a sentence.
+    /// The reason for dropping the transactions, as a sentence.
     pub why: String,
 }
 
-/// Keeps in the quarantine what the old data has and this node now has not: its binary log from the first such
-/// transaction on, and a summary. Gives its directory; `None` when there is no such transaction. The log may be all that
-/// is left of the old data.
+/// Quarantines the old binary log from the first transaction that the new data lacks. Returns the quarantine directory,
+/// or `None` if there is no such transaction. Only the log has to exist.
 ///
 /// # Errors
-/// A sentence: then nothing was kept, and the old data is the only place that has it, or may have it. Among the
-/// reasons: its binary log is encrypted or damaged, has more than `bytes_max` to keep, or lacks some of the
-/// transactions.
+/// The log is encrypted, damaged or incomplete, or its tail exceeds `bytes_max`. The caller must then keep the old
+/// data.
 pub async fn keep_dropped(
     old: &OldData,
     bytes_max: u64,
@@ -77,7 +75,7 @@ fn in_words(error: DiskError) -> String {
     }
 }
 
-/// None when it wrote no binary log, or nothing is left of that.
+/// Lists the old data's binary log files, if any.
 fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, String> {
     let file = &old.mysqld.defaults_file;
     let defaults =
@@ -93,7 +91,7 @@ fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, String> {
     old.swap.old_log(&base).map_err(|error| error.to_string())
 }
 
-/// Where `log-bin` has no value: `HOST-bin`, beside `HOST-relay-bin`.
+/// Finds the default base name `HOST-bin`, which applies when `log-bin` has no value.
 fn after_host(folder: &Path) -> Result<Option<String>, String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());

@@ -29,7 +29,7 @@ use crate::data_dir::node_files::PERSISTED;
 use crate::work_dir::sync_folder;
 use crate::{CopyError, Layout, LogsOutside};
 
-/// Prefix of the agent's state directorys inside a data directory.
+/// The prefix of the agent's subdirectories in a data directory.
 const OURS: &str = ".xenon-";
 /// This directory belongs to the file system and is never moved.
 const LOST_AND_FOUND: &str = "lost+found";
@@ -37,7 +37,6 @@ const LOST_AND_FOUND: &str = "lost+found";
 const ALL_ASIDE: &str = ".all-aside";
 /// The errors that mean that RENAME_EXCHANGE is unsupported.
 const CANNOT_EXCHANGE: [Errno; 3] = [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP];
-/// The longest stamp.
 const STAMP_BYTES_MAX: usize = 64;
 
 /// The persistent plan for replacing a data directory.
@@ -51,29 +50,26 @@ pub struct Swap {
     /// There was a data directory.
     had_data: bool,
     stamp: String,
-    /// The copy's inode: which of two directories it is while they change places. Swaps that older agents planned lack it.
+    /// The copy's inode, which identifies it during an exchange. Absent in the plans of older agents.
     #[serde(default)]
     copy: Option<u64>,
 }
 
-/// How far a swap is.
+/// The progress of a swap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SwapState {
     /// The data directory is the old one.
     Before,
-    /// In between: no server may start.
+    /// The swap is incomplete, and no server may start.
     Between,
     /// The data directory is the new one.
     After,
 }
 
 impl Swap {
-    /// Plans to put `new` in the place of the data directory. `stamp`, a time or a name, is part of the name under which
-    /// the old data is kept; it must be another one each time. The old data is not touched: `new` gets the empty
-    /// directories that the options name, and its engine files are staged. Blocking.
-    ///
-    /// # Errors
-    /// When `new` is not there or is on another file system, or the name for the old data is taken.
+    /// Plans to replace the data directory with `new`, which must be on the same file system. The unique `stamp`
+    /// becomes part of the old data's name. Creates the copy's log directories and stages its engine files, but leaves
+    /// the old data untouched. Blocking.
     pub fn plan(layout: Layout, new: &Path, stamp: &str) -> Result<Self, CopyError> {
         let what = "replacing the data folder";
         let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | ':');
@@ -114,7 +110,7 @@ impl Swap {
         Ok(swap)
     }
 
-    /// Where the old data is after the swap.
+    /// Returns the path of the old data after the swap.
     pub fn old(&self) -> &Path {
         &self.old
     }
@@ -124,16 +120,16 @@ impl Swap {
         &self.layout.data
     }
 
-    /// Where the copy is before the swap.
+    /// Returns the path of the copy before the swap.
     pub fn made(&self) -> &Path {
         &self.new
     }
 
-    /// How far it is. Blocking.
+    /// Determines the progress from the disk. Blocking.
     pub fn state(&self) -> SwapState {
         let mut engine = self.layout.engine_outside();
         match self.state_of_data() {
-            // A server on the old data would begin without its binlog, and roll back what only that has.
+            // Without its binlog, a server on the old data would roll back prepared transactions.
             SwapState::Before if self.layout.logs.iter().any(|log| self.log_aside(log).exists()) => {
                 SwapState::Between
             }
@@ -160,13 +156,10 @@ impl Swap {
         }
     }
 
-    /// Puts the old data aside and the new in its place, from wherever it is. Blocking.
-    ///
-    /// # Errors
-    /// When a step fails; call it again, or [`Swap::undo`].
+    /// Performs or resumes the swap. After an error, call this again or call [`Swap::undo`]. Blocking.
     pub fn forward(&self) -> Result<(), CopyError> {
         self.ensure_no_mysqld()?;
-        // After the swap those in place are the new data's.
+        // After the swap, the logs in place belong to the new data.
         if self.state() != SwapState::After {
             self.layout.logs.iter().try_for_each(|log| self.log_goes_aside(log))?;
             self.layout.engine_outside().try_for_each(|files| self.retire(files))?;
@@ -242,17 +235,14 @@ impl Swap {
             for name in data_entries(data)? {
                 take_out(data, &name, old)?;
             }
-            // From here on what is in the data directory is the new data's.
+            // From here on, every entry of the data directory belongs to the new data.
             mark(&all_aside)?;
         }
         put_all_in(new, data, old)?;
         remove_empty(new)
     }
 
-    /// Puts everything back as it was, from wherever it is; the copy is then where it was made. Blocking.
-    ///
-    /// # Errors
-    /// When a step fails; call it again.
+    /// Rolls the swap back from any state. After an error, call this again. Blocking.
     pub fn undo(&self) -> Result<(), CopyError> {
         if self.had_data && self.state() == SwapState::After && !self.old.exists() {
             let why = format!("the old data is not there any more, so {} stays", self.layout.data.display());
@@ -281,7 +271,7 @@ impl Swap {
         if is_after && self.copy.is_some() && exchange(old, data)? {
             return rename(old, new);
         }
-        // The data directory is the new one only when nothing is where the new one was made.
+        // If the copy has left its original path, it is in the data directory.
         if !new.exists() && data.exists() {
             rename(data, new)?;
         }
@@ -377,7 +367,7 @@ use tests::step;
 use xenon_host::set_owner;
 use xenon_mysqld::works_in_folder;
 
-/// A directory that a server wants to find, with the owner and mode of the copy. Blocking.
+/// Creates a directory with the owner and mode of the copy.
 fn make_like(folder: &Path, copy: &Path) -> Result<(), CopyError> {
     let made = std::fs::create_dir_all(folder).and_then(|()| std::fs::metadata(copy)).and_then(|like| {
         std::fs::set_permissions(folder, like.permissions())?;
@@ -412,7 +402,7 @@ fn remove_empty(folder: &Path) -> Result<(), CopyError> {
     sync_folder(folder.parent().unwrap_or(folder))
 }
 
-/// Names in a data directory without what is ours and what is the file system's.
+/// Lists a data directory without the agent's subdirectories and `lost+found`.
 fn data_entries(data: &Path) -> Result<Vec<std::ffi::OsString>, CopyError> {
     let mut names = all_entries(data)?;
     names.retain(|name| {
@@ -457,7 +447,7 @@ fn take_out(data: &Path, name: &OsStr, to: &Path) -> Result<(), CopyError> {
     }
 }
 
-/// Moves all entries into the data directory, from which `out` has the former ones.
+/// Moves all entries of `from` into the data directory. `out` holds the previous entries.
 fn put_all_in(from: &Path, data: &Path, out: &Path) -> Result<(), CopyError> {
     for name in all_entries(from)? {
         rename(&from.join(&name), &data.join(&name))?;
@@ -488,7 +478,7 @@ fn exchange(one: &Path, other: &Path) -> Result<bool, CopyError> {
     Ok(true)
 }
 
-/// Renames and syncs both directories, so that after a power loss either the one or the other is there.
+/// Renames an entry, and syncs both parent directories.
 fn rename(from: &Path, to: &Path) -> Result<(), CopyError> {
     let renamed = step().and_then(|()| std::fs::rename(from, to)).and_then(|()| step());
     renamed.map_err(|error| CopyError::io("cannot rename", from, error))?;

@@ -7,31 +7,28 @@ use std::path::{Path, PathBuf};
 
 use crate::CopyError;
 
-/// The file by which a directory is known as ours.
+/// The marker file that identifies a directory as the agent's.
 pub(crate) const MARK: &str = "made-by-xenon";
 const MARK_TEXT: &str = "Xenon made this folder for a copy and removes it when it is done or has failed.\n";
 
-/// A directory of our own: mode 0700, with a mark in it. Nothing without that mark is ever removed.
+/// A directory with mode 0700 and a marker file. The agent never removes a directory without that marker.
 ///
-/// Dropping it leaves it where it is: another agent may go on with it.
+/// Dropping this value keeps the directory, so that a restarted agent can continue with it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkFolder {
     path: PathBuf,
 }
 
 impl WorkFolder {
-    /// Makes `parent/name`, or takes it as it is when it bears our mark. Owned by the owner of `parent`'s neighbour
-    /// `owner_of` (the data directory), since mysqld's user must be able to write there. Blocking.
-    ///
-    /// # Errors
-    /// When it cannot be made, or something else is there by that name.
+    /// Creates `parent/name`, or opens it if it has the marker. It gets the owner of `owner_of`, because mysqld must
+    /// write there. Blocking.
     pub fn open(parent: &Path, name: &str, owner_of: &Path) -> Result<Self, CopyError> {
         let path = parent.join(name);
         match DirBuilder::new().mode(0o700).create(&path) {
             Ok(()) => mark(&path)?,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 Self::check_name(parent, name)?;
-                // An agent was killed between making it and marking it, or between the last two steps of removing it.
+                // A crash during creation or removal can leave an empty directory without the marker.
                 if is_empty(&path) {
                     mark(&path)?;
                 }
@@ -49,9 +46,6 @@ impl WorkFolder {
     }
 
     /// Checks that [`WorkFolder::open`] may use this name. Changes nothing. Blocking.
-    ///
-    /// # Errors
-    /// Something else has the name.
     pub fn check_name(parent: &Path, name: &str) -> Result<(), CopyError> {
         let path = parent.join(name);
         if path.symlink_metadata().is_err() || is_empty(&path) || path.join(MARK).is_file() {
@@ -65,28 +59,22 @@ impl WorkFolder {
     }
 
     /// Marks a directory that is known to be ours, so that it may be removed. Blocking.
-    ///
-    /// # Errors
-    /// When nothing can be written in it.
     pub(crate) fn adopt(path: &Path) -> Result<(), CopyError> {
         mark(path)
     }
 
-    /// The one that an earlier agent left at `parent/name`. Blocking.
+    /// Opens `parent/name` if it has the marker. Blocking.
     pub fn find(parent: &Path, name: &str) -> Option<Self> {
         let path = parent.join(name);
         path.join(MARK).is_file().then_some(Self { path })
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Removes one directory or file in it. Nothing happens when it is not there. Blocking.
-    ///
-    /// # Errors
-    /// When it cannot be removed, or is not inside.
+    /// Removes one entry, if it exists. Blocking.
     pub fn clear(&self, name: &str) -> Result<(), CopyError> {
         if name.is_empty()
             || name.contains('/')
@@ -100,10 +88,7 @@ impl WorkFolder {
         remove(&self.path.join(name))
     }
 
-    /// Makes it a directory like any other, with nothing in it but these: what was made in it is to stay. Blocking.
-    ///
-    /// # Errors
-    /// When something in it cannot be removed; it is still ours then.
+    /// Removes every entry except `names`, and finally the marker, which makes the directory permanent. Blocking.
     pub(crate) fn keep_only(self, names: &[&str]) -> Result<PathBuf, CopyError> {
         let entries =
             std::fs::read_dir(&self.path).map_err(|error| CopyError::io("cannot read", &self.path, error))?;
@@ -119,10 +104,7 @@ impl WorkFolder {
         Ok(self.path)
     }
 
-    /// Removes it with all that is in it, the mark last. Blocking.
-    ///
-    /// # Errors
-    /// When something in it cannot be removed.
+    /// Removes the directory and its contents, the marker last. Blocking.
     pub fn remove(self) -> Result<(), CopyError> {
         let entries = match std::fs::read_dir(&self.path) {
             Ok(entries) => entries,
@@ -143,7 +125,7 @@ impl WorkFolder {
     }
 }
 
-/// On disk before anything else is made there: without it nobody removes what a power loss leaves.
+/// Writes the marker durably. Without it, files left by a power loss would never be removed.
 fn mark(folder: &Path) -> Result<(), CopyError> {
     let path = folder.join(MARK);
     std::fs::write(&path, MARK_TEXT)
@@ -162,7 +144,7 @@ pub(crate) fn remove(path: &Path) -> Result<(), CopyError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(CopyError::io("cannot remove", path, error)),
     };
-    // A link is removed, never what it leads to.
+    // Remove a symlink itself, never its target.
     let removed = if meta.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };
     removed.map_err(|error| CopyError::io("cannot remove", path, error))
 }
@@ -185,7 +167,7 @@ mod tests {
         assert!(WorkFolder::open(parent.path(), "theirs", parent.path()).is_err());
         assert_eq!(WorkFolder::find(parent.path(), "theirs"), None);
 
-        // Made, and the power was gone.
+        // A power loss left the directory without its marker.
         std::fs::create_dir(parent.path().join("work")).expect("create");
         let work = WorkFolder::open(parent.path(), "work", parent.path()).expect("made");
         assert_eq!(WorkFolder::open(parent.path(), "work", parent.path()).expect("again"), work);

@@ -392,7 +392,7 @@ async fn bad_orders_are_told_in_our_words() {
     assert!(outside.len() == 1 && outside[0].ends_with("/d/out.ibd"), "{outside:?}");
     donor.sql("DROP TABLE d.out").await;
 
-    // Of itself.
+    // A local clone.
     let local = work.path().join("local");
     let cloned = clone_data(&donor.mysql_client, &order(CloneFrom::Local, &local), &progress(), pending())
         .await

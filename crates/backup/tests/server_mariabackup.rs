@@ -21,7 +21,7 @@ use xenon_gtid::mariadb::{set_of, uuid_of};
 use xenon_mysql::{MysqlClient, MysqlClientOptions, written_at};
 use xenon_mysqld::MysqldOptions;
 
-/// Every character that a wrong quoting in an option file would trip over.
+/// Contains the characters that need quoting.
 const PASSWORD: &str = r#"p'a\s"s#w;ä b"#;
 const LONG: Duration = Duration::from_secs(30);
 

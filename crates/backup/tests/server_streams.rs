@@ -1,4 +1,4 @@
-//! What a tool's copy becomes on a real server: a data folder with the tool's position.
+//! Finalizes a tool's copy on a real server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::future::pending;

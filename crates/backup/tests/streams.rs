@@ -1,5 +1,4 @@
-//! The programs of a copy by stream, and every way in which they go wrong. Stand-ins with their command lines; no
-//! servers.
+//! Tests the failures of streamed copies with fake tools and no server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::os::unix::fs::symlink;
@@ -91,7 +90,7 @@ impl TimeoutNow {
         take.finish().await
     }
 
-    /// Programs that were started for this stand and live.
+    /// Finds the running tools of this fixture.
     fn left(&self) -> usize {
         let marks = [self.at("meta/stream-give"), self.at("work")];
         let wanted: Vec<String> =
@@ -202,7 +201,7 @@ async fn what_is_dropped_or_left_behind_ends() {
     assert!(campaign.left() > 0 && campaign.at("meta/stream-give/login.cnf").exists());
     drop(give);
     campaign.all_gone().await;
-    // As an agent that crashed leaves it, were there nothing that ends it.
+    // Simulate a tool that a crashed agent has orphaned.
     let mut give = BackupSender::start(&campaign.kit, &campaign.order(), LIMITS).await.unwrap();
     assert!(give.next().await.unwrap().is_some());
     std::mem::forget(give);

@@ -1,8 +1,7 @@
-//! `/proc/PID/task/PID/stat`: the cheapest check of a process that shows its exit at once.
+//! Reads `/proc/PID/task/PID/stat`, the cheapest check that shows an exit immediately.
 //!
-//! The kernel sets `PF_EXITING` at the start of an exit and makes a pidfd readable at its end, when the memory is
-//! freed: tens of milliseconds later for a large server. The task's own file and not the process's: that one adds up
-//! the times of all threads at each read, which grows with the number of connections.
+//! The kernel sets `PF_EXITING` when an exit begins. A pidfd becomes readable only after the memory is freed, tens of
+//! milliseconds later. The process-wide stat file is slower, because it sums the times of all threads.
 
 use std::fs::File;
 use std::io;
@@ -10,7 +9,6 @@ use std::io;
 use rustix::io::{Errno, pread};
 use rustix::process::Pid;
 
-/// Field 9 of stat, `flags`: the thread is on its way out.
 const PF_EXITING: u64 = 0x4;
 
 /// An open stat file; each check is one `pread`.
@@ -27,12 +25,12 @@ pub struct Stat {
     /// Process id of the parent.
     pub parent: i32,
     flags: u64,
-    /// Start of the process, clock ticks since boot: with the pid it names a process for good.
+    /// The start time in clock ticks since boot, which distinguishes processes with the same PID.
     pub start_ticks: u64,
 }
 
 impl Stat {
-    /// Dead or dying.
+    /// Returns whether the process is exiting or has exited.
     pub fn is_exiting(&self) -> bool {
         matches!(self.state, 'Z' | 'X' | 'x') || self.flags & PF_EXITING != 0
     }
@@ -45,7 +43,7 @@ impl StatFile {
         Ok(Self { file: File::open(format!("/proc/{pid}/task/{pid}/stat"))? })
     }
 
-    /// `None` when the process is gone altogether.
+    /// Returns the current values, or `None` once the process has been reaped.
     pub fn read(&self) -> io::Result<Option<Stat>> {
         let mut buffer = [0_u8; 512];
         match pread(&self.file, &mut buffer, 0) {
@@ -58,7 +56,7 @@ impl StatFile {
     }
 }
 
-/// One check of a process that no file is kept open for.
+/// Reads the stat file of a process once.
 pub fn read_stat(pid: Pid) -> Option<Stat> {
     StatFile::open(pid).ok()?.read().ok()?
 }

@@ -16,10 +16,8 @@ use crate::link::{Link, MYSQL_CLIENT_ATTRIBUTE, PROGRAM, PROGRAM_ATTRIBUTE, Purp
 use crate::literal::quoted;
 use crate::mariadb::NOTHING;
 
-/// Pause between two checks whether a killed thread is gone.
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
 
-/// "Unknown thread id": it ended by itself.
 const NO_SUCH_THREAD: u16 = 1094;
 
 /// The open and the abandoned connections of one client.
@@ -52,7 +50,7 @@ impl Lists {
 
 impl Abandoned {
     pub(crate) fn new() -> Self {
-        // Random keys of the standard library: enough to tell this client from every other one.
+        // The standard library's random hash keys suffice to tell clients apart.
         let mut hasher = std::hash::RandomState::new().build_hasher();
         hasher.write_u32(std::process::id());
         Self { token: format!("{:016x}", hasher.finish()), lists: Mutex::default() }
@@ -69,7 +67,7 @@ impl Abandoned {
         lists.count += 1;
         let opened = Opened { id, serial: lists.count };
         lists.open.insert(id, opened);
-        // An older thread of that number has gone with its server.
+        // An abandoned thread with the same ID must predate a server restart.
         lists.given_up.remove(&id);
         opened
     }
@@ -110,11 +108,10 @@ impl Abandoned {
         self.lists.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Kills the abandoned threads and waits until all that could change the server are gone.
+    /// Kills the abandoned threads and waits until none can change the server.
     ///
-    /// One kind counts as gone while it is still there: a killed thread in its COMMIT, which waits for a semi-sync
-    /// acknowledgement, or behind another commit that does ("closing tables", seen on 9.7.4). KILL does not release it
-    /// (D2), but it does nothing more afterwards: the server runs no further statement of a killed session.
+    /// KILL does not release a COMMIT that waits for a semi-sync acknowledgement or behind such a commit (D2). That
+    /// thread is harmless, because the server runs no further statement of a killed session.
     pub(crate) async fn end_all(&self, link: &mut Link, until: Instant) -> Result<(), SqlError> {
         let what = "killing abandoned statements";
         let started = Instant::now();
@@ -186,9 +183,9 @@ pub(crate) async fn end_predecessors(link: &mut Link, token: &str, until: Instan
     }
 }
 
-/// Kills one session. `false` when it had ended by itself.
+/// Kills one session. Returns false if it had already ended.
 pub(crate) async fn kill(link: &mut Link, id: u32, what: &str, until: Instant) -> Result<bool, SqlError> {
-    // On MariaDB any other KILL commits what waits for an acknowledgement, or tells its client OK (D2).
+    // On MariaDB, a hard KILL would commit a transaction that waits for an acknowledgement, or send its client OK (D2).
     let kill = if link.dialect().needs_soft_kill() { "KILL SOFT" } else { "KILL CONNECTION" };
     kill_by(link, kill, id, what, until).await
 }
@@ -267,7 +264,7 @@ impl Session {
     }
 }
 
-/// The process list. SHOW and not a table: it needs no performance schema and exists in every version.
+/// Reads the process list with SHOW, which works in every version and without performance_schema.
 pub(crate) async fn sessions(link: &mut Link, what: &str, until: Instant) -> Result<Vec<Session>, SqlError> {
     let sets = link.ask(what, "SHOW PROCESSLIST", until).await?;
     let rows: Rows = sets.into_iter().next().unwrap_or_default();
@@ -290,7 +287,7 @@ fn token_in(statement: &str) -> Option<&str> {
     statement.strip_prefix("/*")?.strip_prefix(PROGRAM)?.trim_start().split_once("*/").map(|(token, _)| token)
 }
 
-/// The owners of sessions, by the attributes that their clients sent; on MariaDB by the statements that run.
+/// Identifies the sessions of agents by their connection attributes, or on MariaDB by a statement comment.
 pub(crate) struct Owners {
     programs: HashSet<u32>,
     doors: HashMap<u32, String>,
@@ -318,7 +315,7 @@ impl Owners {
         }
         let rows = match link.ask(what, sql, until).await {
             Ok(sets) => sets.into_iter().next().unwrap_or_default(),
-            // No right to read it, or no such table: no attributes.
+            // The privilege or the performance_schema table is missing.
             Err(error) if error.code().is_some() => return Ok(owners),
             Err(error) => return Err(error),
         };

@@ -24,9 +24,9 @@ const ACCOUNT: u16 = 1396;
 /// One account as the server has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AccountRow {
-    /// Its name.
+    /// The user name.
     pub user: String,
-    /// Its host part.
+    /// The host part.
     pub host: String,
     /// `Super_priv`.
     pub is_super: bool,
@@ -59,7 +59,7 @@ pub enum AccountRights {
 /// The reason why an account operation failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AccountError {
-    /// There is such an account.
+    /// The account already exists.
     #[error("there is an account {0} already")]
     Exists(String),
     /// The account does not exist.
@@ -73,10 +73,9 @@ pub enum AccountError {
     Sql(#[from] SqlError),
 }
 
-/// Accounts by name and host.
 const ACCOUNTS: &str = "SELECT User, Host, Super_priv, CONVERT(ssl_type USING utf8mb4) AS ssl_type, account_locked, plugin \
      FROM mysql.user ORDER BY User, Host LIMIT 10000";
-/// The same on MariaDB, which lists roles among them.
+/// MariaDB also lists roles in `mysql.user`.
 const ACCOUNTS_MARIADB: &str = "SELECT u.User, u.Host, u.Super_priv, CONVERT(u.ssl_type USING utf8mb4) AS ssl_type, \
      IF(JSON_VALUE(g.Priv, '$.account_locked'), 'Y', 'N') AS account_locked, u.plugin \
      FROM mysql.user AS u JOIN mysql.global_priv AS g ON g.User = u.User AND g.Host = u.Host \
@@ -94,10 +93,7 @@ impl MysqlClient {
         Ok(sets.iter().flatten().take(LISTED).map(account_of).collect())
     }
 
-    /// Creates an account on the primary.
-    ///
-    /// # Errors
-    /// [`AccountError`]; an account whose rights are refused is dropped again.
+    /// Creates an account on the primary. If a grant fails, the account is dropped again.
     pub async fn create_account(
         &self,
         user: &str,
@@ -131,10 +127,7 @@ impl MysqlClient {
         Ok(())
     }
 
-    /// Drops an account on the primary. Its sessions go on.
-    ///
-    /// # Errors
-    /// [`AccountError`]
+    /// Drops an account on the primary. Its sessions stay connected.
     pub async fn drop_account(&self, user: &str, host: &str, deadline: Duration) -> Result<(), AccountError> {
         let what = "dropping an account";
         let until = until(deadline);
@@ -148,9 +141,6 @@ impl MysqlClient {
     }
 
     /// Changes an account's password on the primary.
-    ///
-    /// # Errors
-    /// [`AccountError`]
     pub async fn change_password(
         &self,
         user: &str,
@@ -170,8 +160,8 @@ impl MysqlClient {
         Ok(run(&mut link, what, sql, until).await?)
     }
 
-    /// A connection whose statements go to the binlog of a writable server: a write on a replica would be an errant
-    /// transaction.
+    /// Opens a connection and checks that the server is writable and logs its writes. A write on a replica would be an
+    /// errant transaction.
     async fn open_primary(&self, what: &str, until: Instant) -> Result<Link, AccountError> {
         let mut link = self.open(Purpose::Changing, until).await?;
         let more = if link.dialect().has_super_read_only() { " OR @@global.super_read_only" } else { "" };
@@ -223,7 +213,7 @@ async fn exists(
     Ok(sets.first().is_some_and(|rows| !rows.is_empty()))
 }
 
-/// The statements that give the rights, when there are any to give.
+/// Builds the GRANT statements.
 async fn grant(
     link: &mut Link,
     what: &str,
@@ -267,7 +257,7 @@ async fn grant(
     Ok(vec![format!("GRANT {} ON {on} TO {}", privileges.join(", "), account.sql)])
 }
 
-/// MySQL's dynamic privileges have no blank in them, those of MariaDB do.
+/// Recognizes MySQL's dynamic privileges. MariaDB's privilege names contain spaces.
 fn is_of_mysql(privilege: &str) -> bool {
     privilege.contains('_') && !privilege.contains(' ')
 }
@@ -291,7 +281,7 @@ fn identifier(what: &str, name: &str) -> Result<String, SqlError> {
     Ok(format!("`{}`", name.replace('`', "``")))
 }
 
-/// Runs a statement that may hold a password: the server's message about a syntax error quotes the statement.
+/// Runs a statement that may contain a password, and hides syntax errors, which would quote it.
 async fn run(link: &mut Link, what: &str, sql: String, until: Instant) -> Result<(), SqlError> {
     link.run(what, sql, until).await.map_err(|error| match error {
         SqlError::Server { code: SYNTAX, .. } => {

@@ -24,10 +24,7 @@ const LIST: &str = "SELECT DISTINCT o.owned, r.id, r.uuid, r.host FROM (SELECT @
      AND u.VARIABLE_NAME IN ('replica_uuid', 'slave_uuid') LIMIT 1000) r ON TRUE";
 
 impl MysqlClient {
-    /// Replicas that acknowledge to this server, and the transactions whose commits are under way.
-    ///
-    /// # Errors
-    /// [`SqlError::Server`] on a server without performance schema: then nothing is known.
+    /// Lists the semi-sync replicas and the GTIDs of the commits in progress. MySQL needs performance_schema for this.
     pub async fn acknowledging_replicas(&self, deadline: Duration) -> Result<AcknowledgingList, SqlError> {
         let mut is_mariadb = false;
         let statements = |dialect: &Dialect| {
@@ -65,7 +62,7 @@ fn registered(sets: &[Rows]) -> AcknowledgingList {
     AcknowledgingList { now_ms: 0, replicas, under_way: GtidSet::new() }
 }
 
-/// `gtid_owned` names the thread behind each number: `UUID:69#16:70#17`.
+/// Parses `gtid_owned`, which has a thread ID after each number: `UUID:69#16:70#17`.
 fn under_way(owned: &str) -> Result<GtidSet, SqlError> {
     let mut parts = owned.split('#');
     let mut plain = parts.next().unwrap_or_default().to_owned();

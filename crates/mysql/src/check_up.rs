@@ -71,19 +71,16 @@ const PASSWORD_DAYS: &str = "SELECT COALESCE(password_lifetime, @@global.default
 const PASSWORD_DAYS_MARIADB: &str = "SELECT COALESCE(NULLIF(JSON_VALUE(Priv, '$.password_lifetime'), -1), \
      @@global.default_password_lifetime) FROM mysql.global_priv WHERE CONCAT(User, '@', Host) = CURRENT_USER()";
 
-/// The server's threads. Never a statement's text: that holds data, and sometimes passwords.
+/// Statement text is left out, because it can contain data and passwords.
 const THREADS_LIST: &str = "SELECT THREAD_OS_ID, NAME, PROCESSLIST_USER, PROCESSLIST_HOST, PROCESSLIST_COMMAND, \
      PROCESSLIST_TIME, PROCESSLIST_STATE FROM performance_schema.threads WHERE THREAD_OS_ID IS NOT NULL LIMIT 4096";
-/// The same on MariaDB, without those that belong to no session.
+/// MariaDB lists only the threads of sessions.
 const THREADS_LIST_MARIADB: &str = "SELECT TID, CONCAT('thread/sql/', \
        IF(USER = 'system user', LOWER(REPLACE(COMMAND, ' ', '_')), 'one_connection')), USER, HOST, COMMAND, TIME, STATE \
      FROM information_schema.PROCESSLIST WHERE TID > 0 LIMIT 4096";
 
 impl MysqlClient {
-    /// Settings, plugins and rights.
-    ///
-    /// # Errors
-    /// As [`MysqlClient::observe`].
+    /// Reads the server's variables, plugins and grants.
     pub async fn settings(&self, deadline: Duration) -> Result<ServerSettings, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
@@ -149,9 +146,6 @@ fn thread_of(row: &mysql_async::Row) -> Option<ServerThread> {
 }
 
 /// Logs in to a server over TCP and returns the account's GRANT statements.
-///
-/// # Errors
-/// As [`MysqlClient::observe`].
 pub async fn rights_at(
     host: &str,
     port: u16,
@@ -167,9 +161,6 @@ pub async fn rights_at(
 }
 
 /// Logs in to a server as a replica does, and returns whether the server counts the session as encrypted.
-///
-/// # Errors
-/// As [`MysqlClient::observe`].
 pub async fn is_encrypted_at(
     host: &str,
     port: u16,
@@ -198,9 +189,6 @@ fn without_hash(grant: String) -> String {
 
 /// Returns the `server_uuid` of a remote server's source, or `None` unless both replication threads run. The account
 /// needs REPLICATION CLIENT.
-///
-/// # Errors
-/// As [`MysqlClient::observe`].
 pub async fn source_at(
     host: &str,
     port: u16,

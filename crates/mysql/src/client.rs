@@ -20,17 +20,17 @@ use crate::{Control, MysqlClientOptions, observe};
 /// `require_secure_transport` is on.
 const TLS_REQUIRED: u16 = 3159;
 
-/// Probes that may be outstanding at once. A hung server never answers them, and each holds a connection of it.
+/// Limits concurrent probes, each of which would occupy a connection of a hung server.
 const PROBES: usize = 8;
 /// Probe connections kept open between probes.
 const IDLE_PROBES: usize = 2;
 /// Limits the abandoned observations that can pile up behind a stuck server lock.
 const LEFT_BEHIND: usize = 8;
-/// After an observation without an answer, so many of the next leave out what needs a lock of the binlog.
+/// After a timeout, this many observations skip the queries that need the binlog lock.
 const SHORT_OBSERVATIONS: u32 = 30;
-/// A connection on which the server answered so lately is not checked first: no server restarts so fast.
+/// A connection that answered this recently needs no ping, because no server restarts so fast.
 const ALIVE_WINDOW: Duration = Duration::from_millis(100);
-/// Observations that may be outstanding at once; more than one only when an earlier one is being given up.
+/// Limits concurrent observations. A second one runs only while the first is being aborted.
 const OBSERVERS: usize = 2;
 /// Occasional queries that may run at once.
 const OCCASIONAL: usize = 4;
@@ -58,7 +58,7 @@ struct Inner {
     abandoned: Arc<Abandoned>,
     /// Address and port of the administrative interface, when the server has one.
     admin: Mutex<Option<(String, u16)>>,
-    /// How many of the next observations are short.
+    /// The number of observations that will still skip the binlog position.
     short_observations: AtomicU32,
     /// No session of an earlier agent is left.
     alone: AtomicBool,
@@ -72,7 +72,7 @@ struct Inner {
     controls: Lane,
 }
 
-/// Connections for one purpose: how many at once, and the idle ones.
+/// A bounded connection pool for one purpose.
 struct Lane {
     turns: Arc<Semaphore>,
     idle: Mutex<Vec<Link>>,
@@ -124,8 +124,8 @@ impl std::fmt::Debug for MysqlClient {
 impl MysqlClient {
     /// A client that connects when it is first used.
     pub fn new(options: MysqlClientOptions) -> Self {
-        // mysql_async takes the process's default; which of the two libraries that is must not depend on what else is
-        // linked. An Err says that one has been chosen already.
+        // mysql_async uses the process-wide crypto provider, which must not depend on other linked crates. An error
+        // means that one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         Self {
             inner: Arc::new(Inner {
@@ -150,9 +150,7 @@ impl MysqlClient {
         &self.inner.resting
     }
 
-    /// Closes the connections that are kept open between calls; later calls open new ones.
-    ///
-    /// A server that shuts down waits up to ten seconds for sessions that do nothing (seen on 9.7.4), ours among them.
+    /// Closes the pooled connections. A shutdown waits up to ten seconds for idle sessions (seen on 9.7.4).
     pub fn close_idle(&self) {
         for lane in [&self.inner.observers, &self.inner.probes, &self.inner.controls] {
             let idle = std::mem::take(&mut *lane.idle.lock().unwrap_or_else(PoisonError::into_inner));
@@ -160,18 +158,15 @@ impl MysqlClient {
         }
     }
 
-    /// How this client reaches the server.
+    /// Returns the connection options.
     pub fn options(&self) -> &MysqlClientOptions {
         &self.inner.options
     }
 
-    /// Observes the server, on the observer's own connection, in one round trip.
+    /// Reads the server's state in one round trip, on a dedicated connection.
     ///
-    /// The retrieved GTID set is read before the executed one: a transaction that is applied in between is then in
-    /// both rather than in neither.
-    ///
-    /// A commit that is stuck (a full disk, a wedged InnoDB) keeps the lock behind which the binlog's position is
-    /// read. So after an observation without an answer the next ones leave the position out: empty, 0.
+    /// A stuck commit, as on a full disk, holds the lock that protects the binlog position. After a timeout, the next
+    /// observations therefore report an empty position.
     pub async fn observe(&self, deadline: Duration) -> Result<ServerState, SqlError> {
         let until = until(deadline);
         let _turn = self.inner.observers.turn("observing mysqld", deadline, until).await?;
@@ -212,7 +207,7 @@ impl MysqlClient {
         outcome
     }
 
-    /// Asks once, on a connection that is closed afterwards; the statements depend on the server's dialect.
+    /// Runs dialect-specific statements on a temporary connection.
     pub async fn ask_once(
         &self,
         what: &str,
@@ -226,14 +221,13 @@ impl MysqlClient {
         link.ask(what, sql, until).await
     }
 
-    /// A statement that only reads, on the observer's connection when it is free: opening one costs more than most
-    /// questions.
+    /// Runs a query on the observer's connection, because connecting costs more than most queries.
     pub async fn ask(&self, what: &str, sql: &str, deadline: Duration) -> Result<Rows, SqlError> {
         let sets = self.ask_in_dialect(what, |_| sql.to_owned(), deadline).await?;
         Ok(sets.into_iter().next().unwrap_or_default())
     }
 
-    /// As [`MysqlClient::ask`], where the statements depend on the server's dialect: the rows of each.
+    /// Runs dialect-specific queries on the observer's connection, and returns each result set.
     pub(crate) async fn ask_in_dialect(
         &self,
         what: &str,
@@ -251,10 +245,7 @@ impl MysqlClient {
         outcome
     }
 
-    /// Whether the server still takes and answers statements: `DO 1`, one round trip.
-    ///
-    /// Several may be outstanding at once, each on its own connection; beyond eight the next waits within its
-    /// deadline.
+    /// Checks with `DO 1` that the server responds. Up to eight probes can run concurrently.
     pub async fn probe(&self, deadline: Duration) -> Result<(), SqlError> {
         let what = "probing mysqld";
         let until = until(deadline);
@@ -274,18 +265,17 @@ impl MysqlClient {
         outcome
     }
 
-    /// The one control connection: waits its turn, ends what was abandoned before (see
-    /// [`MysqlClient::kill_abandoned`]), and checks that the connection lives, unless the server answered on it a
-    /// moment ago. All within `deadline`.
+    /// Acquires the control connection. Waits for its current holder, kills abandoned statements, and pings an idle
+    /// connection.
     ///
     /// # Errors
-    /// [`SqlError::Timeout`] also when a statement that was abandoned cannot be ended: nothing may be changed until it
-    /// is.
+    /// [`SqlError::Timeout`] if an abandoned statement cannot be killed. No change is allowed until it is gone.
     pub async fn control(&self, deadline: Duration) -> Result<Control, SqlError> {
         self.control_heard_within(ALIVE_WINDOW, deadline).await
     }
 
-    /// The same without the check, where clients wait: its first call may be [`SqlError::Lost`] though the server is well.
+    /// Acquires the control connection without the ping, for when clients are waiting. The first statement may fail
+    /// with [`SqlError::Lost`] on a healthy server.
     pub async fn unchecked_control(&self, deadline: Duration) -> Result<Control, SqlError> {
         self.control_heard_within(Duration::MAX, deadline).await
     }
@@ -308,11 +298,8 @@ impl MysqlClient {
         Ok(Control::new(self.clone(), link, turn))
     }
 
-    /// Kills the server threads of calls that were abandoned, over a fresh connection, and waits until each that might
-    /// still change something is gone.
-    ///
-    /// A killed thread that waits for a semi-sync acknowledgement counts as gone: KILL doesn't release it (D2), and it
-    /// runs nothing more afterwards, so it can't start replication any more.
+    /// Kills the server threads of abandoned calls, and waits until none can change the server. A killed thread that
+    /// waits for a semi-sync acknowledgement is ignored, because it runs no further statement (D2).
     pub async fn kill_abandoned(&self, deadline: Duration) -> Result<(), SqlError> {
         self.end_abandoned(until(deadline)).await
     }
@@ -325,7 +312,7 @@ impl MysqlClient {
         self.inner.abandoned.end_all(&mut link, until).await
     }
 
-    /// The UUID of the cluster, whose markers a MariaDB server has in the numbers of its transactions.
+    /// Sets the cluster UUID, under which MariaDB's term markers appear in GTID sets.
     pub fn set_cluster(&self, cluster: Option<Uuid>) {
         self.inner.notes.set_markers(cluster);
     }
@@ -336,7 +323,7 @@ impl MysqlClient {
         self.inner.notes.with_terms(set)
     }
 
-    /// A new connection with the administrative account.
+    /// Opens a new connection with the administrative account.
     pub async fn open(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
         let mut link = self.log_in(purpose, until).await?;
         link.notes = Arc::clone(&self.inner.notes);
@@ -371,7 +358,7 @@ impl MysqlClient {
             }
             Err(error @ SqlError::TooManyConnections { .. }) => {
                 let Some((host, port)) = self.admin_interface() else { return Err(error) };
-                // Counted apart from max_connections, and open to whoever has SERVICE_CONNECTION_ADMIN.
+                // The administrative interface is exempt from max_connections, and needs SERVICE_CONNECTION_ADMIN.
                 let options = MysqlClientOptions { host, port, socket: None, ..options.clone() };
                 Link::open(&options, &login, purpose, &self.inner.abandoned, until).await.map_err(|_| error)
             }

@@ -10,22 +10,18 @@ use crate::link::text;
 
 const WHAT: &str = "looking for commits under way";
 
-/// The table takes no lock that a wedged server could hold. A commit that waits for a replica has another state, and
-/// so has an applier's that waits for the one before it. FLUSH TABLES WITH READ LOCK keeps statements and commits
-/// waiting by locks of their own.
+/// Selects sessions that commit or wait for a global read lock. Reading this table takes no lock that a stalled server
+/// could hold. Commits that wait for a replica or for commit order have other states.
 const COMMITTING: &str = "SELECT PROCESSLIST_ID, PROCESSLIST_STATE = 'waiting for handler commit' \
      FROM performance_schema.threads \
      WHERE PROCESSLIST_STATE IN ('waiting for handler commit', 'Waiting for global read lock', 'Waiting for commit lock')";
 
-/// The same on MariaDB. A session that waits behind a commit that waits for a replica has the first state, too.
+/// On MariaDB, a session queued behind a semi-sync wait also has the state `Commit`.
 const COMMITTING_MARIADB: &str = "SELECT ID, STATE = 'Commit' FROM information_schema.PROCESSLIST \
      WHERE COMMAND <> 'Sleep' AND STATE IN ('Commit', 'Waiting for backup lock')";
 
 impl MysqlClient {
-    /// The sessions that are in the middle of a commit now, or wait before it.
-    ///
-    /// # Errors
-    /// [`SqlError::Server`] on a server without performance schema: then nothing is known.
+    /// Lists the committing sessions. MySQL needs performance_schema for this.
     pub async fn committing_sessions(&self, deadline: Duration) -> Result<Committing, SqlError> {
         let statement =
             |dialect: &Dialect| if dialect.is_mariadb() { COMMITTING_MARIADB } else { COMMITTING }.to_owned();

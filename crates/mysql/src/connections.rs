@@ -10,10 +10,7 @@ use crate::link::text;
 const WHAT: &str = "asking for free connections";
 
 impl MysqlClient {
-    /// The limit, and how many are in use. Asked on an existing connection, since a new one may be refused.
-    ///
-    /// # Errors
-    /// As [`MysqlClient::observe`].
+    /// Returns the connection limit and usage. Uses an existing connection, because a new one may be refused.
     pub async fn connections(&self, deadline: Duration) -> Result<Connections, SqlError> {
         let sql = "SELECT @@GLOBAL.max_connections; SHOW GLOBAL STATUS LIKE 'Threads_connected'";
         let sets = self.ask_in_dialect(WHAT, |_| sql.to_owned(), deadline).await?;
@@ -25,9 +22,6 @@ impl MysqlClient {
     }
 
     /// Sets `max_connections` until the next restart. Lowering it closes no existing connection.
-    ///
-    /// # Errors
-    /// As [`MysqlClient::observe`].
     pub async fn set_max_connections(&self, limit: u32, deadline: Duration) -> Result<(), SqlError> {
         let sql = format!("SET GLOBAL max_connections = {limit}");
         self.ask("setting max_connections", &sql, deadline).await.map(drop)

@@ -13,10 +13,10 @@ use crate::link::{Purpose, text, until};
 const SYSTEM: &str = "'mysql', 'sys', 'information_schema', 'performance_schema', 'ndbinfo', \
      'mysql_innodb_cluster_metadata'";
 
-/// Databases that hold something.
+/// The non-empty user databases.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Databases {
-    /// Their names in order, at most so many as were asked for.
+    /// The sorted names, up to the requested limit.
     pub names: Vec<String>,
     /// The list is truncated.
     pub more: bool,
@@ -34,9 +34,6 @@ pub struct Tables {
 impl MysqlClient {
     /// Returns the id of a client session that can change data without the binary log, as the import of a dump does.
     /// Returns `None` on a read-only server, and where the performance schema does not show session variables.
-    ///
-    /// # Errors
-    /// The server does not answer.
     pub async fn unlogged_session(&self, deadline: Duration) -> Result<Option<u64>, SqlError> {
         let sql = "SELECT t.PROCESSLIST_ID FROM performance_schema.variables_by_thread v \
              JOIN performance_schema.threads t ON t.THREAD_ID = v.THREAD_ID \
@@ -51,9 +48,6 @@ impl MysqlClient {
 
     /// The databases that hold a table, a view, a routine or an event. Those of the server itself and of MySQL Shell
     /// are left out, and so are empty ones.
-    ///
-    /// # Errors
-    /// As [`MysqlClient::observe`].
     pub async fn databases(&self, most: usize, deadline: Duration) -> Result<Databases, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
@@ -74,16 +68,12 @@ impl MysqlClient {
     }
 
     /// The tables and views of these databases; `None` when there are more than `most`.
-    ///
-    /// # Errors
-    /// As [`MysqlClient::observe`].
     pub async fn tables(&self, most: usize, deadline: Duration) -> Result<Option<Tables>, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
         if link.dialect().is_mariadb() {
-            // The first one who opens a MEMORY table after a start writes that it is empty, and on a replica that
-            // transaction would end replication. A primary has to tell its replicas.
-            // MariaDB 12 shows read_only as a word.
+            // The first access to a MEMORY table after a restart is logged as a deletion. A primary must log it, but on
+            // a replica it would break replication. MariaDB 12 shows read_only as a word.
             let sql = "SET SESSION sql_log_bin = (CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF'))";
             link.run("listing tables", sql, until).await?;
         }

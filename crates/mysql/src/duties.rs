@@ -1,4 +1,4 @@
-//! Scheduled events, channels of replication that are not the cluster's own, and who is sent the binary log.
+//! Lists scheduled events, external replication channels and binlog readers, and enables events.
 
 use std::time::Duration;
 
@@ -60,11 +60,8 @@ impl MysqlClient {
         })
     }
 
-    /// Enables the event here. Its definer and the character set of its body stay as they are, which the bare
-    /// statement would change.
-    ///
-    /// # Errors
-    /// [`SqlError::Server`] where the server refuses: a time that has passed, or a definer that may not be named.
+    /// Enables an event, preserving its definer and character set, which a plain `ALTER EVENT` would change. The server
+    /// refuses an expired schedule or a forbidden definer.
     pub async fn enable_event(&self, event: &ScheduledEvent, deadline: Duration) -> Result<(), SqlError> {
         let what = "enabling a scheduled event";
         let (user, host) = event.definer.rsplit_once('@').unwrap_or((&event.definer, "%"));
@@ -82,16 +79,13 @@ impl MysqlClient {
             identifier(&event.name)
         );
         let until = until(deadline);
-        // Its own connection: a fence must not wait for a statement that waits for an acknowledgement.
+        // Use a separate connection, so that fencing never waits for this statement's acknowledgement.
         let mut link = self.open(Purpose::Reading, until).await?;
         link.run(what, session, until).await?;
         link.run(what, enable, until).await
     }
 
     /// Sets `event_scheduler`.
-    ///
-    /// # Errors
-    /// As any statement.
     pub async fn set_event_scheduler(&self, on: bool, deadline: Duration) -> Result<(), SqlError> {
         let sql = format!("SET GLOBAL event_scheduler = {}", if on { "ON" } else { "OFF" });
         self.ask_once("setting event_scheduler", |_| sql, deadline).await.map(drop)

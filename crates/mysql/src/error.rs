@@ -9,7 +9,7 @@ const DENIED: [u16; 8] = [1044, ACCESS_DENIED, 1142, 1227, 1410, 1698, 3118, 413
 const ACCESS_DENIED: u16 = 1045;
 /// `max_connections` and its relatives.
 const TOO_MANY: [u16; 3] = [1040, 1203, 1226];
-/// The server said good-bye: shutdown, our session killed or timed out.
+/// The server closed the session: shutdown, KILL or idle timeout.
 const GOODBYE: [u16; 4] = [1053, 1927, 3169, 4031];
 
 /// Translates an error of the driver.
@@ -65,8 +65,7 @@ impl FromDriver for SqlError {
                 what,
                 "this server offers no TLS; give it a certificate (mysql_ssl_rsa_setup) or set replication.ssl to false",
             ),
-            // For an account that it does not have, a server names any plugin, so that clients do not learn which
-            // accounts exist.
+            // The server requests an arbitrary plugin for an unknown account, to hide which accounts exist.
             Error::Driver(DriverError::UnknownAuthPlugin { name }) => Self::AccessDenied {
                 what: what_owned,
                 code: ACCESS_DENIED,

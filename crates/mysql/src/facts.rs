@@ -15,14 +15,13 @@ use crate::link::text;
 pub struct ServerFacts {
     /// `@@version`.
     pub version: String,
-    /// `@@gtid_executed`: the copy's position. Of MariaDB what is in its binary log, and what it has applied.
+    /// `@@gtid_executed`; on MariaDB, the union of `gtid_binlog_state` and `gtid_slave_pos`.
     pub executed: GtidSet,
-    /// `@@server_uuid` of this very server; not that of the one that was copied. Of MariaDB what stands for its
-    /// `server_id`.
+    /// `@@server_uuid`; on MariaDB, derived from `server_id`.
     pub server_uuid: Option<Uuid>,
     /// `@@innodb_page_size`, bytes.
     pub page_bytes: u32,
-    /// Tables of applications.
+    /// The number of tables outside the system schemas.
     pub tables: u64,
 }
 

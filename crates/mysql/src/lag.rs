@@ -17,8 +17,8 @@ const WHAT: &str = "measuring how far replication is behind";
 /// How long a measurement is used again.
 const SAMPLE_WINDOW: Duration = Duration::from_millis(500);
 
-/// In hand: of each worker, and of the coordinator, which hands them out. Done: of each worker, when its last one was
-/// committed there and applied here. Times in seconds since 1970; 0 is none.
+/// Selects the original commit times of the transactions in progress, and the commit and apply times of each worker's
+/// last transaction. Values are Unix times; 0 means none.
 const STATEMENTS: &str = "SELECT UNIX_TIMESTAMP(APPLYING_TRANSACTION_ORIGINAL_COMMIT_TIMESTAMP), \
      UNIX_TIMESTAMP(LAST_APPLIED_TRANSACTION_ORIGINAL_COMMIT_TIMESTAMP), \
      UNIX_TIMESTAMP(LAST_APPLIED_TRANSACTION_END_APPLY_TIMESTAMP) \
@@ -26,7 +26,7 @@ const STATEMENTS: &str = "SELECT UNIX_TIMESTAMP(APPLYING_TRANSACTION_ORIGINAL_CO
      SELECT UNIX_TIMESTAMP(PROCESSING_TRANSACTION_ORIGINAL_COMMIT_TIMESTAMP) \
      FROM performance_schema.replication_applier_status_by_coordinator WHERE CHANNEL_NAME = ''";
 
-/// Fills in how far the replica is behind. `short`: with no further query of a server that answers slowly.
+/// Fills in the replication lag. With `short`, no further query is sent.
 pub(crate) async fn measure(
     link: &mut Link,
     state: &mut ServerState,
@@ -61,7 +61,7 @@ pub(crate) async fn measure(
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             behind(&Times::of(&sets), u64::try_from(now.as_micros()).unwrap_or(u64::MAX))
         }
-        // No right to read it, or no such column: the server's own value must do.
+        // The privilege or the performance_schema table is missing.
         Err(error) if error.code().is_some() => None,
         Err(error) => return Err(error),
     };

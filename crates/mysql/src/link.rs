@@ -25,9 +25,7 @@ use crate::{MysqlClientOptions, Secret};
 const SESSION: &str = "SET NAMES utf8mb4; \
      SET SESSION sql_mode = 'STRICT_TRANS_TABLES', autocommit = 1, completion_type = 0, wait_timeout = 2592000, \
      lock_wait_timeout = 31536000, ";
-/// How long a statement may take: for ever.
 const NO_LIMIT: &str = "max_execution_time = 0";
-/// The same on MariaDB.
 const NO_LIMIT_MARIADB: &str = "max_statement_time = 0";
 
 /// Largest answer that is read, bytes; sets of GTIDs are the only large ones.
@@ -79,7 +77,6 @@ pub struct Link {
     dialect: Dialect,
     purpose: Purpose,
     abandoned: Arc<Abandoned>,
-    /// When the server answered last.
     answered: Instant,
     /// The semi-sync variables of this server, once both sides are known to be loaded; see `observe.rs`.
     pub(crate) semi_sync_variables: Vec<String>,
@@ -91,11 +88,11 @@ pub struct Link {
     pub(crate) notes: Arc<Notes>,
     /// The client that opened this link, for work that needs another connection.
     pub(crate) client: WeakClient,
-    /// Databases that a MariaDB server leaves out of its binary log, once it has said so.
+    /// The cached binary log filters of a MariaDB server.
     pub(crate) unlogged: Option<String>,
-    /// The mark of a MariaDB server's data directory, once it is read.
+    /// The cached ID of a MariaDB server's data directory.
     pub(crate) folder: Option<xenon_gtid::Uuid>,
-    /// How far replication was behind, microseconds, and when that was measured; see `lag.rs`.
+    /// The time and result, in microseconds, of the last lag measurement.
     pub(crate) lag: Option<(Instant, u64)>,
 }
 
@@ -186,9 +183,9 @@ impl Link {
     ) -> Result<Vec<Rows>, SqlError> {
         let mut sql = sql.into();
         if !self.dialect.has_for_channel() {
-            // The default channel is the one without a name; MariaDB 10.6 does not know the word.
+            // MariaDB 10.6 lacks FOR CHANNEL, and uses the default channel without it.
             sql = sql.replace(" FOR CHANNEL ''", "");
-            // The process list shows whose it is; MariaDB keeps connection attributes only with its performance schema on.
+            // Identify the session in the process list. MariaDB has connection attributes only with performance_schema.
             sql.insert_str(0, &format!("/*{PROGRAM} {}*/ ", self.abandoned.token()));
         }
         let started = Instant::now();
@@ -218,12 +215,12 @@ impl Link {
         result
     }
 
-    /// As [`Link::ask`] where only success counts.
+    /// Runs statements like [`Link::ask`], and discards their rows.
     pub async fn run(&mut self, what: &str, sql: impl Into<String>, until: Instant) -> Result<(), SqlError> {
         self.ask(what, sql, until).await.map(drop)
     }
 
-    /// Ends the link without a statement in flight; its session settings may be unusual.
+    /// Closes an idle connection.
     pub(crate) fn close(&mut self) {
         if let Some(conn) = self.conn.take() {
             self.abandoned.closed(self.opened);
@@ -231,7 +228,7 @@ impl Link {
         }
     }
 
-    /// A statement may still run in the server.
+    /// Closes the connection, and records that its statement may still be running.
     fn give_up(&mut self) {
         if let Some(conn) = self.conn.take() {
             self.abandoned.give_up(self.opened, self.purpose);
@@ -246,7 +243,7 @@ impl Drop for Link {
     }
 }
 
-/// Drop guard of one statement: runs when the caller's future is dropped in the middle, too.
+/// Abandons the connection unless the statement was answered, even if the caller's future is dropped.
 struct Call<'a> {
     link: &'a mut Link,
     answered: bool,
@@ -269,8 +266,7 @@ async fn collect(conn: &mut Conn, sql: String) -> Result<Vec<Rows>, mysql_async:
             break;
         }
     }
-    // An error of a later statement of several is not an error of `collect`: mysql_async keeps it for whoever asks
-    // next.
+    // mysql_async reports an error in a later statement of a batch only on the next call.
     result.drop_result().await?;
     Ok(sets)
 }

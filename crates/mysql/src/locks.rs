@@ -63,10 +63,8 @@ fn waits_query(dialect: &Dialect) -> String {
 }
 
 impl MysqlClient {
-    /// Locks that are waited for now, with each client's session that has one of that object, in the way or not.
-    ///
-    /// # Errors
-    /// [`SqlError::Server`] on a server without performance schema: then nothing is known.
+    /// Lists each lock wait with every client that has a lock on the same object, conflicting or not. MySQL needs
+    /// performance_schema for this.
     pub async fn lock_waits(&self, deadline: Duration) -> Result<Vec<LockWait>, SqlError> {
         let mut is_mariadb = false;
         let statements = |dialect: &Dialect| {

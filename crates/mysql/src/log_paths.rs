@@ -13,11 +13,8 @@ use crate::link::{Rows, text};
 const WHAT: &str = "asking mysqld for its log files";
 
 impl MysqlClient {
-    /// The paths of the server's logs, to be used when it is dead. On a connection of its own; not to be asked every
-    /// second.
-    ///
-    /// # Errors
-    /// As [`MysqlClient::observe`].
+    /// Queries the log paths, which are needed later when the server is down. Opens a new connection, so call this
+    /// rarely.
     pub async fn log_paths(&self, deadline: Duration) -> Result<LogPaths, SqlError> {
         let rows = self.ask_once(WHAT, statements, deadline).await?;
         decode(&rows)

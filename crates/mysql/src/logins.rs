@@ -12,11 +12,8 @@ const WHAT: &str = "reading who is logging in";
 const UNKNOWN_USER: &str = "unauthenticated user";
 
 impl MysqlClient {
-    /// Clients that are connected and not logged in yet. A server that looks up their hosts' names and has a silent
-    /// name server keeps each of them there for ten seconds and more.
-    ///
-    /// # Errors
-    /// As [`MysqlClient::observe`].
+    /// Lists the clients that have not finished logging in. An unresponsive name server delays each login by ten
+    /// seconds or more.
     pub async fn logins(&self, deadline: Duration) -> Result<Logins, SqlError> {
         let sessions = self.ask(WHAT, "SHOW PROCESSLIST", deadline).await?;
         let from = sessions

@@ -1,4 +1,4 @@
-//! One observation: its statements, and their answer as a [`ServerState`].
+//! Reads a server's [`ServerState`].
 
 use std::collections::HashMap;
 use std::str::FromStr;
@@ -21,18 +21,17 @@ pub(crate) const WHAT: &str = "observing mysqld";
 /// The plugin that has the variable is not loaded.
 const UNKNOWN_VARIABLE: u16 = 1193;
 
-/// The states that are wanted, those of semi-sync in old and new keywords. Naming them costs a third of `SHOW GLOBAL
-/// STATUS LIKE`.
+/// Selects status variables under their old and new names, at a third of the cost of `SHOW GLOBAL STATUS LIKE`.
 const STATES: &str = "SELECT VARIABLE_NAME, VARIABLE_VALUE FROM performance_schema.global_status \
      WHERE VARIABLE_NAME IN ('Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_wait_sessions', \
      'Rpl_semi_sync_source_status', 'Rpl_semi_sync_replica_status', 'Rpl_semi_sync_master_clients', \
      'Rpl_semi_sync_master_wait_sessions', 'Rpl_semi_sync_master_status', 'Rpl_semi_sync_slave_status', \
      'Threads_connected')";
 
-/// Which of the statements has the semi-sync variables.
+/// The index of the result set with the semi-sync variables.
 const SEMI_SYNC_VARIABLES: usize = 2;
 
-/// Observes the server over `link`, in one round trip. `short`: without what needs a lock of the binlog.
+/// Reads the state in one round trip. `short` skips the queries that need the binlog lock.
 pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Result<ServerState, SqlError> {
     if link.dialect().is_mariadb() {
         return mariadb::observe(link, short, until).await;
@@ -52,9 +51,8 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     Ok(state)
 }
 
-/// The names of the semi-sync variables, when both sides are loaded: naming them in a SELECT costs a tenth of
-/// searching all variables for them. With a side missing it is searched for each time, so that a plugin loaded later
-/// is noticed.
+/// Returns the semi-sync variable names to cache, because selecting them costs a tenth of a search. Returns none while
+/// a plugin is missing, so that loading it is noticed.
 fn semi_sync_names(rows: Option<&Rows>) -> Vec<String> {
     let Some(rows) = rows else { return Vec::new() };
     let names: Vec<String> = pairs(rows).into_keys().collect();
@@ -64,9 +62,8 @@ fn semi_sync_names(rows: Option<&Rows>) -> Vec<String> {
     if both { real_names(rows) } else { Vec::new() }
 }
 
-/// All statements of an observation. The order matters: the retrieved set comes before the executed one, so that a
-/// transaction that is applied in between is in both rather than in neither; the purged set before the executed one,
-/// so that it is part of it.
+/// Builds the batch. The executed set is read last, so that it includes the purged set, and so that a transaction
+/// applied in between is not missed.
 fn statements(dialect: &Dialect, semi_sync: &[String], short: bool) -> String {
     let keywords = dialect.keywords();
     let semi_sync = if semi_sync.is_empty() {
@@ -118,8 +115,8 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         version: column(3),
         server_id: parse("server_id", &column(4))?,
         read_only: is_on(&column(5)),
-        // While SET waits for commits under way, the server shows this variable as on already; read_only follows when
-        // both are in force (seen on 9.7.4).
+        // super_read_only already reads ON while its SET waits for commits. read_only changes once both are in force
+        // (seen on 9.7.4).
         super_read_only: is_on(&column(5)) && is_on(&column(6)),
         replication: replication.first().map(replication_of).transpose()?.flatten(),
         semi_sync_source: semi_sync_source(&variables, &status)?,
@@ -162,8 +159,8 @@ pub(crate) fn commit_sync(binlog: &str, redo: &str) -> CommitSync {
     CommitSync { binlog: binlog == "1", redo }
 }
 
-/// With several workers the applier's own error only points to the worker's, which says what is wrong. 3030 says only
-/// that another one has failed.
+/// Replaces the coordinator's generic error with that of the failed worker. Error 3030 only reports another worker's
+/// failure.
 async fn read_worker_error(link: &mut Link, state: &mut ServerState, until: Instant) -> Result<(), SqlError> {
     let Some(replication) = &mut state.replication else { return Ok(()) };
     if replication.applier_running || replication.applier_error.is_empty() {
@@ -174,7 +171,7 @@ async fn read_worker_error(link: &mut Link, state: &mut ServerState, until: Inst
          LIMIT 1";
     let rows = match link.ask(WHAT, sql, until).await {
         Ok(sets) => sets.into_iter().next().unwrap_or_default(),
-        // No right to read it, or no such table: the applier's own error must do.
+        // The privilege or the performance_schema table is missing.
         Err(error) if error.code().is_some() => return Ok(()),
         Err(error) => return Err(error),
     };
@@ -206,7 +203,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
         source: SourceAddress { host, port: number(row, &["Source_Port", "Master_Port"])? },
         user: get(&["Source_User", "Master_User"]),
         auto_position: is_on(&get(&["Auto_Position"])),
-        // "Ignored" is a server without TLS: then there is none.
+        // A server without TLS support shows "Ignored".
         ssl: get(&["Source_SSL_Allowed", "Master_SSL_Allowed"]) == "Yes",
         verified_ca: (get(&["Source_SSL_Verify_Server_Cert", "Master_SSL_Verify_Server_Cert"]) == "Yes")
             .then(|| get(&["Source_SSL_CA_File", "Master_SSL_CA_File"]))
@@ -219,7 +216,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
         receiver_error: get(&["Last_IO_Error"]),
         receiver_errno: get(&["Last_IO_Errno"]).parse().unwrap_or(0),
         applier_errno: get(&["Last_SQL_Errno"]).parse().unwrap_or(0),
-        // Ended in the middle of a transaction, as the agent does it: the applier resumes at its beginning.
+        // The agent causes this error when it kills the applier. The transaction is retried from its start.
         applier_error: match get(&["Last_SQL_Errno"]).as_str() {
             ENDED_IN_THE_MIDDLE => String::new(),
             _ => without_credentials(&get(&["Last_SQL_Error"])),
@@ -238,7 +235,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
     Ok(Some(replication))
 }
 
-/// Filters: those that leave out all but what they name, or put it elsewhere; and those that leave out what they name.
+/// The names of the allowlist and rewrite filters, and of the denylist filters.
 type Filters = (&'static [&'static str], &'static [&'static str]);
 /// The replication filters.
 pub(crate) const FILTERS: Filters = (
@@ -276,13 +273,13 @@ pub(crate) fn passes_over(skip_errors: &str, exec_mode: &str) -> String {
     skips.into_iter().chain(lenient).collect::<Vec<_>>().join(", ")
 }
 
-/// A schema, or a table or a pattern of tables in one.
+/// Returns whether a schema, table or pattern belongs to a system schema.
 fn is_of_the_server(name: &str) -> bool {
     let schema = name.trim().split('.').next().unwrap_or_default().replace('\\', "");
     ["mysql", "sys", "performance_schema", "information_schema"].contains(&schema.as_str())
 }
 
-/// Names of semi-sync variables and states in the new keywords, whichever plugin is loaded, with their values.
+/// Maps variable names to values, with semi-sync names normalized to source and replica.
 pub(crate) fn pairs(rows: &Rows) -> HashMap<String, String> {
     let new_words = |name: String| new_semi_sync_name(&name.to_ascii_lowercase());
     if let Some(row) = as_columns(rows) {

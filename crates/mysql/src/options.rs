@@ -1,19 +1,19 @@
-//! How to reach the server.
+//! The connection options, and the password type.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// A password: printed by nothing, `Debug` included.
+/// A password that `Debug` does not print.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secret(String);
 
 impl Secret {
-    /// The text itself; for the one place that sends it.
+    /// Returns the clear text.
     pub fn reveal(&self) -> &str {
         &self.0
     }
 
-    /// No password at all.
+    /// Returns whether the password is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -37,23 +37,23 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// How the agent reaches its server.
+/// The options for connecting to the local server.
 ///
-/// Meant for the server on the agent's own machine: over TCP the password is sent by the server's own RSA exchange, without
-/// TLS (1 ms a connection instead of 3), unless the server demands TLS; and neither key nor certificate is checked.
+/// Over TCP, the password is protected by the server's RSA exchange (1 ms per connection instead of 3), unless the
+/// server requires TLS. Neither the key nor the certificate is verified.
 #[derive(Debug, Clone)]
 pub struct MysqlClientOptions {
     /// Host name or address (`mysql.host`).
     pub host: String,
     /// TCP port (`mysql.port`).
     pub port: u16,
-    /// Unix socket; used instead of TCP when given, as long as somebody listens there. The replication account is always tried over TCP.
+    /// The Unix socket, which is preferred to TCP while the server listens on it.
     pub socket: Option<PathBuf>,
     /// Administrative account (`mysql.admin`).
     pub user: String,
-    /// Its password (`mysql.passwd`).
+    /// The account's password (`mysql.passwd`).
     pub password: Secret,
-    /// How long one connection attempt may take, whatever the deadline of the call that needs it.
+    /// The timeout of one connection attempt.
     pub connect_deadline: Duration,
 }
 

@@ -1,5 +1,4 @@
-//! L5 for the starts that are not the agent's: persisted variables prevail, so they make the server start read-only.
-//! MariaDB persists none, and its option file must say so.
+//! Persists the variables that make MySQL start read-only, even if another program starts it (L5).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,14 +12,10 @@ use crate::literal::quoted;
 const WHAT: &str = "persisting that the server starts read-only";
 
 impl MysqlClient {
-    /// `SET PERSIST_ONLY` for each variable without whose value a start by another program would open the server, make
-    /// it replicate, or throw relay logs away. Changes nothing of the running server, writes nothing to the binlog,
-    /// and works under `super_read_only`. Gives what was persisted by this.
+    /// Runs `SET PERSIST_ONLY` so that the next start is read-only, leaves replication stopped and keeps the relay
+    /// logs. Returns the changed variables. This is not logged, and works under `super_read_only`.
     ///
-    /// On a connection of its own, which a fence does not wait for: taking effect late does no harm.
-    ///
-    /// # Errors
-    /// As [`MysqlClient::observe`]; error 3630 when the account may not persist variables.
+    /// The statement is harmless if it runs late, so it uses a separate connection that fencing does not wait for.
     pub async fn persist_closed_start(&self, deadline: Duration) -> Result<Vec<ToPersist>, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;

@@ -12,11 +12,8 @@ use crate::mariadb::locks;
 const WHAT: &str = "asking where mysqld keeps its files";
 
 impl MysqlClient {
-    /// Asks for the places, and takes note of the server's administrative interface: when an ordinary connection is
-    /// turned away because there are too many, that one is used.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
+    /// Queries the data, binlog and redo directories. Also remembers the administrative interface, which is used when
+    /// `max_connections` is reached.
     pub async fn places(&self, deadline: Duration) -> Result<ServerPaths, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
@@ -25,19 +22,19 @@ impl MysqlClient {
         let row =
             sets.first().and_then(|rows| rows.first()).ok_or_else(|| SqlError::decode(WHAT, "no row"))?;
         let data = PathBuf::from(text(row, 0).unwrap_or_default());
-        // Relative ones are meant from the data directory.
+        // Relative paths start at the data directory.
         let folder = |path: String| (!path.is_empty()).then(|| data.join(path));
         let binlog = text(row, 1).and_then(folder).and_then(|base| base.parent().map(Path::to_path_buf));
         let redo = text(row, 2).and_then(folder);
         if link.dialect().has_extra_port() {
-            // A second port of the same addresses, for a few connections of their own.
+            // MariaDB's extra port has its own connection limit.
             let sets = link.ask(WHAT, "SELECT @@extra_port", until).await?;
             let port = sets.first().and_then(|rows| text(rows.first()?, 0)?.parse().ok()).unwrap_or(0);
             self.note_admin_interface((port > 0).then(|| (self.options().host.clone(), port)));
             locks::load_plugin(link, until).await;
             return Ok(ServerPaths { data, binlog, redo });
         }
-        // Since 8.0.14; before that there is none.
+        // These variables exist since 8.0.14.
         if let Ok(sets) = link.ask(WHAT, "SELECT @@admin_address, @@admin_port", until).await {
             let row = sets.first().and_then(|rows| rows.first());
             let address = row.and_then(|row| text(row, 0)).unwrap_or_default();

@@ -1,9 +1,8 @@
-//! Purging binary logs of a live server, and keeping it from purging by itself.
+//! Purges binary logs, and disables the server's own expiry. A separate connection keeps this from delaying other
+//! calls.
 //!
-//! What is in the files is asked of the server (`SHOW BINLOG EVENTS`), not read from the disk: so encrypted ones are
-//! understood, and no right to the directory is needed. MariaDB's are read unless they are encrypted, since it answers no such
-//! question while a commit waits for its acknowledgement. On connections of its own: neither observations nor changes
-//! wait for it.
+//! MySQL's files are inspected with `SHOW BINLOG EVENTS`, which handles encryption and needs no file access. MariaDB
+//! blocks that statement during semi-sync waits, so its files are read from disk unless they are encrypted.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,17 +19,16 @@ use crate::literal::quoted;
 use crate::log_events::listed_event;
 
 const WHAT: &str = "purging binary logs";
-/// The server keeps its list of files locked while it removes some, and a commit that begins a new file waits for
-/// that.
+/// The server locks the index during a purge, which blocks a commit that rotates the log.
 const FILES_AT_ONCE: usize = 4;
-/// Between two of these.
+/// The pause between two PURGE statements.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(100);
-/// Files in one round at most; the rest goes in the next.
+/// The maximum number of files per call.
 const FILES_AT_MOST: usize = 200;
 /// The Previous_gtids event is the second of a file, behind at most one other.
 const EVENTS: u32 = 3;
 
-/// Whether an operator has set it (in the option file, persisted, or since the start): then it counts.
+/// Selects the retention period and its source, which shows whether an operator has set it.
 const CHOSEN_AGE: &str = "SELECT @@global.log_bin_basename, @@global.binlog_expire_logs_seconds, \
      (SELECT VARIABLE_SOURCE FROM performance_schema.variables_info WHERE VARIABLE_NAME = 'binlog_expire_logs_seconds')";
 
@@ -38,21 +36,16 @@ const CHOSEN_AGE: &str = "SELECT @@global.log_bin_basename, @@global.binlog_expi
 struct File {
     name: String,
     bytes: u64,
-    /// Where it is read.
+    /// Set if the file is read from disk.
     path: Option<PathBuf>,
 }
 
 impl MysqlClient {
-    /// Removes the oldest binary log files in which there is nothing but what is in `within`; the newest two stay.
-    /// First switches off the server's own purging by age, which ignores what members lack
-    /// (`binlog_expire_logs_auto_purge`; before 8.0.29 `binlog_expire_logs_seconds`). Not written to its option file.
+    /// Purges the oldest files whose GTIDs are all in `within`, but keeps the newest two. `None` purges nothing. First
+    /// disables the server's expiry, which ignores lagging members, until its next restart.
     ///
-    /// `within`: `None` removes nothing. A `binlog_expire_logs_seconds` that somebody has set is a wish for files of
-    /// that age (backups are brought up to date from them), and younger ones stay. Where the age is the only switch, it is
-    /// `configured_age_s` that counts: see [`xenon_mysqld::MysqldOptions::binlog_age_s`].
-    ///
-    /// # Errors
-    /// As [`MysqlClient::control`]. Files that went before an error stay gone, which is as safe.
+    /// A retention period that the operator has set is honored, because backups may need those files. On servers
+    /// without `binlog_expire_logs_auto_purge`, disabling expiry clears that period, so `configured_age_s` applies.
     pub async fn purge_binlogs(
         &self,
         within: Option<&GtidSet>,
@@ -93,12 +86,12 @@ impl MysqlClient {
     }
 }
 
-/// The files to name in statement after statement, so that this many go.
+/// Returns the file index for each `PURGE BINARY LOGS TO` that is needed to remove `count` files.
 fn steps(count: usize) -> impl Iterator<Item = usize> {
     (1..=count).filter(move |to| to % FILES_AT_ONCE == 0 || *to == count)
 }
 
-/// Returns whether it was on, and whether the server has a switch for it beside the age.
+/// Disables expiry. Returns whether it was enabled, and whether the server has `binlog_expire_logs_auto_purge`.
 async fn stop_expiry(link: &mut Link, until: Instant) -> Result<(bool, bool), SqlError> {
     let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
          ('binlog_expire_logs_auto_purge', 'binlog_expire_logs_seconds', 'expire_logs_days')";
@@ -128,7 +121,7 @@ async fn stop_expiry(link: &mut Link, until: Instant) -> Result<(bool, bool), Sq
     Ok((was_on, false))
 }
 
-/// How many of these are as old as somebody wants them to be; and that age, when it keeps one of them.
+/// Counts the files that are past the retention period. Also returns the period if it protects a file.
 async fn old_enough(
     link: &mut Link,
     files: &[File],
@@ -141,7 +134,7 @@ async fn old_enough(
     let asked = if configured_s.is_some() { "SELECT @@global.log_bin_basename" } else { CHOSEN_AGE };
     let sets = match link.ask(WHAT, asked, until).await {
         Ok(sets) => sets,
-        // Performance schema cannot be read: then no wish is known.
+        // Without performance_schema, no retention period is known.
         Err(error) if error.code().is_some() => return Ok((files.len(), None)),
         Err(error) => return Err(error),
     };
@@ -153,7 +146,7 @@ async fn old_enough(
     };
     let folder = Path::new(&column(0)).parent().unwrap_or(Path::new("")).to_owned();
     let paths: Vec<PathBuf> = files.iter().map(|file| folder.join(&file.name)).collect();
-    // The server goes by the same time when it purges by age. One that cannot be seen stays.
+    // The server's expiry also uses the modification time. An inaccessible file is kept.
     let is_old = move |path: &PathBuf| {
         let written = std::fs::metadata(path).and_then(|meta| meta.modified()).ok();
         written.and_then(|at| at.elapsed().ok()).is_some_and(|age| age.as_secs() >= seconds)
@@ -197,8 +190,7 @@ fn unreadable(error: DiskError) -> SqlError {
     SqlError::unsupported(WHAT, error.to_string())
 }
 
-/// How many of the oldest files hold nothing but what is in `within`; and what is in the next one, when it is held for
-/// somebody.
+/// Counts the oldest files whose GTIDs are all in `within`. Also returns the GTIDs that protect the next file.
 async fn search(
     link: &mut Link,
     files: &[File],

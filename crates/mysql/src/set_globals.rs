@@ -11,10 +11,10 @@ use crate::control::OURS;
 use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
 
-/// One variable.
+/// An assignment to a global variable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GlobalValue {
-    /// Its name.
+    /// The variable's name.
     pub name: String,
     /// The new value.
     pub value: GlobalTo,
@@ -29,13 +29,13 @@ pub struct GlobalValue {
 pub struct GlobalFound {
     /// The variable, as this server names it.
     pub name: String,
-    /// Its value now.
+    /// The current value.
     pub value: String,
     /// The server reads it only when it starts.
     pub at_start: bool,
 }
 
-/// A value.
+/// The value of an assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GlobalTo {
     /// The server's default.
@@ -46,7 +46,7 @@ pub enum GlobalTo {
     Text(String),
 }
 
-/// Beside [`OURS`], for operators: variables whose change would mislead the agent about the server.
+/// Further variables that operators may not set, because the agent depends on them.
 const OURS_TOO: [(&str, &str); 13] = [
     ("gtid_mode", "elections need GTIDs to compare the nodes' data"),
     ("enforce_gtid_consistency", "a transaction without a GTID could be lost unnoticed"),
@@ -61,14 +61,14 @@ const OURS_TOO: [(&str, &str); 13] = [
          raft.purge-binlog-disabled",
     ),
     ("sql_log_bin", "a write that is not in the binlog is on one node only"),
-    // Of MariaDB.
+    // MariaDB only.
     ("gtid_strict_mode", "a transaction out of order would go unnoticed"),
     ("gtid_domain_id", "elections compare servers by the numbers of one domain"),
     ("gtid_slave_pos", "elections depend on GTID positions"),
     ("gtid_binlog_state", "elections depend on GTID positions"),
 ];
 
-/// For operators who keep a variable over a restart: what the next start must find as it is.
+/// Variables that must not change across a restart.
 const FIXED: [(&str, &str); 6] = [
     ("log_replica_updates", "without it no replica could take over"),
     ("log_slave_updates", "without it no replica could take over"),
@@ -88,14 +88,12 @@ const FIXED: [(&str, &str); 6] = [
     ),
 ];
 
-/// Why a value cannot outlast the server's process.
+/// The error message for a server without `SET PERSIST`.
 const NOT_KEPT: &str = "this server keeps no variable over a restart: write it into the option file of every node, and set \
                         it on each without PERSIST";
 
-/// A value that no server takes. A statement that ends with it checks all that stands before it, and sets nothing: `SET`
-/// sets all of its variables or none.
+/// An invalid value that turns a `SET` into a dry run: the server validates all assignments before it applies any.
 const NOTHING_IS_SET: &str = "NOTHING_IS_SET";
-/// The error for a value that a variable does not take.
 const WRONG_VALUE: u16 = 1231;
 /// The error for a variable that cannot be set while the server runs.
 const READ_ONLY: u16 = 1238;
@@ -131,11 +129,8 @@ impl MysqlClient {
         Ok(found)
     }
 
-    /// Sets global variables, in one statement, in order. Nothing goes to the binlog by it. What is the agent's own is
-    /// left as it is, and no error, when it has that very value: scripts switch semi-sync off on a node that is alone.
-    ///
-    /// # Errors
-    /// [`SqlError::Unsupported`] for what is the agent's own, with the reason; else what the server says.
+    /// Sets global variables in one unlogged statement. A variable that the agent manages is refused, unless it already
+    /// has the value: some scripts disable semi-sync on a single node.
     pub async fn set_globals(&self, values: &[GlobalValue], deadline: Duration) -> Result<(), SqlError> {
         let what = "setting global variables";
         let until = until(deadline);
@@ -157,7 +152,7 @@ impl MysqlClient {
     }
 }
 
-/// Whether the server would take this value.
+/// Validates an assignment without applying it.
 async fn check(link: &mut Link, value: &GlobalValue, until: Instant) -> Result<(), SqlError> {
     let what = format!("setting {}", value.name);
     let sql = statement(&what, &link.dialect(), std::slice::from_ref(value))?;
@@ -169,10 +164,10 @@ async fn check(link: &mut Link, value: &GlobalValue, until: Instant) -> Result<(
     }
 }
 
-/// `name` is one ([`is_name`]).
+/// The caller must have validated `name` with [`is_name`].
 async fn has_value_already(link: &mut Link, name: &str, value: &GlobalTo, until: Instant) -> bool {
     let (GlobalTo::Number(wanted) | GlobalTo::Text(wanted)) = value else { return false };
-    // Semi-sync is there under the names of the plugin that was loaded.
+    // The name depends on which plugin is loaded.
     for name in [new_semi_sync_name(name), old_semi_sync_name(name)] {
         let sets = link.ask("reading a variable", format!("SELECT @@GLOBAL.{name}"), until).await;
         let is = sets.ok().and_then(|sets| text(sets.first()?.first()?, 0));
@@ -183,7 +178,7 @@ async fn has_value_already(link: &mut Link, name: &str, value: &GlobalTo, until:
     false
 }
 
-/// A switch reads 0 or 1, whatever it was set with.
+/// Normalizes a boolean to 0 or 1.
 fn switch(value: &str) -> String {
     match value.to_ascii_lowercase().as_str() {
         "on" | "true" => "1".to_owned(),
@@ -232,7 +227,7 @@ fn is_plain(number: &str) -> bool {
     !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit() || matches!(byte, b'.' | b'-'))
 }
 
-/// Why this variable must be at the next start what it is.
+/// Returns the reason why this variable may not be persisted.
 fn why_kept(name: &str) -> Option<&'static str> {
     let starts = startup_names().any(|ours| ours == name);
     let fixed = FIXED.iter().find(|(fixed, _)| *fixed == name).map(|(_, why)| *why);
@@ -243,7 +238,7 @@ fn why_kept(name: &str) -> Option<&'static str> {
 
 fn why_ours(name: &str) -> Option<&'static str> {
     let new = new_semi_sync_name(name);
-    // Of a component or plugin's variable the part behind the dot counts, too.
+    // Ignore a component prefix.
     let bare = new.rsplit('.').next().unwrap_or(&new);
     let listed = OURS.iter().chain(&OURS_TOO).find(|(ours, _)| *ours == bare).map(|(_, why)| *why);
     let semi_sync = bare.starts_with("rpl_semi_sync_").then_some("the agent switches semi-sync");

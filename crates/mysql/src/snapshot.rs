@@ -16,11 +16,10 @@ const OPENING: &str = "opening a snapshot of the tables";
 const SUMMING: &str = "making a table's checksum";
 /// `ER_NO_SUCH_TABLE`, `ER_BAD_DB_ERROR`.
 const NO_SUCH_TABLE: [&str; 2] = ["1146", "1049"];
-/// Between two attempts: with commits under way, a snapshot between two of them is soon found.
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Other sessions' locks are not waited for, and the size is what it is now. A checksum is made of a TIMESTAMP as the
-/// session's time zone shows it.
+/// Avoids lock waits and cached table sizes. The time zone is fixed, because it affects the checksums of TIMESTAMP
+/// columns.
 const SETTINGS: &str = "SET SESSION transaction_isolation = 'REPEATABLE-READ', lock_wait_timeout = 1, \
      time_zone = '+00:00', information_schema_stats_expiry = 0";
 const OPEN: &str = "SELECT @@GLOBAL.gtid_executed; START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY; \
@@ -60,8 +59,7 @@ impl MysqlClient {
             };
             let position = set(read(0, 0)?)?;
             if position == set(read(2, 1)?)? {
-                // Whatever the snapshot has and `gtid_executed` lacks was still being committed when the first was
-                // read.
+                // A commit in progress may be visible before it enters `gtid_executed`.
                 let exact = read(2, 0)?.is_empty();
                 return Ok(Snapshot { link, position, exact });
             }
@@ -75,7 +73,7 @@ impl MysqlClient {
 }
 
 impl Snapshot {
-    /// `gtid_executed` of what it sees.
+    /// Returns `gtid_executed` at the time of the snapshot.
     #[must_use]
     pub fn position(&self) -> &GtidSet {
         &self.position
@@ -88,14 +86,13 @@ impl Snapshot {
         self.exact
     }
 
-    /// Calls on it can still succeed: not after one that took too long.
+    /// Returns false after a timeout or a lost connection.
     #[must_use]
     pub fn is_usable(&self) -> bool {
         self.link.is_usable()
     }
 
-    /// How large the table is, bytes without its other indexes, by InnoDB's estimate; `None` when there is none of
-    /// that name.
+    /// Returns InnoDB's estimate of the table's size without secondary indexes, or `None` if the table is missing.
     pub async fn table_bytes(&mut self, table: &Table, deadline: Duration) -> Result<Option<u64>, SqlError> {
         let sql = format!(
             "SELECT DATA_LENGTH FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
@@ -107,15 +104,12 @@ impl Snapshot {
         Ok(row.map(|row| text(row, 0).and_then(|bytes| bytes.parse().ok()).unwrap_or(0)))
     }
 
-    /// The checksum of all its rows, by `CHECKSUM TABLE`: reads the whole table. `None` when there is none of that
-    /// name.
+    /// Runs `CHECKSUM TABLE`, which reads all rows. Returns `None` if the table is missing.
     ///
     /// # Errors
-    /// Also when its definition was changed since the snapshot. After a [`SqlError::Timeout`] the statement still
-    /// runs: [`MysqlClient::kill_abandoned`] ends it.
+    /// The table was altered after the snapshot. After a timeout, [`MysqlClient::kill_abandoned`] ends the statement.
     pub async fn checksum(&mut self, table: &Table, deadline: Duration) -> Result<Option<u64>, SqlError> {
-        // Going back to the savepoint gives up the lock that would hold up whoever wants to change the table's
-        // definition.
+        // Rolling back to the savepoint releases the metadata lock, which would block DDL.
         let sql = format!(
             "SAVEPOINT xenon; CHECKSUM TABLE {}.{} EXTENDED; SHOW WARNINGS; ROLLBACK TO SAVEPOINT xenon",
             identifier(&table.0),
@@ -127,7 +121,7 @@ impl Snapshot {
         if let Some(sum) = text(row, 1).and_then(|sum| sum.parse().ok()) {
             return Ok(Some(sum));
         }
-        // An error is only a warning to this statement.
+        // CHECKSUM TABLE reports errors as warnings.
         let warning = sets.get(2).and_then(|rows| rows.first());
         let (code, message) = warning
             .map(|row| (text(row, 1).unwrap_or_default(), text(row, 2).unwrap_or_default()))
@@ -137,7 +131,7 @@ impl Snapshot {
         }
         let (code, message) =
             (code.parse().unwrap_or(0), format!("{message}; was its definition changed meanwhile?"));
-        // Warnings come without a state; this is the general one.
+        // Warnings have no SQLSTATE, so use the generic one.
         Err(SqlError::Server { what: SUMMING.to_owned(), code, state: "HY000".to_owned(), message })
     }
 }

@@ -1,4 +1,4 @@
-//! Replication threads that found their disk full and go on sleeping when space is free again.
+//! Wakes replication threads that still sleep after a full disk has free space again.
 
 use std::time::Duration;
 
@@ -10,31 +10,23 @@ use crate::link::{Purpose, text, until};
 
 const WHAT: &str = "waking replication threads that found no disk space";
 
-/// Receivers, appliers and their workers, under their names from 8.0.26 on and before. A worker that sleeps while it
-/// writes the binary log has another state, "waiting for handler commit", and is left alone: killed there, its write
-/// counts as failed although there is room, and the server aborts itself (`binlog_error_action`, seen on 9.7.4). It
-/// goes on within a minute.
+/// Selects the sleeping receivers, appliers and workers. `SHOW REPLICA STATUS` would block behind such a receiver.
 ///
-/// The table takes no lock that one of them could hold: a receiver that sleeps in its relay log makes `SHOW REPLICA
-/// STATUS` wait (seen on 9.7.4).
+/// A worker that sleeps in a binlog write has another state, and resumes within a minute. It must not be killed,
+/// because the write would fail and abort the server (`binlog_error_action`, seen on 9.7.4).
 const SPACE_WAITERS: &str = "SELECT PROCESSLIST_ID FROM performance_schema.threads \
      WHERE PROCESSLIST_STATE = 'Waiting for disk space' AND NAME REGEXP '^thread/sql/(replica|slave)_(io|sql|worker)$' \
      LIMIT 1000";
 
-/// The same on MariaDB, where an applier that writes the binary log has the state of a receiver: it goes on by itself.
+/// On MariaDB, an applier in a binlog write has the same state, so only receivers are selected.
 const SPACE_WAITERS_MARIADB: &str = "SELECT ID FROM information_schema.PROCESSLIST \
      WHERE COMMAND = 'Slave_IO' AND STATE = 'Waiting for someone to free space' LIMIT 1000";
 
 impl MysqlClient {
-    /// Ends (`KILL`) the replication threads that sleep because a write of theirs found no room; gives how many. Such
-    /// a one sleeps for a minute, and a `STOP REPLICA` waits for it. Killed while there is room, it writes what it was
-    /// writing and then ends: a receiver as by a STOP, a worker and with it the applier with an error. Either takes up
-    /// from there when it is started.
+    /// Kills the replication threads that wait for disk space, and returns their number. They would otherwise sleep for
+    /// a minute and block `STOP REPLICA`. A killed thread completes its write and exits, and can be restarted.
     ///
-    /// Not for a disk that is still full: then what they were writing fails.
-    ///
-    /// # Errors
-    /// [`SqlError::Server`] on a server without performance schema: then they cannot be told apart from others.
+    /// Call this only when space is free again, or the write fails.
     pub async fn wake_space_waiters(&self, deadline: Duration) -> Result<usize, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Changing, until).await?;

@@ -1,4 +1,4 @@
-//! A server that is asked to stop may go on sleeping until a client connects.
+//! Wakes a server that has missed its shutdown signal.
 
 use std::time::Duration;
 
@@ -19,9 +19,8 @@ impl MysqlClient {
         mysqld.terminate().map(|()| self.wake_to_stop())
     }
 
-    /// mysqld looks whether it is to stop, and then waits for a connection, for ever. A signal between the two is
-    /// lost, and it serves its clients until the next connection. So the agent connects, and again until the server
-    /// stops listening.
+    /// Connects repeatedly until the server stops listening. mysqld checks its shutdown flag and then waits for a
+    /// connection, so a signal in between takes effect only with the next connection.
     pub(crate) fn wake_to_stop(&self) {
         let mysql_client = self.clone();
         tokio::spawn(async move {

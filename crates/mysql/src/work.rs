@@ -10,17 +10,14 @@ use crate::MysqlClient;
 use crate::link::text;
 
 const WHAT: &str = "reading what clients do";
-/// Sessions that are listed at most.
 const SESSIONS: usize = 1_000;
 
-/// Sessions that run something, hold tables, or have changed rows and not committed. LOCK TABLES … WRITE holds a lock
-/// that no other statement takes on rows. (It keeps the intention lock on everything, too, for which super_read_only
-/// waits; but so does an INSERT while it runs, and a busy server reads who sleeps some time before it reads who holds
-/// what.) FLUSH TABLES WITH READ LOCK shares everything, also while its session reads tables for a backup.
+/// Selects each session's statement, blocking locks and uncommitted rows. SHARED_NO_READ_WRITE identifies `LOCK TABLES
+/// … WRITE`, and a shared global lock identifies `FLUSH TABLES WITH READ LOCK`. The global intention lock proves
+/// nothing, because every running INSERT has it.
 ///
-/// The server tells starts in whole seconds: what began a millisecond ago, in the second before, seems a second old
-/// (seen: a switchover was refused for a client's ordinary INSERT). The seconds here are those that have surely
-/// passed.
+/// Start times are whole seconds, so a new statement can look one second old. One second is subtracted, so that it does
+/// not prevent a switchover.
 const ASK: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
        IF(t.PROCESSLIST_COMMAND = 'Sleep', '', COALESCE(LEFT(t.PROCESSLIST_INFO, 200), '')), \
        GREATEST(CAST(COALESCE(t.PROCESSLIST_TIME, 0) AS SIGNED) - 1, 0), \
@@ -36,7 +33,7 @@ const ASK: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
      WHERE t.TYPE = 'FOREGROUND' AND t.PROCESSLIST_ID <> CONNECTION_ID() \
        AND t.PROCESSLIST_COMMAND NOT IN ('Daemon', 'Binlog Dump', 'Binlog Dump GTID') LIMIT 1000";
 
-/// The same on MariaDB, which tells milliseconds; locks are asked for apart.
+/// MariaDB reports milliseconds, and its locks need a separate query.
 const ASK_MARIADB: &str = "SELECT p.ID, p.USER, IF(p.COMMAND = 'Sleep', '', COALESCE(LEFT(p.INFO, 200), '')), \
        FLOOR(p.TIME_MS / 1000), '', COALESCE(x.trx_rows_modified, 0), \
        GREATEST(COALESCE(TIMESTAMPDIFF(SECOND, x.trx_started + INTERVAL 1 SECOND, NOW(6)), 0), 0), \
@@ -50,7 +47,7 @@ impl MysqlClient {
     /// Returns the current activity of up to 1,000 client sessions.
     ///
     /// # Errors
-    /// [`SqlError::Server`] on a server without performance schema: then nothing is known.
+    /// A MySQL server has no performance_schema.
     pub async fn work(&self, deadline: Duration) -> Result<Vec<Work>, SqlError> {
         let mut is_mariadb = false;
         let statement = |dialect: &Dialect| {
@@ -86,7 +83,7 @@ fn work_of(row: &Row) -> Option<Work> {
         is_locked_out: state.starts_with("waiting for global read lock"),
         rows_changed: number(5),
         open_s: number(6),
-        // The latter on MariaDB.
+        // MariaDB uses the second state.
         commits: waits_for_replica || ["waiting for handler commit", "commit"].contains(&state.as_str()),
         waits_for_replica,
         needs_soft_kill: false,

@@ -1,4 +1,4 @@
-//! The replication account on one server: made, kept, and told where it cannot be.
+//! Creates and repairs the replication account on a real server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use crate::support::*;
@@ -7,7 +7,7 @@ use xenon_mysql::{Control, MysqlClient, MysqlClientOptions, Secret};
 use xenon_plan::Ensured;
 use xenon_plan::account::{Privilege, Repair};
 
-/// Every character that a wrong quoting would trip over.
+/// Contains the characters that need quoting.
 const REPL: &str = r#"re'pl\"%;"#;
 
 async fn ensure(control: &mut Control, password: &str, members: &Members) -> Ensured {
@@ -93,16 +93,16 @@ async fn whatever_shuts_it_out_is_repaired() {
         }
         assert_eq!(ensure(&mut control, REPL, &members).await, Ensured::default(), "{harm}");
     }
-    // What no table tells: too many wrong passwords.
+    // A lockout after failed logins appears in no table.
     by_hand(&server, "ALTER USER repl@'127.0.0.%' FAILED_LOGIN_ATTEMPTS 1 PASSWORD_LOCK_TIME 1").await;
     assert!(!logs_in(&server, "wrong").await && !logs_in(&server, REPL).await);
     ensure(&mut control, REPL, &Members { refused: true, ..members.clone() }).await;
     assert!(logs_in(&server, REPL).await);
-    // A password is changed for good while both are taken.
+    // During a password rotation, both passwords are valid.
     by_hand(&server, "ALTER USER repl@'127.0.0.%' IDENTIFIED BY 'next' RETAIN CURRENT PASSWORD").await;
     assert_eq!(ensure(&mut control, REPL, &members).await, Ensured::default());
     assert!(logs_in(&server, REPL).await && logs_in(&server, "next").await);
-    // Somebody else's, from where no member comes.
+    // An account for a host without members is left alone.
     by_hand(&server, "CREATE USER repl@'10.9.9.9' IDENTIFIED BY 'theirs' ACCOUNT LOCK").await;
     assert_eq!(ensure(&mut control, REPL, &members).await, Ensured::default());
 }
@@ -157,7 +157,7 @@ async fn an_administrator_who_may_not_grant_is_told_what_to_ask_for() {
             ),
         "{warning}"
     );
-    // The very statements.
+    // Run the suggested statements.
     let (_, statements) = warning.rsplit_once("GRANT OPTION: ").unwrap();
     by_hand(&server, statements).await;
     assert_eq!(ensure(&mut control, "simple", &members).await, Ensured::default());

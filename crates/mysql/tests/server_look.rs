@@ -1,4 +1,4 @@
-//! Looking and probing, against a real server.
+//! Observes and probes a real server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::time::Duration;

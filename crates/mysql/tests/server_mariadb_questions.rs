@@ -1,4 +1,4 @@
-//! What the agent asks a server beside the steps of a role change, on real MariaDB servers.
+//! Tests the queries that are not part of a role change on real MariaDB servers.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! L5: a replica gets back by replication what it wrote itself, and nothing goes round in circles.
+//! A replica gets its own transactions back without a replication loop (L5).
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::time::Duration;

@@ -54,7 +54,7 @@ impl Pair {
     }
 }
 
-/// Passes bytes on until it is told to be silent, as a firewall that has forgotten a connection: those that are open then stay so.
+/// A proxy that can silently drop the traffic of its open connections, like a firewall.
 async fn silent_way(host: &str, port: u16) -> (SourceAddress, tokio::sync::watch::Sender<bool>) {
     let listener = tokio::net::TcpListener::bind((host, 0)).await.unwrap();
     let way = SourceAddress { host: host.to_owned(), port: listener.local_addr().unwrap().port() };
@@ -98,7 +98,7 @@ async fn a_connection_that_is_dropped_without_a_word_is_noticed_in_seconds() {
         matches!(found, Ok(Some(_)))
     })
     .await;
-    // What somebody has chosen stays.
+    // The operator's value is kept.
     pair.replica.sql("SET GLOBAL replica_net_timeout = 45").await;
     drop(control);
     pair.replica.mysql_client.close_idle();
@@ -138,7 +138,7 @@ async fn following_and_being_pointed_elsewhere_keeps_what_was_received() {
     // The age of the first of them, and finer than seconds.
     eventually("the lag grows", || async {
         let lag = Duration::from_micros(lag_us().await.expect("both threads run"));
-        // Half a second long, what was measured before is told.
+        // A measurement is cached for half a second.
         let age = began.elapsed();
         assert!(lag <= age || age < Duration::from_millis(500), "{lag:?}, {age:?}");
         lag > Duration::from_millis(300) && (lag.subsec_micros() > 0 || is_57())
@@ -311,14 +311,14 @@ async fn semi_sync_that_mysql_has_switched_off_is_on_again() {
     let mut client = pair.source.client().await;
     let waiting = tokio::spawn(async move { client.query_drop("INSERT INTO d.t VALUES (2)").await });
     eventually("a commit waits", || async { state().await.waiting_sessions == 1 }).await;
-    // Told once more while it waits, as when W changes: it is not let go.
+    // Reconfiguring semi-sync, as when the count changes, must not release the waiting commit.
     source.semi_sync_source(true, 1, false, LONG).await.unwrap();
     assert_eq!(state().await.waiting_sessions, 1);
     pair.replica.mysql_client.control(LONG).await.unwrap().start_receiver(LONG).await.unwrap();
     waiting.await.unwrap().unwrap();
 }
 
-/// Otherwise the server is deaf for a second to the next replica when it is made the primary again at once.
+/// A stale dump thread would delay the next promotion by a second.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_has_left_leaves_no_thread_behind_a_former_primary() {
     const THREADS: &str =
@@ -535,7 +535,7 @@ fn relay_bytes(server: &Server) -> u64 {
     logs.filter_map(|entry| Some(entry.metadata().ok()?.len())).sum()
 }
 
-/// W1's last word rests on this: what both servers see at one position, found while one writes and the other follows.
+/// The verification of a rewind (W1) compares both servers at one position while writes continue.
 #[tokio::test(flavor = "multi_thread")]
 async fn tables_are_compared_at_one_position_while_they_change() {
     if is_57() {

@@ -13,13 +13,11 @@ use crate::BinlogTail;
 /// Schema and name of a table.
 pub type Table = (String, String);
 
-/// Read for that at most, unpacked bytes included: a second or so.
+/// Limits the scan, including decompressed bytes, to about a second.
 const BYTES_MAX: u64 = 512 << 20;
-/// The read buffer size.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// The tables of a tail, and whether these are all of them. What statements such as DDL change is not among them.
-/// Blocking.
+/// Returns the tables whose rows the tail changes, and whether the list is complete. DDL is ignored. Blocking.
 pub(crate) fn touched_by(tail: &BinlogTail) -> (BTreeSet<Table>, bool) {
     let mut all = All { left: BYTES_MAX, tables: BTreeSet::new(), complete: true };
     for (number, path) in tail.files().enumerate() {
@@ -63,7 +61,7 @@ impl All {
         Ok(())
     }
 
-    /// Gives the compressed transactions, which are left to the caller.
+    /// Collects the tables of these events, and returns the compressed payloads for the caller to unpack.
     fn see(&mut self, mut events: impl Read) -> io::Result<Vec<Packed>> {
         let mut touched = Touched::default();
         let mut piece = vec![0; PIECE_BYTES];

@@ -15,11 +15,10 @@ use crate::{Defaults, MysqldOptions};
 /// The recorded location and identity of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Note {
-    /// As the option file has it.
+    /// The data directory as configured.
     data: PathBuf,
-    /// Where its disk is mounted; `None` on the one that `/` is on.
+    /// The mount point; `None` on the root file system.
     mounted_at: Option<PathBuf>,
-    /// Whose data it is.
     server_uuid: Option<Uuid>,
 }
 
@@ -29,9 +28,6 @@ fn data_dir(options: &MysqldOptions) -> Option<PathBuf> {
 }
 
 /// Records the current mount point and `server_uuid`. Call this while the server is serving. Blocking.
-///
-/// # Errors
-/// It cannot be noted.
 pub fn note_disk(options: &MysqldOptions) -> io::Result<()> {
     let Some(data) = data_dir(options) else { return Ok(()) };
     let folder = std::fs::canonicalize(&data)?;
@@ -48,7 +44,7 @@ pub fn note_disk(options: &MysqldOptions) -> io::Result<()> {
     replace_file(&path, &serde_json::to_vec(&note)?, None)
 }
 
-/// Where the disk of the data directory was mounted, when none is there now. Blocking.
+/// Returns the recorded mount point if nothing is mounted there now. Blocking.
 pub fn disk_missing(options: &MysqldOptions) -> Option<PathBuf> {
     let note = read(&options.disk_path())?;
     let top = note.mounted_at.filter(|top| !is_top(top))?;
@@ -61,15 +57,12 @@ pub(crate) fn noted_folder(options: &MysqldOptions) -> Option<PathBuf> {
 }
 
 /// Removes the record when the data is replaced. Blocking.
-///
-/// # Errors
-/// The file cannot be removed.
 pub fn forget_disk(options: &MysqldOptions) -> io::Result<()> {
     remove_if_exists(&options.disk_path())
 }
 
-/// As [`disk_missing`], and what is in the directory is another server's data: most likely that of the time before the disk. What
-/// somebody has moved there has the name of the one that served last.
+/// Returns the missing mount point if another server's data lies beneath it. Data that an operator has moved there has
+/// the recorded `server_uuid`, and is accepted.
 pub(crate) fn is_hidden_by_disk(options: &MysqldOptions, folder: &Path) -> Option<PathBuf> {
     let note = read(&options.disk_path()).filter(|note| note.data == folder)?;
     let top = note.mounted_at.filter(|top| !is_top(top))?;

@@ -1,8 +1,7 @@
-//! W3: transactions that a rewind or a rebuild drops are kept, as binary log files with a readable summary.
+//! Saves the transactions that a rewind or rebuild drops, as binary log files with a summary (W3).
 //!
-//! Each drop has a directory of its own below `<raft.meta-datadir>/quarantine`, named after its time and reason. It has
-//! this name only when everything in it is on disk; until then it ends in `.part`, and is removed when the next one is
-//! made. Nothing else is ever removed here: what is there is for an operator to check and to delete.
+//! Each drop gets a directory in `<raft.meta-datadir>/quarantine`, named after its time and reason. The name ends in
+//! `.part` until all files are durable. The agent removes only such partial directories; operators delete the others.
 
 use std::fmt::Write as _;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -19,13 +18,12 @@ use xenon_gtid::{Gtid, GtidSet, SourceInterval};
 use crate::changed_tables::touched_by;
 use crate::{BinlogTail, Table};
 
-/// Below the agent's state directory.
 const FOLDER: &str = "quarantine";
-/// A directory that is being filled.
+/// The extension of an incomplete directory.
 const PART: &str = "part";
 /// The summary for programs.
 const SUMMARY_JSON: &str = "summary.json";
-/// The longest one that is read, bytes: 10,000 transactions and 1,000 tables take a quarter of it.
+/// A summary of 10,000 transactions and 1,000 tables takes a quarter of this limit.
 const SUMMARY_BYTES_MAX: u64 = 16 << 20;
 /// The summary for operators.
 const SUMMARY_TEXT: &str = "summary.txt";
@@ -33,9 +31,7 @@ const SUMMARY_TEXT: &str = "summary.txt";
 const DESCRIPTION_BYTES_MAX: u32 = 1024;
 /// Magic, and the header of the first event.
 const BEGINNING_BYTES: usize = 4 + 19;
-/// Copied at once.
 const PIECE_BYTES: usize = 1024 * 1024;
-/// Directories that are counted at most for the size of all.
 const FOLDERS_MAX: usize = 10_000;
 
 /// The dropped transactions could not be saved.
@@ -55,7 +51,7 @@ pub struct QuarantineError {
 pub struct Dropped {
     /// A word for the directory's name: `rewind`.
     pub reason: String,
-    /// Why, in a sentence.
+    /// The reason for dropping the transactions, as a sentence.
     pub why: String,
     /// This node.
     pub node: String,
@@ -68,39 +64,39 @@ pub struct Dropped {
 /// One transaction of the summary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DroppedTransaction {
-    /// Its GTID.
+    /// The transaction's GTID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gtid: Option<Gtid>,
     /// The transaction's kind, as text for operators.
     pub kind: String,
-    /// Its events are compressed.
+    /// Whether the events are compressed.
     pub compressed: bool,
     /// Name of the kept file.
     pub file: String,
-    /// Where it begins there, bytes.
+    /// The start offset in that file.
     pub start: u64,
-    /// Where it ends there, bytes.
+    /// The end offset in that file.
     pub end: u64,
-    /// When it was written, microseconds since 1970 by that server's clock; 0 if unknown.
+    /// The original commit time in Unix microseconds; 0 if unknown.
     pub written_us: u64,
 }
 
 /// `summary.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuarantineSummary {
-    /// Version of this form.
+    /// The format version.
     pub version: u32,
-    /// When it was kept, UTC.
+    /// The time of the quarantine, in UTC.
     pub kept_at: String,
     /// The origin of the transactions and the reason for dropping them.
     #[serde(flatten)]
     pub dropped: Dropped,
     /// The GTIDs of all dropped transactions.
     pub gtids: GtidSet,
-    /// The kept files have transactions between them that others have, too, and that are not dropped.
+    /// Whether the files also contain transactions that were not dropped.
     #[serde(default)]
     pub mixed: bool,
-    /// How many they are.
+    /// The number of dropped transactions.
     pub count: u64,
     /// Bytes of their events, a torn end included.
     pub bytes: u64,
@@ -120,28 +116,21 @@ fn not_known() -> bool {
     true
 }
 
-/// The summary of what is kept in this directory. Blocking.
-///
-/// # Errors
-/// It is not there, or was changed.
+/// Reads the summary of a quarantine directory. Blocking.
 pub fn read_summary(folder: &Path) -> io::Result<QuarantineSummary> {
     let file = File::open(folder.join(SUMMARY_JSON))?;
     serde_json::from_reader(io::BufReader::new(file.take(SUMMARY_BYTES_MAX))).map_err(io::Error::other)
 }
 
-/// The directory of all that is kept by the agent that has this directory.
+/// Returns the quarantine's root directory.
 pub fn quarantine_of(meta_dir: &Path) -> PathBuf {
     meta_dir.join(FOLDER)
 }
 
-/// Keeps the tail of a binary log aside: its files as they are from its beginning on, and the summaries. All of it is
-/// on disk when this returns the directory. Blocking.
+/// Saves a binlog tail and its summaries durably, and returns their directory. Blocking.
 ///
-/// Of the first file the description of the format is kept, and the tail right behind it, byte by byte as it was:
-/// `mysqlbinlog` reads that. The positions in its events are still those of the file that it was cut off.
-///
-/// # Errors
-/// Nothing was kept: no space, no right.
+/// The first file holds the format description followed by the unchanged tail, which `mysqlbinlog` can read. Its events
+/// keep their original positions.
 pub fn keep_tail(meta_dir: &Path, tail: &BinlogTail, dropped: Dropped) -> Result<PathBuf, QuarantineError> {
     let root = quarantine_of(meta_dir);
     make_folder(&root)?;
@@ -160,7 +149,7 @@ pub fn keep_tail(meta_dir: &Path, tail: &BinlogTail, dropped: Dropped) -> Result
     Ok(folder)
 }
 
-/// Bytes on disk of all that is kept, and in how many directories. Blocking.
+/// Returns the quarantine's disk usage and its number of directories. Blocking.
 pub fn kept_bytes(meta_dir: &Path) -> (u64, usize) {
     use std::os::unix::fs::MetadataExt;
     let mut sum = (0_u64, 0);
@@ -169,7 +158,7 @@ pub fn kept_bytes(meta_dir: &Path) -> (u64, usize) {
         let Ok(files) = std::fs::read_dir(folder.path()) else { continue };
         sum.1 += 1;
         for file in files.flatten().take(FOLDERS_MAX) {
-            // A hole takes no room.
+            // Count allocated blocks, because files may be sparse.
             sum.0 += file.metadata().map_or(0, |meta| meta.blocks().saturating_mul(512));
         }
     }
@@ -280,11 +269,11 @@ fn text(summary: &QuarantineSummary) -> String {
 /// Without this option, mariadb-binlog 10.8 and later stops at the second file because earlier GTIDs are missing.
 const LOOSE: &str = "--loose-skip-gtid-strict-mode";
 
-/// How to read them, and how to write them again.
+/// Returns the shell commands for reading and for reapplying the transactions.
 fn commands(summary: &QuarantineSummary) -> String {
     let files = summary.files.join(" ");
     let (read, write) = match is_of_mariadb(&summary.gtids) {
-        // Its tool has no option that leaves GTIDs out, and none that picks some.
+        // mariadb-binlog can neither omit nor select GTIDs.
         true => (
             format!("mariadb-binlog {LOOSE} --verbose --base64-output=decode-rows {files}"),
             match summary.mixed {
@@ -315,7 +304,7 @@ fn is_of_mariadb(gtids: &GtidSet) -> bool {
     gtids.uuids().any(|uuid| server_of(&uuid).is_some())
 }
 
-/// As the server that wrote it shows it.
+/// Formats a GTID in the notation of its server.
 fn in_words(gtid: Gtid) -> String {
     match server_of(&gtid.uuid) {
         Some((domain, server_id)) => Position { domain, server_id, number: gtid.number }.to_string(),
@@ -345,13 +334,13 @@ fn tables_in_words(summary: &QuarantineSummary) -> String {
 
 /// The extent of a file's copied part.
 struct Copied {
-    /// From the offset on.
+    /// The length of the copied tail.
     bytes: u64,
-    /// Where that begins in the copy.
+    /// The tail's offset in the copy.
     begins: u64,
 }
 
-/// Copies a file from an offset on, behind what it takes to read it.
+/// Copies a log file from `start` on, preceded by its format description.
 fn copy(from: &Path, to: &Path, start: u64) -> io::Result<Copied> {
     let mut source = File::open(from)?;
     let mut target = OpenOptions::new().write(true).create_new(true).mode(0o600).open(to)?;
@@ -409,7 +398,7 @@ fn remove_parts(root: &Path) {
     }
 }
 
-/// A name that is not taken, with and without its ending.
+/// Returns an unused directory name, with and without `.part`.
 fn name_free(root: &Path, name: &str) -> Result<(PathBuf, PathBuf), QuarantineError> {
     for number in 1..100 {
         let name = if number == 1 { name.to_owned() } else { format!("{name}-{number}") };

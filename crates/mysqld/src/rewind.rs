@@ -1,15 +1,13 @@
 //! Truncates the binary log of a stopped mysqld (W1).
 //!
-//! What is to be done is written down first ([`Rewind::save`]); from then on it is carried out to its end, however
-//! often the agent is killed meanwhile ([`Rewind::load`]): every step is harmless by itself, and safe to repeat. In
-//! order:
+//! The plan is saved first ([`Rewind::save`]), so that a restarted agent completes it. Each step is idempotent and safe
+//! by itself:
 //!
-//! 1. The new `server_uuid`. A server that somebody starts now has its tail still, and makes no GTID twice (I4).
-//! 2. The in-use flag of the file that is to be the last: without it the server would look for nothing to recover, beside
-//!    what InnoDB has prepared.
-//! 3. The index names no later file. They are in the quarantine already.
-//! 4. The cut.
-//! 5. The later files go.
+//! 1. Set a new `server_uuid`, so that no GTID is ever issued twice (I4).
+//! 2. Set the in-use flag of the file that becomes the last, so that the server runs binlog recovery.
+//! 3. Remove the later files, which are already quarantined, from the index.
+//! 4. Truncate the file.
+//! 5. Delete the later files.
 //!
 //! MariaDB, started with `--init-rpl-role=SLAVE`, truncates prepared row transactions itself and keeps committed ones,
 //! but fails to start if another kind of transaction follows them. So the agent truncates only from the first marker or
@@ -33,25 +31,21 @@ use crate::logs::position::{server_uuid_in, trusted_binlog};
 use crate::process::not_running::must_be_dead;
 use crate::{BinlogTail, DiskError};
 
-/// In the agent's state directory.
+/// The plan's name in the agent's state directory.
 const FILE: &str = "mysqld.rewind";
-/// Version of its form.
 const VERSION: u32 = 1;
-/// In the agent's state directory: the `server_id` of its server of MariaDB or MySQL 5.7, when that is not the one of its options.
+/// The file in the agent's state directory that overrides the configured `server_id`.
 const SERVER_ID: &str = "mysqld.server-id";
 /// Limits the starts with truncating recovery, because MariaDB fails to start on a tail that it cannot truncate.
 const RECOVERIES_MAX: u32 = 2;
-/// The server's own name and number.
 const AUTO_CNF: &str = "auto.cnf";
-/// The longest one that is read, bytes.
 const AUTO_CNF_BYTES_MAX: u64 = 64 * 1024;
-/// The flags of a file's first event, bytes from the start of the file: magic, time, type, server, length, position.
+/// The offset of the first event's flags, after the magic, time, type, server ID, length and position.
 const FLAGS_AT: u64 = 4 + 4 + 1 + 4 + 4 + 4;
-/// The server has it open, or died with it open.
+/// `LOG_EVENT_BINLOG_IN_USE_F`.
 const IN_USE: u8 = 1;
-/// One of its steps.
 type CutStep = fn(&Rewind) -> Result<(), RewindError>;
-/// How many steps it has.
+/// The number of steps of a rewind.
 pub const REWIND_STEPS: usize = 5;
 
 /// The persistent plan for truncating a binlog tail.
@@ -74,49 +68,33 @@ pub struct Rewind {
     pub gtids: GtidSet,
     /// The expected `gtid_executed` after the rewind.
     pub expected: GtidSet,
-    /// Where the tail is kept.
+    /// The quarantine directory of the tail.
     pub quarantine: PathBuf,
     /// All steps are done; the server has yet to confirm it.
     pub cut: bool,
-    /// A server of MariaDB has been started so often to cut off the rest.
+    /// The number of MariaDB starts with truncating recovery.
     #[serde(default)]
     recoveries: u32,
 }
 
 /// A rewind that was begun cannot be carried out.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum RewindError {
-    /// The server runs, or its files do not tell.
+    /// The server is running, or its logs are unreadable.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// Somebody else has changed the files since: most likely a mysqld was started there.
+    /// The files have changed since planning, probably because a mysqld was started.
     #[error(
         "{path}: {what}; a mysqld was started there meanwhile, so the tail is committed and can no longer be removed"
     )]
-    Changed {
-        /// The file.
-        path: PathBuf,
-        /// The detected change.
-        what: &'static str,
-    },
+    Changed { path: PathBuf, what: &'static str },
     /// Only one of the old and new identities is a MariaDB identity.
     #[error("a server named {old} cannot go on as {new}")]
-    Name {
-        /// Its `server_uuid`.
-        old: Uuid,
-        /// Its new one.
-        new: Uuid,
-    },
+    Name { old: Uuid, new: Uuid },
     /// A file cannot be written.
     #[error("cannot {doing} {path}: {source}")]
-    Io {
-        /// The operation that failed.
-        doing: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// The operating system's error.
-        source: io::Error,
-    },
+    Io { doing: &'static str, path: PathBuf, source: io::Error },
 }
 
 fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RewindError {
@@ -126,9 +104,6 @@ fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Rewin
 
 impl Rewind {
     /// Plans the truncation of `tail` without changing anything. Blocking.
-    ///
-    /// # Errors
-    /// The files cannot be read.
     pub fn of(
         places: &LogPaths,
         tail: &BinlogTail,
@@ -165,10 +140,7 @@ impl Rewind {
         })
     }
 
-    /// Loads the pending rewind, if any. Blocking.
-    ///
-    /// # Errors
-    /// There is one that cannot be read: mysqld must not be started before an operator has checked.
+    /// Loads the pending rewind, if any. After an error, mysqld must not be started. Blocking.
     pub fn load(meta_dir: &Path) -> Result<Option<Rewind>, RewindError> {
         let path = meta_dir.join(FILE);
         let bytes = match std::fs::read(&path) {
@@ -184,10 +156,7 @@ impl Rewind {
         }
     }
 
-    /// Persists the plan, which commits the agent to completing it. Blocking.
-    ///
-    /// # Errors
-    /// It cannot be written down; then nothing may be changed.
+    /// Persists the plan, which commits the agent to completing it. This must precede the first step. Blocking.
     pub fn save(&self, meta_dir: &Path) -> Result<(), RewindError> {
         if let Some((_, server_id)) = mariadb::server_of(&self.new_server_uuid) {
             keep_server_id(meta_dir, server_id)?;
@@ -199,33 +168,24 @@ impl Rewind {
     }
 
     /// Deletes the plan, once the rewind is verified or has become impossible. Blocking.
-    ///
-    /// # Errors
-    /// The file cannot be removed.
     pub fn forget(meta_dir: &Path) -> Result<(), RewindError> {
         let path = meta_dir.join(FILE);
         remove_if_exists(&path).map_err(io_error("remove", &path))?;
         sync_parent(&path)
     }
 
-    /// The same, with all steps done: to be verified.
+    /// Returns the plan marked as executed and awaiting verification.
     #[must_use]
     pub fn done(&self) -> Rewind {
         Rewind { cut: true, ..self.clone() }
     }
 
-    /// Does all steps, or those that are left. Blocking.
-    ///
-    /// # Errors
-    /// See [`RewindError`]. After [`RewindError::Io`] it may be tried again.
+    /// Runs or resumes the steps. May be retried after [`RewindError::Io`]. Blocking.
     pub fn carry_out(&self) -> Result<(), RewindError> {
         self.carry_out_first(REWIND_STEPS)
     }
 
-    /// Does only so many steps, as an agent does that is killed behind them: for tests.
-    ///
-    /// # Errors
-    /// As [`Rewind::carry_out`].
+    /// Runs only the first steps, so that tests can simulate a crash.
     pub fn carry_out_first(&self, steps: usize) -> Result<(), RewindError> {
         must_be_dead(&self.data_dir)?;
         self.must_be_unchanged()?;
@@ -289,7 +249,7 @@ impl Rewind {
         let text = std::fs::read_to_string(path).map_err(io_error("read", path))?;
         let files = listed(path, &self.data_dir)?;
         let keep = files.iter().position(|file| *file == self.file).map_or(0, |at| at + 1);
-        // In the server's own words, line by line.
+        // Keep the lines exactly as the server wrote them.
         let shortened: String = text.lines().take(keep).map(|line| format!("{line}\n")).collect();
         if shortened == text {
             return Ok(());
@@ -343,11 +303,8 @@ pub fn start_options(meta_dir: &Path) -> Result<Vec<String>, RewindError> {
     Ok(options)
 }
 
-/// The server of MariaDB or MySQL 5.7 beside this agent has another `server_id` from its next start on. After a rewind, and on a copy of
-/// another's data: there it has to get back what it had written under its old one. Blocking.
-///
-/// # Errors
-/// It cannot be written down.
+/// Saves the `server_id` for all later starts of MariaDB or MySQL 5.7. After a rewind or rebuild, the server needs a
+/// new ID to replicate its own earlier transactions. Blocking.
 pub fn keep_server_id(meta_dir: &Path, server_id: u32) -> Result<(), RewindError> {
     replace(&meta_dir.join(SERVER_ID), format!("{server_id}\n").as_bytes(), None)
 }
@@ -356,7 +313,7 @@ fn is_mariadb(server_uuid: &Uuid) -> bool {
     mariadb::server_of(server_uuid).is_some()
 }
 
-/// MariaDB 11 finds GTIDs in a binary log by a file beside it, and makes that anew.
+/// Removes the GTID index that MariaDB 11 keeps next to a binary log.
 fn remove_positions(binlog: &Path) -> Result<(), RewindError> {
     let mut path = binlog.as_os_str().to_owned();
     path.push(".idx");
@@ -373,11 +330,7 @@ fn sync_parent(path: &Path) -> Result<(), RewindError> {
     xenon_host::sync_dir(folder).map_err(io_error("make durable", folder))
 }
 
-/// I4: the dead server of this directory goes on under another `server_uuid`, and gives out no GTID that it gave out
-/// before. Blocking.
-///
-/// # Errors
-/// It runs, or its `auto.cnf` cannot be read or replaced.
+/// Gives a stopped server a new `server_uuid`, so that it reuses no GTID (I4). Blocking.
 pub fn rename_server(data_dir: &Path, new_server_uuid: Uuid) -> Result<(), RewindError> {
     must_be_dead(data_dir)?;
     name_server(data_dir, new_server_uuid)

@@ -1,4 +1,4 @@
-//! The position of a dead mysqld from its files, against what the same server says after its restart.
+//! Compares the position in a killed server's files with the one that it reports after a restart.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::time::{Duration, Instant};

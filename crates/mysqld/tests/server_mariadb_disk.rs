@@ -1,4 +1,4 @@
-//! What a dead server of MariaDB has, from its files, against what the same server has after its restart.
+//! Compares the position in a killed server's files with the one that it reports after a restart.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::time::Duration;

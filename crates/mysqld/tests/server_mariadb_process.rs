@@ -1,4 +1,4 @@
-//! The process of a MariaDB server: started closed, found again, seen dying.
+//! Starts, finds and watches a real server process.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use crate::support::*;

@@ -1,4 +1,4 @@
-//! The process: started, seen dying, found again, told apart, crash loops.
+//! Starts, finds and watches a real server process.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::time::{Duration, Instant};
@@ -231,7 +231,7 @@ async fn a_group_of_its_own_is_named_before_all_else() {
     assert_eq!((workers, &*variables["max_connections"]), ("9", "41"));
 }
 
-/// Replicas that fall behind are outages that wait; whoever has chosen a number has his reasons.
+/// The agent raises the worker count unless the operator has set it.
 #[tokio::test(flavor = "multi_thread")]
 async fn applier_threads_are_enough_unless_somebody_has_chosen() {
     let usual = match xenon_mysqld::has_memory_for_appliers() {

@@ -1,5 +1,4 @@
-//! W1, W3 on a real server: whatever a dead primary's binlog ends with is undone as a whole, or not touched and the
-//! reason named.
+//! On a real server, each kind of binlog tail is either rewound completely or refused with a reason (W1, W3).
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeMap;
@@ -27,7 +26,7 @@ struct Case {
     name: &'static str,
     /// In one session; the last of them is to wait for its acknowledgement.
     statements: &'static [&'static str],
-    /// `None`: undone. Else the words with which it is refused.
+    /// The expected refusal, or `None` if the tail is rewound.
     refused: Option<&'static str>,
 }
 
@@ -397,7 +396,7 @@ async fn undone_or_refused(cases: Vec<&Case>) {
     assert_eq!(Rewind::load(meta.path()).unwrap(), None);
 }
 
-/// Were the agent's note of a rewind lost half-way, and mysqld started: it starts, and makes no GTID twice.
+/// If the plan is lost midway, mysqld still starts and reuses no GTID.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_server_a_rewind_that_ends_half_way_harms_nothing() {
     let mut server = Server::start(92).await;
@@ -421,7 +420,7 @@ async fn nightly_server_a_rewind_that_ends_half_way_harms_nothing() {
             "{steps} steps"
         );
         assert_eq!(state.server_uuid == rewind.new_server_uuid, steps >= 1, "{steps} steps");
-        // Somebody else's recovery has been there: it is not gone on with.
+        // After a foreign start, the rewind must not continue.
         let error = rewind.carry_out().unwrap_err();
         assert!(error.to_string().contains("mysqld runs in"), "{error}");
         kill(&server).await;
@@ -537,7 +536,7 @@ async fn server_ended_in_order_or_with_a_torn_end() {
     let Decision::Refuse { condition, .. } = decide(&facts(&places, &tail)) else { panic!("{tail:?}") };
     assert!(condition.contains("closed its binlog cleanly"), "{condition}");
 
-    // The quarantine is kept before anything is done, or nothing is done.
+    // A failed quarantine prevents the rewind.
     let blocked = tempfile::tempdir().unwrap();
     std::fs::write(quarantine_of(blocked.path()), "").unwrap();
     let error = keep_tail(blocked.path(), &tail, dropped(&places)).unwrap_err();

@@ -1,4 +1,4 @@
-//! Checks before a backup begins: where it may go, and whether there is space.
+//! Checks the target directory and its free space before a backup begins.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -11,12 +11,12 @@ const WHAT: &str = "making a backup";
 /// Space that must be free after the backup, bytes.
 const SPARE_BYTES: u64 = 64 << 20;
 
-/// Where a backup goes, and its approximate size.
+/// The location and estimated size of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupDestination {
-    /// The directory, links resolved.
+    /// The backup's directory, with symlinks resolved.
     pub to: PathBuf,
-    /// The directory above it.
+    /// The parent directory.
     pub parent: PathBuf,
     /// The directory's name while the backup is in progress.
     pub incomplete: String,

@@ -12,20 +12,17 @@ use super::pages::PageCheck;
 use crate::data_dir::{is_of_57, is_of_mariadb, walk};
 use crate::{BackupFile, CopyError};
 
-/// The read buffer size.
 pub(super) const PIECE_BYTES: usize = 1024 * 1024;
 
-/// Files of a server that are not part of its data: the next one creates them again.
+/// Files that the server recreates at startup.
 const LEFT_BEHIND: [&str; 3] = ["#innodb_temp", "ibtmp1", PERFORMANCE_SCHEMA];
 
 /// The server recreates the files in this directory, but not the directory. Without it, plugins such as CLONE fail to
 /// load (error 1123 on 9.7.4), and the node can be neither rebuilt nor a donor.
 pub(super) const PERFORMANCE_SCHEMA: &str = "performance_schema";
 
-/// Every file below `data`, by name. Blocking.
-///
-/// # Errors
-/// Also when something is no plain file: a link would lead out of the backup.
+/// Lists the files below `data` with their lengths, sorted. Rejects symlinks, which would lead out of the backup.
+/// Blocking.
 pub(super) fn list(data: &Path) -> Result<Vec<(PathBuf, u64)>, CopyError> {
     let mut files = Vec::new();
     walk(data, &mut |path, meta| {
@@ -85,7 +82,7 @@ pub(super) fn digest(
     Ok(BackupFile { path: name, bytes, sha256: hex(&sum.finalize()) })
 }
 
-/// Reads until the piece is full or the file ends.
+/// Reads until the buffer is full or the file ends.
 pub(super) fn fill(file: &mut File, piece: &mut [u8]) -> std::io::Result<usize> {
     let mut filled = 0;
     while let Some(rest) = piece.get_mut(filled..).filter(|rest| !rest.is_empty()) {

@@ -10,9 +10,8 @@ use xenon_gtid::{GtidSet, Uuid};
 use super::{MANIFEST, MANIFEST_SUM};
 use crate::CopyError;
 
-/// The form of the manifest that this version writes and reads.
 const FORMAT: u32 = 1;
-/// Longest manifest that is read, bytes: room for a million files.
+/// The size limit of a manifest, enough for a million files.
 const BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// A backup's description, `manifest.json`.
@@ -22,7 +21,7 @@ pub struct Manifest {
     pub format: u32,
     /// The node and cluster that made the backup.
     pub origin: BackupOrigin,
-    /// How it was copied: `clone`, or `mariabackup`.
+    /// The copy method, such as `clone`.
     pub method: String,
     /// The source server's product; MySQL if absent.
     #[serde(default)]
@@ -31,11 +30,11 @@ pub struct Manifest {
     pub server_version: String,
     /// The source's `@@server_uuid`, derived from `server_id` on MariaDB. A restored server generates its own.
     pub server_uuid: Uuid,
-    /// The position: all transactions whose effects are in it, and no others.
+    /// The exact set of transactions in the backup.
     pub gtid_executed: GtidSet,
     /// `@@innodb_page_size`, bytes; a server that reads it must have the same.
     pub page_bytes: u32,
-    /// Tables of applications.
+    /// The number of tables outside the system schemas.
     pub tables: u64,
     /// The encryption keys that the data needs. Older manifests omit them, so a restore checks the files themselves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -44,13 +43,13 @@ pub struct Manifest {
     pub started_unix_ms: u64,
     /// The time when verification ended, in Unix milliseconds.
     pub ended_unix_ms: u64,
-    /// All files together, bytes.
+    /// The total length of all files.
     pub bytes: u64,
     /// Every file below `data/`, by name.
     pub files: Vec<BackupFile>,
 }
 
-/// Where a backup comes from.
+/// The source of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupOrigin {
     /// Endpoint of the node.
@@ -70,14 +69,14 @@ pub struct BackupOrigin {
 pub struct BackupFile {
     /// Relative to `data/`, with `/` between directories.
     pub path: String,
-    /// Its length, bytes.
+    /// The file's length.
     pub bytes: u64,
-    /// Its SHA-256, 64 hexadecimal digits.
+    /// The file's SHA-256 in hexadecimal.
     pub sha256: String,
 }
 
 impl Manifest {
-    /// The form that this version writes.
+    /// The format version that this release writes.
     pub(super) const FORMAT: u32 = FORMAT;
 
     /// Writes the manifest and its checksum file. Blocking.
@@ -144,7 +143,7 @@ impl Manifest {
     }
 }
 
-/// A relative path of plain names: a manifest must not make a restore write anywhere else.
+/// Rejects paths that would make a restore write outside its directory.
 fn is_inside(path: &str) -> bool {
     !path.is_empty() && path.split('/').all(|name| !matches!(name, "" | "." | "..")) && !path.contains('\0')
 }

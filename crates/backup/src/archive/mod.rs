@@ -21,7 +21,5 @@ pub(crate) mod take;
 
 /// The data directory in a backup.
 const DATA: &str = "data";
-/// The manifest.
 const MANIFEST: &str = "manifest.json";
-/// Its checksum.
 const MANIFEST_SUM: &str = "manifest.json.sha256";

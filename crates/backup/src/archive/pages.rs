@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-/// Of a page: its checksum (4), number (4), …, type (2, at 24), …; its last 8 bytes are a trailer.
+/// The page header starts with the checksum and the page number, and has the page type at offset 24.
 const HEADER_BYTES: usize = 38;
 const TRAILER_BYTES: usize = 8;
 /// Tablespace flags in the first page.
@@ -18,14 +18,14 @@ const OF_WHOLE_PAGE: u32 = 1 << 4;
 /// The page type bit that marks a compressed, shorter page in the `full_crc32` format.
 const COMPRESSED: u16 = 1 << 15;
 
-/// Checks the pages of one file, piece by piece. A piece is a whole number of pages, all but the last.
+/// Verifies the pages of one file. Every chunk except the last must hold whole pages.
 pub(super) struct PageCheck {
     /// `None`: not a tablespace, or one whose pages are not checked.
     state: Option<State>,
 }
 
 enum State {
-    /// The first page says how large pages are.
+    /// The page format has not been read yet.
     Beginning,
     Pages {
         form: Form,
@@ -49,10 +49,7 @@ impl PageCheck {
         Self { state: is_tablespace.then_some(State::Beginning) }
     }
 
-    /// Verifies the next chunk of the file.
-    ///
-    /// # Errors
-    /// A sentence that names the first page whose checksum is wrong.
+    /// Verifies the next chunk. The error names the first page with a wrong checksum.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<(), String> {
         if let Some(State::Beginning) = self.state {
             self.state = form(bytes).map(|form| State::Pages { form, number: 0 });
@@ -118,7 +115,7 @@ fn is_sound(page: &[u8]) -> bool {
     if stored == crc32c::crc32c(header) ^ crc32c::crc32c(body) {
         return true;
     }
-    // Allocated and never written; or checksums are off on that server.
+    // Accept pages that were never written, and those of a server with checksums disabled.
     const NONE: u32 = 0xDEAD_BEEF;
     stored == NONE || page.iter().all(|byte| *byte == 0)
 }

@@ -29,7 +29,7 @@ pub(super) fn replaceable(folder: &Path) -> Result<BackupOrigin, CopyError> {
     Ok(Manifest::read(folder)?.origin)
 }
 
-/// A worse backup must not take the place of a better one.
+/// Refuses to replace another cluster's backup, or to replace any backup with one that may lack transactions.
 pub(super) fn may_replace(old: &BackupOrigin, new: &BackupOrigin, to: &Path) -> Result<(), CopyError> {
     let shown = to.display();
     if old.cluster != new.cluster {
@@ -47,7 +47,7 @@ pub(super) fn may_replace(old: &BackupOrigin, new: &BackupOrigin, to: &Path) -> 
     }
 }
 
-/// `made` gets the name of the old one, which is then removed. Blocking.
+/// Gives the new backup the name of the old one, and removes the old one. Blocking.
 pub(super) fn replace(made: &Path, room: &BackupDestination) -> Result<(), CopyError> {
     let to = &room.to;
     // Mark the old backup, so that cleanup after a power loss may remove it.

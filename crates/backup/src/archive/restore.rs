@@ -16,10 +16,7 @@ use crate::scratch::blocking;
 use crate::work_dir::sync_folder;
 use crate::{BackupFile, CopyError, Manifest};
 
-/// Reads a backup's manifest and compares it with the files that are there, by name and length. Nothing is changed.
-///
-/// # Errors
-/// [`CopyError::Incomplete`], which says what is missing, too much, or of another length.
+/// Reads a backup's manifest, and checks that the names and lengths of the files match it.
 pub async fn read_backup(folder: &Path) -> Result<Manifest, CopyError> {
     let folder = folder.to_owned();
     blocking(move || {
@@ -43,7 +40,7 @@ fn compare(manifest: &Manifest, data: &Path) -> Result<(), CopyError> {
     let mut there = list(data)?.into_iter().peekable();
     for file in &manifest.files {
         let path = data.join(&file.path);
-        // Both are in order of their paths.
+        // Both lists are sorted by path.
         match there.next_if(|(found, _)| *found == path) {
             Some((_, bytes)) if bytes == file.bytes => {}
             Some((_, bytes)) => {
@@ -65,15 +62,12 @@ fn compare(manifest: &Manifest, data: &Path) -> Result<(), CopyError> {
 }
 
 impl Manifest {
-    /// Whether this mysqld program can start on the backup.
-    ///
-    /// # Errors
-    /// A sentence that says why not, and what to do.
+    /// Checks that this mysqld program can start on the backup.
     pub async fn suits(&self, program: &Path) -> Result<(), String> {
         self.suits_server(&version_of(program).await.map_err(|error| error.to_string())?)
     }
 
-    /// A server reads the data of its own kind and series (8.0, 8.4, 9.7 …), from its own version or an earlier one.
+    /// Requires the same flavor and release series, and at least the backup's patch version.
     fn suits_server(&self, program: &Dialect) -> Result<(), String> {
         let (kind, here, program) = (self.server, program.flavor, program.version);
         if kind != here {

@@ -42,8 +42,7 @@ pub(super) async fn kit(places: &BackupToolPaths, server: &str) -> Result<Backup
     Err(why)
 }
 
-/// Copies the server into `to`, in the work directory, and prepares the copy. Gives its position. Dropping the future ends
-/// the programs.
+/// Streams a backup into `to`, prepares it, and returns its position. Dropping the future kills the tools.
 pub(super) async fn copy_itself(
     order: &BackupRequest,
     version: &str,
@@ -107,7 +106,7 @@ pub(super) async fn copy_logically(
     Ok(CopyPosition::of_logical_copy(to))
 }
 
-/// Ends and removes what a backup by stream has left in the agent's state directory.
+/// Kills the tool of a streamed backup, and removes its files from the agent's state directory.
 pub(super) async fn forget_stream(meta: &Path) -> Result<(), CopyError> {
     let parent = meta.to_owned();
     let Some(own) = blocking(move || Ok(WorkFolder::find(&parent, FOLDER))).await? else { return Ok(()) };

@@ -26,11 +26,10 @@ use xenon_mysqld::MysqldOptions;
 use xenon_plan::SqlError;
 use xenon_plan::rebuild::CopyMethod;
 
-/// How long a query of the server may take.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long starting on the copy may take: its redo log is applied meanwhile.
+/// Starting includes applying the copy's redo log.
 const START_TIMEOUT: Duration = Duration::from_secs(1800);
-/// How long shutting down may take: changed pages are written.
+/// Stopping includes flushing dirty pages.
 const STOP_TIMEOUT: Duration = Duration::from_secs(600);
 /// The buffer pool size of the server that verifies a backup.
 const PROVE_MIB: u32 = 128;
@@ -38,17 +37,17 @@ const PROVE_MIB: u32 = 128;
 /// The source, target and settings of a backup.
 #[derive(Debug, Clone)]
 pub struct BackupRequest {
-    /// How the node runs its mysqld.
+    /// The node's mysqld program and options.
     pub mysqld: MysqldOptions,
-    /// The server that is backed up. It serves on meanwhile.
+    /// The source server, which stays online.
     pub mysql_client: MysqlClient,
-    /// The backup's directory: absolute, with its parent there; not there yet, empty, or an older backup of this cluster.
+    /// An absolute path whose parent exists. It must be unused, an empty directory, or an older backup of this cluster.
     pub to: PathBuf,
-    /// MiB a second; 0 for as fast as it goes.
+    /// The bandwidth limit; 0 means unlimited.
     pub throttle_mib_per_s: u32,
-    /// For a server without CLONE.
+    /// The tool settings for a server without CLONE.
     pub stream: StreamSettings,
-    /// For the manifest.
+    /// The origin to record in the manifest.
     pub origin: BackupOrigin,
 }
 
@@ -79,11 +78,7 @@ pub enum BackupPhase {
     Keep,
 }
 
-/// Checks all that can be checked before a backup: the directory, the space, the tool where one is wanted, and tables that
-/// would be left out. Changes nothing.
-///
-/// # Errors
-/// See [`CopyError`].
+/// Checks the target directory, the free space and the copy method, without changing anything.
 pub async fn check_backup_target(order: &BackupRequest) -> Result<BackupDestination, CopyError> {
     let (layout, _) = check_backup_source(&order.mysqld, &order.mysql_client, &order.stream.places).await?;
     let to = order.to.clone();
@@ -108,9 +103,6 @@ pub async fn check_backup_source(
 }
 
 /// Creates a backup. Removes the partial backup on failure or cancellation.
-///
-/// # Errors
-/// See [`CopyError`].
 pub async fn take_backup(
     order: &BackupRequest,
     progress: &watch::Sender<BackupProgress>,
@@ -130,9 +122,6 @@ pub async fn take_backup(
 
 /// Kills the processes and removes the files of any unfinished backup to `to`, even one of a killed agent. `meta` is
 /// the agent's state directory.
-///
-/// # Errors
-/// When something cannot be ended or removed.
 pub async fn abandon_backup(to: &Path, meta: &Path) -> Result<(), CopyError> {
     stream::forget_stream(meta).await?;
     let (Some(parent), Some(name)) = (to.parent(), to.file_name()) else { return Ok(()) };

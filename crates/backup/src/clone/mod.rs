@@ -1,9 +1,8 @@
-//! CLONE: all data of a server, copied by the server itself into a new directory, consistent at one moment.
+//! Copies a server's data into a new directory with CLONE.
 //!
-//! Seen on 9.7.4: the statement with a DATA DIRECTORY needs no write in the server that runs it (`super_read_only`
-//! does not forbid it) and does not restart it; a directory of a CLONE that failed or was killed stays, and says so
-//! (`#clone/#status_in_progress`); the password shows as `<secret>` in the process list, in performance_schema, and in
-//! the general and slow logs. Only InnoDB tables are copied: see [`left_out_by_clone`].
+//! With `DATA DIRECTORY`, the statement works under `super_read_only` and does not restart the server (seen on 9.7.4).
+//! A failed CLONE leaves its directory behind, with `#clone/#status_in_progress`. The server masks the password in the
+//! process list and its logs. Only InnoDB tables are copied; see [`crate::left_out_by_clone`].
 
 mod donor_plugins;
 pub(crate) mod progress;
@@ -23,13 +22,11 @@ use xenon_plan::SqlError;
 use crate::clone::progress::clone_progress;
 use crate::{CopyError, CopyProgress};
 
-/// Pause between two readings of the progress.
+/// The interval between progress queries.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(500);
-/// How long one such reading may take.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long setting up may take, and asking the server to stop.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the server may take to end a CLONE that was killed; seen: up to 0.7 s.
+/// The timeout for a killed CLONE to end. Up to 0.7 s has been observed.
 const END_TIMEOUT: Duration = Duration::from_secs(60);
 /// The stage in which everything is written out.
 const SYNCING: &str = "FILE SYNC";
@@ -41,8 +38,7 @@ const HOST_BYTES_MAX: usize = 255;
 pub struct CloneRequest {
     /// The source server.
     pub from: CloneFrom,
-    /// The directory that mysqld makes: absolute, not there yet, outside of mysqld's own data directory; mysqld's user must
-    /// be allowed to make it.
+    /// The absolute target path, outside the server's data directory. mysqld creates it, so it must not exist.
     pub to: PathBuf,
     /// Bandwidth limits and timeouts.
     pub limits: CloneLimits,
@@ -57,31 +53,30 @@ pub enum CloneFrom {
     Donor(Donor),
 }
 
-/// The server that is copied from, and the account for it: the replication account, which has BACKUP_ADMIN.
+/// The source server and the replication account, which has BACKUP_ADMIN there.
 #[derive(Debug, Clone)]
 pub struct Donor {
     /// Host name or IPv4 address.
     pub host: String,
-    /// Its MySQL port.
+    /// The MySQL port.
     pub port: u16,
     /// Account on the donor.
     pub user: String,
-    /// Its password.
+    /// The account's password.
     pub password: Secret,
     /// The protection of the connection. With `Off`, CLONE still uses TLS where both servers can.
     pub tls: PeerTls,
 }
 
-/// How fast a copy may be, and how long it may take.
+/// The bandwidth limits and timeouts of a CLONE.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CloneLimits {
-    /// `clone_max_data_bandwidth`, MiB a second; 0 for as fast as it goes. The server holds a *remote* CLONE to it.
+    /// `clone_max_data_bandwidth`, which the server enforces for a remote CLONE; 0 means unlimited.
     pub data_mib_per_s: u32,
-    /// `clone_max_network_bandwidth`, MiB a second; 0 for as fast as it goes. Differs from the one above where the
-    /// transfer is compressed.
+    /// `clone_max_network_bandwidth`, which counts compressed bytes; 0 means unlimited.
     pub network_mib_per_s: u32,
-    /// Ends a copy in which no byte has moved for so long; ten times as long while it is being synced, which shows no
-    /// bytes. A recipient whose donor has died goes on trying for minutes (seen on 9.7.4: longer than 60 s).
+    /// The timeout without progress, because a recipient retries a dead donor for minutes. The sync stage reports no
+    /// progress, and gets ten times as long.
     pub stalled_after: Duration,
     /// The timeout for the whole copy.
     pub deadline: Duration,
@@ -103,7 +98,7 @@ impl Default for CloneLimits {
 pub struct Cloned {
     /// The final progress counters.
     pub progress: CopyProgress,
-    /// How long it took.
+    /// The duration of the copy.
     pub took: Duration,
 }
 
@@ -120,9 +115,6 @@ enum Ending {
 /// `progress` is updated twice a second. When `cancel` completes, the statement is killed and the result is
 /// [`CopyError::Cancelled`]. If the future is dropped, the next [`MysqlClient::control`] kills the statement. After
 /// a failure, the caller must remove any partial directory.
-///
-/// # Errors
-/// See [`CopyError`].
 pub async fn clone_data(
     client: &MysqlClient,
     order: &CloneRequest,
@@ -144,7 +136,7 @@ pub async fn clone_data(
     let limits = order.limits;
     let mut ending: Option<Ending> = None;
     let outcome = {
-        // Longer than the deadline that is watched here, so that the server is told to stop first.
+        // The statement's timeout is longer than the copy's, so that the KILL comes first.
         let mut run = pin!(link.run(&what, statement, until(limits.deadline + QUERY_TIMEOUT + END_TIMEOUT)));
         let mut cancel = pin!(cancel);
         let mut ticks = interval(OBSERVE_INTERVAL);
@@ -174,7 +166,7 @@ pub async fn clone_data(
             if let Some(end) = end {
                 ending = Some(end);
                 give_up_at = Some(Instant::now() + END_TIMEOUT);
-                // Should it fail, the statement goes on and is abandoned below.
+                // If the KILL fails, the statement is abandoned below.
                 if let Err(error) = end_query(client, id).await {
                     tracing::warn!(%error, "cannot end CLONE");
                 }
@@ -304,16 +296,14 @@ fn too_slow(what: String, state: &'static str, after: Duration) -> CopyError {
 
 /// No such variable: the plugin is not loaded.
 const UNKNOWN_VARIABLE: u16 = 1193;
-/// The directory is there already.
 const FOLDER_EXISTS: u16 = 1007;
 const WRONG_VALUE: u16 = 1525;
-/// The directory is inside the data directory.
 const WITHIN_DATA: u16 = 3632;
 const DDL_IN_PROGRESS: u16 = 3633;
 const TOO_MANY: u16 = 3634;
 const DONOR: u16 = 3862;
 const PROTOCOL: u16 = 3863;
-/// Version, system, platform, character set, two kinds of settings, plugins, itself, encryption.
+/// Errors for incompatible servers: version, OS, platform, character set, settings, plugins, self-clone, encryption.
 const NOT_ALIKE: [u16; 9] = [3864, 3865, 3866, 3867, 3868, 3869, 3870, 3871, 3872];
 const DISK_SPACE: u16 = 3873;
 const IN_PROGRESS: u16 = 3874;

@@ -1,4 +1,4 @@
-//! How far a CLONE is, as the server that receives it counts.
+//! Queries the progress of a CLONE on the recipient.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ const WHAT: &str = "reading the copy's progress";
 /// The stages in which bytes move, in order.
 const STAGES: [&str; 3] = ["FILE COPY", "PAGE COPY", "REDO COPY"];
 
-/// How far a copy is.
+/// The progress of a CLONE.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CopyProgress {
     /// The server's name for the current stage, such as `FILE COPY`; empty before the first.
@@ -35,11 +35,8 @@ impl CopyProgress {
     }
 }
 
-/// How far the CLONE is that a session of this server (its connection id) runs; `None`: how far the last one came. The
-/// server shows the last one until the next has begun, and forgets the session of one that has ended.
-///
-/// # Errors
-/// See [`SqlError`].
+/// Returns the progress of the CLONE in `session`, or of the latest one for `None`. The server shows a finished CLONE,
+/// without its session, until the next one begins.
 pub(super) async fn clone_progress(
     client: &MysqlClient,
     session: Option<u32>,
@@ -62,12 +59,12 @@ fn decode(rows: &Rows) -> CopyProgress {
         let (stage, state) = (column("STAGE"), column("STATE"));
         if STAGES.contains(&stage.as_str()) {
             progress.copied_bytes += number("DATA");
-            // A stage that found less than it had guessed is over all the same.
+            // A completed stage may have copied less than its estimate.
             progress.estimate_bytes +=
                 if state == "Completed" { number("DATA") } else { number("ESTIMATE").max(number("DATA")) };
             progress.network_bytes += number("NETWORK");
         }
-        // They come in order; the last that has begun is the one.
+        // Stages are listed in order, so the last started one is current.
         if state != "Not Started" {
             progress.stage = stage;
         }

@@ -31,9 +31,6 @@ pub struct ExternalFiles(Vec<(PathBuf, PathBuf)>);
 impl ExternalFiles {
     /// Finds the external files of the data directory `data`, whose server need not run. Also returns the files
     /// that stay in place because they may belong to another server.
-    ///
-    /// # Errors
-    /// The option file or a directory cannot be read.
     pub fn find(
         options: &MysqldOptions,
         data: &Path,
@@ -72,9 +69,6 @@ impl ExternalFiles {
 
     /// Renames the files, so that the server ignores them. This node's server has stopped, so a file that is locked
     /// now is in use by another server, and stays.
-    ///
-    /// # Errors
-    /// A file cannot be renamed.
     pub fn move_aside(&self) -> Result<(), CopyError> {
         self.0
             .iter()
@@ -83,9 +77,6 @@ impl ExternalFiles {
     }
 
     /// Restores the original names.
-    ///
-    /// # Errors
-    /// A file cannot be renamed.
     pub fn put_back(&self) -> Result<(), CopyError> {
         self.0.iter().try_for_each(|(original, aside)| rename_once(aside, original))
     }

@@ -44,9 +44,6 @@ impl std::fmt::Debug for Keyring {
 
 impl Keyring {
     /// Reads the configuration, which is empty on a node without a keyring. Blocking.
-    ///
-    /// # Errors
-    /// The option file cannot be read.
     pub fn of(options: &MysqldOptions) -> Result<Self, CopyError> {
         let defaults = Defaults::of(options)
             .map_err(|error| CopyError::io("cannot read", &options.defaults_file, error))?;
@@ -108,9 +105,6 @@ impl Keyring {
     }
 
     /// Makes a backup tool prepare `copy` with this node's key files instead of the donor's paths. Blocking.
-    ///
-    /// # Errors
-    /// The copy's `backup-my.cnf` cannot be rewritten.
     pub fn configure_prepare(&self, copy: &Path) -> Result<(), CopyError> {
         if self.plugin_options.is_empty() {
             return Ok(());
@@ -134,9 +128,6 @@ impl Keyring {
     }
 
     /// Copies key files that are stored in the data directory into the copy that replaces it. Blocking.
-    ///
-    /// # Errors
-    /// A key file cannot be copied.
     pub fn keep_key_files(&self, copy: &Path) -> Result<(), CopyError> {
         let Ok(data) = self.data.canonicalize() else { return Ok(()) };
         for file in self.key_files.iter().filter(|file| file.is_file()) {

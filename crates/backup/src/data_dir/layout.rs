@@ -15,23 +15,21 @@ const WHAT: &str = "locating the server's files";
 /// Part of the name of a data directory that was moved aside.
 pub(crate) const OLD: &str = "xenon-old";
 
-/// Longest list of mounts that is read, bytes.
 const MOUNTS_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Where a node's data is.
+/// The locations of a node's files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
-    /// The data directory itself, links resolved. It may be missing: then a copy just takes its place.
+    /// The data directory, with symlinks resolved. It may be missing.
     pub data: PathBuf,
-    /// The data directory cannot be renamed, for it is a mount point, or the directory above it is not this user's to change
-    /// (as `/var/lib` above `/var/lib/mysql`), or a new one could not get its owner: its content is moved instead.
+    /// Whether a swap must move the directory's entries instead of renaming it. This applies to a mount point, to a
+    /// parent that the agent cannot write (such as `/var/lib`), and to an owner that the agent cannot assign.
     #[serde(alias = "is_mount")]
     pub inside: bool,
-    /// Binary and relay logs in other directories. They go with the old data: a server that found them beside a copy would
-    /// take their transactions for its own.
+    /// Binary and relay logs outside the data directory. A swap moves them aside, because the new server would
+    /// otherwise count their transactions as executed.
     pub logs: Vec<LogsOutside>,
-    /// Directories of logs inside the data directory, relative to it. They go with it, and a server does not make them: a
-    /// copy must have them, empty, before it starts.
+    /// Relative log directories inside the data directory. The server does not create them, so a copy needs them.
     #[serde(default)]
     pub subfolders: Vec<PathBuf>,
     /// Engine files that are not at the top level of the data directory.
@@ -42,17 +40,15 @@ pub struct Layout {
 /// The files of one log outside of the data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogsOutside {
-    /// Their directory.
+    /// The directory of the log files.
     pub folder: PathBuf,
     /// `binlog` of `binlog.000001` and `binlog.index`.
     pub base: String,
 }
 
 impl Layout {
-    /// Reads it from the option file and the arguments that the node's mysqld is started with. Blocking.
-    ///
-    /// # Errors
-    /// [`CopyError::Impossible`] when the option file names no data directory, or has a layout that cannot be replaced.
+    /// Reads the layout from the node's mysqld options. Fails without a `datadir`, or if a swap cannot handle the
+    /// layout. Blocking.
     pub fn of(options: &MysqldOptions) -> Result<Self, CopyError> {
         let file = options.defaults_file.display();
         let defaults = Defaults::of(options)
@@ -133,10 +129,10 @@ impl Layout {
         paths.filter_map(|path| path.metadata().ok()).map(|meta| meta.len()).sum()
     }
 
-    /// Where a copy must be made to take the place of the data directory by renaming: on the same file system.
+    /// Returns the directory in which copies and old data are kept, on the file system of the data directory.
     ///
-    /// Inside the data directory where that cannot be renamed; then the node's own mysqld cannot receive the copy (CLONE
-    /// refuses a directory inside its own), and a [`crate::Scratch`] does.
+    /// This is the parent, or the data directory itself if it cannot be renamed. CLONE refuses a target inside its own
+    /// data directory, so a [`crate::Scratch`] server then receives the copy.
     pub fn beside(&self) -> &Path {
         if self.inside { &self.data } else { self.data.parent().unwrap_or(&self.data) }
     }
@@ -148,14 +144,14 @@ impl Layout {
         if self.inside { format!(".{word}") } else { format!("{name}.{word}") }
     }
 
-    /// How many old data directories of this node are kept. Blocking.
+    /// Counts this node's old data directories. Blocking.
     pub fn kept(&self) -> usize {
         let begins = self.own_name(&format!("{OLD}-"));
         let entries = std::fs::read_dir(self.beside()).into_iter().flatten().flatten();
         entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&begins)).count()
     }
 
-    /// No other server's data lies where this node's does, as far as can be seen. Blocking.
+    /// Returns whether no other server appears to have its data in the same parent directory. Blocking.
     pub fn is_alone(&self) -> bool {
         let own = self.own_name("xenon-");
         let is_other = |entry: std::fs::DirEntry| {
@@ -167,12 +163,11 @@ impl Layout {
     }
 }
 
-/// Links resolved as far as the path exists.
+/// Resolves symlinks. The last component may be missing, as when the data directory is lost.
 fn resolved(path: &Path) -> Result<PathBuf, CopyError> {
     if let Ok(path) = std::fs::canonicalize(path) {
         return Ok(path);
     }
-    // The directory may be lost; the one above it must be there.
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(CopyError::impossible(WHAT, format!("{} is not a folder", path.display())));
     };
@@ -226,12 +221,12 @@ pub(crate) fn log_folder(data: &Path, base: &str) -> Result<Option<LogsOutside>,
 }
 
 impl LogsOutside {
-    /// The directory that its files are moved into, hidden from programs that search for logs.
+    /// Returns the hidden directory to which a swap moves this log.
     pub(crate) fn aside(&self, word: &str, stamp: &str) -> PathBuf {
         self.folder.join(format!(".{word}-{stamp}-{}", self.base))
     }
 
-    /// The files of this log that are there: `base.index`, `base.000001` … Blocking.
+    /// Lists the existing files of this log, such as `base.index` and `base.000001`. Blocking.
     pub(crate) fn files(&self) -> Result<Vec<PathBuf>, CopyError> {
         let entries = match std::fs::read_dir(&self.folder) {
             Ok(entries) => entries,
@@ -263,14 +258,14 @@ fn write_access(folder: &Path) -> std::io::Result<()> {
     Ok(rustix::fs::accessat(rustix::fs::CWD, folder, wanted, AtFlags::EACCESS)?)
 }
 
-/// The directory is a mount point, of a part of the same file system, too. Blocking.
+/// Returns whether the directory is a mount point, including a bind mount. Blocking.
 fn is_mount(folder: &Path) -> bool {
     let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let Some(folder) = folder.to_str() else { return false };
     mounts.len() <= MOUNTS_BYTES_MAX && mounts_include(&mounts, folder)
 }
 
-/// Field 5 of each line, in which blanks and backslashes are octal.
+/// Searches field 5 of mountinfo, which escapes white space and backslashes in octal.
 fn mounts_include(mounts: &str, folder: &str) -> bool {
     let unescaped = |field: &str| {
         field.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n").replace("\\134", "\\")

@@ -1,4 +1,4 @@
-//! Inspects a copied data directory (size, completeness, GTIDs), and sets its ownership and syncs it.
+//! Measures a copied data directory, checks that it is complete, sets its ownership and syncs it.
 
 pub(crate) mod engine_files;
 pub(crate) mod external;
@@ -17,15 +17,13 @@ use xenon_host::{remove_if_exists, set_owner};
 use crate::CopyError;
 use crate::work_dir::sync_folder;
 
-/// Files in a data directory at most.
 const FILES_MAX: u64 = 5_000_000;
-/// How deep a data directory goes.
 const DEPTH_MAX: u32 = 16;
 
-/// How large a directory is.
+/// The size of a directory tree.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FolderFacts {
-    /// Lengths of all files, bytes.
+    /// The total length of all files.
     pub bytes: u64,
     /// Allocated disk space, which is less for sparse files and shared blocks.
     pub bytes_on_disk: u64,
@@ -33,10 +31,7 @@ pub struct FolderFacts {
     pub files: u64,
 }
 
-/// How large a directory is. Links are not followed. Blocking.
-///
-/// # Errors
-/// When something in it cannot be read.
+/// Measures a directory tree without following symlinks. Blocking.
 pub fn folder_facts(folder: &Path) -> Result<FolderFacts, CopyError> {
     let mut facts = FolderFacts::default();
     walk(folder, &mut |_, meta| {
@@ -50,11 +45,8 @@ pub fn folder_facts(folder: &Path) -> Result<FolderFacts, CopyError> {
     Ok(facts)
 }
 
-/// Whether a copied data directory has all the parts without which no server starts on it, and was not left half-way.
-/// Cheap; the proof is [`crate::Scratch::start_on`]. Blocking.
-///
-/// # Errors
-/// [`CopyError::Incomplete`], which names what is missing.
+/// Checks that a copy is finished and has the files that a server needs. Only [`crate::Scratch::start_on`] proves that
+/// it is usable. Blocking.
 pub fn check_complete(data: &Path) -> Result<(), CopyError> {
     let missing = |what: &str| {
         Err(CopyError::incomplete(
@@ -96,20 +88,17 @@ pub fn check_complete(data: &Path) -> Result<(), CopyError> {
     Ok(())
 }
 
-/// The directory has MariaDB's data: no MySQL server has either file. Blocking.
+/// Recognizes MariaDB data by two files that MySQL never has. Blocking.
 pub(crate) fn is_of_mariadb(data: &Path) -> bool {
     data.join("aria_log_control").exists() || data.join("mysql/global_priv.frm").exists()
 }
 
-/// The directory has the data of MySQL 5.7, whose dictionary is in files: those of performance schema, too. Blocking.
+/// Recognizes MySQL 5.7 data by its `.frm` dictionary. Blocking.
 pub(crate) fn is_of_57(data: &Path) -> bool {
     !is_of_mariadb(data) && data.join("mysql/user.frm").exists()
 }
 
 /// Removes `auto.cnf` and persisted variables, so that the copy generates its own `server_uuid` (I4). Blocking.
-///
-/// # Errors
-/// When a file cannot be removed.
 pub fn strip_identity(data: &Path) -> Result<(), CopyError> {
     for name in ["auto.cnf", "mysqld-auto.cnf", "mysqld-auto.cnf.backup"] {
         let path = data.join(name);
@@ -118,12 +107,8 @@ pub fn strip_identity(data: &Path) -> Result<(), CopyError> {
     sync_folder(data)
 }
 
-/// Gives a directory and all in it to the owner and group of `model`, and the directory itself the model's mode. Links are
-/// neither followed nor changed. An agent that may not change owners keeps the files.
-/// Blocking.
-///
-/// # Errors
-/// When a file cannot be accessed.
+/// Gives a tree the owner and group of `model`, as far as permitted, and gives its root the model's mode. Skips
+/// symlinks. Blocking.
 pub fn own_like(folder: &Path, model: &Path) -> Result<(), CopyError> {
     let like = std::fs::metadata(model).map_err(|error| CopyError::io("cannot access", model, error))?;
     let give = |path: &Path, meta: &std::fs::Metadata| {
@@ -142,9 +127,6 @@ pub fn own_like(folder: &Path, model: &Path) -> Result<(), CopyError> {
 }
 
 /// Syncs every file and directory, so that a copy survives a power loss. Blocking.
-///
-/// # Errors
-/// When one cannot be synced: then the disk is not to be trusted with it.
 pub fn sync_all(folder: &Path) -> Result<(), CopyError> {
     walk(folder, &mut |path, meta| {
         if meta.is_symlink() {
@@ -159,9 +141,6 @@ pub fn sync_all(folder: &Path) -> Result<(), CopyError> {
 
 /// Syncs the `auto.cnf` and key files that mysqld creates at its first start without syncing them. An empty key file
 /// would prevent the next start. Blocking.
-///
-/// # Errors
-/// When one cannot be synced.
 pub fn sync_made_at_start(data: &Path) -> Result<(), CopyError> {
     let cannot = |path: &Path| {
         let path = path.to_owned();
@@ -177,7 +156,7 @@ pub fn sync_made_at_start(data: &Path) -> Result<(), CopyError> {
     sync_folder(data)
 }
 
-/// Everything below a directory, each directory after what is in it.
+/// Visits everything below a directory, children before their parent.
 pub(crate) fn walk(
     folder: &Path,
     each: &mut dyn FnMut(&Path, &std::fs::Metadata) -> Result<(), CopyError>,
@@ -200,7 +179,7 @@ fn below(
         let path = entry.map_err(|error| CopyError::io("cannot read", folder, error))?.path();
         let meta = match std::fs::symlink_metadata(&path) {
             Ok(meta) => meta,
-            // A server that works in the directory removes its files meanwhile.
+            // A running server may remove files during the walk.
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
             Err(error) => return Err(CopyError::io("cannot access", &path, error)),
         };

@@ -10,8 +10,7 @@ use super::{is_of_57, is_of_mariadb};
 use crate::CopyError;
 use crate::work_dir::sync_folder;
 
-/// Variables that an operator has set with `SET PERSIST`: no file that a server creates again has them. It also makes
-/// the server start read-only, whoever starts it (L5).
+/// The file with the operator's `SET PERSIST` values. It also makes the server start read-only (L5).
 pub(crate) const PERSISTED: &str = "mysqld-auto.cnf";
 
 /// Returns whether this file of the data directory is specific to the node.
@@ -20,11 +19,8 @@ fn is_the_nodes_own(name: &Path) -> bool {
     text == PERSISTED || extension == "pem" || is_component_file(&text)
 }
 
-/// Copies from `old` to `copy`, with owner and mode: persisted variables, certificates (clients may check those that
-/// they know), and the configuration of components. What is not there is left out. Blocking.
-///
-/// # Errors
-/// When one is there and cannot be copied.
+/// Copies persisted variables, component configurations and certificates, which clients may have pinned, from `old` to
+/// `copy`. Blocking.
 pub fn keep_settings(old: &Path, copy: &Path) -> Result<(), CopyError> {
     let entries = match std::fs::read_dir(old) {
         Ok(entries) => entries,
@@ -53,7 +49,7 @@ pub(crate) fn copy_entry(from: &Path, to: &Path) -> std::io::Result<()> {
     }
 }
 
-/// L5: a server on the copy starts read-only, whoever starts it, and the agent opens it. MariaDB and MySQL 5.7 read no such file.
+/// Persists `read_only` in the copy (L5). MariaDB and MySQL 5.7 have no persisted variables.
 fn close_copy(copy: &Path) -> Result<(), CopyError> {
     if is_of_mariadb(copy) || is_of_57(copy) {
         return Ok(());

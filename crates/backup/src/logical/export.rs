@@ -52,9 +52,6 @@ impl Export {
     }
 
     /// Returns the next bytes, or `None` once the whole copy has been returned.
-    ///
-    /// # Errors
-    /// The export has failed.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, CopyError> {
         match self.pieces.recv().await {
             Some(piece) => Ok(Some(piece)),

@@ -31,9 +31,6 @@ pub struct Load {
 
 impl Load {
     /// Creates the data directory `data` inside the work directory, and starts a scratch server on it.
-    ///
-    /// # Errors
-    /// The server does not start.
     pub async fn start(options: &ScratchOptions, data: &Path) -> Result<Self, CopyError> {
         let scratch = Scratch::start_blank(options, data, START_TIMEOUT).await?;
         let server = Server::of(scratch.mysql_client()).await?;

@@ -12,9 +12,6 @@ use super::catalog::VIRTUAL_SCHEMAS;
 const PRIVILEGES: [&str; 7] = ["SELECT", "RELOAD", "PROCESS", "LOCK TABLES", "SHOW VIEW", "EVENT", "TRIGGER"];
 
 /// Returns the reason why this server cannot be copied logically, if there is one.
-///
-/// # Errors
-/// See [`SqlError`].
 pub async fn logical_copy_obstacle(
     client: &MysqlClient,
     deadline: Duration,

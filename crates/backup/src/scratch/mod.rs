@@ -37,24 +37,21 @@ const PASSED_ON: [&str; 12] = [
     "max_allowed_packet",
 ];
 
-/// An empty server's own data need not survive anything. CLONE syncs what it copies all the same.
+/// Disables durability for disposable data. CLONE still syncs its copy.
 pub(crate) const QUICK: [&str; 2] = ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF"];
 
 /// Longest path of a socket that the kernel takes, bytes.
 const SOCKET_BYTES_MAX: usize = 107;
-/// Pause between two attempts to connect while it starts.
 const TRY_INTERVAL: Duration = Duration::from_millis(50);
-/// How long one such attempt may take.
 const TRY_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a killed one may take to be gone.
 const GONE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How a scratch server is run.
+/// The settings of a scratch server.
 #[derive(Debug, Clone)]
 pub struct ScratchOptions {
-    /// The node's own: the program, and the option file that a few things are taken from.
+    /// The node's mysqld program and options.
     pub mysqld: MysqldOptions,
-    /// Where its socket, messages and temporary files go, and its data directory if it has one of its own.
+    /// The directory for the socket, the logs, temporary files and any disposable data.
     pub work: WorkFolder,
     /// `innodb_buffer_pool_size`, MiB. Recovery of a large redo log is faster with more.
     pub buffer_pool_mib: u32,
@@ -70,18 +67,12 @@ pub struct Scratch {
 
 impl Scratch {
     /// Asks the server on the copy for its facts.
-    ///
-    /// # Errors
-    /// See [`CopyError`].
     pub async fn facts(&self, deadline: Duration) -> Result<ServerFacts, CopyError> {
         Ok(self.mysql_client().facts(deadline).await?)
     }
 
-    /// Makes an empty data directory in the work directory and starts on it: a recipient for CLONE. It has one account,
-    /// root, without a password, which nobody but the owner of the work directory can reach.
-    ///
-    /// # Errors
-    /// See [`CopyError`].
+    /// Starts an empty server as a CLONE recipient. Its root account has no password, but only the owner of the work
+    /// directory can reach the socket.
     pub async fn start_empty(options: &ScratchOptions, deadline: Duration) -> Result<Self, CopyError> {
         let until = Instant::now() + deadline;
         let data = options.work.path().join("scratch-data");
@@ -89,7 +80,7 @@ impl Scratch {
         let (work, clear) = (options.work.clone(), data.clone());
         blocking(move || {
             work.clear("scratch-data")?;
-            // mysqld makes its data directory only where its own user may, and the directory above is that user's.
+            // mysqld creates the data directory itself; its user owns the parent.
             sync_folder(clear.parent().unwrap_or(&clear))
         })
         .await?;
@@ -122,14 +113,10 @@ impl Scratch {
         Ok(())
     }
 
-    /// Starts on a copied data directory: InnoDB applies the copy's redo log, so a start that succeeds proves the copy,
-    /// and the server knows its GTID set. Whoever reaches the socket may do everything, whatever accounts the copy
-    /// has; the server is read-only, follows nobody, and writes no binary log.
+    /// Starts a server on a copy, which applies the redo log and proves that the copy is usable. The server is
+    /// read-only, and runs without authentication, replication and binary log.
     ///
-    /// The copy is changed by it: it is recovered, and has an `auto.cnf` (see [`crate::strip_identity`]).
-    ///
-    /// # Errors
-    /// See [`CopyError`]; [`CopyError::Scratch`] has the end of the server's error log.
+    /// This creates an `auto.cnf` in the copy; see [`crate::strip_identity`].
     pub async fn start_on(
         options: &ScratchOptions,
         data: &Path,
@@ -137,7 +124,7 @@ impl Scratch {
     ) -> Result<Self, CopyError> {
         let until = Instant::now() + deadline;
         Self::end_stale(data).await?;
-        // --skip-grant-tables also keeps away what the copy's own tables would load: plugins, functions, events.
+        // --skip-grant-tables also skips the plugins, functions and events in the copy's system tables.
         let more = ["--skip-grant-tables", "--read-only=ON", "--loose-super-read-only=ON"];
         Self::start(options, data.to_owned(), &more, until, deadline).await
     }
@@ -203,20 +190,17 @@ impl Scratch {
         &self.mysql_client
     }
 
-    /// Its process.
+    /// Returns the server's process.
     pub fn mysqld(&self) -> &Mysqld {
         &self.mysqld
     }
 
-    /// Its data directory.
+    /// Returns the server's data directory.
     pub fn data(&self) -> &Path {
         &self.data
     }
 
-    /// Shuts it down cleanly: its data directory is complete without recovery afterwards.
-    ///
-    /// # Errors
-    /// [`CopyError::TooSlow`] when it had to be killed, [`CopyError::Scratch`] when it ended with an error.
+    /// Shuts the server down cleanly, so that its data needs no recovery. After the deadline, kills it and fails.
     pub async fn stop(self, deadline: Duration) -> Result<(), CopyError> {
         let what = "stopping a scratch mysqld";
         self.mysql_client.close_idle();
@@ -233,18 +217,12 @@ impl Scratch {
         }
     }
 
-    /// Ends it at once: for one whose data is not wanted any more.
-    ///
-    /// # Errors
-    /// When it is not gone within half a minute.
+    /// Kills the server and waits for its exit.
     pub async fn kill(&self) -> Result<(), CopyError> {
         kill(&self.mysqld).await
     }
 
-    /// Kills every mysqld that works below `folder`: what a crashed agent has left there. Returns whether there was one.
-    ///
-    /// # Errors
-    /// When one is not gone within half a minute.
+    /// Kills every mysqld that a crashed agent has left below `folder`. Returns whether there was one.
     pub async fn end_stale(folder: &Path) -> Result<bool, CopyError> {
         let below = folder.to_owned();
         let stale = blocking(move || Ok(hold_all_below(&below))).await?;
@@ -331,7 +309,7 @@ async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, 
             "--loose-persisted-globals-load=OFF",
             "--event-scheduler=OFF",
             "--max-connections=20",
-            // No keys that a copy would carry to whoever gets it.
+            // Generated keys would otherwise end up in the copy.
             "--loose-auto-generate-certs=OFF",
             "--loose-sha256-password-auto-generate-rsa-keys=OFF",
             "--loose-caching-sha2-password-auto-generate-rsa-keys=OFF",
@@ -371,14 +349,13 @@ pub(crate) async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Options that decide whether a server can read the data, or would write all of it anew.
+/// Options without which MariaDB cannot read the data, or would rewrite it.
 const MARIADB_OPTIONS: [&str; 2] = ["innodb_log_file_size", "innodb_undo_tablespaces"];
 
-/// In the name of every plugin that has the keys of encrypted tables, and of its options.
+/// Part of the name of every encryption key plugin.
 const KEY_MANAGEMENT: &str = "key_management";
 
-/// Further arguments of a scratch server, from the node's own options. Networking is off, and a certificate for it would
-/// be made at each start.
+/// Returns the additional arguments for MariaDB. `--skip-ssl` avoids generating a certificate at each start.
 fn mariadb_arguments(defaults: &Defaults) -> Vec<String> {
     let mut arguments = defaults.arguments(&MARIADB_OPTIONS);
     let plugins = defaults.arguments(&["plugin_load", "plugin_load_add"]);

@@ -20,17 +20,12 @@ use crate::{BackupTools, StreamError};
 
 /// The environment variable that identifies a tool and its descendants. Its value is the work directory.
 const MARK: &str = "XENON_STREAM";
-/// How much of a program's output is kept, bytes.
 const KEPT: usize = 16 << 10;
-/// How much of it is in a message, characters.
 const MESSAGE_CHARS_MAX: usize = 600;
-/// How long to wait for its last output, which may come a moment after its end.
+/// The last output can arrive shortly after the exit.
 const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a killed program may take to be gone.
 const GONE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause between two checks whether it is.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(10);
-/// Longest environment of a process that is read, bytes.
 const ENVIRONMENT_MAX: usize = 1 << 20;
 /// The tools' final message on success.
 const COMPLETED: &str = "completed OK!";
@@ -44,7 +39,7 @@ struct Said {
     last: Instant,
 }
 
-/// A program that runs; dropping it ends it and all that it has started.
+/// A running tool. Dropping it kills its process group.
 #[derive(Debug)]
 pub(super) struct Running {
     name: String,
@@ -55,15 +50,14 @@ pub(super) struct Running {
     hidden: Option<Secret>,
 }
 
-/// How a program is run.
 pub(super) struct Start<'a> {
     pub(super) program: &'a Path,
     pub(super) arguments: Vec<OsString>,
     pub(super) stdin: Stdio,
     pub(super) stdout: Stdio,
-    /// The directory that it works for; by it [`end_marked`] finds it.
+    /// The work directory, by which [`end_marked`] finds the process.
     pub(super) mark: &'a Path,
-    /// Never shown, should it be in the output.
+    /// A password to redact from the output.
     pub(super) hidden: Option<Secret>,
 }
 
@@ -71,7 +65,7 @@ impl Running {
     pub(super) fn start(kit: &BackupTools, start: Start<'_>) -> Result<Self, StreamError> {
         let Start { program, arguments, stdin, stdout, mark, hidden } = start;
         let mut command = match &kit.guard {
-            // Ends with the agent, however that ends. The kernel's own way is `unsafe` for this process.
+            // setpriv kills the tool when the agent dies. Calling prctl after fork would need `unsafe`.
             Some(guard) => {
                 let mut command = Command::new(guard);
                 command.args(["--pdeathsig", "KILL", "--"]).arg(program);
@@ -95,7 +89,7 @@ impl Running {
         self.name.clone()
     }
 
-    /// How long it has said nothing.
+    /// Returns the time since the last output.
     pub(super) fn silent_for(&self) -> Duration {
         self.said.lock().unwrap_or_else(PoisonError::into_inner).last.elapsed()
     }
@@ -133,7 +127,6 @@ impl Running {
         }
     }
 
-    /// Whether its last line reports success.
     fn says_completed(&self) -> bool {
         self.text()
             .lines()
@@ -163,7 +156,7 @@ impl Running {
             }
             Err(_) => return Err(self.hangs("did not end", within)),
         };
-        // Reaped: its number may be another's from here on.
+        // The PID of a reaped process may be reused.
         self.group = None;
         let _ = timeout(FINAL_OUTPUT_TIMEOUT, &mut self.listening).await;
         self.judge(status, must_say)
@@ -193,7 +186,7 @@ impl Drop for Running {
     }
 }
 
-/// mariadb-backup shows an account's grants when it lacks one, and in them the hash of its password (seen on 10.11).
+/// Removes the password hash from the grants that mariadb-backup prints when a privilege is missing (seen on 10.11).
 fn without_hash(line: &str) -> &str {
     line.split_once(" IDENTIFIED ").map_or(line, |(before, _)| before)
 }
@@ -231,11 +224,7 @@ async fn listen(stderr: Option<ChildStderr>, said: Arc<Mutex<Said>>) {
     }
 }
 
-/// Ends every program that was started for this directory and whatever that has started: what an agent that crashed, or a
-/// stream that was abandoned, has left. Returns when they are gone, or after ten seconds with how many are not.
-///
-/// # Errors
-/// Some do not go away.
+/// Kills the tools that were started for this directory, with their descendants, and waits until they have exited.
 pub async fn end_marked(folder: &Path) -> Result<(), StreamError> {
     let until = Instant::now() + GONE_TIMEOUT;
     loop {
@@ -257,14 +246,14 @@ pub async fn end_marked(folder: &Path) -> Result<(), StreamError> {
     }
 }
 
-/// Each is held before its mark is looked at, so that its number cannot be another's when it is killed. Blocking.
+/// Finds the tools of a directory. The pidfd is opened before the check, which guards against PID reuse. Blocking.
 fn marked(folder: &Path) -> Vec<(Pid, OwnedFd)> {
     let wanted = [MARK.as_bytes(), b"=", folder.as_os_str().as_bytes()].concat();
     xenon_host::processes()
         .filter_map(|pid| Some((pid, pidfd_open(pid, PidfdFlags::empty()).ok()?)))
         .filter(|(pid, _)| {
             let path = format!("/proc/{}/environ", pid.as_raw_nonzero());
-            // A zombie's is empty, and another user's cannot be read.
+            // A zombie's environment is empty, and another user's is unreadable.
             let environment = std::fs::read(path).unwrap_or_default();
             environment.len() <= ENVIRONMENT_MAX
                 && environment.split(|byte| *byte == 0).any(|variable| variable == wanted)

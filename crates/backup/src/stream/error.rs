@@ -5,82 +5,38 @@ use std::path::{Path, PathBuf};
 
 use crate::CopyError;
 
-/// A stream that failed. Never holds a password.
+/// A failed copy. The message never contains a password.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum StreamError {
     /// A program cannot be run.
     #[error("cannot run {program}: {source}; check backup.xtrabackup-bindir, and that this user may run it")]
-    Run {
-        /// The program.
-        program: PathBuf,
-        /// The operating system's error.
-        source: io::Error,
-    },
+    Run { program: PathBuf, source: io::Error },
     /// A program ended with an error, or was killed.
     #[error("{program} ended with {status}; its last output: {said}")]
-    Ended {
-        /// The program's name.
-        program: String,
-        /// `exit status: 1`, `signal: 9 (SIGKILL)`.
-        status: String,
-        /// The end of its standard error.
-        said: String,
-    },
+    Ended { program: String, status: String, said: String },
     /// The program exited with status 0 but did not report completion.
     #[error(
         "{program} ended without an error, but its last output is not \"completed OK!\", so its result is not used: \
          {said}"
     )]
-    NotCompleted {
-        /// The program's name.
-        program: String,
-        /// The end of its standard error.
-        said: String,
-    },
-    /// Nothing moved, or it does not end.
+    NotCompleted { program: String, said: String },
+    /// The program stalled or did not exit.
     #[error(
         "{program} {state} for {after_ms} ms and was ended; is its disk slow, or does a statement hold a lock that it \
          waits for? Its last output: {said}"
     )]
-    Hangs {
-        /// The program's name.
-        program: String,
-        /// What did not happen in time.
-        state: &'static str,
-        /// How long it was waited for, milliseconds.
-        after_ms: u64,
-        /// The end of its standard error.
-        said: String,
-    },
-    /// Its pipe broke.
+    Hangs { program: String, state: &'static str, after_ms: u64, said: String },
+    /// A pipe to the program broke.
     #[error("cannot {doing} {program}: {source}; its last output: {said}")]
-    Pipe {
-        /// `read from`, `write to`.
-        doing: &'static str,
-        /// The program's name.
-        program: String,
-        /// The operating system's error.
-        source: io::Error,
-        /// The end of its standard error.
-        said: String,
-    },
+    Pipe { doing: &'static str, program: String, source: io::Error, said: String },
     /// The copy's position is missing or not understood.
     #[error("{path}: {why}; the donor must write a binary log and use GTIDs")]
-    Position {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        why: String,
-    },
+    Position { path: PathBuf, why: String },
     /// A setting cannot be used.
     #[error("{setting}: {why}")]
-    Setting {
-        /// Its name.
-        setting: &'static str,
-        /// What is wrong, and what to put there.
-        why: String,
-    },
-    /// Files, and the server that proves the copy.
+    Setting { setting: &'static str, why: String },
+    /// A file operation or the scratch server failed.
     #[error(transparent)]
     Copy(#[from] CopyError),
 }

@@ -15,18 +15,14 @@ use xenon_plan::SqlError;
 use crate::work_dir::sync_folder;
 use crate::{CopyError, CopyPosition, Scratch, ScratchOptions, StreamError};
 
-/// A statement.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Redo was applied by the tool, so a start takes seconds; a large undo may take longer.
 const START_TIMEOUT: Duration = Duration::from_secs(1800);
-/// Shutting down writes out what the start has changed.
+/// Stopping includes flushing dirty pages.
 const STOP_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Removes what is the tool's or the donor's and no data: its reports, the donor's logs (their transactions are in the
-/// data, and a server would take the file for its own), its identity. Blocking.
-///
-/// # Errors
-/// A file cannot be removed.
+/// Removes the tool's reports, the donor's identity, and the donor's logs, which a server would mistake for its own.
+/// Blocking.
 pub fn tidy_copy(folder: &Path) -> Result<(), StreamError> {
     let entries = std::fs::read_dir(folder).map_err(|error| StreamError::io("cannot read", folder, error))?;
     for entry in entries {
@@ -44,7 +40,7 @@ pub fn tidy_copy(folder: &Path) -> Result<(), StreamError> {
 }
 
 fn is_not_data(name: &str) -> bool {
-    // MariaDB's system tables need theirs.
+    // MariaDB's system tables need the Aria log.
     if name.starts_with("aria_log") {
         return false;
     }
@@ -56,12 +52,8 @@ fn is_not_data(name: &str) -> bool {
     reports || log || name == "backup-my.cnf"
 }
 
-/// Starts a scratch server on the copy, which proves it, and gives it the position that the tool has noted: what its
-/// own table of GTIDs lacks is added, as purged, or as applied where it is MariaDB. Gives what the server says, and
-/// stops it in order.
-///
-/// # Errors
-/// No server of this node's starts on the copy, or it does not take the position.
+/// Verifies a copy on a scratch server, and adds the GTIDs of `position` that its tables lack. Shuts the server down
+/// and returns its facts.
 pub async fn finalize_copy(
     options: &ScratchOptions,
     copy: &Path,
@@ -109,7 +101,7 @@ async fn settle(scratch: &Scratch, copy: &Path, position: &GtidSet) -> Result<Se
     Err(CopyError::incomplete(copy, why).into())
 }
 
-/// Tells a server that writes no binary log that the transactions of `position` are in its data. It lacks some.
+/// Records the missing GTIDs of `position` as executed, on a server without a binary log.
 async fn add_executed(
     client: &MysqlClient,
     position: &GtidSet,

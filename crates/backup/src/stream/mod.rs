@@ -1,16 +1,10 @@
-//! Copying a server's data by stream: the programs of xtrabackup and mariabackup, run as they are documented.
+//! Streams a physical copy with xtrabackup or mariabackup.
 //!
-//! | on | what | by |
-//! |---|---|---|
-//! | both hosts | which programs are there, and of which version | [`find_backup_tools`] |
-//! | the donor's | the backup as a stream of bytes | [`BackupSender`] |
-//! | the recipient's | the stream unpacked into a directory | [`BackupReceiver`] |
-//! | the recipient's | the copy's own log applied to it | [`prepare_copy`] |
-//! | the recipient's | what the copy has, and a data directory that a server starts on | [`read_position`], [`finalize_copy`] |
+//! The donor runs the tool ([`sender`]). The recipient unpacks the stream ([`receiver`]), applies the redo log
+//! ([`prepare`]), and turns the result into a data directory ([`finalize`]).
 //!
-//! A program counts as done only when it has ended with 0 *and* its last output is `completed OK!`: its authors say
-//! that no other output means success. Each runs in a process group of its own, which is ended when its handle is
-//! dropped, when nothing moves for [`StreamLimits::idle`], and when the agent dies.
+//! Success requires both exit code 0 and a final `completed OK!`, as the tools' manuals specify. Each tool has its own
+//! process group, which is killed when its handle is dropped, when it stalls, and when the agent dies.
 
 pub(crate) mod child;
 pub(crate) mod error;
@@ -27,27 +21,27 @@ use std::time::Duration;
 
 use crate::BackupToolPaths;
 
-/// How this host's programs copy by stream (`backup.…` of the config).
+/// The `backup` settings of the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamSettings {
-    /// Where they are.
+    /// The search paths for the tools.
     pub places: BackupToolPaths,
     /// Threads that copy (`backup.backup-parallel`).
     pub parallel: u32,
-    /// At most so many reads a second (`backup.backup-iops-limits`), as the program counts them; 0 for no limit.
+    /// `backup.backup-iops-limits`, in the tool's own unit; 0 means unlimited.
     pub iops: u64,
     /// Memory for the preparation (`backup.backup-use-memory`).
     pub memory: String,
 }
 
-/// How long parts of a stream may take.
+/// The timeouts of a streamed copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamLimits {
-    /// Ends a program that neither gives nor takes a byte for so long.
+    /// The timeout for reading or writing the next bytes.
     pub idle: Duration,
-    /// How long a program may take to end once its stream is over.
+    /// The timeout for a tool to exit after its stream has ended.
     pub ends_within: Duration,
-    /// Ends a preparation that says nothing for so long: it reports its progress as it goes.
+    /// The timeout for the next progress message of `--prepare`.
     pub prepare_silence: Duration,
     /// The overall timeout, applied separately to copying and to preparing.
     pub total: Duration,

@@ -20,8 +20,7 @@ pub(super) struct OptionFile {
 }
 
 impl OptionFile {
-    /// An option file that reads the server's own first and then has the password. Mode 0600 from its first moment, in a
-    /// directory of mode 0700. Blocking.
+    /// Writes a file with mode 0600 that includes the server's option file and adds the password. Blocking.
     pub(super) fn write(folder: &Path, server: &Path, password: &Secret) -> Result<Self, StreamError> {
         let path = folder.join("login.cnf");
         let text = text(server, password)?;
@@ -49,7 +48,7 @@ impl Drop for OptionFile {
 
 fn text(server: &Path, password: &Secret) -> Result<String, StreamError> {
     let wrong = |setting, why: &str| StreamError::Setting { setting, why: why.to_owned() };
-    // The program reads it from where it stands, which is where the agent does; the file that includes it stands elsewhere.
+    // A relative path refers to the agent's working directory, not to that of the including file.
     let server =
         std::path::absolute(server).map_err(|error| StreamError::io("cannot find", server, error))?;
     let Some(server) = server.to_str().filter(|path| !path.contains('\n')) else {
@@ -64,7 +63,7 @@ fn text(server: &Path, password: &Secret) -> Result<String, StreamError> {
     Ok(text)
 }
 
-/// As option files want it: quotes around, and backslashes before what would end or change it.
+/// Quotes and escapes a value for an option file.
 fn quoted(value: &str) -> Option<String> {
     if value.contains(['\n', '\r', '\0']) {
         return None;

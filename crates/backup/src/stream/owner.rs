@@ -1,4 +1,4 @@
-//! The owner of the copy's files.
+//! Gives an unpacked copy to mysqld's user.
 
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
@@ -9,15 +9,10 @@ use xenon_mysqld::{Defaults, MysqldOptions, user};
 use crate::data_dir::walk;
 use crate::{CopyError, StreamError};
 
-/// Longest list of users that is read, bytes.
 const USERS_MAX: u64 = 16 << 20;
 
-/// Gives an unpacked copy to the user that the server runs as: that of `model`, the old data directory, or where that is
-/// lost the one that the option file or the agent's settings name. Nothing is done when it is that user's already.
+/// Gives a copy the owner of the old data directory `model`, or the configured user if that directory is lost.
 /// Blocking.
-///
-/// # Errors
-/// It cannot be given away, or no user is named.
 pub fn give_to_server(
     options: &MysqldOptions,
     copy: &Path,
@@ -44,7 +39,7 @@ pub fn give_to_server(
         if meta.is_symlink() || (meta.uid(), meta.gid()) == (uid, gid) {
             return Ok(());
         }
-        // A link that stands there by now is not followed: mysqld's user can write here.
+        // Do not follow symlinks, because mysqld's user can create them here.
         std::os::unix::fs::lchown(path, Some(uid), Some(gid))
             .map_err(|error| CopyError::io("cannot change the owner of", path, error))
     };
@@ -54,7 +49,7 @@ pub fn give_to_server(
     Ok(give(copy, &meta)?)
 }
 
-/// User and group of a name or number, by the host's own list.
+/// Looks up the UID and GID of a user name or number in `/etc/passwd`.
 fn ids(name: &str) -> Option<(u32, u32)> {
     let mut users = String::new();
     let file = std::fs::File::open("/etc/passwd").ok()?;

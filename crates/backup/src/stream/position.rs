@@ -8,9 +8,8 @@ use xenon_gtid::mariadb::set_of;
 
 use crate::StreamError;
 
-/// In the order in which they are searched for: MariaDB from 11.1 on calls it by its own name.
+/// MariaDB 11.1 and later use the second name.
 const FILES: [&str; 2] = ["xtrabackup_binlog_info", "mariadb_backup_binlog_info"];
-/// Longest such file, bytes: GTID sets can be long.
 const BYTES_MAX: u64 = 16 << 20;
 
 /// The position of a copy.
@@ -33,10 +32,7 @@ impl CopyPosition {
     }
 }
 
-/// Reads it from the copy in `folder`. Blocking.
-///
-/// # Errors
-/// [`StreamError::Position`] when there is none, or none that is understood.
+/// Reads the position that the tool has recorded in the copy. Blocking.
 pub fn read_position(folder: &Path) -> Result<CopyPosition, StreamError> {
     let path = FILES.iter().map(|name| folder.join(name)).find(|path| path.is_file());
     let Some(path) = path else {

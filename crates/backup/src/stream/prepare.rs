@@ -1,4 +1,4 @@
-//! Applying the copy's own log to it, so that a server can start on it.
+//! Runs the tool's `--prepare`, which applies the redo log to a copy.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -9,19 +9,11 @@ use tokio::time::{Instant, sleep};
 use super::child::{Running, Start, option};
 use crate::{BackupTools, StreamError, StreamLimits};
 
-/// Pause between two checks whether it still prints something.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(50);
-/// The least memory that the tools work with, bytes.
 const MEMORY_MIN: u64 = 16 << 20;
-/// And the most that makes sense.
 const MEMORY_MAX: u64 = 1 << 40;
 
-/// Prepares the copy in `folder` with so much memory, bytes. `mark` is the directory by which [`crate::end_marked`] finds
-/// the program. Dropping the future ends it.
-///
-/// # Errors
-/// It ends with an error, does not say that it is done, says nothing for [`StreamLimits::prepare_silence`], or takes
-/// longer than [`StreamLimits::total`].
+/// Prepares a copy. [`crate::end_marked`] finds the tool by `mark`. Dropping the future kills the tool.
 pub async fn prepare_copy(
     kit: &BackupTools,
     folder: &Path,
@@ -53,17 +45,14 @@ pub async fn prepare_copy(
             return Err(running.hangs("has not finished", limits.total));
         }
         tokio::select! {
-            // Its end is not missed when the pause comes first: the wait can be begun again.
+            // `wait` is cancel-safe.
             _ = running.child.wait() => return running.ended(limits.ends_within, true).await,
             () = sleep(OBSERVE_INTERVAL) => {}
         }
     }
 }
 
-/// `backup.backup-use-memory`: `2GB`, `512M`, `1073741824`.
-///
-/// # Errors
-/// It is no such size.
+/// Parses `backup.backup-use-memory`, such as `2GB`, `512M` or `1073741824`.
 pub fn memory_bytes(text: &str) -> Result<u64, StreamError> {
     let wrong = || StreamError::Setting {
         setting: "backup.backup-use-memory",

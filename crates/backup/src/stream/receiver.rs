@@ -10,8 +10,7 @@ use tokio::time::timeout;
 use super::child::{Running, Start};
 use crate::{BackupTools, StreamError, StreamLimits};
 
-/// A stream that is being unpacked. Dropping it ends the program; what it has unpacked stays, for the caller to
-/// remove.
+/// Unpacks a stream. Dropping it kills the tool, and leaves the files for the caller to remove.
 #[derive(Debug)]
 pub struct BackupReceiver {
     running: Running,
@@ -21,11 +20,7 @@ pub struct BackupReceiver {
 }
 
 impl BackupReceiver {
-    /// Starts the unpacking program; `to` is made, and must not be there. `mark` is the directory by which
-    /// [`crate::end_marked`] finds it.
-    ///
-    /// # Errors
-    /// The directory cannot be made or the program not run.
+    /// Creates the directory `to` and starts the tool. [`crate::end_marked`] finds the tool by `mark`.
     pub fn start(
         kit: &BackupTools,
         to: &Path,
@@ -46,11 +41,7 @@ impl BackupReceiver {
         Ok(Self { running, stdin, to: to.to_owned(), limits })
     }
 
-    /// Hands on the next bytes.
-    ///
-    /// # Errors
-    /// The program takes nothing for [`StreamLimits::idle`], or has ended: with its last output, most often about the
-    /// disk.
+    /// Passes the next bytes to the tool. Fails if the tool has stalled or exited.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), StreamError> {
         let Some(stdin) = self.stdin.as_mut() else {
             let source = std::io::Error::other("its stream is over");
@@ -60,7 +51,7 @@ impl BackupReceiver {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => {
                 self.stdin = None;
-                // Why it has closed its input is in how it ends.
+                // The exit status explains why the tool closed its input.
                 self.running.ended(self.limits.ends_within, false).await?;
                 let early = "it exited without an error before the end of the stream";
                 Err(self.broken(std::io::Error::other(early)))
@@ -74,13 +65,10 @@ impl BackupReceiver {
         StreamError::Pipe { doing: "write to", program, source, said }
     }
 
-    /// The stream is over and was whole: waits until all is unpacked.
-    ///
-    /// # Errors
-    /// The program ends with an error, does not end, or has unpacked nothing.
+    /// Ends the stream and waits for the tool. Fails if nothing was unpacked.
     pub async fn finish(mut self) -> Result<(), StreamError> {
         if let Some(mut stdin) = self.stdin.take() {
-            // Closed by the drop; nothing is kept back in it.
+            // The pipe is unbuffered, and dropping it closes it.
             let _ = timeout(self.limits.idle, stdin.shutdown()).await;
         }
         self.running.ended(self.limits.ends_within, false).await?;

@@ -16,9 +16,8 @@ use super::option_file::OptionFile;
 use crate::scratch::blocking;
 use crate::{BackupTools, StreamError, StreamLimits, Tool, WorkFolder, end_marked};
 
-/// Read at once, bytes.
 const PIECE: usize = 64 << 10;
-/// What one unit of xtrabackup's `--throttle` stands for, MiB: one chunk a second (its documentation says 10 MB).
+/// One unit of xtrabackup's `--throttle` is one chunk of this size per second.
 const CHUNK_MIB: u32 = 10;
 /// Time for a statement before the tool starts. The recipient waits for the first byte meanwhile.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -26,7 +25,7 @@ const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The source server and settings of a streamed backup.
 #[derive(Debug, Clone)]
 pub struct ServeRequest {
-    /// The way to the server: the program logs in as the agent does.
+    /// The source server. The tool uses this client's login.
     pub mysql_client: MysqlClient,
     /// The server's own option file.
     pub defaults_file: PathBuf,
@@ -36,9 +35,9 @@ pub struct ServeRequest {
     pub parent: PathBuf,
     /// Threads that copy (`backup.backup-parallel`); 0 is taken for 1.
     pub parallel: u32,
-    /// At most so many reads a second (`backup.backup-iops-limits`), as the program counts them; 0 for no limit.
+    /// `backup.backup-iops-limits`, in the tool's own unit; 0 means unlimited.
     pub iops: u64,
-    /// At most so many MiB of the stream a second; 0 for as fast as it goes.
+    /// The bandwidth limit; 0 means unlimited.
     pub throttle_mib_s: u32,
 }
 
@@ -56,10 +55,7 @@ pub struct BackupSender {
 }
 
 impl BackupSender {
-    /// Starts the program. What an earlier agent has left of one is ended first.
-    ///
-    /// # Errors
-    /// The password's file cannot be written, or the program not run. That it fails shows at [`BackupSender::next`].
+    /// Kills any tool of a previous agent and starts a new one. The tool's own failures surface in later calls.
     pub async fn start(
         kit: &BackupTools,
         order: &ServeRequest,
@@ -103,10 +99,8 @@ impl BackupSender {
         Ok(Self { running, stdout, folder, bytes: 0, began, mib_s, limits, _login: login })
     }
 
-    /// The next bytes; `None` when the program has closed its output: then [`BackupSender::finish`] says what they are worth.
-    ///
-    /// # Errors
-    /// Nothing came for [`StreamLimits::idle`], or all of it takes too long: the program is ended then.
+    /// Returns the next bytes, or `None` at the end of the output, after which the caller must call
+    /// [`BackupSender::finish`]. A timeout kills the tool.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, StreamError> {
         if self.began.elapsed() >= self.limits.total {
             return Err(self.running.hangs("has not finished", self.limits.total));
@@ -151,16 +145,12 @@ impl BackupSender {
     }
 }
 
-/// Below the agent's state directory.
+/// The sender's subdirectory of the agent's state directory.
 const FOLDER: &str = "stream-give";
 /// The program's `--target-dir` in it.
 const TARGET: &str = "target";
 
-/// Ends and removes what an agent that was killed has left of giving below `parent`: the program, and the file with
-/// the password.
-///
-/// # Errors
-/// The program does not end, or the directory cannot be removed.
+/// Kills the tool and removes the password file that a crashed agent has left below `parent`.
 pub async fn forget_given(parent: &Path) -> Result<(), StreamError> {
     let found = parent.to_owned();
     let Some(work) = blocking(move || Ok(WorkFolder::find(&found, FOLDER))).await? else { return Ok(()) };
@@ -172,7 +162,7 @@ fn work_folder(parent: &Path) -> PathBuf {
     parent.join(FOLDER)
 }
 
-/// `--defaults-file` must be the first; what follows it on the command line outweighs what is in the file.
+/// Builds the tool's arguments. `--defaults-file` must come first, and later arguments override the file.
 fn arguments(tool: Tool, order: &ServeRequest, login: &Path, target: &Path) -> Vec<std::ffi::OsString> {
     let at = order.mysql_client.options();
     let mut all = vec![option("defaults-file", login)];
@@ -188,7 +178,7 @@ fn arguments(tool: Tool, order: &ServeRequest, login: &Path, target: &Path) -> V
         }
     }
     if tool == Tool::Mariabackup {
-        // From 11.4 on it wants a certificate that it can check, over the socket, too. The server is this machine's.
+        // Since 11.4 the tool verifies the certificate even over the socket. The server is local.
         all.push(option("ssl-verify-server-cert", "0"));
     }
     all.push(option("parallel", order.parallel.clamp(1, 64).to_string()));
@@ -239,7 +229,7 @@ fn xtrabackup_flags(version: &str, has_backup_locks: bool) -> Vec<&'static str> 
     flags
 }
 
-/// The tool's own limit keeps it from reading ahead; the exact speed is that of the stream ([`BackupSender::next`]).
+/// Returns the tool's `--throttle`, which only limits read-ahead. [`BackupSender::next`] enforces the exact bandwidth.
 fn throttle(tool: Tool, iops: u64, mib_s: u32) -> Option<u64> {
     let by_speed = match (tool, mib_s) {
         (Tool::Xtrabackup, 1..) => Some(u64::from(mib_s.div_ceil(CHUNK_MIB))),

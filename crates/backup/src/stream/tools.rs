@@ -10,9 +10,7 @@ use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// How long a program may take to say its version.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// More than any says, bytes.
 const ANSWER_MAX: u64 = 64 << 10;
 /// The default value of `backup.xtrabackup-bindir`.
 const NOT_SET: &str = ".";
@@ -27,7 +25,7 @@ pub enum Tool {
 }
 
 impl Tool {
-    /// Its name, as `--method` has it.
+    /// Returns the name used by `--method`.
     pub fn word(self) -> &'static str {
         match self {
             Tool::Xtrabackup => "xtrabackup",
@@ -55,25 +53,25 @@ impl Tool {
 /// The programs of one family on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupTools {
-    /// Which family.
+    /// The tool family.
     pub tool: Tool,
-    /// Copies and prepares.
+    /// The program that copies and prepares.
     pub program: PathBuf,
-    /// Unpacks a stream.
+    /// The program that unpacks a stream.
     pub unpacker: PathBuf,
-    /// As the first says: `8.4.0-1`, `10.11.19-MariaDB`.
+    /// The program's version, such as `8.4.0-1` or `10.11.19-MariaDB`.
     pub version: String,
-    /// `setpriv`, which makes a program end with the agent. Without it one that the agent leaves behind ends as soon as it
-    /// reads from or writes to its pipe, and is looked for before the next copy.
+    /// `setpriv`, which kills a tool when the agent dies. Without it, an orphaned tool exits on its broken pipe or is
+    /// killed before the next copy.
     pub(super) guard: Option<PathBuf>,
 }
 
-/// Where the programs are looked for.
+/// The search paths for the backup tools.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupToolPaths {
     /// `backup.xtrabackup-bindir`.
     pub bindir: PathBuf,
-    /// The server's own program: MariaDB comes with its tool, and a host may have several versions.
+    /// The server's program. The matching mariadb-backup is usually installed next to it.
     pub mysqld: PathBuf,
 }
 
@@ -87,11 +85,7 @@ impl BackupToolPaths {
     }
 }
 
-/// Looks in `backup.xtrabackup-bindir`, for MariaDB's beside the server's own program, then along `PATH`, and asks for
-/// the version.
-///
-/// # Errors
-/// What is missing or does not run, and what to install, as a sentence without the host's name.
+/// Searches `backup.xtrabackup-bindir`, then MariaDB's program directory, then `PATH`. The error says what to install.
 pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<BackupTools, String> {
     let folders = places.folders(tool);
     let lacks = |name: &str| {
@@ -124,7 +118,7 @@ pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<B
     Ok(BackupTools { tool, program, unpacker, version, guard })
 }
 
-/// Blocking, briefly.
+/// Finds an executable in `first` or on `PATH`. Blocking.
 fn find(first: &[PathBuf], name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = first.iter().cloned().chain(std::env::split_paths(&path));
@@ -133,7 +127,7 @@ fn find(first: &[PathBuf], name: &str) -> Option<PathBuf> {
     })
 }
 
-/// Both outputs of a program that ends at once: xtrabackup says its version on standard error.
+/// Returns standard output and standard error, because xtrabackup prints its version on the latter.
 async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, String> {
     let io = |error: std::io::Error| format!("{} does not run: {error}", program.display());
     let asked = async {
@@ -156,7 +150,7 @@ async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, St
     Ok(String::from_utf8_lossy(&said).into_owned())
 }
 
-/// Some builds (busybox) lack the option.
+/// Checks for `--pdeathsig`, which busybox lacks.
 async fn runs(setpriv: &Path) -> bool {
     let mut command = Command::new(setpriv);
     command.args(["--pdeathsig", "KILL", "--", "true"]).kill_on_drop(true);

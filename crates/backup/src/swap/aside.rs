@@ -9,7 +9,7 @@ use crate::data_dir::layout::log_folder;
 use crate::work_dir::sync_folder;
 use crate::{CopyError, Layout, Swap, SwapState};
 
-/// In the name of old data of which a part may be gone.
+/// Part of the name of old data that is being deleted.
 const REMOVED: &str = "xenon-removed";
 
 impl Swap {
@@ -20,8 +20,8 @@ impl Swap {
         std::iter::once(self.old.clone()).chain(logs).chain(engine).filter(|folder| folder.exists()).collect()
     }
 
-    /// The numbered files of one of the old data's logs, in order, where they are after the swap. `base` is what the option says of
-    /// them. Not by their index, which names the places that the new data's have now. Blocking.
+    /// Lists the numbered files of an old log after the swap, in order. `base` is the value of the log's option. The
+    /// index cannot be used, because its paths now lead to the new data. Blocking.
     pub(crate) fn old_log(&self, base: &str) -> Result<Vec<PathBuf>, CopyError> {
         let Some(mut log) = log_folder(&self.layout.data, base)? else { return Ok(Vec::new()) };
         log.folder = match log.folder.strip_prefix(&self.layout.data) {
@@ -47,7 +47,7 @@ impl Swap {
             let why = "its replacement is not in place, so it is kept";
             return Err(CopyError::incomplete(&self.old, why));
         }
-        // The data comes first: without its logs it is not whole.
+        // Rename the data first, so that it never looks complete without its logs.
         if self.old.exists() {
             let name = self.layout.own_name(&format!("{REMOVED}-{}", self.stamp));
             rename(&self.old, &self.layout.beside().join(name))?;
@@ -66,11 +66,7 @@ impl Swap {
 }
 
 impl Layout {
-    /// Goes on where an agent was killed while it removed old data of this node, and removes the staged files of an
-    /// abandoned copy. Blocking.
-    ///
-    /// # Errors
-    /// When something cannot be removed; call it again.
+    /// Resumes an interrupted deletion of old data, and removes the staged files of an abandoned copy. Blocking.
     pub fn finish_removing(&self) -> Result<(), CopyError> {
         let data = (self.beside(), self.own_name(&format!("{REMOVED}-")), String::new());
         let logs = self

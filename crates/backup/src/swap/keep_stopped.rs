@@ -8,8 +8,7 @@ use xenon_mysqld::{hold_by_folder, works_in_folder};
 
 use crate::CopyError;
 
-/// Pause between two checks: a server reads its options and loads its plugins first, and opens data tens of
-/// milliseconds after it was started.
+/// A starting server opens its data files only after tens of milliseconds.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(1);
 /// A killed process needs about 80 ms per GB of memory to exit.
 const GONE_TIMEOUT: Duration = Duration::from_secs(60);

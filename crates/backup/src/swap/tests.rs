@@ -8,7 +8,7 @@ use super::*;
 use crate::data_dir::engine_files::{EngineFiles, FileKind};
 
 thread_local! {
-    /// So many steps are taken before the next one fails.
+    /// The number of steps that succeed before the simulated crash.
     static LEFT: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
@@ -22,7 +22,7 @@ pub(super) fn step() -> io::Result<()> {
     }
 }
 
-/// Nothing is done after so many steps.
+/// Simulates a crash after the given number of steps.
 fn ends_after(steps: usize, work: impl FnOnce() -> Result<(), CopyError>) -> Result<(), CopyError> {
     LEFT.set(Some(steps));
     let outcome = work();
@@ -30,7 +30,7 @@ fn ends_after(steps: usize, work: impl FnOnce() -> Result<(), CopyError>) -> Res
     outcome
 }
 
-/// In memory where that is possible: there syncing takes no time.
+/// Prefers tmpfs, where syncs are free.
 fn folder() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("folder")
 }
@@ -161,7 +161,7 @@ fn swap_and_undo_are_idempotent() {
     }
 }
 
-/// The agent is killed at any step, of the way there or back: both ways go on from there.
+/// After a crash at any step of a swap or rollback, both directions can continue.
 #[test]
 fn interrupted_swap_resumes_or_rolls_back() {
     for inside in [false, true] {
@@ -187,7 +187,7 @@ fn interrupted_swap_resumes_or_rolls_back() {
     }
 }
 
-/// What has the old data's name can be gone back to; the rest is gone for good, however much of it is left.
+/// A rollback is possible only while the old data still has its name.
 #[test]
 fn from_every_step_of_removing() {
     for inside in [false, true] {
@@ -217,8 +217,7 @@ fn from_every_step_of_removing() {
     }
 }
 
-/// From whatever is on the disk. A server may start on data that is said to be whole, and whenever something else starts
-/// one it finds that it is to be read-only (L5).
+/// Checks the state on disk: data that is reported as complete is usable, and any start is read-only (L5).
 fn both_ways(place: &Place, swap: &Swap, before: &BTreeMap<String, String>, back: bool) {
     assert!(place.data().join(PERSISTED).exists(), "{:?}", place.files());
     match swap.state() {

@@ -17,11 +17,10 @@ use crate::link::{Rows, named, text, until};
 use crate::literal::{quoted, quoted_line};
 
 const READING: &str = "reading the replication account";
-/// The server is read-only.
 const READ_ONLY: u16 = 1290;
 const ACCOUNTS: usize = 100;
 const KNOWN: usize = 100;
-/// Limits of an account, as its row has them.
+/// The resource limit columns of `mysql.user`.
 const LIMITS: [&str; 4] = ["max_questions", "max_updates", "max_connections", "max_user_connections"];
 /// Options that keep an account from expiring or being limited.
 const LASTING: &str = "WITH MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0 \
@@ -39,7 +38,7 @@ pub(crate) struct Found {
     pub(crate) closed: bool,
     /// `skip_name_resolve` is on, so accounts with host names never match.
     pub(crate) skips_names: bool,
-    /// An account has `mysql_native_password`, and the server has not.
+    /// An account uses `mysql_native_password`, which the server has not loaded.
     pub(crate) lacks_native: bool,
     pub(crate) is_mariadb: bool,
 }
@@ -74,18 +73,13 @@ impl KnownPasswords {
 }
 
 impl Control {
-    /// Creates or repairs the account, its password and its privileges; does nothing when they are right. Can be
-    /// repeated.
+    /// Creates or repairs the replication account, its password and its privileges. Idempotent.
     ///
-    /// A statement that the server rejects is reported in [`Ensured::warnings`]. Independent repairs continue.
+    /// Rejected statements are reported in [`Ensured::warnings`], and independent repairs continue.
     ///
-    /// Nothing goes to the binlog, so no node gets a transaction of its own from it. The account's tables cannot be
-    /// written under `super_read_only`: that is off, with `read_only` on, for one statement, and on again in the same
-    /// round trip. If this future is dropped in between, the server still runs that round trip to its end, unless it
-    /// is killed first; the plan sees a follower that is not `super_read_only` and sets it (F3).
-    ///
-    /// # Errors
-    /// The server cannot be asked.
+    /// The changes are not logged, so they create no errant transactions. `super_read_only` is lifted for each
+    /// statement and restored in the same batch, while `read_only` stays on. If the batch is killed, the next plan
+    /// restores it (F3).
     pub async fn ensure_replication_account(
         &mut self,
         user: &str,
@@ -238,7 +232,7 @@ impl Control {
         let open = format!("SET GLOBAL super_read_only = 0; {statement}; SET GLOBAL super_read_only = 1");
         let outcome = link.run(what, open, until).await;
         if outcome.is_err() && link.is_usable() {
-            // Should this fail too, the plan sees it and repeats it (F3); the first error is the one to show.
+            // If this fails too, the next plan repeats it (F3). Report the first error.
             let _ = link.run(what, "SET GLOBAL super_read_only = 1", until).await;
         }
         outcome

@@ -10,7 +10,6 @@ use super::Control;
 use crate::link::named;
 use crate::literal::quoted;
 
-/// Channels of Xenon's own.
 const OURS: [&str; 2] = ["", "xenon_rescue"];
 
 /// The paused channels. They resume if this server becomes writable again before it becomes a replica.

@@ -22,17 +22,13 @@ pub enum MarkerWritten {
 }
 
 impl Control {
-    /// Writes the empty transaction `cluster:term`, and returns when it is committed: with semi-sync on, when it is
-    /// acknowledged.
+    /// Commits the empty transaction `cluster:term`, and waits for its acknowledgement if semi-sync is on. A repeated
+    /// call waits for the earlier attempt.
     ///
-    /// Can be repeated. If an earlier attempt still waits for its acknowledgement, this one waits for that one.
+    /// `super_read_only` does not block empty transactions (seen on 5.7 to 9.7), so the caller must check its term.
     ///
     /// # Errors
-    /// [`SqlError::Timeout`] when nobody acknowledged in time: the marker is in the binlog then and may be
-    /// acknowledged later.
-    ///
-    /// `super_read_only` does not refuse it (seen on 5.7, 8.0, 8.4 and 9.7): an empty transaction changes no table. So
-    /// who may write a marker is for the caller's term to say, not for the server.
+    /// After [`SqlError::Timeout`], the marker is in the binlog and may still be acknowledged.
     pub async fn write_marker(
         &mut self,
         cluster: &Uuid,
@@ -57,7 +53,7 @@ impl Control {
                 })
             }
             Err(error) => {
-                // gtid_next may still name the marker: the next statement would be written under it.
+                // The session may still have this GTID set, and would use it for the next statement.
                 self.retire();
                 Err(error)
             }

@@ -41,11 +41,10 @@ pub use rescue::RescueFiles;
 pub use semi_sync::SEMI_SYNC_TIMEOUT_MS;
 pub use sessions::Ended;
 
-/// The right to change the server, held by one caller at a time.
+/// Exclusive permission to change the server.
 ///
-/// Every method takes a deadline. When it passes, or when the method's future is dropped, the statement may still run
-/// in the server: this control is then spent (each further call returns [`SqlError::Lost`]), and the next
-/// [`MysqlClient::control`] first ends that statement. Drop it and open another.
+/// After a timeout or a dropped future, the statement may still be running. Every further call then returns
+/// [`SqlError::Lost`]. Drop this value and call [`MysqlClient::control`], which kills that statement first.
 pub struct Control {
     mysql_client: MysqlClient,
     /// `None` only while it is being dropped.

@@ -6,9 +6,8 @@ use sha2::{Digest, Sha256};
 
 /// The base-64 alphabet of crypt(3).
 const LETTERS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-/// Salt of both plugins, bytes.
 const SALT: usize = 20;
-/// Rounds of `sha256_password`; `caching_sha2_password` says its own, in thousands.
+/// The rounds of `sha256_password`. A `caching_sha2_password` hash includes its own count, in thousands.
 const ROUNDS: u32 = 5_000;
 /// The server's own limit. It also bounds the CPU time of a check.
 const ROUNDS_MAX: u32 = 4_095_000;

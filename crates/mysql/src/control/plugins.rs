@@ -8,7 +8,6 @@ use xenon_plan::SqlError;
 use super::Control;
 use crate::link::{text, until};
 
-/// INSTALL PLUGIN: it is there already.
 const PLUGIN_EXISTS: u16 = 1968;
 const FUNCTION_EXISTS: u16 = 1125;
 
@@ -38,7 +37,7 @@ impl Control {
         );
         let outcome = self.link()?.run(what, sql, until).await;
         if outcome.is_err() {
-            // The batch ended before its last statements. With sql_log_bin off, what this session wrote would be missing on the others.
+            // The server skipped the rest of the batch. With sql_log_bin off, later writes would not replicate.
             let rest = format!("{after}SET SESSION sql_log_bin = 1");
             if let Err(error) = self.link()?.run(what, rest, until).await {
                 self.retire();
@@ -54,14 +53,7 @@ impl Control {
 }
 
 impl Control {
-    /// Loads the clone plugin where it is missing. Returns whether it was loaded.
-    ///
-    /// Only for a server that the agent did not start: its own loads it itself. It writes to `mysql.plugin`, which
-    /// `super_read_only` forbids, so that is lifted for the moment (`read_only` stays on, and nothing goes to the
-    /// binlog).
-    ///
-    /// # Errors
-    /// See [`SqlError`]; among them that the server has no such library.
+    /// Loads the clone plugin on a server that the agent did not start. Returns false if it was already loaded.
     pub async fn load_clone_plugin(&mut self, deadline: Duration) -> Result<bool, SqlError> {
         let what = "loading the clone plugin";
         let until = until(deadline);

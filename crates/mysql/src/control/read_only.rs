@@ -11,7 +11,6 @@ use crate::link::{Link, Purpose, Rows, text, until};
 
 /// "Query execution was interrupted": KILL QUERY worked.
 const INTERRUPTED: u16 = 1317;
-/// "Lock wait timeout exceeded".
 const LOCK_WAIT_TIMEOUT: u16 = 1205;
 /// The time between two checks for row lock waits while a switchover closes writes.
 const ROW_LOCK_INTERVAL: Duration = Duration::from_millis(25);
@@ -21,18 +20,16 @@ const ROW_LOCK_INTERVAL: Duration = Duration::from_millis(25);
 pub enum ReadOnlyOutcome {
     /// `super_read_only` is on and every commit that was under way has ended.
     Done,
-    /// Something still held it when the bound passed: a commit that waits for an acknowledgement (D2), `LOCK TABLES`,
-    /// a long statement. `super_read_only` is off; `read_only` may be on. Undo with [`Control::open_for_writes`], or
-    /// go on to D3.
+    /// A semi-sync wait (D2), `LOCK TABLES` or a long statement blocked the change. `super_read_only` is off, but
+    /// `read_only` may be on. Call [`Control::open_for_writes`], or continue with D3.
     TimedOut,
 }
 
 impl Control {
-    /// Sets `super_read_only`, waiting at most `bound` for running statements and commits.
+    /// Sets `super_read_only`, waiting at most `bound` for running statements and commits. New writes block meanwhile.
     ///
-    /// The wait is ended by `KILL QUERY`, since the server's own bound counts whole seconds only. While it waits, new
-    /// writes wait, too. When the server does not even answer to that within another second it is
-    /// [`SqlError::Timeout`].
+    /// `KILL QUERY` ends the wait, because the server's timeout counts whole seconds. If that has no effect within a
+    /// second, the result is [`SqlError::Timeout`].
     pub async fn set_read_only(&mut self, bound: Duration) -> Result<ReadOnlyOutcome, SqlError> {
         let mysql_client = self.mysql_client.clone();
         match close(self.link()?, &mysql_client, bound).await {
@@ -71,7 +68,7 @@ impl Control {
         // A primary that restarts within its term writes no new marker, which would do this.
         self.finish_crash_recovery("finishing crash recovery", until(deadline)).await?;
         let link = self.link()?;
-        // MariaDB has one such variable, which does not bind the agent's account.
+        // MariaDB has only read_only, from which the agent's account is exempt.
         let sql = if link.dialect().has_super_read_only() {
             "SET GLOBAL read_only = 1; SET GLOBAL super_read_only = 0"
         } else {

@@ -25,7 +25,7 @@ impl Control {
             write_nothing(self.link()?, what, gtid.number, until).await
         };
         if outcome.is_err() {
-            // gtid_next may still name it: the next statement would be written under it.
+            // The session may still have this GTID set, and would use it for the next statement.
             self.retire();
         }
         outcome
@@ -78,7 +78,8 @@ impl Control {
     }
 }
 
-/// After an error the link must not be used again. `before`: statements that come first, in the same round trip.
+/// Commits an empty transaction, after the statements `before` in the same batch. The caller must close the link after
+/// an error.
 pub(super) async fn write_empty(
     link: &mut Link,
     what: &str,

@@ -50,10 +50,8 @@ const NET_TIMEOUT_S: u32 = 10;
 /// for each of up to three unresponsive name servers.
 const NET_TIMEOUT_WITH_DNS_S: u32 = 35;
 
-/// See [`Control::start_with_few`].
 const FEW_WORKERS: u32 = 4;
 
-/// Pause between two observations of a stopping receiver.
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A replica whose receiver is stopped, with the position read after that.
@@ -84,13 +82,10 @@ pub enum Applied {
 }
 
 impl Control {
-    /// A voter's promise (V3): the receiver is stopped and seen stopped, and only then is the position read.
+    /// Stops the receiver, confirms that it has stopped, and then reads the position for a vote (V3).
     ///
-    /// On a server without replication only the position is read. No statement of an earlier control can start the
-    /// receiver again afterwards: [`crate::MysqlClient::control`] has ended them all.
-    ///
-    /// A receiver connected to `spare`, the candidate's server, keeps running: a vote allows further transactions from
-    /// it.
+    /// No abandoned statement can restart the receiver, because [`crate::MysqlClient::control`] has killed them. A
+    /// receiver connected to `spare`, the candidate's server, keeps running.
     pub async fn freeze_replica(
         &mut self,
         spare: Option<Uuid>,
@@ -114,9 +109,8 @@ impl Control {
             }
         }
         let stop = format!("STOP {} IO_THREAD FOR CHANNEL ''", link.dialect().keywords().replica);
-        // STOP returns when the thread has ended, so an observation begun after it comes after that. Otherwise the
-        // first observation that shows "stopped" may have read the retrieved set before the thread queued its last
-        // transaction: one observation more.
+        // A successful STOP returns after the thread has exited. After a timeout, the first observation that shows
+        // "stopped" may have missed the last transaction, so a second one is needed.
         let mut looks_wanted = match link.run(what, stop, until).await {
             Ok(()) => 1,
             Err(error) if NOT_CONFIGURED.iter().any(|code| error.is_code(*code)) => 1,
@@ -254,12 +248,11 @@ impl Control {
         self.replica_statement("starting replication", "START", " FOR CHANNEL ''", deadline).await
     }
 
-    /// Stops receiver and applier.
+    /// Stops the receiver and the applier.
     ///
-    /// A source that dies while it sends a transaction leaves a part of it in the relay log. An applier with several
-    /// workers that is told to stop then waits a minute for the rest (60.9 s on 9.7.4, `SLAVE_WAIT_GROUP_DONE`), and a
-    /// primary dies while it sends whenever the transaction is large enough. One that is killed before that ends at
-    /// once, and rolls the part back.
+    /// A source that crashes while sending leaves a partial transaction in the relay log. On STOP, a parallel applier
+    /// waits a minute for the rest (`SLAVE_WAIT_GROUP_DONE`). Killing the applier first rolls the transaction back
+    /// immediately.
     pub async fn stop_replication(&mut self, deadline: Duration) -> Result<Stopped, SqlError> {
         if self.dialect()?.is_mariadb() {
             return self.mariadb_stop_replication(deadline).await.map(|()| Stopped::Whole);
@@ -281,12 +274,12 @@ impl Control {
             let link = self.link()?;
             let row = match link.ask(PARTS, PART, until).await {
                 Ok(sets) => sets.into_iter().next().and_then(|rows| rows.into_iter().next()),
-                // An older server, which does not show it: replication is stopped as it is. (5.7 keeps no position of the
-                // workers of an applier that is killed.)
+                // Older servers lack the column, and get a plain STOP. 5.7 would lose the positions of killed workers
+                // anyway.
                 Err(error) if error.code().is_some() => return Ok(false),
                 Err(error) => return Err(error),
             };
-            // None: it has no source, or its applier does not run, or is between two transactions.
+            // Without a row, the applier is stopped or between transactions.
             let Some(row) = row else { return Ok(false) };
             let Some(coordinator) = text(&row, 0) else { return Ok(false) };
             if text(&row, 1).as_deref() != Some("OFF") {
@@ -323,7 +316,7 @@ impl Control {
         }
     }
 
-    /// Forgets the source and **throws the relay logs away**: only when all that was received is executed (S3).
+    /// Runs `RESET REPLICA ALL`, which **deletes the relay logs**. Fails if a received transaction is unapplied (S3).
     pub async fn reset_replication_all(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let what = "resetting the replication source";
         if self.dialect()?.is_mariadb() {
@@ -339,8 +332,8 @@ impl Control {
         self.replica_statement(what, "RESET", " ALL FOR CHANNEL ''", deadline).await
     }
 
-    /// Stops replication and **throws the relay logs away**, applied or not; the source stays configured. Only when it
-    /// is on disk that this node may lack what it has acknowledged (S3).
+    /// Stops replication and **deletes the relay logs**, even unapplied ones, but keeps the source. The caller must
+    /// first record the possible loss durably (S3).
     pub async fn forget_relay_logs(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let what = "removing the relay logs";
         self.replica_statement(what, "STOP", " FOR CHANNEL ''", deadline).await?;
@@ -420,9 +413,8 @@ impl Control {
                     .public_key_option
                     .map_or(String::new(), |option| format!(", {option} = {asks_for_key}")),
             ));
-            // Once a second, for ever: a source that restarts or is not up yet is found again without the agent. The
-            // default gives up after ten attempts since 8.4. Heartbeats keep a link with an idle source from being
-            // taken for a dead one, see `limit_net_timeout`.
+            // Retry every second without limit; since 8.4 the default is ten attempts. Heartbeats keep the connection
+            // to an idle source from timing out.
             options.push_str(&format!(
                 ", {prefix}CONNECT_RETRY = 1, {prefix}RETRY_COUNT = 4294967295, {prefix}HEARTBEAT_PERIOD = 1"
             ));
@@ -440,7 +432,7 @@ impl Control {
             return self.mariadb_wait_applied(set, timeout).await;
         }
         let what = "waiting for the applier";
-        // Zero would mean for ever to the server.
+        // The server treats zero as no timeout.
         let seconds = timeout.as_secs_f64().max(0.001);
         let sql = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET({}, {seconds:.3})", quoted(&set.to_string()));
         let sets = self.link()?.ask(what, sql, until(timeout + Duration::from_secs(1))).await?;
@@ -451,8 +443,8 @@ impl Control {
         }
     }
 
-    /// `START REPLICA …` for a channel that is new, with a few threads only: the server writes a row for each of them
-    /// to disk first (on 9.7.4, with a disk that syncs within 2 ms, that took 12 ms for 4 threads and 75 ms for 32).
+    /// Starts a new channel with few workers, because the server syncs a row for each: 12 ms for 4 workers and 75 ms
+    /// for 32, on 9.7.4 with 2 ms syncs.
     pub(super) async fn start_with_few(
         &mut self,
         what: &str,

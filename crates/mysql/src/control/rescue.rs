@@ -67,8 +67,7 @@ impl Control {
     /// Returns the paths at which the server expects the rescue channel's files.
     ///
     /// # Errors
-    /// This server's applier may commit in another order than the source: then what an applier that was stopped has
-    /// executed can have holes, which a later marker would hide (V3).
+    /// Commit order is not preserved. A stopped applier could then leave gaps, which a later marker would hide (V3).
     pub async fn rescue_files(&mut self, deadline: Duration) -> Result<RescueFiles, SqlError> {
         let what = "locating the relay logs";
         let sql = "SELECT @@global.relay_log_basename, @@global.relay_log_index, @@global.relay_log; \
@@ -92,7 +91,7 @@ impl Control {
         Ok(RescueFiles::new(&base, &index, &given))
     }
 
-    /// Stops and forgets the channel, with its files. Harmless when there is none; says whether there was one.
+    /// Stops and removes the channel with its files. Returns whether it existed.
     pub async fn forget_rescue(&mut self, deadline: Duration) -> Result<bool, SqlError> {
         let what = "removing the rescue channel";
         let until = until(deadline);
@@ -116,8 +115,8 @@ impl Control {
         Ok(true)
     }
 
-    /// Makes the channel, whose files are in their places, and starts its applier at the first of them. All that was received
-    /// must be applied by then.
+    /// Creates the channel on its existing files and starts its applier. All received transactions must be applied
+    /// first.
     pub async fn begin_rescue(&mut self, files: &RescueFiles, deadline: Duration) -> Result<(), SqlError> {
         let what = "applying rescued transactions";
         let until = until(deadline);
@@ -125,8 +124,8 @@ impl Control {
             self.recover_xa(until).await?;
             self.mariadb_settled_threads(what, until).await?;
         }
-        // The usual applier may hold the part of a transaction that the source had sent when it died, and with it its GTID
-        // and locks. This channel's would wait for that for ever, and neither STOP nor KILL ends that wait (seen on 9.7.4).
+        // The default applier may hold the GTID and locks of a partly received transaction. The rescue applier would
+        // wait for them forever, despite STOP and KILL (seen on 9.7.4).
         if self.stop_replication(deadline).await? == Stopped::RollsBack {
             return Err(SqlError::unsupported(
                 what,
@@ -153,7 +152,7 @@ impl Control {
         self.start_with_few(what, &format!("SQL_THREAD FOR CHANNEL '{CHANNEL}'"), until).await
     }
 
-    /// Why the channel's applier has stopped; `None` while it runs.
+    /// Returns the reason why the channel's applier has stopped, or `None` while it runs.
     pub async fn rescue_error(&mut self, deadline: Duration) -> Result<Option<String>, SqlError> {
         let what = "checking the rescue channel";
         let link = self.link()?;

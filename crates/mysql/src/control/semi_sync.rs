@@ -10,18 +10,15 @@ use super::{Control, ReadOnlyOutcome};
 use crate::link::{Link, Rows, text, until};
 use crate::observe;
 
-/// How long a commit waits for its acknowledgements, milliseconds: for ever.
-///
-/// Not the largest value that the server takes, so that adding it to a point in time does not overflow there.
+/// An effectively infinite acknowledgement timeout. The server's maximum would overflow when added to the current time.
 pub const SEMI_SYNC_TIMEOUT_MS: u64 = 1_000_000_000_000_000_000;
 
 /// The timeout for confirming `super_read_only` on a server that already reports it.
 const CLOSE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Pause between two checks of who is connected: replicas connect within 10 to 40 ms.
+/// Replicas connect within 10 to 40 ms.
 const CLIENTS_CHECK_INTERVAL: Duration = Duration::from_millis(3);
 /// Extra time for the last check after the deadline.
 const CLOSE_GRACE: Duration = Duration::from_secs(1);
-/// The plugin of that name is not loaded.
 const UNKNOWN_VARIABLE: u16 = 1193;
 /// Enables writes only if semi-sync was off before (L2). If it was on, it may have fallen back to asynchronous
 /// replication, which must be checked first.
@@ -29,10 +26,11 @@ const OPEN_IF_SWITCHED_ON: &str = "SET @xenon_stays = @xenon_was_on OR NOT @@GLO
      SET GLOBAL super_read_only = @xenon_stays AND @@GLOBAL.super_read_only, GLOBAL read_only = @xenon_stays AND @@GLOBAL.read_only; ";
 
 impl Control {
-    /// Switches the source side on with `wait_for` acknowledgements a commit (W of L4), or changes W when it is on.
+    /// Enables source-side semi-sync with `wait_for` acknowledgements per commit (L4), or changes that count. Without
+    /// `on`, calls [`Control::semi_sync_source_off`].
     ///
-    /// Commits wait for ever, after the binlog is written (AFTER_SYNC), and also while no replica is connected; with
-    /// `only_while_connected` (C5) not while none is. With `on` false it is [`Control::semi_sync_source_off`].
+    /// Commits wait at AFTER_SYNC without a timeout. They also wait while no replica is connected, unless
+    /// `only_while_connected` is set (C5).
     pub async fn semi_sync_source(
         &mut self,
         on: bool,
@@ -112,7 +110,7 @@ impl Control {
 
     /// Whether commits really wait.
     async fn is_operational(&mut self, what: &str, until: Instant) -> Result<bool, SqlError> {
-        // Either name, as the plugin that is loaded has it.
+        // The name depends on which plugin is loaded.
         let sql = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_source_status', \
                    'Rpl_semi_sync_master_status')";
         let sets = self.link()?.ask(what, sql, until).await?;
@@ -126,7 +124,7 @@ impl Control {
         let until = until(longest);
         let link = self.link()?;
         loop {
-            // Either name, as the plugin that is loaded has it.
+            // The name depends on which plugin is loaded.
             let sql = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_%\\_clients'";
             let sets = link.ask(what, sql, until + CLOSE_GRACE).await?;
             let connected = sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 1));
@@ -138,12 +136,8 @@ impl Control {
         }
     }
 
-    /// Switches the source side off: only on a server that can have no waiting commit any more (D2), since each of
-    /// those would be acknowledged to its client though no voter has it. Takes about 0.8 s.
-    ///
-    /// # Errors
-    /// [`SqlError::Unsupported`] while the server is not `super_read_only`: a client's commit may be waiting, or begin
-    /// to.
+    /// Disables source-side semi-sync, which takes about 0.8 s. Fails without `super_read_only`, because waiting
+    /// commits would succeed although no voter has them (D2).
     pub async fn semi_sync_source_off(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let what = "switching semi-sync off";
         let until = until(deadline);
@@ -175,8 +169,8 @@ impl Control {
         self.set_semi_sync(what, "GLOBAL rpl_semi_sync_source_enabled = 0", until).await.map(drop)
     }
 
-    /// C5: switches the source side off on an open server. Waiting commits are acknowledged to their clients: only for
-    /// a server without which no node can be elected, so that nothing of it is lost. Takes about 0.8 s.
+    /// Disables source-side semi-sync on a writable server, which releases waiting commits and takes about 0.8 s. This
+    /// is safe only if no election can succeed without this node (C5).
     pub async fn stop_waiting(&mut self, deadline: Duration) -> Result<(), SqlError> {
         self.set_semi_sync(
             "switching semi-sync off",
@@ -187,7 +181,7 @@ impl Control {
         .map(drop)
     }
 
-    /// Switches the replica side on or off; a running receiver takes it up when it starts next.
+    /// Switches replica-side semi-sync, with effect from the receiver's next start.
     pub async fn semi_sync_replica(&mut self, on: bool, deadline: Duration) -> Result<(), SqlError> {
         let assignment = format!("GLOBAL rpl_semi_sync_replica_enabled = {}", u8::from(on));
         self.set_semi_sync("switching the replica side of semi-sync", &assignment, until(deadline))
@@ -195,11 +189,10 @@ impl Control {
             .map(drop)
     }
 
-    /// Loads the plugins of both sides where they are missing. Returns whether anything was loaded.
+    /// Loads missing semi-sync plugins, and returns whether there were any.
     ///
-    /// Only for a server that the agent did not start: its own loads them itself (L5), unless an operator has
-    /// installed them under their other names (`INSTALL PLUGIN rpl_semi_sync_master`): at a start each name keeps the
-    /// other from loading.
+    /// They can be missing if another program started the server, or if an operator installed them under their old
+    /// names: the two variants then block each other at startup.
     pub async fn load_semi_sync_plugins(&mut self, deadline: Duration) -> Result<bool, SqlError> {
         let what = "loading the semi-sync plugins";
         let until = until(deadline);
@@ -223,7 +216,7 @@ impl Control {
             (keywords.semi_sync_source, ["source", "master"]),
             (keywords.semi_sync_replica, ["replica", "slave"]),
         ] {
-            // Loaded under its old name on a newer server: the two exclude each other, and the old one does the same.
+            // The old and new plugins are equivalent and mutually exclusive.
             let names = both.map(|side| format!("rpl_semi_sync_{side}"));
             if names.iter().any(|name| loaded.contains(name)) {
                 continue;

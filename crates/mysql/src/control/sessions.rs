@@ -12,18 +12,15 @@ use crate::link::{Link, text, until};
 /// The outcome of ending the clients' sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Ended {
-    /// How many were ended.
+    /// The number of killed sessions.
     pub killed: usize,
     /// The error of a refused KILL: the session's account has SYSTEM_USER and the agent's does not.
     pub refused: Option<String>,
 }
 
 impl Control {
-    /// Ends every client session.
-    ///
-    /// Spared: threads of the server and of replication, replicas that fetch binlogs, logins under way, and the
-    /// sessions of Xenon itself. A commit that waits for an acknowledgement is not ended by it (D2), only its client's
-    /// connection.
+    /// Kills all client sessions. Spares system and replication threads, binlog readers, unfinished logins and agents.
+    /// A commit that waits for an acknowledgement loses its connection but keeps waiting (D2).
     pub async fn kill_sessions(&mut self, deadline: Duration) -> Result<Ended, SqlError> {
         let what = "ending client sessions";
         let until = until(deadline);

@@ -74,7 +74,7 @@ impl Control {
     }
 }
 
-/// `@@global.x`, `GLOBAL x` and `x-y` are other ways to write `x_y`.
+/// Removes a leading `@@global.` or `GLOBAL`.
 fn bare_name(given: &str) -> &str {
     let name = given.trim();
     let without = |prefix: &str| -> Option<&str> {

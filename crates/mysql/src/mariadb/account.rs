@@ -1,4 +1,4 @@
-//! The replication account, as MariaDB keeps it.
+//! Reads the replication account from MariaDB's `mysql.global_priv`.
 
 use serde_json::Value;
 use tokio::time::Instant;
@@ -10,9 +10,8 @@ use crate::control::{Control, Found, Kept, require_certificate};
 use crate::link::{Rows, text};
 use crate::literal::quoted_line;
 
-/// Accounts of that name that are read at most.
 const ACCOUNTS: usize = 100;
-/// The right to ask a server whom it follows, as a bit of `access`.
+/// The bit of this privilege in the `access` field.
 const SLAVE_MONITOR: u64 = 1 << 38;
 
 impl Control {

@@ -16,7 +16,7 @@ pub(crate) struct Notes {
     markers: Mutex<Option<Uuid>>,
     /// The last term whose marker was acknowledged here.
     acknowledged: AtomicU64,
-    /// What the receiver was last said to have.
+    /// The last observed retrieved set.
     retrieved: Mutex<GtidSet>,
     pub(super) relay_logs: RelayLogs,
     pub(crate) xa: XaRecovery,
@@ -55,7 +55,7 @@ impl Notes {
         self.retrieved.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The last term of `executed`, when this server has begun it and nobody is known to have it.
+    /// Returns the last term of `executed`, if this server began it and its marker is not known to be acknowledged.
     pub(super) fn unacknowledged(&self, executed: &GtidSet, server_id: u32) -> Option<u64> {
         let last = last_of_domains(executed).into_iter().max_by_key(|position| position.number)?;
         let term = term_of(last.number);

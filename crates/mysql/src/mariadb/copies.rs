@@ -1,9 +1,8 @@
-//! Restores the GTID state of a MariaDB copy, and selects its scratch server's options.
+//! Restores the GTID state of a MariaDB copy.
 //!
-//! A copy's data says how far it has applied (`gtid_slave_pos`, which is in a table). Which server wrote what before
-//! stands in the binary log alone, and no copy has that. So it is worked out from what the donor's servers had written
-//! before and after the copy, and given to the server on the copy before it follows anybody: without it, replicas that
-//! ask it for their next transaction would be refused later, when it is the primary.
+//! A copy has `gtid_slave_pos`, which is in a table, but not `gtid_binlog_state`, which exists only in the binary log.
+//! That state is reconstructed from the donor's states before and after the copy, and set before replication starts.
+//! Without it, the server would reject replicas once it becomes the primary.
 
 use std::time::Duration;
 
@@ -36,8 +35,7 @@ pub fn written_at(position: &GtidSet, seen: &[&GtidSet]) -> GtidSet {
     written
 }
 
-/// The last transaction of each server; what is not MariaDB's is left out. Within a domain the last one comes last, as
-/// `gtid_binlog_state` wants it.
+/// Returns each MariaDB server's last GTID, in the ascending order per domain that `gtid_binlog_state` requires.
 fn positions(set: &GtidSet) -> Vec<Position> {
     let position = |uuid| {
         let ((domain, server_id), number) = (server_of(&uuid)?, set.last_number(&uuid)?);
@@ -48,7 +46,7 @@ fn positions(set: &GtidSet) -> Vec<Position> {
     positions
 }
 
-/// The last transaction of each server, as `gtid_binlog_state` wants them, quoted.
+/// Formats a set as a quoted value for `gtid_binlog_state`.
 pub(super) fn state(set: &GtidSet) -> String {
     listed(&positions(set))
 }
@@ -58,30 +56,24 @@ fn listed(positions: &[Position]) -> String {
     quoted(&positions.join(","))
 }
 
-/// The statement by which a server's data says that it has these.
+/// Returns the SQL that records `position` as executed.
 pub fn note_applied(position: &GtidSet) -> String {
     format!("SET GLOBAL gtid_slave_pos = {}", listed(&last_of_domains(position)))
 }
 
 impl MysqlClient {
-    /// The server is MariaDB, whose data only its own tool copies.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
+    /// Returns whether the server is MariaDB.
     pub async fn is_mariadb(&self, deadline: Duration) -> Result<bool, SqlError> {
         Ok(self.open(Purpose::Reading, until(deadline)).await?.dialect().is_mariadb())
     }
 }
 
 impl Control {
-    /// Initialises the binlog state of a server that has just started on a copy. Returns false on MySQL, whose data
-    /// includes its GTIDs, or if the state is already set.
+    /// Initializes the binlog state of a server that has just started on a copy, with replication stopped. Returns
+    /// false on MySQL, or if the state is already set.
     ///
-    /// It also sees to it that the server takes back what it wrote itself before, and the copy lacks: a replica without
-    /// either of these two settings passes over what has its own `server_id`, silently.
-    ///
-    /// # Errors
-    /// See [`SqlError`]; among them that replication runs, or that the server writes no binary log.
+    /// Also enables strict mode and replica-side semi-sync. Without both, a replica silently skips events with its own
+    /// `server_id`, and would not get back its own transactions that the copy lacks.
     pub async fn continue_log(&mut self, had: &GtidSet, deadline: Duration) -> Result<bool, SqlError> {
         let until = until(deadline);
         let link = self.link()?;

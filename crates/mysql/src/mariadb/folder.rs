@@ -1,5 +1,5 @@
-//! S3: which data directory a server runs on. MariaDB has no `server_uuid`, and its `server_id` stands in the option file:
-//! a directory that was initialised again would pass for the one that has acknowledged commits. So the agent marks it.
+//! Gives a MariaDB data directory a random ID (S3). MariaDB has no `server_uuid`, so a reinitialized directory would
+//! otherwise be mistaken for the one that has the acknowledged commits.
 
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -12,10 +12,9 @@ use xenon_plan::SqlError;
 use super::forget::on_disk;
 
 const MARK: &str = "xenon-folder-id";
-/// Bytes of it that are read.
 const MARK_MAX: u64 = 64;
 
-/// The directory's mark, which is written if there is none; all zeros where that cannot be done.
+/// Returns the directory's ID, creating it if necessary. Returns the nil UUID if it cannot be written.
 pub(super) async fn mark(data_dir: &str) -> Result<Uuid, SqlError> {
     let folder = PathBuf::from(data_dir);
     let failed = |why: String| SqlError::unsupported("reading the mark of the data folder", why);
@@ -41,7 +40,7 @@ fn read_or_write(folder: &Path) -> io::Result<Uuid> {
     std::fs::File::open("/dev/urandom")?.read_exact(&mut random)?;
     let mark = Uuid::from_bytes(random);
     let like = std::fs::metadata(folder).ok();
-    // A full disk must not hide the server. Zeros are no mark that was known, and are not remembered as one.
+    // A full disk must not make observations fail. Callers treat the nil UUID as unknown.
     Ok(replace_file(&path, format!("{mark}\n").as_bytes(), like.as_ref()).map_or(Uuid::default(), |()| mark))
 }
 

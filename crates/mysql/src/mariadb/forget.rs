@@ -21,7 +21,6 @@ use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
 
 const NOTE: &str = "xenon-binlog-state";
-/// Bytes of it that are read. It has a line for each server that ever wrote.
 const NOTE_MAX: u64 = 1 << 20;
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -30,11 +29,7 @@ const LOCK: &str = "FLUSH NO_WRITE_TO_BINLOG TABLES WITH READ LOCK";
 const LOG_READERS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump'";
 
 impl Control {
-    /// Takes transactions of this replica's own out of its binary log, with all others there. Replication is stopped
-    /// afterwards.
-    ///
-    /// # Errors
-    /// See [`SqlError`].
+    /// Removes errant GTIDs by resetting the replica's binary log. Leaves replication stopped.
     pub async fn forget_own(&mut self, gtids: &GtidSet, deadline: Duration) -> Result<(), SqlError> {
         let what = "removing this replica's local transactions from its binary log";
         let until = until(deadline);
@@ -51,13 +46,13 @@ impl Control {
         link.run(what, LOCK, until).await?;
         let position = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?;
         let kept = position.set.subtract(gtids);
-        // A position has no holes, and what came later is not known to be harmless yet.
+        // A MariaDB position cannot have gaps, and later transactions are not yet known to be harmless.
         if gtids.intervals().any(|own| kept.last_number(&own.uuid) > Some(own.first))
             || ends_with_local_write(&kept, &position, gtids)
         {
             return Err(SqlError::unsupported(what, "other transactions follow them in the binary log"));
         }
-        // Where it cannot be written, a crash within the next moment costs a rebuild. That is no reason to do nothing.
+        // Continue if the write fails. At worst, a crash during the reset then requires a rebuild.
         write(&position.data_dir, &kept).await;
         let last: Vec<String> =
             resume_position(&position.from_source, &kept).iter().map(ToString::to_string).collect();
@@ -73,7 +68,7 @@ impl Control {
         disconnected
     }
 
-    /// Does what is left of [`Control::forget_own`] when the server ended in the middle of it.
+    /// Completes a [`Control::forget_own`] that a crash has interrupted.
     pub(super) async fn finish_forgetting(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
         let link = self.link()?;
         let position = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?;
@@ -103,13 +98,12 @@ async fn disconnect_log_readers(link: &mut Link, what: &str, until: Instant) -> 
     Ok(())
 }
 
-/// Where a source is to go on. A former primary had been pointed at its successor behind its own last transaction: when that
-/// is forgotten, no source has it.
+/// Returns the new `gtid_slave_pos`. A former primary's position may name its own removed GTID, which no source has.
 fn resume_position(from_source: &GtidSet, kept: &GtidSet) -> Vec<Position> {
     let kept_last = last_of_domains(kept);
     let is_kept =
         |last: &Position| kept.last_number(&uuid_of(last.domain, last.server_id)) >= Some(last.number);
-    // The first primary of a cluster has had no source, and the server refuses an empty position beside its own.
+    // A cluster's first primary never had a source, and the server rejects an empty position if it has own GTIDs.
     let last = last_of_domains(if from_source.is_empty() { kept } else { from_source }).into_iter();
     last.filter_map(|last| {
         let instead = kept_last.iter().find(|kept| kept.domain == last.domain).copied();

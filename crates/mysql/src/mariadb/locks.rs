@@ -1,8 +1,7 @@
 //! Infers lock waits on MariaDB, which has no table of metadata lock waits.
 //!
-//! Waiting sessions are known by their state. Who holds a lock on a table, or on all writes, is told by the server's own
-//! plugin `metadata_lock_info` alone: the agent loads it when it first meets a server. Where its file is missing only
-//! locks on rows are seen.
+//! The process list shows the waiting sessions. The holders of table and global locks come from the
+//! `metadata_lock_info` plugin, which the agent loads. Without the plugin, only row locks are visible.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -16,14 +15,14 @@ use crate::link::{Link, Rows, text};
 
 const WHAT: &str = "looking for locks that are waited for";
 
-/// All sessions, and pairs of those that wait for a lock on rows and those that have it. InnoDB renews the latter only
-/// when nobody has read them for 100 ms.
+/// Selects all sessions, and the waiter and holder of each row lock. InnoDB refreshes the latter only after 100 ms
+/// without a read.
 pub(crate) const SESSIONS: &str = "SELECT ID, USER, HOST, COMMAND, STATE, LEFT(INFO, 4000) \
      FROM information_schema.PROCESSLIST LIMIT 10000; \
      SELECT DISTINCT w.trx_mysql_thread_id, b.trx_mysql_thread_id FROM information_schema.INNODB_LOCK_WAITS AS l \
      JOIN information_schema.INNODB_TRX AS w ON w.trx_id = l.requesting_trx_id \
      JOIN information_schema.INNODB_TRX AS b ON b.trx_id = l.blocking_trx_id LIMIT 1000";
-/// Locks that sessions have. Those that every writing statement takes on the server as a whole keep nobody waiting.
+/// Selects the granted locks, except the global intention locks of ordinary writes.
 const HELD: &str = "SELECT THREAD_ID, REPLACE(LOCK_MODE, 'MDL_', ''), TABLE_SCHEMA, TABLE_NAME \
      FROM information_schema.METADATA_LOCK_INFO WHERE LOCK_TYPE = 'Table metadata lock' \
      OR LOCK_TYPE = 'Backup lock' AND LOCK_MODE REGEXP '_(FTWRL[12]|WAIT_FLUSH|WAIT_DDL|WAIT_COMMIT|BLOCK_DDL)$' \
@@ -31,7 +30,7 @@ const HELD: &str = "SELECT THREAD_ID, REPLACE(LOCK_MODE, 'MDL_', ''), TABLE_SCHE
      LIMIT 10000";
 /// The user lock that marks the short-lived sessions of flow control in [`HELD`].
 pub(crate) const FLOW_CONTROL_LOCK: &str = "xenon flow control";
-/// Its directory, where it is not loaded.
+/// Selects the plugin directory, unless the plugin is loaded.
 const PLUGIN_FOLDER: &str = "SELECT @@plugin_dir FROM DUAL WHERE NOT EXISTS \
      (SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'METADATA_LOCK_INFO')";
 /// Not written to the binary log.
@@ -39,18 +38,17 @@ const LOAD_PLUGIN: &str = "INSTALL SONAME 'metadata_lock_info'";
 /// A global read lock also blocks the installation.
 const LOAD_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Statements that begin with these want a table for themselves.
+/// Statements that need an exclusive table lock.
 const DEFINING: [&str; 7] = ["alter", "create", "drop", "truncate", "rename", "optimize", "repair"];
-/// MariaDB's thread of replication, and others of its own.
+/// The user of replication threads and other internal threads.
 const APPLIERS: &str = "system user";
 const SERVER_USERS: [&str; 3] = [APPLIERS, "event_scheduler", "unauthenticated user"];
 
-/// A lock that a session has.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Held {
     pub(crate) session: u64,
     mode: String,
-    /// Schema and name of the table; `None` of the server as a whole.
+    /// The schema and table, or `None` for a global lock.
     table: Option<(String, String)>,
 }
 
@@ -93,7 +91,7 @@ impl Session {
     }
 }
 
-/// Whether the statement has that word in it; a name with other characters in it stands in quotes.
+/// Returns whether the statement contains `word` as a whole identifier.
 fn names(statement: &str, word: &str) -> bool {
     let is_part =
         |letter: Option<char>| letter.is_some_and(|it| it.is_alphanumeric() || ['_', '$'].contains(&it));
@@ -139,8 +137,7 @@ impl MysqlClient {
     }
 }
 
-/// Locks that are waited for, each with a client that has it, by the answers to [`SESSIONS`]. `is_own`: a session of this
-/// agent.
+/// Derives the lock waits from the results of [`SESSIONS`]. `is_own` recognizes this agent's sessions.
 pub(crate) fn waits(sets: &[Rows], held: &[Held], is_own: impl Fn(u32) -> bool) -> Vec<LockWait> {
     let is_own = |session: u64| u32::try_from(session).is_ok_and(&is_own);
     let sessions = sets.first().map(sessions_of).unwrap_or_default();

@@ -10,7 +10,6 @@ use crate::link::{Rows, named, text};
 pub(crate) const READERS: &str = "SELECT ID, USER, HOST FROM information_schema.PROCESSLIST \
      WHERE COMMAND LIKE 'Binlog Dump%' LIMIT 1000; SHOW SLAVE HOSTS";
 
-/// One reader.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct LogReader {
     pub(crate) session: u64,
@@ -42,15 +41,15 @@ fn reader_of(row: &Row) -> Option<LogReader> {
     })
 }
 
-/// `10.0.0.1:50482` without the port; a name by the socket has none.
+/// Removes the port from `10.0.0.1:50482`. Socket clients have none.
 fn host_of(client: &str) -> String {
     let (host, port) = client.rsplit_once(':').unwrap_or((client, ""));
     let has_port = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
     if has_port { host.to_owned() } else { client.to_owned() }
 }
 
-/// Some readers never register, such as those of change data capture. Then a replica's session is one from the host
-/// that it has registered with, and the others follow in their order.
+/// Pairs sessions with replicas by order. If some readers have not registered, as with change data capture, matches by
+/// host first.
 fn assign(readers: &mut [LogReader], mut replicas: Vec<(Uuid, String)>) {
     if replicas.len() < readers.len() {
         replicas.retain(|(uuid, host)| {

@@ -1,6 +1,6 @@
-//! One observation of a MariaDB server.
+//! Reads the state of a MariaDB server.
 //!
-//! `SHOW MASTER STATUS` waits behind commits that wait for an acknowledgement, so it is asked once, and not while one waits.
+//! `SHOW MASTER STATUS` blocks behind semi-sync waits, so it runs once per connection, while no commit waits.
 
 use std::time::Duration;
 
@@ -23,8 +23,7 @@ use crate::observe::{
     semi_sync_replica, semi_sync_source,
 };
 
-/// The order matters: what was received comes before what is applied, so that a transaction that is applied in between is
-/// in both.
+/// The retrieved position is read before the executed one, so that a transaction applied in between is not missed.
 const STATEMENTS: &str = "SHOW SLAVE STATUS FOR CHANNEL ''; \
      SELECT @@global.gtid_binlog_state, @@global.gtid_slave_pos, @@global.gtid_strict_mode, @@version, @@server_id, \
      @@global.read_only, @@pid_file, @@datadir, @@global.log_bin, @@global.log_slave_updates, \
@@ -44,10 +43,9 @@ const STUCK_DUMP_THREAD: &str = "SELECT COUNT(*) FROM information_schema.PROCESS
      HAVING SUM(COMMAND = 'Killed' AND STATE = 'Waiting to finalize termination') > 0 \
      AND SUM(COMMAND = 'Binlog Dump' AND STATE = 'starting') > 0";
 
-/// How many acknowledgements a commit waits for; there is no variable for it.
+/// MariaDB always waits for exactly one acknowledgement.
 const ACKNOWLEDGEMENTS: &str = "1";
 
-/// How long the server may take to say what it leaves out of its binary log.
 const UNLOGGED_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Result<ServerState, SqlError> {
@@ -77,7 +75,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     let mut state = ServerState {
         folder: link.folder,
         gtid_domain: parse("gtid_domain_id", &column(18))?,
-        // A server that is open was opened behind its marker's acknowledgement (L2).
+        // A server becomes writable only after its marker is acknowledged (L2).
         unacknowledged_marker: if read_only { link.notes.unacknowledged(&applied, server_id) } else { None },
         executed: link.notes.with_terms(applied.clone()),
         purged: GtidSet::new(),
@@ -169,7 +167,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     Ok(state)
 }
 
-/// Fills in what a row of `SHOW SLAVE STATUS` says in MariaDB's own columns.
+/// Decodes the MariaDB-specific columns of `SHOW SLAVE STATUS`.
 pub(crate) fn decode_position(row: &Row, replication: &mut Replication) -> Result<(), SqlError> {
     let Some(using) = named(row, &["Using_Gtid"]) else { return Ok(()) };
     if super::replication::is_leaving(row) {
@@ -189,11 +187,11 @@ pub(super) fn position(text: &str) -> Result<GtidSet, SqlError> {
 
 /// The server's GTID state and file locations, read just before a change that depends on them.
 pub(super) struct Applied {
-    /// All that it has, its own included.
+    /// All executed GTIDs.
     pub(super) set: GtidSet,
     /// The GTIDs in `gtid_binlog_state`.
     pub(super) logged: GtidSet,
-    /// The last that it has applied of a source, in each domain.
+    /// The GTIDs in `gtid_slave_pos`.
     pub(super) from_source: GtidSet,
     pub(super) server_id: u32,
     pub(super) data_dir: String,

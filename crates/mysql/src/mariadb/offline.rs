@@ -1,8 +1,8 @@
 //! Emulates MySQL's `offline_mode` on MariaDB.
 //!
-//! MariaDB executes `init_connect` for each client without a right like CONNECTION ADMIN, and ends its session if that
-//! fails. What an operator has there stays behind the part that fails. Replicas get in, since a primary that comes back
-//! needs their acknowledgements.
+//! MariaDB runs `init_connect` for each client without CONNECTION ADMIN, and disconnects it on an error. The agent
+//! prepends a failing statement to the operator's value. Replicas are exempt, because a returning primary needs their
+//! acknowledgements.
 
 use std::time::Duration;
 

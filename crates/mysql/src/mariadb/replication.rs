@@ -1,8 +1,7 @@
 //! Controls MariaDB replication without losing relay logs.
 //!
-//! With both threads stopped, any `START SLAVE` deletes them, and so does `CHANGE MASTER`. What is in them may have been
-//! acknowledged, so it is applied first (S3): from the first transaction that is not applied, which is found in the
-//! files.
+//! With both threads stopped, `START SLAVE` and `CHANGE MASTER` delete the relay logs. Those may hold acknowledged
+//! transactions, so they are first replayed from the first unapplied one (S3).
 
 use std::path::Path;
 use std::time::Duration;
@@ -25,9 +24,8 @@ const LEFT: &str = "received transactions are not applied yet, and would be lost
 const WOULD_SKIP: &str = "MariaDB would skip the failed transaction, because it spans relay log files. Rebuild this node, or \
      repair the cause and run STOP SLAVE, after which the agent replays the transaction";
 
-/// The threads that read from a source. Which of several belongs to which source is not said.
+/// Selects the receiver threads. The process list does not show their channels.
 const RECEIVERS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Slave_IO' LIMIT 2";
-/// How long a receiver may take to leave a source that answers.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(50);
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -40,11 +38,10 @@ pub(super) fn is_leaving(row: &Row) -> bool {
     named(row, &["Slave_IO_State"]).is_some_and(|state| LEAVING.contains(&state.as_str()))
 }
 
-/// Ends the receiver ahead of `STOP SLAVE`. True when it is seen leaving: then nobody needs to wait for its end.
+/// Kills the receiver before `STOP SLAVE`. Returns true once it is exiting, so that the caller need not wait.
 ///
-/// A receiver that ends logs in at its source once more, to have its old session killed there, and gives a lost host a
-/// second to answer. On 10.11 `STOP SLAVE` sends the receiver one signal, at its beginning. That interrupts the login
-/// when the receiver has come that far, which it has by KILL.
+/// An exiting receiver logs in to its source to kill its old session, and waits a second for a lost host. On 10.11,
+/// `STOP SLAVE` sends one signal. After a KILL, that signal arrives during the login and interrupts it.
 pub(crate) async fn end_receiver(link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
     let sets = link.ask(what, RECEIVERS, until).await?;
     let ids: Vec<String> = sets.first().into_iter().flatten().filter_map(|row| text(row, 0)).collect();
@@ -80,8 +77,8 @@ fn runs(row: &Row, column: &str) -> bool {
 
 /// Advances a stopped replica's `gtid_slave_pos` to match its binlog, and returns the position.
 ///
-/// An applier writes a definition (`CREATE`, `ALTER`) to the binary log first, and notes its position afterwards. A
-/// server that ended in between would execute it again, and stop there for ever: so the position is moved behind it.
+/// The applier logs DDL before it updates its position. After a crash in between, it would repeat the DDL and fail
+/// forever.
 async fn level_with_binlog(link: &mut Link, what: &str, until: Instant) -> Result<Position, SqlError> {
     let mut position = Position::of(what, link.ask(what, Position::SQL, until).await?.first())?;
     let of_sources = position.logged.without_uuid(&uuid_of(0, position.server_id));
@@ -136,8 +133,8 @@ impl Control {
         self.finish_forgetting(what, until).await
     }
 
-    /// Whether receiver and applier run; `None` without a source. A receiver that is leaving is waited for: it would
-    /// stand in the way of what comes next, or end in the middle of it.
+    /// Returns whether the receiver and the applier run, or `None` without a source. Waits for an exiting receiver,
+    /// which would disturb the next statement.
     pub(crate) async fn mariadb_settled_threads(
         &mut self,
         what: &str,
@@ -253,7 +250,7 @@ impl Control {
             return Err(SqlError::unsupported(&what, LEFT));
         }
         let position = Position::of(&what, link.ask(&what, Position::SQL, until).await?.first())?;
-        // A server that was a primary has none, or an old one, and would get everything from the first binlog on.
+        // A former primary's gtid_slave_pos is empty or stale.
         let sql = format!(
             "SET GLOBAL gtid_slave_pos = {}; \
              CHANGE MASTER TO MASTER_HOST = {}, MASTER_PORT = {}, MASTER_USER = {}, MASTER_PASSWORD = {}, \

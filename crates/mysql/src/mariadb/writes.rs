@@ -12,7 +12,7 @@ use crate::control::{Control, MarkerWritten};
 use crate::link::{Link, Rows, until};
 use crate::observe;
 
-/// How the statements of an agent begin that leave something in the binary log and change nothing.
+/// The prefix of the agent's statements that are logged but change nothing.
 pub(crate) const NOTHING: &str = "DROP VIEW IF EXISTS mysql.`xenon ";
 
 impl Control {
@@ -68,7 +68,7 @@ impl Control {
                 Ok(MarkerWritten::Written)
             }
             Err(error) => {
-                // The number may still be set: the next statement would be written under it.
+                // The session may still have this GTID set, and would use it for the next statement.
                 self.retire();
                 Err(error)
             }
@@ -76,8 +76,8 @@ impl Control {
     }
 }
 
-/// Writes a statement that changes nothing under this number, and returns when it is acknowledged. What waits before it is
-/// acknowledged by that, too: a replica that has it already and connects again says nothing of it.
+/// Logs a no-op with this sequence number and waits for its acknowledgement. That also releases earlier commits, which
+/// a reconnected replica does not acknowledge again.
 pub(crate) async fn write_nothing(
     link: &mut Link,
     what: &str,

@@ -1,4 +1,4 @@
-//! Servers of MariaDB, as the others are.
+//! Starts MariaDB test servers.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,7 +9,7 @@ use xenon_mysqld::{Mysqld, MysqldOptions, find_mysqld};
 
 use super::{ADMIN, LONG, PASSWORD, Server, client, free_port, mysql_client_options, scratch};
 
-/// What a data folder is made of, in this order.
+/// The bootstrap scripts, in order.
 const SQL_FILES: [&str; 5] = [
     "mysql_system_tables.sql",
     "mysql_performance_tables.sql",
@@ -19,7 +19,7 @@ const SQL_FILES: [&str; 5] = [
 ];
 
 impl Server {
-    /// Starts one of MariaDB; `None`, and a word about it, where there is none to test with.
+    /// Starts a MariaDB server, or reports a skip and returns `None` if MariaDB is not installed.
     pub async fn start_mariadb(number: u8, settings: &str) -> Option<Self> {
         let Some(base) = std::env::var_os("MARIADB_BASEDIR").filter(|base| !base.is_empty()) else {
             xenon_skip::missing_mariadb();
@@ -40,7 +40,7 @@ impl Server {
         Some(server)
     }
 
-    /// Until a client gets in, whatever the agent's own client makes of the server.
+    /// Waits until a plain client can connect.
     pub async fn wait_connecting(&self) {
         let started = Instant::now();
         while let Err(error) = client(&self.host, self.port, ADMIN, PASSWORD).await {

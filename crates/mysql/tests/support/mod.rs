@@ -1,4 +1,4 @@
-//! Real servers for the tests of this crate, started through its own process module.
+//! Real servers for the integration tests of the mysql, mysqld and backup crates.
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod mariadb;
@@ -18,7 +18,7 @@ use xenon_mysqld::{Mysqld, MysqldOptions, find_mysqld};
 pub use xenon_plan::account::Members;
 
 pub const ADMIN: &str = "agent";
-/// Every character that a wrong quoting would trip over.
+/// Contains the characters that need quoting.
 pub const PASSWORD: &str = r#"p'a\s"s%w;ä"#;
 pub const SECOND: Duration = Duration::from_secs(1);
 pub const LONG: Duration = Duration::from_secs(20);
@@ -34,7 +34,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts one; `number` gives its address (127.0.71.N) and server id.
+    /// Starts a server. `number` is its server ID and selects its address, 127.0.71.N.
     pub async fn start(number: u8) -> Self {
         Self::start_with(number, "").await
     }
@@ -114,7 +114,7 @@ pub fn mysql_client_options(host: &str, port: u16) -> MysqlClientOptions {
     }
 }
 
-/// Until `is_so` says yes, or a test failure after `LONG`.
+/// Polls the condition, and fails the test after `LONG`.
 pub async fn eventually<F, R>(what: &str, mut is_so: F)
 where
     F: FnMut() -> R,
@@ -149,7 +149,7 @@ pub fn is_57() -> bool {
     (version().major, version().minor) == (5, 7)
 }
 
-/// A statement or settings, as that server has them: 5.7 knows old words only.
+/// Translates statements and settings to the keywords of MySQL 5.7 if necessary.
 pub fn in_its_words(text: &str) -> String {
     const OLD: [(&str, &str); 6] = [
         ("CHANGE REPLICATION SOURCE TO SOURCE_", "CHANGE MASTER TO MASTER_"),

@@ -1,19 +1,18 @@
-//! The statements of which MariaDB makes a data folder.
+//! Bootstraps a MariaDB data directory.
 
 use std::io::{Seek, Write};
 use std::path::Path;
 use std::process::Command;
 
-/// One file of them, by its name in 10.11: later series have other names, in another folder.
+/// Reads a bootstrap script by its name in 10.11. Later series use other names and paths.
 pub(crate) fn read(base: &Path, name: &str) -> Vec<u8> {
     let newer = base.join("share/mariadb").join(name.replacen("mysql_", "mariadb_", 1));
     std::fs::read(base.join("share/mysql").join(name)).or_else(|_| std::fs::read(newer)).expect(name)
 }
 
-/// Has `server` make its data folder of `sql`. It needs a `tmpdir` of its own: any server that starts removes the
-/// temporary tables in a shared one.
+/// Runs `--bootstrap` with `sql`. The server needs its own `tmpdir`, because any starting server clears a shared one.
 pub(crate) fn bootstrap(server: &mut Command, sql: &[u8]) {
-    // From a file: of a server that ends early, a pipe would tell only that it is broken.
+    // Use a file, because a broken pipe would hide the server's error.
     let mut input = tempfile::tempfile().unwrap();
     input.write_all(sql).unwrap();
     input.rewind().unwrap();

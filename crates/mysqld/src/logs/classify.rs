@@ -13,10 +13,7 @@ use super::position::must_be_the_same;
 use super::{Budget, encrypted, files, within};
 use crate::{DiskError, DiskLimits};
 
-/// Reads what the transactions of `wanted` do. Encrypted files are read through `server`.
-///
-/// # Errors
-/// There is no binary log, or it cannot be read: no such right, damage, or encryption without a running server.
+/// Classifies the transactions in `wanted`. Encrypted files are read through `server`.
 pub async fn judge_transactions(
     places: &LogPaths,
     wanted: &GtidSet,

@@ -1,4 +1,4 @@
-//! Log files one by one: the list of them, and reading one within a budget.
+//! Reads log indexes and single log files within a budget of bytes and time.
 
 use std::fs::File;
 use std::io::{ErrorKind, Read, Seek, SeekFrom};
@@ -12,16 +12,15 @@ use xenon_gtid::GtidSet;
 use super::{Budget, encrypted};
 use crate::DiskError;
 
-/// The longest index that is read, bytes: room for a hundred thousand files.
+/// The size limit of an index, enough for 100,000 files.
 const INDEX_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
-/// The read buffer size.
 const PIECE_BYTES: usize = 1024 * 1024;
 
-/// Read at once where only the beginning of a file is wanted.
+/// The buffer size for reading only the head of a file.
 const BEGINNING_BYTES: usize = 16 * 1024;
 
-/// The files that an index names, in order; never none. Relative names are below the data directory. Blocking.
+/// Returns the files of an index, in order. An empty index is an error. Blocking.
 pub(crate) fn listed(index: &Path, data_dir: &Path) -> Result<Vec<PathBuf>, DiskError> {
     let bad = |what| DiskError::BadIndex { path: index.to_owned(), what };
     let io = |source| DiskError::Io { path: index.to_owned(), source };
@@ -48,8 +47,8 @@ pub(crate) fn listed(index: &Path, data_dir: &Path) -> Result<Vec<PathBuf>, Disk
     Ok(text.lines().map(|line| data_dir.join(line).components().collect()).collect())
 }
 
-/// Reads a whole file; `each` gets its complete transactions. A torn end is one only where the server did not close the
-/// file. Blocking.
+/// Passes a file's complete transactions to `each`. A torn end is an error only in a cleanly closed binary log.
+/// Blocking.
 pub(super) fn read(
     log: LogKind,
     path: &Path,
@@ -59,7 +58,7 @@ pub(super) fn read(
     read_behind(None, log, path, budget, each)
 }
 
-/// The same of a relay log file that may have the end of a transaction which began in the file before.
+/// Reads a file that may continue an `unfinished` transaction of the previous relay log.
 fn read_behind(
     unfinished: Option<Unfinished>,
     log: LogKind,
@@ -81,7 +80,7 @@ fn read_behind(
     }
     let summary = scan.finish().map_err(unreadable)?;
     match &summary.end {
-        // A relay log has no flag, and its server may be killed at any byte of it.
+        // A relay log has no in-use flag, and a crash can tear it anywhere.
         End::Torn(tear) if log == LogKind::Binlog && summary.server_version.is_some() && !summary.in_use => {
             Err(DiskError::ClosedAndTorn { path: path.to_owned(), at: tear.at })
         }
@@ -97,8 +96,8 @@ pub(super) struct Place<'a> {
     pub(super) offset: u64,
 }
 
-/// Reads relay log files of one server in order. `each` gets their complete transactions, and where the first event of
-/// each begins and its last one ends: on MariaDB that may be in two files. Gives what is known of each file. Blocking.
+/// Passes the complete transactions of consecutive relay logs to `each`, with their start and end, which on MariaDB may
+/// be in different files. Returns a summary per file. Blocking.
 pub(super) fn read_relay_logs<'a>(
     files: &'a [PathBuf],
     budget: &mut Budget,
@@ -127,8 +126,8 @@ pub(super) fn read_relay_logs<'a>(
     Ok(summaries)
 }
 
-/// Reads the complete transactions of a binary log file from an offset on, where one begins, as far as it reaches now: its
-/// server may be writing it. Blocking.
+/// Reads a binary log from the transaction boundary `from` to its current end. The server may still be writing.
+/// Blocking.
 pub(super) fn read_on(
     path: &Path,
     from: u64,
@@ -170,7 +169,7 @@ pub(super) fn read_on(
     Ok(())
 }
 
-/// The GTIDs of all files before this one, read from its beginning. `None` when the file does not say so (yet). Blocking.
+/// Returns the GTIDs logged before this file, or `None` if its header lacks them. Blocking.
 pub(super) fn previous(log: LogKind, path: &Path, budget: &Budget) -> Result<Option<GtidSet>, DiskError> {
     let (mut file, file_bytes) = open(path, budget)?;
     let mut scan = Scan::new(log, file_bytes);
@@ -187,7 +186,7 @@ pub(super) fn previous(log: LogKind, path: &Path, budget: &Budget) -> Result<Opt
     Ok(scan.previous().cloned())
 }
 
-/// The first bytes of a file, as far as it has them.
+/// Reads enough of a file to identify the server that wrote it.
 pub(crate) fn beginning(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(WRITTEN_BY_BYTES as u64).read_to_end(&mut bytes)?;
@@ -197,7 +196,7 @@ pub(crate) fn beginning(path: &Path) -> std::io::Result<Vec<u8>> {
 fn open(path: &Path, budget: &Budget) -> Result<(File, u64), DiskError> {
     let io = |source| DiskError::Io { path: path.to_owned(), source };
     check_deadline(budget)?;
-    // Before it is opened: opening a named pipe would wait for its other end.
+    // Check the type first, because opening a FIFO would block.
     if !std::fs::metadata(path).map_err(io)?.is_file() {
         return Err(io(ErrorKind::InvalidInput.into()));
     }

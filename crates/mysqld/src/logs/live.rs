@@ -10,7 +10,7 @@ use super::files::{listed, previous};
 use super::within;
 use crate::{DiskError, DiskLimits};
 
-/// One file.
+/// A binary log file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogFile {
     /// The absolute path.
@@ -23,7 +23,7 @@ fn limits(deadline: Duration) -> DiskLimits {
     DiskLimits { bytes_max: u64::MAX, deadline }
 }
 
-/// The files that the server's index names, the oldest first. One that is gone by now is left out.
+/// Lists the existing files of an index, oldest first.
 pub async fn log_files(index: &Path, data_dir: &Path, deadline: Duration) -> Result<Vec<LogFile>, DiskError> {
     let (index, data_dir) = (index.to_owned(), data_dir.to_owned());
     let read = move |_| {

@@ -1,17 +1,11 @@
-//! Reads a stopped server's GTID position from its files (V4), and finds the binlog tail that other nodes lack (W1,
-//! W2).
+//! Reads binary and relay logs from disk, mainly for a stopped server's position (V4) and binlog tail (W1, W2).
 //!
-//! A live server is asked; these files are read only when nothing works in the data directory any more, and nothing is
-//! changed in them. The sets are the ones that the server itself would show after a restart with
-//! `--relay-log-recovery=OFF --skip-replica-start`, unacknowledged transactions included (V5): recovery commits what
-//! is complete in the binary log. `tests/server_disk.rs` compares the two.
+//! The position is the one that the server would report after a restart with `--relay-log-recovery=OFF`. It includes
+//! unacknowledged transactions, because recovery commits everything that is complete in the binary log (V5).
 //!
-//! - *executed*: the GTIDs of the last binary log file, of all before it (its Previous_gtids), and `gtid_purged`. The
-//!   last must be known from a time when the server lived: what was set by hand, or came with a clone, is in no binary
-//!   log (seen on 9.7.4).
-//! - *retrieved*: the same of the relay log files of the default channel, complete transactions only.
-//!
-//! So only the last file of each is read, or the last two when the server died while it created one.
+//! - The executed set is the last binlog's GTIDs, its Previous_gtids, and `gtid_purged`. The latter must be recorded
+//!   while the server runs, because GTIDs that were set manually or cloned appear in no log.
+//! - The retrieved set comes from the complete transactions of the default channel's relay logs in the same way.
 
 pub(crate) mod classify;
 pub(crate) mod continuity;
@@ -32,11 +26,10 @@ use std::time::{Duration, Instant};
 
 use crate::DiskError;
 
-/// How much may be read, and for how long.
+/// The size and time limits of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskLimits {
-    /// All files together, bytes. A binary log file has about `max_binlog_size` (1 GiB unless configured), and more
-    /// when its last transaction is large.
+    /// The limit for all files together. A large transaction makes a file exceed `max_binlog_size` (1 GiB by default).
     pub bytes_max: u64,
     /// The timeout for the whole read.
     pub deadline: Duration,
@@ -59,8 +52,8 @@ impl Budget {
     }
 }
 
-/// Runs the reading on a thread that may block. When the deadline has passed it is waited for no longer, even if the
-/// disk does not answer; the thread ends itself when it checks the clock next.
+/// Runs `work` on a blocking thread, and returns at the deadline even if the disk hangs. The thread stops at its next
+/// deadline check.
 async fn within<T: Send + 'static>(
     limits: DiskLimits,
     work: impl FnOnce(Budget) -> Result<T, DiskError> + Send + 'static,

@@ -15,11 +15,10 @@ use crate::{DiskError, DiskLimits};
 /// The GTID position of a stopped mysqld.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskPosition {
-    /// What `gtid_executed` will be after a restart, unacknowledged transactions included (V5). On MariaDB:
+    /// The value of `gtid_executed` after a restart, including unacknowledged transactions (V5). On MariaDB:
     /// `gtid_binlog_state` and `gtid_slave_pos`.
     pub executed: GtidSet,
-    /// What the retrieved set of the default channel will be after a restart with `--relay-log-recovery=OFF`. A server of
-    /// MariaDB will not say it: only its relay logs do.
+    /// The GTIDs in the relay logs of the default channel.
     pub retrieved: GtidSet,
     /// The last binary log file.
     pub binlog: FileSeen,
@@ -27,16 +26,16 @@ pub struct DiskPosition {
     pub relay_log: Option<FileSeen>,
 }
 
-/// How the last file of a log was found.
+/// The state of a log's last file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileSeen {
     /// The file.
     pub path: PathBuf,
-    /// End of its last complete transaction or file event, bytes.
+    /// The end offset of the last complete transaction or standalone event.
     pub complete_until: u64,
-    /// Its torn end, if it has one.
+    /// The partly written end, if any.
     pub tear: Option<Tear>,
-    /// The server died with it open (of a binary log).
+    /// Whether the binary log's in-use flag is set, as after a crash.
     pub in_use: bool,
 }
 
@@ -48,11 +47,8 @@ impl DiskPosition {
     }
 }
 
-/// Reads what the dead mysqld of these files has (V4). The caller must have seen it dead; that nothing works in its
-/// directory is checked here too, before and after. On another thread: the files may be large and the disk slow.
-///
-/// # Errors
-/// Whenever the files do not show it with certainty; then this node does not vote. See [`DiskError`].
+/// Reads the position of a stopped mysqld (V4), and checks before and afterwards that no server uses its directory.
+/// After an error, the node must not vote.
 pub async fn position_on_disk(places: &LogPaths, limits: DiskLimits) -> Result<DiskPosition, DiskError> {
     let places = places.clone();
     within(limits, move |mut budget| position(&places, &mut budget)).await
@@ -85,7 +81,7 @@ fn position(places: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, Disk
     })
 }
 
-/// The index of a binary log that holds everything the server has executed.
+/// Returns the binlog index, provided that the server logs everything it executes.
 pub(crate) fn trusted_binlog(places: &LogPaths) -> Result<&Path, DiskError> {
     let not_in_the_files = |why: &str| DiskError::NotInTheFiles { why: why.to_owned() };
     let Some(index) = &places.binlog_index else {
@@ -167,7 +163,7 @@ impl FileSeen {
     }
 }
 
-/// The directory's own server must be the one that was seen: another one's `gtid_purged` would be added to its set.
+/// Checks that the directory belongs to the last observed server, whose `gtid_purged` is added to the position.
 pub(super) fn must_be_the_same(places: &LogPaths) -> Result<(), DiskError> {
     let Some(wanted) = places.server_uuid else { return Ok(()) };
     if let Some((_, server_id)) = mariadb::server_of(&wanted) {
@@ -184,7 +180,7 @@ pub(super) fn must_be_the_same(places: &LogPaths) -> Result<(), DiskError> {
     }
 }
 
-/// The data directory of MariaDB names no server. Its last binary log file says whose it is.
+/// Checks the `server_id` in the last binary log, because MariaDB has no `auto.cnf`.
 fn must_be_written_by(server_id: u32, places: &LogPaths) -> Result<(), DiskError> {
     let Some(index) = &places.binlog_index else { return Ok(()) };
     // The last one may have just been created.
@@ -205,7 +201,7 @@ fn must_be_written_by(server_id: u32, places: &LogPaths) -> Result<(), DiskError
     Ok(())
 }
 
-/// The `server_uuid` of the directory's server; `None` when it names none.
+/// Reads the `server_uuid` from `auto.cnf`.
 pub fn server_uuid_in(data_dir: &Path) -> Result<Option<Uuid>, DiskError> {
     Ok(named_in(data_dir)?.parse().ok())
 }

@@ -1,4 +1,4 @@
-//! The bytes of a tail, as relay log files that another server can apply (W2).
+//! Lays out a binlog tail as relay log files that another server can apply (W2).
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -11,30 +11,26 @@ use super::within;
 use crate::process::not_running::must_be_dead;
 use crate::{BinlogTail, DiskError, DiskLimits};
 
-/// Some bytes of a file.
+/// A byte range of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileRange {
     /// The file.
     pub path: PathBuf,
-    /// Offset of its first byte.
+    /// The start offset.
     pub from: u64,
-    /// Offset behind its last byte.
+    /// The exclusive end offset.
     pub to: u64,
 }
 
 impl FileRange {
-    /// Its length, bytes.
+    /// Returns the length.
     pub fn bytes(&self) -> u64 {
         self.to.saturating_sub(self.from)
     }
 }
 
-/// For each file of the tail the ranges that make a log file of their own: its preamble, and the transactions from the
-/// first that is lacking on. A torn end is left out. The files stay files: the numbers by which an applier knows what
-/// it may apply at the same time start again in each.
-///
-/// # Errors
-/// A file cannot be read, or does not begin as one; or a mysqld works in the directory.
+/// Returns, for each file of the tail, the ranges of its preamble and its complete transactions. The files are not
+/// merged, because the logical timestamps for parallel apply restart in each.
 pub async fn relay_ranges(
     places: &LogPaths,
     tail: &BinlogTail,

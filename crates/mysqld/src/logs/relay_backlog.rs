@@ -15,31 +15,24 @@ use crate::{DiskError, DiskLimits};
 /// The location and GTIDs of the unapplied part of the relay logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RelayRest {
-    /// The relay log file in which the first transaction begins that is not applied: for `RELAY_LOG_FILE`.
+    /// The `RELAY_LOG_FILE` of the first unapplied transaction.
     pub file: String,
-    /// Where its first event begins there, bytes from the start of the file: for `RELAY_LOG_POS`.
+    /// The `RELAY_LOG_POS` of that transaction.
     pub offset: u64,
     /// The file and the offset at which that transaction ends.
     pub first_end: (String, u64),
-    /// Where the last whole transaction ends, file and offset, if something torn off follows it. There an applier stops with
-    /// an error, unless it was started `UNTIL RELAY_LOG_FILE = …, RELAY_LOG_POS = …`. Where nothing follows, it would wait
-    /// for more before it looks at that.
+    /// The `UNTIL` position at the end of the last complete transaction, which keeps the applier from failing at a torn
+    /// end. `None` without a torn end, because the applier would wait for another event before checking it.
     pub until: Option<(String, u64)>,
     /// The path and offset of a partly written event that directly follows the last whole transaction. The newest file
     /// is never named, because a running server has it open for writing.
     pub torn_event: Option<(PathBuf, u64)>,
-    /// All whole transactions from there on. With one it has all that the same server wrote before.
+    /// The GTIDs of the complete transactions. Each implies the earlier GTIDs of its server.
     pub received: GtidSet,
 }
 
-/// Finds the first whole transaction in the relay logs that is not applied. `None` when there is none.
-///
-/// `index`: the relay log's index file (`@@relay_log_index`), or its base name (`@@relay_log_basename`). `applied`: the
-/// set of `gtid_slave_pos` and `gtid_binlog_state`. No receiver and no applier may run. Blocking: the files may be large.
-///
-/// # Errors
-/// The files cannot be read, are damaged or are encrypted and `server` does not list them:
-/// then it is not known what they have.
+/// Finds the first complete transaction in the relay logs that is not in `applied`. Replication must be stopped.
+/// `index` is `@@relay_log_index` or `@@relay_log_basename`. Encrypted files are read through `server`. Blocking.
 pub fn relay_rest(
     index: &Path,
     applied: &GtidSet,
@@ -53,7 +46,7 @@ pub fn relay_rest(
         files => files?,
     };
 
-    // Within a domain the numbers only grow, whoever wrote them; `gtid_slave_pos` names the last alone.
+    // Within a domain, a GTID implies all earlier ones, whichever server wrote them.
     let is_applied = |gtid: &Gtid| match mariadb::server_of(&gtid.uuid) {
         Some((domain, _)) => gtid.number <= last_in_domain(applied, domain),
         None => applied.contains(gtid),

@@ -22,9 +22,9 @@ const MAGIC_BYTES: u64 = 4;
 /// Whole transactions in their original order, laid out as relay log files for another server.
 #[derive(Debug, Default)]
 pub struct ReplicaTail {
-    /// Their GTIDs.
+    /// The GTIDs of the transactions.
     pub gtids: GtidSet,
-    /// Their number.
+    /// The number of transactions.
     pub count: u64,
     /// The byte ranges that make up each file.
     pub files: Vec<Vec<FileRange>>,

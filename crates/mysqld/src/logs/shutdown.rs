@@ -38,10 +38,7 @@ pub fn has_shut_down(places: &LogPaths, binlog: &str) -> Result<bool, DiskError>
     Ok(false)
 }
 
-/// Whether a dead server has ended by a shutdown, by the last file of its binary log. Blocking.
-///
-/// # Errors
-/// The files cannot be read.
+/// Returns whether a stopped server's last binary log ends with a clean shutdown. Blocking.
 pub fn ended_cleanly(places: &LogPaths) -> Result<bool, DiskError> {
     let Some(index) = &places.binlog_index else { return Ok(false) };
     let files = listed(index, &places.data_dir)?;

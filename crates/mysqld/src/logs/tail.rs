@@ -14,45 +14,44 @@ use super::{Budget, within};
 use crate::process::not_running::must_be_dead;
 use crate::{DiskError, DiskLimits};
 
-/// Transactions of a tail that are listed at most.
 const LISTED_MAX: usize = 10_000;
 
 /// The transactions of a binary log that are not in a set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BinlogTail {
-    /// The file in which the first of them begins.
+    /// The file in which the tail begins.
     pub file: PathBuf,
-    /// Where it begins there, bytes from the start of the file: where to cut (W1), or to fetch from (W2).
+    /// The tail's offset in that file, where a rewind truncates (W1) and a rescue starts reading (W2).
     pub start: u64,
-    /// The files behind that one, in order.
+    /// The following files, in order.
     pub later_files: Vec<PathBuf>,
-    /// End of the last complete transaction of the last file, bytes; what is behind it is torn.
+    /// The end offset of the last complete transaction in the last file.
     pub complete_until: u64,
-    /// The same of each of its files, in order. MariaDB leaves a torn end where it is, and goes on in the next file.
+    /// That offset for each file. MariaDB leaves a torn end in place and continues in a new file.
     pub ends: Vec<u64>,
-    /// Their GTIDs.
+    /// The GTIDs of the transactions.
     pub gtids: GtidSet,
     /// The GTIDs of the tail's empty transactions.
     pub empty: GtidSet,
-    /// How many they are, those without a GTID included.
+    /// The number of transactions, including those without a GTID.
     pub count: u64,
     /// A transaction inside the tail that is in the set. If there is one, truncation would remove too much.
     pub inside_after: Option<Gtid>,
-    /// The first of them, in order, each with the number of its file: 0 is [`BinlogTail::file`].
+    /// The first 10,000 transactions, each with its index in [`BinlogTail::files`].
     pub transactions: Vec<(usize, Transaction)>,
-    /// The first that recovery does not undo.
+    /// The first transaction that crash recovery cannot roll back.
     pub not_undone: Option<Transaction>,
-    /// The version of the server that wrote it, where nothing shows after a cut what recovery has undone: `gtid_executed`
-    /// of MySQL 5.7 is read from the very log that was cut.
+    /// The server's version, if a rewind cannot be verified on it. MySQL 5.7 derives `gtid_executed` from the truncated
+    /// log itself.
     pub unverified: Option<String>,
-    /// The first that changes no rows, with the number of its file. MariaDB's recovery cuts off changes of rows itself, and
-    /// fails at any other transaction behind them.
+    /// The first transaction without row changes, with its file index. MariaDB's recovery truncates row changes itself,
+    /// but fails if such a transaction follows them.
     pub without_rows: Option<(usize, Transaction)>,
-    /// The first that is not empty and stands in a file before the last.
+    /// The first non-empty transaction that is not in the last file.
     pub in_earlier_file: Option<Transaction>,
-    /// The server died with the last file open, so its recovery will look there for what is to be committed.
+    /// Whether the last file has its in-use flag set, so that crash recovery will scan it.
     pub in_use: bool,
-    /// What `gtid_executed` would be after a start, these transactions included.
+    /// The value of `gtid_executed` with the tail.
     pub executed: GtidSet,
     /// The value of `gtid_executed` without the tail.
     pub remaining: GtidSet,
@@ -64,18 +63,15 @@ impl BinlogTail {
         std::iter::once(&self.file).chain(&self.later_files)
     }
 
-    /// From `start` on nothing is in the set.
+    /// Returns whether the tail contains no transaction of the set.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.inside_after.is_none()
     }
 }
 
-/// Finds where in the binary log of a dead mysqld the first transaction begins that is not in `set`. `None` when all
-/// of them are. Reads the files back to the first before which everything is in `set`.
-///
-/// # Errors
-/// As [`position_on_disk`](crate::position_on_disk); and when files that would have to be read are purged.
+/// Finds the first transaction in a stopped server's binary log that is not in `set`. Fails if a needed file has been
+/// purged.
 pub async fn binlog_tail_outside(
     places: &LogPaths,
     set: &GtidSet,
@@ -95,7 +91,7 @@ fn tail(places: &LogPaths, set: GtidSet, budget: &mut Budget) -> Result<Option<B
     Ok(tail)
 }
 
-/// The same of these files, in order. `purged` is what was in none of them.
+/// Finds the tail in the given files. `purged` holds the GTIDs that appear in none of them.
 fn tail_of(
     mut files: Vec<PathBuf>,
     set: GtidSet,

@@ -43,9 +43,6 @@ impl Defaults {
     }
 
     /// Returns the options that `program` reads from `file`, given further `--defaults-…` arguments. Blocking.
-    ///
-    /// # Errors
-    /// As [`Defaults::of`].
     pub fn read(program: &Path, file: &Path, selectors: &[&str]) -> io::Result<Self> {
         let printed = print_defaults::run(program, file, selectors)?;
         Ok(Self { options: printed.iter().map(|option| name_and_value(option)).collect() })
@@ -74,12 +71,12 @@ impl Defaults {
         self.options.iter().map(|(name, _)| name.as_str())
     }
 
-    /// The option is there, with or without a value.
+    /// Returns whether the option is present, with or without a value.
     pub fn has(&self, name: &str) -> bool {
         self.options.iter().any(|(n, _)| n == name)
     }
 
-    /// An option whose name begins so is there.
+    /// Returns whether any option name has this prefix.
     pub(crate) fn sets(&self, prefix: &str) -> bool {
         self.options.iter().any(|(name, _)| name.starts_with(prefix))
     }
@@ -125,7 +122,7 @@ impl Defaults {
             .collect()
     }
 
-    /// The file itself loads a plugin library of that name.
+    /// Returns whether the options load this plugin library.
     pub(crate) fn loads(&self, library: &str) -> bool {
         self.options.iter().any(|(name, value)| {
             (name == "plugin_load" || name == "plugin_load_add") && value.to_string_lossy().contains(library)
@@ -133,7 +130,7 @@ impl Defaults {
     }
 }
 
-/// The program is MariaDB's, which may also be called `mysqld`: that name leads to it.
+/// Recognizes MariaDB, whose `mysqld` is a symlink to `mariadbd`.
 fn is_mariadb(program: &Path) -> bool {
     let program = program.canonicalize().unwrap_or_else(|_| program.to_owned());
     program.file_name().is_some_and(|name| name == "mariadbd")

@@ -1,5 +1,4 @@
-//! The section `[mysqld_safe]` of an option file: what the script of that name does to a server that it starts. The
-//! agent starts mysqld itself, in the script's place.
+//! Applies the `[mysqld_safe]` options, because the agent starts mysqld in place of that script.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -8,7 +7,7 @@ use rustix::process::{Pid, setpriority_process};
 
 use crate::{Defaults, MysqldOptions};
 
-/// Options of the section that are done here, their names with underscores.
+/// The options that the agent implements.
 const DONE: [&str; 4] = ["malloc_lib", "open_files_limit", "nice", "timezone"];
 /// Options that can be ignored: the agent has equivalents, and mysqld sets its own core size limit (`core-file`).
 const NEEDLESS: [&str; 5] = ["user", "basedir", "skip_kill_mysqld", "skip_syslog", "core_file_size"];
@@ -23,21 +22,21 @@ impl SafeSection {
         Self(Defaults::of_safe_section(options).unwrap_or_default())
     }
 
-    /// The argument of mysqld that says the same, unless the server's own section says something.
+    /// Returns `--open-files-limit`, unless `[mysqld]` sets it.
     pub(crate) fn argument(&self, server: &Defaults) -> Option<String> {
         let limit = self.0.value("open_files_limit").filter(|_| !server.has("open_files_limit"))?;
         Some(format!("--open-files-limit={limit}"))
     }
 
-    /// Variables of its environment.
+    /// Returns the environment variables for mysqld.
     pub(crate) fn environment(&self) -> impl Iterator<Item = (&'static str, OsString)> {
         let library = self.library().map(|path| ("LD_PRELOAD", OsString::from(path)));
         let zone = self.0.value("timezone").map(|zone| ("TZ", OsString::from(zone)));
         library.into_iter().chain(zone)
     }
 
-    /// Right after it was started, while it has one thread, from which the others have it. What is not allowed keeps
-    /// no server from running.
+    /// Sets the nice value. Call this right after the spawn, so that later threads inherit it. A failure is only
+    /// logged.
     pub(crate) fn apply(&self, pid: Pid) {
         let nice = self.0.value("nice").and_then(|value| value.parse().ok()).filter(|nice| *nice != 0);
         if let Some(nice) = nice
@@ -47,13 +46,13 @@ impl SafeSection {
         }
     }
 
-    /// The script also looks for `tcmalloc` and the like in directories of its own; a path is unmistakable.
+    /// Returns `malloc_lib` if it is absolute. The script's search for names such as `tcmalloc` is not implemented.
     fn library(&self) -> Option<&str> {
         self.0.value("malloc_lib").filter(|path| Path::new(path).is_absolute())
     }
 }
 
-/// Options of `[mysqld_safe]` without effect when the agent starts mysqld, unless `[mysqld]` says the same. Blocking.
+/// Lists the `[mysqld_safe]` options that have no effect under the agent. Blocking.
 pub fn left_to_mysqld_safe(options: &MysqldOptions) -> Vec<String> {
     let section = SafeSection::of(options);
     let server = Defaults::of(options).unwrap_or_default();

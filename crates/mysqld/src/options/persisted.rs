@@ -1,9 +1,8 @@
-//! `mysqld-auto.cnf`: what `SET PERSIST` has kept. It prevails over the option file and the command line, so what
-//! would open a server at its start is corrected there first (L5).
+//! Corrects unsafe `SET PERSIST` values in `mysqld-auto.cnf`, which overrides the option file and the command line
+//! (L5).
 //!
-//! A damaged or unknown file is an error, and no reason for `--persisted-globals-load=OFF`: mysqld ends on a damaged
-//! one whatever that says (seen on 9.7.4), and without the file it would lack settings that somebody wants,
-//! `gtid_mode` perhaps.
+//! A damaged or unknown file is an error. `--persisted-globals-load=OFF` is no remedy: mysqld still exits on a damaged
+//! file (seen on 9.7.4), and would lose settings such as `gtid_mode`.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -15,35 +14,27 @@ use xenon_plan::{is_switched, startup_value};
 use crate::StartError;
 
 const FILE: &str = "mysqld-auto.cnf";
-/// Written first by the server, and what it reads instead when it died before it could rename it.
+/// The server writes this file first, and prefers it after a crash before the rename.
 const BACKUP: &str = "mysqld-auto.cnf.backup";
-/// The longest one that is read, bytes.
 const BYTES_MAX: u64 = 16 << 20;
-/// Where variables are that change while the server runs, in the file's first form and in the one since 8.0.29.
+/// The group of dynamic variables, by format version. Version 2 came with 8.0.29.
 const DYNAMIC: [(&str, &str); 2] = [("1", "mysql_server"), ("2", "mysql_dynamic_variables")];
-/// Every version reads the first form.
+/// Every server reads format version 1.
 const EMPTY: &str = r#"{"Version": 1, "mysql_server": {}}"#;
-/// The server reads a time as such only above 32 bits.
+/// The server accepts a timestamp only if it exceeds 32 bits.
 const LONG_AGO_US: u64 = 1_500_000_000_000_000;
 
-/// Corrects what would open the server that starts in this data directory next, or throw away what it has received.
-/// Everything else stays as it is. Gives what was there, as `name=value`. Blocking.
-///
-/// # Errors
-/// [`StartError::Persisted`]: nothing is known of how the server would start, or it cannot be changed.
+/// Corrects the values that would make the next start writable or discard relay logs. Returns the replaced values as
+/// `name=value`. Blocking.
 pub(crate) fn correct(data_dir: &Path) -> Result<Vec<String>, StartError> {
-    // The server takes this one first, and the other when this one is damaged.
+    // Like the server, fall back to the main file if the backup is missing or damaged.
     match correct_file(&data_dir.join(BACKUP), false) {
         Ok(Some(corrected)) => Ok(corrected),
         Ok(None) | Err(_) => Ok(correct_file(&data_dir.join(FILE), false)?.unwrap_or_default()),
     }
 }
 
-/// As [`correct`], for a directory on which another program may start a server before the agent does: it is to start
-/// read-only whatever the option file says. Blocking.
-///
-/// # Errors
-/// As there.
+/// Corrects unsafe values and adds `read_only`, so that a start by any program is safe. Blocking.
 pub fn close_at_start(data_dir: &Path) -> Result<(), StartError> {
     correct_file(&data_dir.join(FILE), true).map(drop)
 }
@@ -58,7 +49,7 @@ pub(crate) fn value(data_dir: &Path, name: &str) -> Option<String> {
     find(&serde_json::from_slice(&text).ok()?, name).map(str::to_owned)
 }
 
-/// `None` when there is no such file. `adds`: it is to say that the server starts read-only.
+/// Returns the replaced values, or `None` without a file. `adds` also adds `read_only`, creating the file if necessary.
 fn correct_file(path: &Path, adds: bool) -> Result<Option<Vec<String>>, StartError> {
     let failed = |why: String| StartError::Persisted { path: path.to_owned(), why };
     let (text, like) = match read(path) {
@@ -92,8 +83,8 @@ fn read(path: &Path) -> std::io::Result<(Vec<u8>, std::fs::Metadata)> {
     Ok((std::fs::read(path)?, meta))
 }
 
-/// Variables are in groups, and groups in groups, of names that depend on the version. A variable is an object with a
-/// `Value`; in the earliest form it is a string.
+/// Walks the nested groups, whose names vary by version. A variable is an object with a `Value`, or a string in the
+/// earliest format.
 fn correct_group(group: &mut Map<String, Value>, corrected: &mut Vec<String>) {
     for (name, entry) in group {
         match (startup_value(name), entry) {

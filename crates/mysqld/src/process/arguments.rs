@@ -10,10 +10,10 @@ const OLD_SEMI_SYNC_GONE: ServerVersion = ServerVersion::new(9, 0, 0);
 const GTIDS_BY_DEFAULT: ServerVersion = ServerVersion::new(9, 5, 0);
 /// See [`applier_workers`]. The server's own default is 4.
 const APPLIER_WORKERS: u32 = 32;
-/// Each of these threads has 9 MiB of its own (9.7.4): not on a host that has less than this many bytes.
+/// Each applier worker needs 9 MiB (9.7.4), so smaller hosts keep the server's default.
 const PARALLEL_APPLY_MIN_MEMORY: u64 = 7 << 30;
 
-/// This host, or what the agent runs in, has the memory for more applier threads than the server's own default.
+/// Returns whether the host or container has enough memory for additional applier workers.
 pub fn has_memory_for_appliers() -> bool {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let host = read("/proc/meminfo");
@@ -24,12 +24,10 @@ pub fn has_memory_for_appliers() -> bool {
     host.saturating_mul(1024).min(limit) >= PARALLEL_APPLY_MIN_MEMORY
 }
 
-/// More applier threads than the server's own default, unless somebody has chosen a number.
+/// Raises the number of applier workers, unless the operator has set it. A persisted value still takes precedence.
 ///
-/// A new primary opens when it has applied what it had received, so a replica that lags is an outage that waits. And
-/// while all its workers are busy, an applier's coordinator looks for a free one without a pause, which takes a core
-/// from them. Before 8.0.27, and on MariaDB, the default is none, and commit order has conditions of its own: such a
-/// server is left alone. What `SET PERSIST` has kept prevails.
+/// Replication lag prolongs a failover, and a coordinator without a free worker spins on a core. MariaDB and MySQL
+/// before 8.0.27 are left alone: they apply serially by default, and need further settings to preserve commit order.
 pub(super) fn applier_workers(dialect: &Dialect, defaults: &Defaults) -> Option<String> {
     let said = ["replica_parallel_workers", "slave_parallel_workers"].iter().any(|name| defaults.has(name));
     (dialect.applies_in_parallel_by_default() && !said && has_memory_for_appliers())
@@ -57,16 +55,15 @@ pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<St
         "--read-only=ON".to_owned(),
         "--super-read-only=ON".to_owned(),
         format!("{}=ON", keywords.skip_start_option),
-        // S3: with ON a restart throws away what was received and acknowledged, and not applied yet.
+        // With ON, a restart would discard acknowledged but unapplied transactions (S3).
         "--relay-log-recovery=OFF".to_owned(),
-        // Else commits go on without a binary log after an error there, and wait for no replica.
+        // Otherwise commits would continue after a binlog error, without waiting for a replica.
         "--binlog-error-action=ABORT_SERVER".to_owned(),
-        // A plugin whose default is ON, and which opens its primary by itself.
+        // Group Replication starts by default, and makes its primary writable.
         "--loose-group-replication-start-on-boot=OFF".to_owned(),
     ];
-    // A side that the option file loads, under either name, is not loaded twice: the two names exclude each other. And
-    // where it sets a variable of the old name (its plugin came by INSTALL PLUGIN), only the old plugin knows that:
-    // the server would not start.
+    // The old and new plugins are mutually exclusive, so skip one that the option file loads. If the file sets a
+    // variable with an old name, the server starts only with the old plugin.
     for (side, old) in [(keywords.semi_sync_source, "master"), (keywords.semi_sync_replica, "slave")] {
         let (library, old_library) = (format!("semisync_{side}"), format!("semisync_{old}"));
         if !defaults.loads(&library) && !defaults.loads(&old_library) {
@@ -80,18 +77,16 @@ pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<St
         arguments.extend(mysql57::FORCED.map(str::to_owned));
         return arguments;
     }
-    // At the start, and not by INSTALL PLUGIN when a copy is wanted: that writes to a table, which a donor that serves
-    // clients or a `super_read_only` replica should not have to. A build without the library says so in its error log
-    // and starts all the same (seen on 9.7.4).
+    // Load CLONE now, because INSTALL PLUGIN would write to a table on the donor. A server without the library logs an
+    // error and still starts (seen on 9.7.4).
     if !defaults.loads("mysql_clone") {
         arguments.push("--plugin-load-add=mysql_clone.so".to_owned());
     }
     arguments
 }
 
-/// A node that is rebuilt from a donor which lags has lost what it wrote itself and the donor had yet to apply;
-/// without this it would never get that back, since a replica skips what bears its own server_id. With GTIDs
-/// nothing goes round in circles: each transaction is applied once. Without them the server refuses the option.
+/// Enables replication of events with the server's own `server_id`. A node rebuilt from a lagging donor needs this to
+/// get its own transactions back. GTIDs prevent loops, and the server rejects the option without them.
 pub(super) fn same_server_id_argument(
     dialect: &Dialect,
     defaults: &Defaults,

@@ -2,11 +2,10 @@
 
 use std::io;
 
-/// Does `work`, which starts a program, without handing on what the agent may do to the host's network: a service manager gives
-/// it capabilities that its children inherit (ambient ones), and mysqld has no use for them. They belong to a thread, so it is
-/// done on one of its own, and the agent's hooks keep them.
+/// Runs `work`, which spawns a program, without the ambient network capabilities that a service manager grants the
+/// agent. Capabilities are per thread, so a temporary thread drops them and the agent's hooks keep them.
 pub(super) fn without_capabilities<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    // A child of tokio's is waited for by the runtime, which another thread must be shown.
+    // tokio needs the runtime context to spawn a child.
     let runtime = tokio::runtime::Handle::try_current().map_err(io::Error::other)?;
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, || {

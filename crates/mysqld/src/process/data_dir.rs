@@ -5,13 +5,12 @@ use std::path::Path;
 
 use xenon_plan::Folder;
 
-/// How the kernel names a directory that has no name any more.
+/// The kernel's suffix for an unlinked directory.
 const DELETED: &str = " (deleted)";
 
-/// Compares the directory in which the process works (mysqld changes into its data directory at its start) with the one that
-/// `data` names for it now. Blocking.
+/// Compares mysqld's working directory, which is its data directory, with the path `data`. Blocking.
 pub fn folder_of(pid: i32, data: &Path) -> Folder {
-    // Both through the process, so that a container's own view of the files is compared with itself.
+    // Resolve both through /proc, so that they are in the process's mount namespace.
     let (Ok(works_in), Ok(link)) =
         (std::fs::metadata(format!("/proc/{pid}/cwd")), std::fs::read_link(format!("/proc/{pid}/cwd")))
     else {

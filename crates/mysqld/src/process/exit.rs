@@ -7,34 +7,29 @@ use std::path::{Path, PathBuf};
 
 use crate::{Defaults, Mysqld, MysqldOptions};
 
-/// Lines of the error log that are shown at most.
 const LAST_LINES: usize = 20;
-/// And how much of its end is read for them, bytes.
 const LAST_BYTES: u64 = 16 * 1024;
-/// As many of those lines may be errors from before the others: MySQL 5.7 names each plugin that it shuts down after the error.
+/// Lines reserved for earlier errors, because MySQL 5.7 logs each plugin's shutdown after a fatal error.
 const EARLIER_ERRORS: usize = 8;
-/// How each server marks an error, and what each says first when it starts.
 const ERROR: &str = "[ERROR]";
 const STARTING: &str = " as process ";
-/// How much of its end is read to know how its server ended, bytes: a shutdown names each session that it closes.
+/// The amount of log to search for a shutdown, which logs every session that it closes.
 const RUN_BYTES: u64 = 4 * 1024 * 1024;
 /// Each run of a server begins with this message.
 const STARTS: &str = "010116";
-/// "Received SHUTDOWN", which no setting keeps out of the log, and semi-sync's "Forced shutdown", as older servers say
-/// only that.
+/// The IDs of "Received SHUTDOWN", which is always logged, and of semi-sync's "Forced shutdown" for older servers.
 const SHUTS_DOWN: [&str; 2] = ["013172", "011145"];
 
-/// How a mysqld ended.
+/// The exit status and last messages of a mysqld.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ExitRecord {
     /// Exit code; `None` when a signal ended it or when the agent is not its parent.
     pub code: Option<i32>,
     /// Signal that ended it.
     pub signal: Option<i32>,
-    /// Where its messages are.
+    /// The error log.
     pub log_file: Option<PathBuf>,
-    /// The last of them, oldest first, at most 20, and among them the last errors of that run; none older than its start if
-    /// this agent started it.
+    /// Up to 20 final lines, including the run's last errors. Excludes earlier runs if this agent started the server.
     pub last_lines: Vec<String>,
 }
 
@@ -63,7 +58,7 @@ impl Mysqld {
         };
         if let Some((path, from)) = self.log.clone() {
             record.log_file = Some(path.clone());
-            // The log may be on the very disk that is failing: no panic and no blocked runtime for its sake.
+            // The log may be on a failing disk, which must not block the runtime.
             record.last_lines =
                 tokio::task::spawn_blocking(move || last_lines(&path, from)).await.unwrap_or_default();
         }
@@ -71,9 +66,8 @@ impl Mysqld {
     }
 }
 
-/// Whether the server that ran last had begun to shut down cleanly, by its own log: whoever ended it then, the
-/// commits that waited may have been acknowledged to their clients by the shutdown (D2). `false` also when there is no
-/// such log, and `true` when its option file is unreadable or sends all messages to the system's log. Blocking.
+/// Returns whether the error log shows that the last run began a shutdown, which may have released waiting commits
+/// (D2). Returns false without a log, and true if the options are unreadable or select only syslog. Blocking.
 pub fn shutdown_had_begun(options: &MysqldOptions) -> bool {
     let Ok(defaults) = Defaults::of(options) else { return true };
     let services = defaults.value("log_error_services").unwrap_or("log_sink_internal");
@@ -90,7 +84,7 @@ pub fn shutdown_had_begun(options: &MysqldOptions) -> bool {
         || shuts_down(&end_of(Path::new(&json), 0, RUN_BYTES), in_json)
 }
 
-/// The last run of which this log tells had begun to shut down; `written` is how it writes the number of a message.
+/// Searches the log's last run for a shutdown message. `written` formats a message ID.
 fn shuts_down(said: &str, written: impl Fn(&str) -> String) -> bool {
     let last_run = said.rfind(&written(STARTS)).and_then(|at| said.get(at..)).unwrap_or(said);
     SHUTS_DOWN.iter().any(|message| last_run.contains(&written(message)))
@@ -101,7 +95,7 @@ fn end_of(path: &Path, from: u64, bytes_max: u64) -> String {
     let read = || -> std::io::Result<Vec<u8>> {
         let mut file = File::open(path)?;
         let length = file.metadata()?.len();
-        // Shorter than at the start: it was rotated, all of it is new.
+        // A file that has shrunk was rotated, so all of it is new.
         let from = if length < from { 0 } else { from };
         file.seek(SeekFrom::Start(from.max(length.saturating_sub(bytes_max))))?;
         let mut bytes = Vec::new();

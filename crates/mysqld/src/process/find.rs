@@ -1,4 +1,4 @@
-//! Finding the mysqld that runs, after the agent itself was restarted.
+//! Finds a running mysqld after a restart of the agent.
 
 use std::path::{Path, PathBuf};
 
@@ -41,7 +41,7 @@ impl Mysqld {
                 .into_iter()
                 .chain(in_file)
                 .find_map(|path| hold_by_pid_file(&path))
-                // A pid file may be old, and its number a neighbour's by now.
+                // A stale PID file may name another instance.
                 .filter(|mysqld| data_dir.as_deref().is_none_or(|folder| works_in(mysqld.raw_pid(), folder)));
             let mut mysqld = by_pid_file.or_else(|| hold_by_folder(data_dir.as_deref()?))?;
             let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
@@ -54,7 +54,7 @@ impl Mysqld {
         tokio::task::spawn_blocking(work).await.ok().flatten()
     }
 
-    /// The mysqld of the agent's own record, if that very process still runs.
+    /// Returns the recorded process, if it is still running.
     pub(super) async fn find_by_record(options: &MysqldOptions) -> Option<Self> {
         let options = options.clone();
         let work = move || {
@@ -74,30 +74,30 @@ impl Mysqld {
     }
 }
 
-/// The file is the server's own and may be old: the process must run and be a mysqld.
+/// The file may be stale, so check that the process is a running mysqld.
 fn hold_by_pid_file(path: &PathBuf) -> Option<Mysqld> {
     let pid = std::fs::read_to_string(path).ok()?.trim().parse().ok().and_then(Pid::from_raw)?;
     let mysqld = Mysqld::hold(pid).ok()?;
     (mysqld.is_alive() && is_mysqld(pid)).then_some(mysqld)
 }
 
-/// The mysqld that works in this data directory: it changes into it at its start. Finds one that answers nobody, too.
+/// Finds the live mysqld whose working directory is `data_dir`, even an unresponsive one. Blocking.
 pub fn hold_by_folder(data_dir: &Path) -> Option<Mysqld> {
     all_in_folder(data_dir).find_map(|pid| Mysqld::hold(pid).ok().filter(Mysqld::is_alive))
 }
 
-/// The process id of a mysqld that works in this data directory, living or dying. Blocking.
+/// Returns the PID of a running or exiting mysqld in this data directory. Blocking.
 pub fn works_in_folder(data_dir: &Path) -> Option<i32> {
     all_in_folder(data_dir).next().map(|pid| pid.as_raw_nonzero().get())
 }
 
 fn all_in_folder(data_dir: &Path) -> impl Iterator<Item = Pid> {
-    // Resolved once: that takes a call for each part of the path, and a host has thousands of processes.
+    // Resolve the path once, because a host can have thousands of processes.
     let folder = std::fs::canonicalize(data_dir).ok();
     processes().filter(move |pid| folder.is_some() && working_folder(*pid) == folder && is_mysqld(*pid))
 }
 
-/// Every mysqld that works somewhere below `folder`, in one that was removed meanwhile, too. Blocking.
+/// Finds every mysqld whose working directory is below `folder`, even a deleted one. Blocking.
 pub fn hold_all_below(folder: &Path) -> Vec<Mysqld> {
     let Ok(folder) = std::fs::canonicalize(folder) else { return Vec::new() };
     let below = |pid: Pid| working_folder(pid).is_some_and(|cwd| cwd.starts_with(&folder));

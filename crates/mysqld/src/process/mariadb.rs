@@ -6,7 +6,7 @@ use crate::Defaults;
 const NO_EXPIRY: (&str, &str) =
     ("--loose-binlog-expire-logs-auto-purge=OFF", "--binlog-expire-logs-seconds=0");
 
-/// An argument meant for MySQL, in MariaDB's words.
+/// Translates a MySQL argument for MariaDB.
 pub(crate) fn translate_argument(argument: &str) -> &str {
     if argument == NO_EXPIRY.0 { NO_EXPIRY.1 } else { argument }
 }
@@ -16,23 +16,21 @@ pub(crate) fn forced_arguments(defaults: &Defaults) -> Vec<String> {
     let mut arguments = vec![
         "--read-only=ON",
         "--skip-slave-start=ON",
-        // S3: with ON a restart throws away what was received and acknowledged, and not applied yet.
+        // With ON, a restart would discard acknowledged but unapplied transactions (S3).
         "--relay-log-recovery=OFF",
-        // MHA wants them kept, and nobody would remove them.
+        // Former MHA setups disable this, and nothing else would purge the relay logs.
         "--relay-log-purge=ON",
-        // Without it a server takes transactions in another order than its source, and skips those of its own
-        // server_id that come back to it.
+        // Otherwise the server accepts out-of-order GTIDs, and skips events with its own server_id.
         "--gtid-strict-mode=ON",
-        // A replica's binlog is what it has when it is elected.
+        // An elected replica serves the others from its binlog.
         "--log-slave-updates=ON",
         // Otherwise a row can be read before any replica has it.
         "--rpl-semi-sync-master-wait-point=AFTER_SYNC",
         "--rpl-semi-sync-slave-enabled=ON",
-        // A replica that leaves its source tells it so over a connection of its own, which a source that hangs keeps
-        // for five seconds.
+        // A stopping replica connects to its source once more, and would wait five seconds for a hung one.
         "--rpl-semi-sync-slave-kill-conn-timeout=1",
     ];
-    // As a replica, a server that crashed begins by cutting transactions off its binlog, acknowledged ones, too (W1).
+    // With the SLAVE role, crash recovery would truncate even acknowledged transactions (W1).
     if defaults.has("init_rpl_role") {
         arguments.push("--init-rpl-role=MASTER");
     }

@@ -1,4 +1,4 @@
-//! The mysqld process: started directly, found again after the agent's own restart, watched, ended.
+//! Starts, finds, watches and stops the mysqld process.
 
 pub(crate) mod arguments;
 mod capabilities;
@@ -19,10 +19,10 @@ use std::time::Duration;
 
 use crate::Defaults;
 
-/// How often [`Mysqld::wait_exit`] checks the process unless set otherwise, where no thread shows its end.
+/// The default polling interval of [`Mysqld::wait_exit`] on kernels without thread pidfds.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How the agent runs its mysqld.
+/// The program, options and state directory of the agent's mysqld.
 #[derive(Debug, Clone)]
 pub struct MysqldOptions {
     /// The program; see [`find_mysqld`].
@@ -35,13 +35,12 @@ pub struct MysqldOptions {
     pub data_dir: Option<PathBuf>,
     /// Account to run as when the agent is root; the owner of the data directory when absent.
     pub user: Option<String>,
-    /// The agent's state directory: holds `mysqld.pid` (which process), `mysqld.disk` (on which disk its data is) and
-    /// `mysqld.out` (what it prints).
+    /// The agent's state directory, which holds `mysqld.pid`, `mysqld.disk` and `mysqld.out`.
     pub meta_dir: PathBuf,
 }
 
 impl MysqldOptions {
-    /// For how many seconds the option file wants binary logs kept; 0 where it does not say. Blocking.
+    /// Returns the binlog retention period of the option file in seconds, or 0 if it sets none. Blocking.
     pub fn binlog_age_s(&self) -> u64 {
         let defaults = match Defaults::of(self) {
             Ok(defaults) => defaults,

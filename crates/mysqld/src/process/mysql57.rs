@@ -4,15 +4,15 @@ use super::start::version_of;
 use crate::{Defaults, MysqldOptions, RewindError, keep_server_id};
 use xenon_dialect::Dialect;
 
-/// An operator's own `server_id`s are smaller.
+/// Generated IDs stay above those that operators choose.
 const SERVER_ID_MIN: u32 = 1 << 31;
 
-/// An argument meant for 8.0, in the words of 5.7: binary logs do not expire by age.
+/// Translates the argument that disables binlog expiry.
 pub(crate) fn translate_argument(argument: &str) -> &str {
     if argument == "--loose-binlog-expire-logs-auto-purge=OFF" { "--expire-logs-days=0" } else { argument }
 }
 
-/// Which transactions replicas may apply in parallel; only where an operator has the server collect what is needed for it.
+/// Enables WRITESET tracking if the operator has enabled write set extraction and chosen no mode.
 pub(crate) fn dependency_tracking(dialect: &Dialect, defaults: &Defaults) -> Option<&'static str> {
     let extracts = defaults
         .value("transaction_write_set_extraction")
@@ -25,24 +25,20 @@ pub(crate) fn dependency_tracking(dialect: &Dialect, defaults: &Defaults) -> Opt
 
 /// Additional arguments for a safe start (L5). They come last on the command line.
 pub(crate) const FORCED: [&str; 6] = [
-    // In files, both can be older than the data after a crash; and only with tables there is a second channel (W2).
+    // File repositories can be stale after a crash, and allow no second channel (W2).
     "--master-info-repository=TABLE",
     "--relay-log-info-repository=TABLE",
-    // With ON the tables are empty from which semi-sync's state is read.
+    // With ON, the status tables that show semi-sync are empty.
     "--show-compatibility-56=OFF",
-    // On by default since 8.0: else nobody sees which session's locks a handover would wait for.
+    // On by default since 8.0. A switchover needs it to find blocking locks.
     "--performance-schema-instrument=wait/lock/metadata/sql/mdl=ON",
     // Also on by default since 8.0: a switchover waits for the XA transactions that these two show.
     "--performance-schema-instrument=transaction=ON",
     "--performance-schema-consumer-events-transactions-current=ON",
 ];
 
-/// On a copy of another server's data a server of 5.7 goes on under another `server_id`, from its next start on: it has to
-/// get back what it wrote itself and the donor had yet to apply, and a replica passes over what bears its own. `random`
-/// makes it another one. Other servers keep theirs.
-///
-/// # Errors
-/// It cannot be written down.
+/// Gives a MySQL 5.7 server a new `server_id` after a rebuild. It would otherwise skip its own earlier transactions
+/// that the donor had not yet applied. Does nothing for other versions.
 pub async fn renew_server_id(options: &MysqldOptions, random: u32) -> Result<(), RewindError> {
     // A program that does not run starts no server either.
     if !version_of(&options.mysqld).await.is_ok_and(|dialect| dialect.is_mysql57()) {

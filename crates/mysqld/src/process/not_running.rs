@@ -8,8 +8,8 @@ use rustix::process::{Flock, FlockType, fcntl_getlk};
 use super::find::works_in_folder;
 use crate::DiskError;
 
-/// An error if a mysqld still holds the directory: a process that works in it, or a lock on InnoDB's system tablespace
-/// (which also shows one in another container that shares the disk, where `/proc` does not show it). Blocking.
+/// Fails if a mysqld works in the directory or locks `ibdata1`. The lock also reveals a server in another container.
+/// Blocking.
 pub(crate) fn must_be_dead(data_dir: &Path) -> Result<(), DiskError> {
     let running = |pid| Err(DiskError::Running { data_dir: data_dir.to_owned(), pid });
     if let Some(pid) = works_in_folder(data_dir) {

@@ -8,7 +8,6 @@ use xenon_host::{read_stat, replace_file};
 
 use crate::options::print_defaults::PRINT_DEFAULTS;
 
-/// Which process was started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ProcessRecord {
     pub(super) pid: Pid,
@@ -23,7 +22,7 @@ impl ProcessRecord {
         Self { pid, start_ticks, boot: boot_id() }
     }
 
-    /// Written beside, then renamed: a crash in between leaves the old one. Blocking.
+    /// Writes the record atomically and durably. Blocking.
     pub(super) fn save(&self, path: &Path) -> io::Result<()> {
         let line = format!("{} {} {}\n", self.pid.as_raw_nonzero(), self.start_ticks, self.boot);
         replace_file(path, line.as_bytes(), None)
@@ -40,7 +39,6 @@ impl ProcessRecord {
         })
     }
 
-    /// The very process still runs.
     pub(super) fn is_running(&self) -> bool {
         self.boot == boot_id()
             && read_stat(self.pid)
@@ -49,8 +47,7 @@ impl ProcessRecord {
     }
 }
 
-/// The process looks like a MySQL server, by its name or by its command line (which has the name when it was started
-/// through a loader).
+/// Recognizes a server by its process name, or by its command line if a loader started it.
 pub(super) fn is_mysqld(pid: Pid) -> bool {
     let read =
         |name: &str| std::fs::read(format!("/proc/{}/{name}", pid.as_raw_nonzero())).unwrap_or_default();

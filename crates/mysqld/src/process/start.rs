@@ -1,4 +1,4 @@
-//! Starting mysqld: directly, read-only, with replication not started (L5).
+//! Starts mysqld read-only and with replication stopped (L5).
 
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
@@ -23,14 +23,13 @@ use crate::options::mysqld_safe::SafeSection;
 use crate::options::persisted;
 use crate::{Defaults, Mysqld, MysqldOptions, RewindError, start_options};
 
-/// What mysqld prints is kept up to this size; a larger file is moved to `mysqld.out.1` at the next start.
+/// A larger `mysqld.out` is rotated at the next start.
 const OUT_BYTES: u64 = 16 * 1024 * 1024;
 
-/// How long `mysqld --version` may take, and `--help`.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Variables of the agent's own environment that would change what mysqld does: it would take itself for the child of
-/// a monitor (another exit code after CLONE), speak to systemd in the agent's name, or read other option files.
+/// Environment variables that would make mysqld assume a monitoring parent, notify systemd on the agent's behalf, or
+/// read other option files.
 pub(crate) const NOT_INHERITED: [&str; 10] = [
     "MYSQLD_PARENT_PID",
     "NOTIFY_SOCKET",
@@ -44,101 +43,59 @@ pub(crate) const NOT_INHERITED: [&str; 10] = [
     "MARIADB_GROUP_SUFFIX",
 ];
 
-/// How long the C library waits for a name server, unless the agent's own environment sets it. mysqld looks up the
-/// name of each client's host before it answers (unless `skip_name_resolve` is on), and a replica that of its source:
-/// with the library's own five seconds, a silent name server would hold up a failover for ten (seen on 9.7.4).
+/// The resolver timeout, unless the environment sets one. mysqld resolves client and source names, so with the default
+/// an unresponsive name server delays a failover by ten seconds (seen on 9.7.4).
 const NAMES: (&str, &str) = ("RES_OPTIONS", "timeout:1 attempts:2");
 
 /// Why mysqld was not started.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the fields")]
 pub enum StartError {
     /// The program cannot be run.
     #[error("cannot run {program}: {source}; check mysql.basedir")]
-    Program {
-        /// The program.
-        program: PathBuf,
-        /// The operating system's error.
-        source: io::Error,
-    },
-    /// Its version is not supported or not understood.
+    Program { program: PathBuf, source: io::Error },
+    /// The program's version is unsupported or unrecognized.
     #[error("{program}: {source}")]
-    Version {
-        /// The program.
-        program: PathBuf,
-        /// What is wrong with it.
-        source: SqlError,
-    },
+    Version { program: PathBuf, source: SqlError },
     /// The option file cannot be read.
     #[error("cannot read {path}: {source}; check mysql.defaults-file")]
-    DefaultsFile {
-        /// The option file.
-        path: PathBuf,
-        /// The operating system's error.
-        source: io::Error,
-    },
-    /// The agent is root and nothing says as whom mysqld is to run.
+    DefaultsFile { path: PathBuf, source: io::Error },
+    /// The agent runs as root, and no user is configured for mysqld.
     #[error(
         "mysqld refuses to run as root; put user=mysql into [mysqld] of {path}, or name a datadir there that its \
          user owns"
     )]
-    NoUser {
-        /// The option file.
-        path: PathBuf,
-    },
-    /// There is nothing in the data directory, or not even a directory.
+    NoUser { path: PathBuf },
+    /// The data directory is empty or missing.
     #[error("the data folder {data_dir} holds no data; bring it back, mount its disk, or rebuild this node")]
-    NoData {
-        /// The data directory.
-        data_dir: PathBuf,
-    },
+    NoData { data_dir: PathBuf },
     /// The disk of the data directory is not mounted, and below it lies the data of another server.
     #[error(
         "the data folder {data_dir} holds another server's data, since the disk that was mounted at {mounted_at} is \
          missing; mount it"
     )]
-    NotMounted {
-        /// The data directory.
-        data_dir: PathBuf,
-        /// Where its disk is to be.
-        mounted_at: PathBuf,
-    },
+    NotMounted { data_dir: PathBuf, mounted_at: PathBuf },
     /// Persisted variables cannot be read or corrected, so the server might start writable.
     #[error(
         "mysqld is not started, since it might start writable: {path}: {why}; correct the file, or move it away and \
          repeat the SET PERSIST statements"
     )]
-    Persisted {
-        /// `mysqld-auto.cnf`.
-        path: PathBuf,
-        /// What is wrong with it.
-        why: String,
-    },
-    /// Its `init_file` opens it for writes before an agent may.
+    Persisted { path: PathBuf, why: String },
+    /// The `init_file` would make the server writable.
     #[error("mysqld is not started, since its init_file {path} switches read_only off; remove that from it")]
-    InitFile {
-        /// That file.
-        path: PathBuf,
-    },
+    InitFile { path: PathBuf },
     /// The agent's saved `server_id` or rewind plan cannot be read.
     #[error("mysqld is not started, since its server_id may have changed: {0}")]
     Noted(#[from] RewindError),
-    /// One started earlier runs.
+    /// A mysqld is already running.
     #[error("mysqld runs already, as process {pid}")]
-    Running {
-        /// Its process id.
-        pid: i32,
-    },
-    /// The file for its messages cannot be opened.
+    Running { pid: i32 },
+    /// The output file cannot be opened.
     #[error("cannot write {path}: {source}")]
-    Output {
-        /// The file.
-        path: PathBuf,
-        /// The operating system's error.
-        source: io::Error,
-    },
+    Output { path: PathBuf, source: io::Error },
 }
 
-/// All that must be known and open before the program is run.
+/// The options and open files that a start needs.
 struct Prepared {
     defaults: Defaults,
     user: Option<String>,
@@ -149,15 +106,10 @@ struct Prepared {
 }
 
 impl Mysqld {
-    /// Starts mysqld and returns at once: whether it serves is observed through the client.
+    /// Spawns mysqld without waiting for it to accept connections. [`Mysqld::wait_exit`] reports a failed startup.
     ///
-    /// It is always read-only, does not start replication, and has both semi-sync plugins, whatever its own config
-    /// says (L5). It runs in a process group of its own, so that neither a Ctrl-C on the agent's terminal nor the
-    /// agent's end touches it (under systemd: `KillMode=process`). A task on the current runtime reaps it.
-    ///
-    /// # Errors
-    /// See [`StartError`]. A mysqld that starts and then gives up is no error here: [`Mysqld::wait_exit`] and
-    /// [`Mysqld::exit_record`] tell.
+    /// Whatever its configuration, the server starts read-only, with replication stopped and semi-sync loaded (L5). It
+    /// has its own process group, so it survives Ctrl-C and the agent's exit (`KillMode=process` under systemd).
     pub async fn start(options: &MysqldOptions) -> Result<Self, StartError> {
         if let Some(running) = Self::find_by_record(options).await {
             return Err(StartError::Running { pid: running.pid() });
@@ -172,23 +124,23 @@ impl Mysqld {
             if let Some(mounted_at) = is_hidden_by_disk(options, &data_dir) {
                 return Err(StartError::NotMounted { data_dir, mounted_at });
             }
-            // InnoDB would wait for the lock of the one that runs, and be taken for it meanwhile.
+            // A second server would wait for InnoDB's file lock, and be mistaken for the first.
             if let Some(running) = super::find::hold_by_folder(&data_dir) {
                 return Err(StartError::Running { pid: running.pid() });
             }
         } else if let Some(data_dir) = noted_folder(options)
             && let Some(mounted_at) = is_hidden_by_disk(options, &data_dir)
         {
-            // After a restart of the host its disk may be missing, and another server's data lie below.
+            // After a reboot, an unmounted disk can expose another server's data.
             return Err(StartError::NotMounted { data_dir, mounted_at });
         }
         ensure_read_only_start(options, &dialect, &prepared.defaults, named.clone()).await?;
         let mut arguments = vec![joined("--defaults-file=", &options.defaults_file)];
-        // The server knows these in front of all others only.
+        // The server requires --defaults-* arguments to come first.
         let (first, others): (Vec<_>, Vec<_>) =
             options.extra_args.iter().partition(|argument| argument.starts_with("--defaults-"));
         arguments.extend(first.into_iter().map(OsString::from));
-        // Where it was, and where a rebuild has put the copy: another program may have started it with other options.
+        // Keep the reported data directory, which another program may have passed on the command line.
         let said = options.data_dir.as_deref().filter(|_| named.is_none());
         arguments.extend(said.map(|data_dir| joined("--datadir=", data_dir)));
         arguments.extend(applier_workers(&dialect, &prepared.defaults).map(OsString::from));
@@ -257,7 +209,7 @@ async fn ensure_read_only_start(
     Ok(())
 }
 
-/// The statements of an `init_file` make the server writable.
+/// Returns whether the statements disable `read_only`.
 fn opens(text: &str) -> bool {
     let plain = text.to_ascii_lowercase().replace([':', '\'', '"'], "");
     let joined = plain.split('=').map(str::trim).collect::<Vec<_>>().join("=");
@@ -279,15 +231,14 @@ async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartError> {
     line.map(|folder| PathBuf::from(folder.trim())).ok_or_else(none)
 }
 
-/// A server that is started without its system tables ends at once, with an error that speaks of other things. MySQL
-/// has them in `mysql.ibd`, MariaDB in the directory `mysql`. Where that cannot be seen, the server itself must
-/// tell.
+/// Checks for the system tables, without which the server exits with a misleading error. Returns true if the directory
+/// is inaccessible.
 pub(super) fn holds_data(data_dir: &Path) -> bool {
     let is_there = |name: &str| data_dir.join(name).try_exists().unwrap_or(true);
     is_there("mysql.ibd") || is_there("mysql")
 }
 
-/// Runs the program and takes hold of its process. A task on the current runtime reaps it.
+/// Spawns the program. A task on the current runtime reaps it.
 pub fn spawn(
     program: &Path,
     arguments: &[OsString],
@@ -311,7 +262,7 @@ pub fn spawn(
     let Some(pid) = pid else {
         return Err(program_error(io::Error::other("it exited immediately")));
     };
-    // Held before it can be reaped, so that the number cannot have been given to another process.
+    // Open the pidfd before reaping begins, so that the PID cannot have been reused.
     let mut mysqld = Mysqld::hold(pid).map_err(program_error)?;
     safe.apply(pid);
     mysqld.reaped = Some(reap(child));
@@ -320,9 +271,6 @@ pub fn spawn(
 }
 
 /// The version that a mysqld program reports.
-///
-/// # Errors
-/// [`StartError::Program`] and [`StartError::Version`].
 pub async fn mysqld_version(program: &Path) -> Result<ServerVersion, StartError> {
     version_of(program).await.map(|dialect| dialect.version)
 }

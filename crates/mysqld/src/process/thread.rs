@@ -1,8 +1,7 @@
-//! One thread of a process, whose end says that the process is ending, long before the process's own pidfd does.
+//! Detects a process exit early by watching one thread's pidfd (Linux 6.9 and later).
 //!
-//! A killed process frees its memory before it counts as ended: 80 ms for each GB of a server. Its threads do not wait
-//! for that: they are gone 0.5 to 3.5 ms after the SIGKILL (30 threads, 1 GB, six kills on Linux 6.18). So the kernel
-//! reports it at once, and no polling is needed. Pidfds of threads exist since Linux 6.9.
+//! A killed process counts as exited only after freeing its memory, about 80 ms per GB. Its other threads exit within
+//! 0.5 to 3.5 ms (30 threads, 1 GB, six kills on Linux 6.18).
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -15,11 +14,11 @@ use tokio::io::unix::AsyncFd;
 /// `PIDFD_THREAD`, which the kernel defines as `O_EXCL`.
 const THREAD: PidfdFlags = PidfdFlags::from_bits_retain(OFlags::EXCL.bits());
 
-/// The pidfd of the oldest thread besides the first; mysqld's oldest ones live as long as it does. `None` when there
-/// is no other thread yet, the process is gone, or the kernel knows no such pidfds.
+/// Opens a pidfd for the oldest thread after the main one, which lives as long as mysqld. Returns `None` without such a
+/// thread or without kernel support.
 pub(super) fn oldest(process: Pid) -> Option<AsyncFd<OwnedFd>> {
     let first = process.as_raw_nonzero().get();
-    // In the order in which they were made.
+    // Threads are listed in creation order.
     let thread = std::fs::read_dir(format!("/proc/{first}/task"))
         .ok()?
         .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())

@@ -17,12 +17,11 @@ use xenon_host::{StatFile, read_stat};
 
 use super::{OBSERVE_INTERVAL, thread};
 
-/// Pause between two checks whether a dead process is reaped.
 const GONE_CHECK_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Pause between two searches for a thread whose end would show that of the process, while there is none.
+/// The interval between attempts to find a thread to watch.
 const CHOOSE_INTERVAL: Duration = Duration::from_secs(1);
-/// Pause between two checks of a process whose threads show its end.
+/// The polling interval while a thread is being watched.
 const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 /// Checks, a millisecond apart, when a thread has ended.
 const ENDING_READS: u32 = 20;
@@ -30,18 +29,18 @@ const ENDING_READS: u32 = 20;
 /// The mechanism that detected a process exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeenBy {
-    /// The end of one of its threads, and its flags then: at once.
+    /// A thread exited, and the process flags confirmed the exit.
     Thread,
-    /// Its flags or state in `/proc`: it is on its way out, its memory may not be freed yet.
+    /// Polling `/proc` showed that the process is exiting.
     ProcStat,
-    /// Its pidfd: it has ended.
+    /// The process's pidfd reported the completed exit.
     PidFd,
 }
 
 /// Waits for the end of a thread; for ever when there is none to wait for.
 async fn ended(thread: Option<&AsyncFd<OwnedFd>>) {
     match thread {
-        // An error says that the runtime ends.
+        // An error means that the runtime is shutting down.
         Some(thread) => drop(thread.readable().await),
         None => std::future::pending().await,
     }
@@ -68,19 +67,18 @@ pub struct Mysqld {
     start_ticks: u64,
     pidfd: OwnedFd,
     stat: StatFile,
-    /// Pause between two checks where no thread shows the end, milliseconds; changed while it is being watched.
+    /// The polling interval while no thread is being watched.
     observe_every_ms: AtomicU64,
     /// The exit status, once the child is reaped; `None` when the process is not our child.
     pub(super) reaped: Option<watch::Receiver<Option<ExitStatus>>>,
-    /// Its error log, and how long the file was when it started (0 when it was found).
+    /// The error log and its length at startup; 0 for an adopted process.
     pub(super) log: Option<(PathBuf, u64)>,
 }
 
 impl Mysqld {
-    /// Takes hold of a process. Fails when it is gone.
+    /// Opens a handle to a running process.
     pub(super) fn hold(pid: Pid) -> io::Result<Self> {
-        // The pidfd first: if the number were given to another process in between, the start time read afterwards is
-        // that of the other one, and whoever compares it with a record sees the difference.
+        // Open the pidfd first. If the PID is reused in between, the start time then differs from the recorded one.
         let pidfd = pidfd_open(pid, PidfdFlags::empty())?;
         let stat = StatFile::open(pid)?;
         let Some(seen) = stat.read()? else {
@@ -97,7 +95,7 @@ impl Mysqld {
         })
     }
 
-    /// This agent has started it, so it began read-only (L5).
+    /// Returns whether this agent started the server, which guarantees a read-only start (L5).
     pub fn is_child(&self) -> bool {
         self.reaped.is_some()
     }
@@ -107,7 +105,7 @@ impl Mysqld {
         self.pid.as_raw_nonzero().get()
     }
 
-    /// Tells this process from every other of this boot, one with the same number included.
+    /// Returns an ID that is unique within this boot, despite PID reuse.
     pub fn start_id(&self) -> String {
         format!("{} {}", self.pid(), self.start_ticks)
     }
@@ -120,8 +118,7 @@ impl Mysqld {
         self.start_ticks
     }
 
-    /// How often [`Mysqld::wait_exit`] looks where the kernel cannot tell of threads; 10 ms at first. Tokio's clock
-    /// has a resolution of 1 ms.
+    /// Sets the polling interval of [`Mysqld::wait_exit`] for kernels without thread pidfds. The default is 10 ms.
     pub fn observe_every(&self, every: Duration) {
         self.observe_every_ms.store(millis(every), Ordering::Relaxed);
     }
@@ -131,20 +128,13 @@ impl Mysqld {
         matches!(self.stat.read(), Ok(Some(stat)) if !stat.is_exiting())
     }
 
-    /// Returns as soon as the process is seen ending: the end of one of its threads tells that at once. Where the
-    /// kernel cannot tell of threads (before Linux 6.9), its flags in `/proc` are looked at every few milliseconds;
-    /// and its pidfd tells in any case. Cancel-safe.
-    ///
-    /// # Errors
-    /// When the system cannot be asked (no file descriptors left).
+    /// Returns as soon as the process begins to exit. Watches a thread's pidfd, or polls `/proc` before Linux 6.9.
+    /// Cancel-safe.
     pub async fn wait_exit(&self) -> io::Result<ExitSeen> {
         self.wait_exit_by(thread::oldest).await
     }
 
-    /// [`Mysqld::wait_exit`] as it is on kernels that cannot tell of threads.
-    ///
-    /// # Errors
-    /// As there.
+    /// Waits for the exit as on a kernel without thread pidfds, for tests.
     pub async fn wait_exit_by_polling(&self) -> io::Result<ExitSeen> {
         self.wait_exit_by(|_| None).await
     }
@@ -184,8 +174,8 @@ impl Mysqld {
         }
     }
 
-    /// Asked when a thread has ended: was it the process, or only this thread? Each thread sees the signal for itself,
-    /// and the first one, whose flags are read, may be the last to do so.
+    /// Checks whether a thread's exit was that of the whole process. Retries briefly, because the main thread may get
+    /// the signal last.
     async fn is_ending(&self) -> bool {
         for _ in 0..ENDING_READS {
             if !self.is_alive() {
@@ -196,7 +186,7 @@ impl Mysqld {
         false
     }
 
-    /// SIGKILL. Does nothing when it has ended.
+    /// Sends SIGKILL, unless the process has exited.
     pub fn kill(&self) -> io::Result<()> {
         self.signal(Signal::KILL)
     }
@@ -213,11 +203,8 @@ impl Mysqld {
         }
     }
 
-    /// Waits until nothing is left of the process: ended, and reaped by its parent. A new mysqld refuses to start on
-    /// the same data directory while its predecessor is a zombie (MY-010259).
-    ///
-    /// # Errors
-    /// `TimedOut` when it still runs, or is a zombie whose parent doesn't reap it, after `deadline`.
+    /// Waits until the process has exited and been reaped, or fails with `TimedOut`. A new mysqld refuses to start
+    /// while its predecessor is a zombie (MY-010259).
     pub async fn gone(&self, deadline: Duration) -> io::Result<()> {
         let until = sleep(deadline).deadline();
         let late = |state: &str| {
@@ -230,7 +217,7 @@ impl Mysqld {
         }
         if let Some(reaped) = &self.reaped {
             let mut reaped = reaped.clone();
-            // An error says that the reaping task is gone, with the runtime; then the loop below sees for itself.
+            // If the reaping task is gone, fall back to polling.
             match timeout_at(until, reaped.wait_for(Option::is_some)).await {
                 Ok(Ok(_)) => return Ok(()),
                 Ok(Err(_)) => {}
@@ -238,8 +225,7 @@ impl Mysqld {
             }
         }
         while self.is_unreaped() {
-            // A process that we found may be ours to reap all the same: as process 1 of a container we inherit
-            // orphans.
+            // As PID 1 of a container, the agent inherits orphans and must reap them.
             if self.reaped.is_none() {
                 let _ = waitid(
                     WaitId::PidFd(std::os::fd::AsFd::as_fd(&self.pidfd)),

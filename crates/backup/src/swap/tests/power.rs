@@ -60,7 +60,7 @@ fn durable_place(disk: &Disk, inside: bool) -> Place {
     place
 }
 
-/// Every step of the way there and back, and both ways from there.
+/// Interrupts every step of a swap and of a rollback, and continues in both directions.
 fn each_step(inside: bool) {
     if !rustix::process::geteuid().is_root() {
         xenon_skip::unsupported("separate disks need root and loop devices");
