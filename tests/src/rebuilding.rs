@@ -206,7 +206,7 @@ impl Story {
         let stands = |job: &JobStatus| {
             job.phase == phase && job.lines.last().is_some_and(|line| line.contains("a test makes"))
         };
-        self.job(node, &format!("it stands at {phase}"), Duration::from_secs(30), stands).await
+        self.job(node, &format!("it stands at {phase}"), REBUILT, stands).await
     }
 
     /// Makes a node's rebuild stand still at these phases (builds with debug assertions only).

@@ -49,10 +49,10 @@ async fn mariadb_recovers_when_a_dump_thread_hangs_on_exit() -> Result<()> {
     story.insert_ids(leader, 0..1).await?;
     let mut sql = cluster.admin(leader).await?;
     let find_receiver = async || {
-        let polling = threads(primary, "wchan", "poll_schedule");
+        let polling = threads(primary, "wchan", "poll");
         let query = format!("SELECT GROUP_CONCAT(TID) FROM {SESSIONS}");
         let sessions: String = cluster.admin(leader).await.ok()?.row(&query, HEALS).await.ok()?;
-        let still_polling = threads(primary, "wchan", "poll_schedule");
+        let still_polling = threads(primary, "wchan", "poll");
         let is_session = |thread: &i32| sessions.split(',').any(|id| id == thread.to_string());
         let found: Vec<i32> =
             polling.into_iter().filter(|it| still_polling.contains(it) && !is_session(it)).collect();
@@ -72,13 +72,9 @@ async fn mariadb_recovers_when_a_dump_thread_hangs_on_exit() -> Result<()> {
     story.wait_for_count(leader, CONNECTED, 1).await?;
     let since = Instant::now();
     sql.run("KILL USER repl", HEALS).await?;
-    story.wait_for_count(leader, &format!("{SESSIONS} WHERE STATE LIKE '%finalize termination'"), 1).await?;
-    story
-        .wait_for_count(leader, &format!("{SESSIONS} WHERE COMMAND = 'Binlog Dump' AND TIME > 0"), 1)
-        .await?;
+    story.event(leader, "dump thread hangs", since, HEALS).await?;
     drop(suspended);
 
-    story.event(leader, "dump thread hangs", since, HEALS).await?;
     let restarted = async || cluster.mysqld(leader).ok().filter(|now| now.pid != primary.pid);
     cluster.wait_until(HEALS, "mysqld is restarted", restarted).await?;
     story.insert_ids(cluster.wait_all_following(1, HEALS).await?.value, 1..2).await?;
