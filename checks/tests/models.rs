@@ -1,4 +1,4 @@
-//! The runs at bounds that a test can afford, and the mutants that are found at once.
+//! Runs the models with small bounds, and the mutants that are caught quickly.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap here is a failed test")]
 

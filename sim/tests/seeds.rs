@@ -1,4 +1,4 @@
-//! What a test can afford: some hundred seeds, every schedule that was once kept, and planted mistakes.
+//! Runs a few hundred seeds, the saved regression schedules and the mutants that are caught quickly.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a failed unwrap here is a failed test")]
 
@@ -19,7 +19,7 @@ fn i1_to_i8_hold_in_some_hundred_runs() {
 }
 
 #[test]
-fn a_seed_tells_the_same_story_twice() {
+fn runs_are_deterministic() {
     for seed in [3, 7, 53] {
         let schedule = schedule_of(seed, Constraints::default());
         let view = LogOptions { log: true, messages: true };
@@ -33,7 +33,7 @@ fn a_seed_tells_the_same_story_twice() {
     }
 }
 
-/// Whoever looks must not change what happens.
+/// Logging must not change the outcome.
 #[test]
 fn the_log_changes_nothing() {
     let schedule = schedule_of(53, Constraints::default());
@@ -43,7 +43,7 @@ fn the_log_changes_nothing() {
     assert_eq!(told.messages, untold.messages);
 }
 
-/// Every schedule that was kept because it broke something once; those that still do say so in their first line.
+/// Replays the regression schedules. A schedule that still fails says so in its first line.
 #[test]
 fn kept_schedules_are_clean() {
     for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/schedules")).unwrap() {
@@ -57,9 +57,9 @@ fn kept_schedules_are_clean() {
     }
 }
 
-/// Bound of the search for each; most are found within a hundred.
+/// The seed limit per mutant. Most are caught within a hundred.
 const MUTANT_SEEDS: u64 = 1_000;
-/// Mistakes that show so soon; the others want more than a test can afford.
+/// The mutants that are caught within that limit.
 const QUICK_MUTANTS: [&str; 8] = [
     "write-passes-read-only",
     "freeze-before-vote",
@@ -97,7 +97,7 @@ const RESCUE_TIMEOUT: &str = "seed 2 nodes 3 length 20000
 const CUT_OFF: &str = "seed 3 nodes 3 mariadb 1 length 15000
     6000 split n1 all 5000";
 
-/// It breaks no invariant, since a leader whose commits are stuck gives way in the end.
+/// This mutant violates no invariant, because a leader with stuck commits eventually steps down.
 #[test]
 fn commits_that_nobody_releases_cost_a_failover() {
     let schedule = "seed 1 nodes 3 mariadb 1 length 10000\n8000 lost-acks 100 2000".parse().unwrap();
@@ -108,7 +108,7 @@ fn commits_that_nobody_releases_cost_a_failover() {
 }
 
 #[test]
-fn what_is_rarely_met_is_found_by_its_schedule() {
+fn fixed_schedules_catch_rare_mutants() {
     let mutants = Subject::mutants();
     for (name, text, invariant) in [
         ("forget-relay-files", RELAY_LOGS_COUNT, "I2"),
@@ -149,6 +149,6 @@ fn planted_mistakes_are_found() {
 fn every_cluster_of_a_fleet_gets_a_new_primary() {
     let fleet = fleet(5);
     assert_eq!((fleet.failovers_ms.len(), fleet.broken), (5, 0));
-    // Not before the lease of the lost one is over.
+    // No failover may precede the end of the lost leader's lease.
     assert!(fleet.failovers_ms.iter().all(|ms| (800..5_000).contains(ms)), "{fleet:?}");
 }

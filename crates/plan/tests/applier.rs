@@ -43,7 +43,7 @@ fn broken_until_it_makes_progress() {
 }
 
 #[test]
-fn it_makes_the_node_unfit_while_it_looks_well() {
+fn retried_applier_keeps_node_unfit() {
     let mut seen = replica_of("old");
     seen.faults.applier = Some("error 1062".to_owned());
     assert_eq!(unfit(&seen), Some("its applier has stopped: error 1062".to_owned()));
@@ -51,7 +51,7 @@ fn it_makes_the_node_unfit_while_it_looks_well() {
 }
 
 #[test]
-fn a_relay_log_that_cannot_be_read_is_told_from_a_transaction_that_cannot_be_applied() {
+fn distinguishes_torn_relay_log_from_apply_error() {
     for torn in [
         // 9.7.4, after a loss of power.
         "corrupted data in log event",

@@ -1,4 +1,4 @@
-//! T1: what is refused, or waited for, before writes are closed.
+//! T1: client activity that blocks a switchover.
 
 use xenon_plan::{Work, blockers};
 
@@ -15,7 +15,7 @@ fn said(work: Work) -> String {
 }
 
 #[test]
-fn t1_ordinary_work_stands_in_nobodys_way() {
+fn t1_short_statements_do_not_block() {
     let short = running("insert into t values (1)", 0);
     let reads = running("SELECT sleep(100)", 90);
     let idle = Work { seconds: 3_000, ..work() };
@@ -25,7 +25,7 @@ fn t1_ordinary_work_stands_in_nobodys_way() {
 }
 
 #[test]
-fn t1_what_closing_would_wait_for() {
+fn t1_reports_sessions_that_delay_closing() {
     assert!(said(running("alter table t add c int", 0)).contains("runs ALTER"));
     assert!(said(running("  UPDATE t SET a = 1", 4)).contains("session 7 of app runs UPDATE (4 s so far)"));
     let repairs = said(Work { locks_tables: true, ..running("REPAIR TABLE t", 0) });
@@ -37,13 +37,13 @@ fn t1_what_closing_would_wait_for() {
 }
 
 #[test]
-fn t1_what_a_client_would_lose() {
+fn t1_reports_open_transactions() {
     let open = said(Work { rows_changed: 3, open_s: 61, ..work() });
     assert!(open.contains("open for 61 s") && open.contains("3 row(s)"), "{open}");
 }
 
 #[test]
-fn t1_nobody_is_told_to_kill_a_commit_that_waits_for_a_replica() {
+fn t1_never_suggests_killing_waiting_commit() {
     let behind = Work { commits: true, ..running("INSERT INTO t VALUES (1)", 3) };
     let waits = Work { waits_for_replica: true, ..behind.clone() };
     let found = blockers(&[behind.clone(), waits.clone(), running("drop table t", 1)]);

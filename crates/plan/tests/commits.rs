@@ -32,7 +32,7 @@ fn watch(commits: &mut Commits, from_ms: u64, until_ms: u64, mut each_second: im
 }
 
 #[test]
-fn an_acknowledgement_that_was_lost_is_told_from_one_that_is_on_its_way() {
+fn distinguishes_lost_from_pending_acknowledgement() {
     struct Case {
         what: &'static str,
         waiting: u32,
@@ -76,7 +76,7 @@ fn an_acknowledgement_is_lost_where_the_voters_have_all_that_waits() {
 }
 
 #[test]
-fn progress_ends_it_and_without_any_the_server_is_deaf() {
+fn acknowledgement_stall_ends_only_with_progress() {
     let mut commits = Commits::default();
     let (mut server, held) = (primary_with_waiting(1), set("a:1-11"));
     commits.on_observation(&server, &held, &uuid(MARKERS));

@@ -18,7 +18,7 @@ fn d1_address_then_writes_then_sessions() {
 }
 
 #[test]
-fn d1_only_what_is_still_to_be_done() {
+fn d1_plans_only_remaining_steps() {
     let mut seen = open_primary();
     seen.address = Address::Moving;
     assert_eq!(names(&fenced(), &seen), ["go-offline", "close-writes", "kill-sessions", "go-online"]);
@@ -38,7 +38,7 @@ fn d1_only_what_is_still_to_be_done() {
 }
 
 #[test]
-fn d1_closing_waits_for_no_look() {
+fn d1_closing_needs_no_observation() {
     // Deposed right after its opening, or half-way through a step that was given up: nothing was observed since.
     for role in [fenced(), follow("new")] {
         let steps = plan(&role, &open_primary()).without_observation().steps;
@@ -73,7 +73,7 @@ fn d3_commits_that_do_not_drain() {
 }
 
 #[test]
-fn d2_a_primary_that_shuts_down_must_not_tell_its_waiting_commits_ok() {
+fn d2_shutdown_must_not_acknowledge_waiting_commits() {
     let mut seen = open_primary();
     seen.address = Address::Away;
     seen.health = Verdict::Dying;
@@ -167,7 +167,7 @@ fn d4_a_server_that_was_sent_offline_comes_back_once_it_is_closed() {
 }
 
 #[test]
-fn d4_a_suspended_leader_that_shuts_down_would_tell_its_waiting_commits_ok() {
+fn d4_kills_suspended_leader_during_shutdown() {
     let suspended = DesiredRole::Suspended { reason: "no majority".to_owned() };
     let mut seen = open_primary();
     seen.address = Address::Away;

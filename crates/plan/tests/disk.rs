@@ -107,7 +107,7 @@ fn a_device_that_finishes_nothing_is_stalled_one_that_works_is_busy() {
 }
 
 #[test]
-fn an_agent_that_was_stopped_itself_blames_nobody() {
+fn suspended_agent_reports_no_disk_stall() {
     let mut watch = DiskWatch::default();
     watch.on_report(report(Written::Done, 50 * GIB));
     watch.on_waiting(1_000, true);

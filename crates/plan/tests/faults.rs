@@ -14,7 +14,7 @@ fn moved() -> Folder {
 }
 
 #[test]
-fn what_keeps_a_server_from_serving_makes_it_unfit_and_is_told() {
+fn fatal_faults_make_node_unfit_and_warn() {
     type Case = (fn(&mut Faults), &'static str, &'static str);
     let table: [Case; 9] = [
         (
@@ -76,7 +76,7 @@ fn a_lost_data_folder_is_a_better_reason_than_a_server_that_does_not_run() {
 }
 
 #[test]
-fn what_only_may_become_worse_is_told() {
+fn minor_faults_only_warn() {
     for disk in [Disk::Low { free_bytes: 700 << 20 }, Disk::Slow { waited_ms: 4_000 }] {
         let mut seen = open_primary();
         seen.faults.disk = disk.clone();
@@ -189,7 +189,7 @@ fn d3_a_deposed_primary_that_lets_its_agent_in_no_more_is_not_left_open() {
 }
 
 #[test]
-fn d3_a_deposed_primary_that_no_way_leads_to_is_not_taken_for_one_that_starts() {
+fn d3_unreachable_deposed_primary_does_not_count_as_starting() {
     let mut seen = open_primary();
     (seen.server, seen.health, seen.address) = (None, Verdict::Starting, Address::Away);
     assert!(plan(&follow("new"), &seen).is_empty(), "it may be recovering");
@@ -202,7 +202,7 @@ fn d3_a_deposed_primary_that_no_way_leads_to_is_not_taken_for_one_that_starts() 
 }
 
 #[test]
-fn a_broken_applier_is_told_whatever_the_node_is_to_be() {
+fn warns_of_broken_applier_in_every_role() {
     for role in [follow("old"), fenced(), DesiredRole::Hold, DesiredRole::Invalid { errant: set("b:9") }] {
         let mut seen = replica_of("old");
         replication_of(&mut seen).applier_running = false;

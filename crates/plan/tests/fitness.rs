@@ -18,7 +18,7 @@ fn fit() {
 }
 
 #[test]
-fn every_reason_is_told() {
+fn reports_each_unfit_reason() {
     type Case = (fn(&mut Seen), &'static str);
     let table: [Case; 14] = [
         (|seen| seen.process = Process::Down, "does not run"),

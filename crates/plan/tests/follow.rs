@@ -105,7 +105,7 @@ fn s3_a_follower_is_pointed_elsewhere_with_its_applier_running() {
 }
 
 #[test]
-fn f1_an_address_of_the_sources_host_is_as_good_as_its_name_while_it_leads_there() {
+fn f1_accepts_working_ip_address_for_source_name() {
     let mut seen = replica_of("10.0.0.2");
     seen.source_addresses = vec!["10.0.0.2".to_owned()];
     assert!(plan(&follow("new"), &seen).is_empty(), "names are back, and nobody connects anew for that");
@@ -217,7 +217,7 @@ fn f1_threads_that_stopped_are_started() {
 }
 
 #[test]
-fn w5_one_that_was_gone_for_too_long_says_that_it_needs_a_rebuild() {
+fn w5_purged_binlogs_require_rebuild() {
     let mut seen = replica_of("new");
     seen.retry_due = false;
     replication_of(&mut seen).receiver = ReceiverState::Stopped;
@@ -232,7 +232,7 @@ fn w5_one_that_was_gone_for_too_long_says_that_it_needs_a_rebuild() {
 }
 
 #[test]
-fn f1_one_that_cannot_connect_is_left_to_try_and_told() {
+fn f1_connecting_receiver_only_warns() {
     let mut seen = replica_of("new");
     replication_of(&mut seen).receiver = ReceiverState::Connecting;
     replication_of(&mut seen).receiver_error = "connection refused".to_owned();
@@ -331,7 +331,7 @@ fn s3_relay_logs_that_end_with_their_source_are_applied_first() {
 
 /// MariaDB.
 #[test]
-fn f2_what_stands_in_the_way_of_the_source_is_forgotten() {
+fn f2_removes_local_gtids_that_block_replication() {
     let mut seen = replica_of("new");
     seen.harmless_here = set("b:9-12");
     assert!(names(&follow("new"), &seen).is_empty(), "the leader writes them, too");

@@ -138,7 +138,7 @@ fn a_majority_that_is_behind_elects_nobody() {
 }
 
 #[test]
-fn who_is_in_use_begins_before_all_answer() {
+fn primary_in_use_forms_before_all_answer() {
     for (databases, how, expected) in
         [("s", "w", true), ("s", "", false), ("", "w", false), ("s", "w<", false)]
     {
@@ -149,7 +149,7 @@ fn who_is_in_use_begins_before_all_answer() {
 }
 
 #[test]
-fn what_a_server_lacks_that_has_all_gtids() {
+fn finds_missing_tables_despite_complete_gtids() {
     let names = |text: &str| text.split_whitespace().map(str::to_owned).collect::<BTreeSet<_>>();
     let data = |text: &str| {
         let (tables, databases) = names(text).into_iter().partition(|name| name.contains('.'));

@@ -39,7 +39,7 @@ fn verdicts() {
 }
 
 #[test]
-fn what_a_probe_heard_of_a_process_that_is_gone_says_nothing() {
+fn ignores_probes_of_exited_process() {
     let mut health = Health::new(2);
     for probe in [Answered, TimedOut, Refused, TurnedAway] {
         health.on_probe(probe);
@@ -81,7 +81,7 @@ fn l6_why_a_primary_cannot_serve() {
 }
 
 #[test]
-fn one_that_was_found_and_greets_nobody_hangs_though_it_never_answered() {
+fn found_process_without_greeting_is_hung() {
     let after = |found: bool, probes: &[Probe]| {
         let mut health = Health::new(2);
         if found {

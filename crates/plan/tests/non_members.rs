@@ -63,7 +63,7 @@ fn a_server_with_two_connections_counts_once() {
 }
 
 #[test]
-fn a_voter_that_was_built_anew_is_no_stranger() {
+fn rebuilt_voter_is_not_a_non_member() {
     let mut non_members = NonMembers::default();
     // It is connected, and its agent has yet to say which server is its own now.
     non_members.on_list(&list(0, &[1, 7], ""), &voters(), &all(), 2);
@@ -83,7 +83,7 @@ fn a_voter_that_was_built_anew_is_no_stranger() {
 }
 
 #[test]
-fn one_counts_at_the_second_look_though_a_voter_is_away() {
+fn counts_non_member_at_second_listing_while_voter_is_down() {
     let mut non_members = NonMembers::default();
     non_members.on_list(&list(0, &[1, 9], ""), &voters(), &all(), 2);
     assert_eq!(non_members.extra(), 0);
@@ -104,7 +104,7 @@ fn commits_wait_for_fewer_only_when_the_voters_have_what_is_under_way() {
 }
 
 #[test]
-fn one_that_holds_up_what_the_voters_have_is_ended() {
+fn kills_non_member_that_delays_commits() {
     let mut non_members = NonMembers::default();
     let mut observe = |now: u64, under_way: &str, held: &str| {
         non_members.on_list(&list(now, &[1, 2, 9], under_way), &voters(), &set(held), 3)
@@ -126,7 +126,7 @@ fn one_that_holds_up_what_the_voters_have_is_ended() {
 }
 
 #[test]
-fn it_is_asked_who_acknowledges_when_that_may_have_changed() {
+fn refreshes_replica_list_after_changes() {
     let seen_with = |clients: u32| {
         let mut server = server_of(&mut open_primary()).clone();
         server.semi_sync_source.as_mut().expect("semi-sync").clients = clients;

@@ -72,7 +72,7 @@ fn t1_the_old_source_is_forgotten_after_the_first_clients() {
 }
 
 #[test]
-fn l2_what_was_received_is_applied_before_anything_is_written() {
+fn l2_applies_relay_log_before_writing() {
     let mut seen = elected();
     replication_of(&mut seen).retrieved = set("b:5-12");
     assert_eq!(names(&primary(), &seen)[..2], ["wait-applied", "stop-replication"]);
@@ -83,7 +83,7 @@ fn l2_what_was_received_is_applied_before_anything_is_written() {
 }
 
 #[test]
-fn l2_what_a_running_receiver_got_is_known_only_after_it_has_stopped() {
+fn l2_reads_retrieved_set_after_receiver_stops() {
     for receiver in [ReceiverState::Running, ReceiverState::Connecting] {
         let mut seen = elected();
         replication_of(&mut seen).receiver = receiver;
@@ -108,7 +108,7 @@ fn l2_an_applier_that_stopped_with_an_error_is_not_passed_over() {
 
 /// Replicas cannot log in either, and the marker waits for them.
 #[test]
-fn l2_a_primary_lets_clients_in_whoever_has_sent_them_away() {
+fn l2_primary_always_clears_offline_mode() {
     for offline_is_ours in [true, false] {
         let offline = |mut seen: Seen| {
             server_of(&mut seen).offline_mode = true;
@@ -234,7 +234,7 @@ fn l4_semi_sync_is_right_only_in_all_its_settings() {
 }
 
 #[test]
-fn l4_semi_sync_that_mysql_has_switched_off_by_itself_is_told() {
+fn l4_warns_of_fallback_to_async() {
     let mut seen = open_primary();
     server_of(&mut seen).semi_sync_source.as_mut().unwrap().operational = false;
     assert!(warnings(&primary(), &seen).contains("without an acknowledgement"));
@@ -287,7 +287,7 @@ fn l4_a_cluster_of_one_voter_waits_for_nobody() {
 }
 
 #[test]
-fn c5_a_leader_that_nobody_can_be_elected_without_lets_waiting_commits_go_on() {
+fn c5_leader_in_every_quorum_releases_commits() {
     let seen = open_primary();
     assert_eq!(names(&primary_with(0), &seen), ["stop-waiting"]);
     let mut off = open_primary();
@@ -377,7 +377,7 @@ fn l6_nothing_is_asked_of_a_server_that_goes_down_or_is_not_there() {
 
 /// MariaDB.
 #[test]
-fn f2_what_stands_in_the_way_of_what_was_received_is_forgotten_first() {
+fn f2_removes_blocking_gtids_before_applying() {
     let mut seen = elected();
     replication_of(&mut seen).retrieved = set("b:5-12");
     seen.harmless_here = set("b:9-10");

@@ -66,7 +66,7 @@ fn within(last: u64) -> PurgeVerdict {
 }
 
 #[test]
-fn only_what_all_had_executed_a_round_ago() {
+fn purges_only_what_all_executed_a_round_ago() {
     let mut group = Group::new();
     assert!(
         why(group.round(&[("b", has(50)), ("c", has(40))]))
@@ -131,7 +131,7 @@ fn one_whose_server_is_dead_is_gone_too() {
 }
 
 #[test]
-fn an_agent_that_was_stopped_itself_lets_nobody_go_for_that() {
+fn suspended_agent_does_not_expire_members() {
     let mut group = Group::new();
     for _ in 0..2 {
         group.round(&[("b", has(50)), ("c", has(50))]);
@@ -201,7 +201,7 @@ fn a_follower_purges_nothing_without_its_leader() {
 }
 
 #[test]
-fn nothing_goes_while_members_change() {
+fn purges_nothing_during_membership_change() {
     let mut group = Group::new();
     for _ in 0..2 {
         group.round(&[("b", has(50)), ("c", has(50))]);
@@ -256,7 +256,7 @@ fn one_that_answers_and_stands_still_is_waited_for_as_long_as_one_that_is_gone()
 }
 
 #[test]
-fn who_holds_is_named_with_what_and_since_when() {
+fn reports_holders_with_reason_and_duration() {
     let mut group = Group::new();
     for _ in 0..2 {
         group.round(&[("b", has(90)), ("c", has(50))]);
@@ -286,7 +286,7 @@ fn search(mut files: FileSearch, may_go: usize) -> (usize, u32) {
 proptest! {
     /// Nothing that somebody may ask for goes, whatever the members say in whatever order.
     #[test]
-    fn never_what_an_answering_member_lacks(
+    fn keeps_binlogs_for_responsive_members(
         rounds in prop::collection::vec((0u64..100, 0u64..100, any::<bool>(), any::<bool>()), 1..40)
     ) {
         let mut group = Group::new();

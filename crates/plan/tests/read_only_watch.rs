@@ -1,10 +1,10 @@
-//! F3: a replica that somebody opens is noticed; one that was opened by us is not.
+//! F3: detection of a replica that was made writable.
 
 use crate::support::*;
 use xenon_plan::{ClosedWatch, DesiredRole};
 
 #[test]
-fn f3_only_what_was_seen_closed_in_this_role_can_have_been_opened() {
+fn f3_detects_opening_only_after_read_only_observation() {
     let closed = fresh_server();
     let open = open_primary().server.unwrap_or_else(|| fresh_server().into());
     let table: [(&str, DesiredRole, &[bool], bool); 5] = [

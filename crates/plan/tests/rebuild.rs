@@ -30,7 +30,7 @@ const PHASES: [Phase; 9] = [
 ];
 
 #[test]
-fn a_killed_agent_goes_on_from_what_is_on_the_disk() {
+fn resumes_from_state_on_disk() {
     use OnDisk::{After, Before, Between, Unknown};
     use Resume::{At, Restart};
     let table = [
@@ -57,7 +57,7 @@ fn a_killed_agent_goes_on_from_what_is_on_the_disk() {
 }
 
 #[test]
-fn it_may_be_cancelled_while_the_data_folder_is_whole_and_its_server_runs() {
+fn cancellation_needs_intact_data_and_running_server() {
     for phase in PHASES {
         assert!(!(phase.may_be_cancelled() && phase.holds_role()), "{phase}");
         assert_eq!(phase.may_be_cancelled(), phase < Phase::Stop || phase == Phase::Follow, "{phase}");
@@ -114,7 +114,7 @@ fn a_failed_donor_is_chosen_only_if_there_is_no_other() {
 }
 
 #[test]
-fn a_recent_replica_gives_and_the_primary_only_when_nobody_else_can() {
+fn prefers_recent_replica_as_donor() {
     let lagging = Candidate { lag_s: Some(7), ..replica("a") };
     let idle = Candidate { idle: true, ..replica("i") };
     let all = [primary("p"), lagging.clone(), replica("b"), idle];
@@ -127,7 +127,7 @@ fn a_recent_replica_gives_and_the_primary_only_when_nobody_else_can() {
 }
 
 #[test]
-fn who_cannot_give_is_named_with_the_reason() {
+fn reports_why_donors_are_rejected() {
     type Spoil = fn(&mut Candidate);
     let table: [(Spoil, &str); 12] = [
         (|c| c.lacked_purged = set(&format!("{UUID}:11")), "in no binary log"),
@@ -157,7 +157,7 @@ fn who_cannot_give_is_named_with_the_reason() {
 }
 
 #[test]
-fn what_a_node_cannot_cure_by_itself() {
+fn detects_reasons_for_rebuild() {
     let none = GtidSet::new();
     let errant = set(&format!("{UUID}:3"));
     let mut seen = replica_of("old");

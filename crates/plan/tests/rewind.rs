@@ -97,7 +97,7 @@ fn w1_nothing_is_waited_for_where_nothing_newer_can_come() {
 }
 
 #[test]
-fn w1_a_leader_counts_when_it_is_open_and_has_looked_since() {
+fn w1_leader_set_is_final_after_opening_and_observation() {
     let leader = |open, observed, heard_ms| Some(NewLeader { open, observed, heard_ms });
     let heard = |leader| Waiting { leader, waited_ms: 10 * T, ..waiting() };
     assert_eq!(next(&heard(leader(false, false, 0))), Next::Compare { finally: false });

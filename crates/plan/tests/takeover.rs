@@ -58,7 +58,7 @@ fn the_primary_goes_first_while_it_is_there() {
 }
 
 #[test]
-fn what_may_stay() {
+fn accepts_only_setup_transactions() {
     let table = [
         ("accounts, made when it was set up", "a:1-5", "a:1-5", "", "a:1-5"),
         ("and a row that somebody wrote later", "a:1-6", "a:1-5", "", "a:1-5"),

@@ -46,7 +46,7 @@ fn d3_nor_is_one_that_can_be_looked_at_and_not_changed() {
 }
 
 #[test]
-fn t4_one_that_nobody_may_replace_is_left_to_its_clients() {
+fn t4_irreplaceable_primary_keeps_serving() {
     of_three(|cluster, leader| {
         ask(cluster, leader, Request::Pause);
         cluster.run_for(2 * SECOND);

@@ -1,4 +1,4 @@
-//! What a new primary has not taken up of the former one's duties.
+//! Warnings about the former primary's tasks that a new primary could not take over.
 
 use crate::{SECOND, another_serves, ask, of_three, others, status};
 use xenon_api::Request;
@@ -10,7 +10,7 @@ use xenon_sim::Scenario;
 const BY_HAND: &str = "a channel is to be set up";
 
 #[test]
-fn it_is_warned_of_beyond_a_lost_lease_and_until_another_node_leads() {
+fn warning_lasts_until_another_node_leads() {
     of_three(|cluster, leader| {
         let (former, third) = others(leader);
         let warned = |it: &Scenario| {

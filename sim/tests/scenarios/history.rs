@@ -6,7 +6,7 @@ use xenon_api::{RebuildOptions, Request};
 /// V8: while a member is away, another one is rebuilt, and then the primary moves. Whoever was away finds what it lacks
 /// at the new one, and needs no rebuild.
 #[test]
-fn the_next_primary_has_what_a_member_lacks_that_is_away() {
+fn successor_has_binlogs_for_absent_member() {
     in_each("nodes 5", |cluster, leader| {
         let others: Vec<usize> = (1..=5).filter(|node| *node != leader).collect();
         // Of equals the first one would lead.

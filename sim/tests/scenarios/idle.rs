@@ -17,7 +17,7 @@ fn standings(cluster: &Scenario) -> Vec<Standing> {
 
 /// The operator adds it as a voter, though its own config says otherwise.
 #[test]
-fn it_never_votes_nor_leads_though_it_is_all_that_is_left() {
+fn last_idle_node_neither_votes_nor_leads() {
     in_each("nodes 3 spares 1 idle 1", |cluster, leader| {
         let id = status(cluster, IDLE).id;
         ask(cluster, leader, Request::ClusterAdd { nodes: vec![id], idle: false });

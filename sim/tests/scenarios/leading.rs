@@ -45,7 +45,7 @@ fn an_isolated_leader_acknowledges_nothing_and_is_rewound() {
 }
 
 #[test]
-fn a_leader_that_hears_nobody_gives_way() {
+fn leader_that_cannot_receive_is_replaced() {
     of_three(|cluster, leader| {
         let (one, two) = others(leader);
         cluster.fault(&format!("cut n{one} n{leader} all 15000"));
@@ -57,7 +57,7 @@ fn a_leader_that_hears_nobody_gives_way() {
 }
 
 #[test]
-fn a_leader_that_nobody_hears_gives_way() {
+fn leader_that_cannot_send_is_replaced() {
     of_three(|cluster, leader| {
         let (one, two) = others(leader);
         cluster.fault(&format!("cut n{leader} n{one} all 15000"));
@@ -160,7 +160,7 @@ fn t2_a_leader_whose_server_dies_names_its_successor() {
 }
 
 #[test]
-fn l6_a_leader_whose_server_hangs_gives_way() {
+fn l6_leader_with_hung_server_steps_down() {
     of_three(|cluster, leader| {
         cluster.fault(&format!("server-hang n{leader} 20000"));
         let new = another_serves(cluster, leader, 5 * SECOND);

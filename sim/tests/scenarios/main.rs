@@ -25,7 +25,7 @@ pub(crate) const SECOND: Duration = Duration::from_secs(1);
 /// While clients are served, a commit is acknowledged at least this often.
 const ACKNOWLEDGEMENT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Every scenario runs in so many clusters, which differ in the delays of messages, disks and servers.
+/// The number of clusters per scenario. They differ in the delays of messages, disks and servers.
 const SEEDS: u64 = 8;
 
 /// Runs a scenario in clusters of these nodes, written as in a schedule. The scenario gets the node that leads.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use xenon_api::{RebuildOptions, Reply, Request};
 use xenon_sim::Scenario;
 
-/// Takes a node out for so long.
+/// Puts a node into maintenance.
 fn maintain(cluster: &mut Scenario, node: usize, time: Duration) {
     let until_unix_ms = Some(cluster.unix_ms_in(time));
     ask(cluster, node, Request::Maintenance { until_unix_ms });
@@ -50,7 +50,7 @@ fn others_lead_until_its_time_has_come() {
 }
 
 #[test]
-fn it_leads_when_nobody_else_can() {
+fn node_in_maintenance_leads_as_last_resort() {
     in_each("nodes 3 witness 1", |cluster, leader| {
         let out = if leader == 1 { 2 } else { 1 };
         maintain(cluster, out, 3_600 * SECOND);
@@ -86,7 +86,7 @@ fn a_server_that_is_shut_down_stays_down_and_a_crashed_one_is_started() {
 }
 
 #[test]
-fn who_leads_or_is_to_be_rebuilt_is_not_taken_out() {
+fn refuses_maintenance_on_leader_or_during_rebuild() {
     of_three(|cluster, leader| {
         let (out, _) = others(leader);
         let until_unix_ms = Some(cluster.unix_ms_in(60 * SECOND));
@@ -134,7 +134,7 @@ fn a_pause_ends_at_its_time_while_a_leader_serves() {
         let until_unix_ms = cluster.unix_ms_in(5 * SECOND);
         ask(cluster, leader, Request::PauseUntil { until_unix_ms });
         assert!(paused(cluster, leader).is_some_and(|text| text.contains(" until ")));
-        // Its next agent knows.
+        // The end time survives an agent restart.
         cluster.fault(&format!("agent-kill n{leader} 200"));
         cluster.run_for(3 * SECOND);
         assert!(paused(cluster, leader).is_some());

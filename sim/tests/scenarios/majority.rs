@@ -67,9 +67,9 @@ fn c6_the_last_replica_goes_on_with_all_that_it_has_acknowledged() {
     });
 }
 
-/// Not before: most of those that are missing come back.
+/// The advice is delayed, because most absent nodes return.
 #[test]
-fn c6_after_five_minutes_without_a_majority_the_way_on_is_named() {
+fn c6_suggests_force_majority_after_five_minutes() {
     of_three(|cluster, leader| {
         let (one, two) = others(leader);
         cluster.fault(&format!("power-loss n{one} 400000"));

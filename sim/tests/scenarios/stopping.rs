@@ -91,7 +91,7 @@ fn t1_a_statement_that_does_not_end_does_not_leave_an_open_server_behind() {
 }
 
 #[test]
-fn d3_one_that_cannot_even_be_ended_goes_with_its_server() {
+fn d3_unkillable_statement_forces_server_kill() {
     with_client(|cluster, leader| {
         cluster.fault(&format!("huge-statement n{leader} 60000"));
         cluster.fault(&format!("agent-restart n{leader} 10000"));

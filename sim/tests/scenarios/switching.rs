@@ -45,7 +45,7 @@ fn t1_a_wait_outlasts_a_handover_that_is_given_up_before_writes_close() {
 }
 
 #[test]
-fn t1_a_scheduled_switchover_waits_on_in_the_same_way() {
+fn t1_scheduled_switchover_also_waits() {
     let given_up = Cell::new(0);
     with_a_target_that_falls_behind(|cluster, leader, target| {
         ask(cluster, leader, scheduled(cluster, target));

@@ -62,7 +62,7 @@ fn v6_votes_of_an_older_term_do_not_count() {
 }
 
 #[test]
-fn v7_who_is_ahead_is_told_to_stand_at_once() {
+fn v7_nominates_more_recent_node() {
     let mut node = standing("n2:1", three());
     node.frozen("n2:1");
     node.hear("n3", Message::VoteReply { term: 2, refusal: no("n2:1-2", true) });
@@ -72,7 +72,7 @@ fn v7_who_is_ahead_is_told_to_stand_at_once() {
 }
 
 #[test]
-fn v7_nobody_gives_way_to_one_that_may_not_stand_or_is_errant() {
+fn v7_never_nominates_unfit_or_errant_node() {
     for refusal in [no("n2:1-2", false), no("n3:7", true)] {
         let mut node = standing("n2:1", three());
         node.frozen("n2:1").hear("n3", Message::VoteReply { term: 2, refusal }).did_exactly(&[]);
@@ -81,7 +81,7 @@ fn v7_nobody_gives_way_to_one_that_may_not_stand_or_is_errant() {
 }
 
 #[test]
-fn v7_told_to_stand_in_this_term_only() {
+fn v7_nomination_is_valid_for_one_term() {
     let mut node = Node::follower("n2:1");
     node.hear("n2", Message::TimeoutNow { term: 0, after: None }).did_exactly(&[]);
     node.hear("n2", Message::TimeoutNow { term: 1, after: None });
@@ -91,14 +91,14 @@ fn v7_told_to_stand_in_this_term_only() {
 }
 
 #[test]
-fn t2_who_asks_for_pre_votes_may_still_be_told() {
+fn t2_accepts_nomination_during_pre_vote() {
     let mut node = Node::follower("n2:1");
     node.fire(Timer::Election).hear("n2", Message::TimeoutNow { term: 1, after: None });
     node.did("freeze");
 }
 
 #[test]
-fn v8_who_may_not_stand() {
+fn v8_unfit_nodes_do_not_campaign() {
     let mut down = view("n1", "");
     down.server = None;
     let mut sick = view("n1", "");
@@ -122,7 +122,7 @@ fn v8_who_may_not_stand() {
 }
 
 #[test]
-fn v8_one_that_never_leads_stands_when_it_alone_has_what_others_lack_and_gives_leadership_away() {
+fn v8_priority_zero_leads_only_to_pass_on_its_transactions() {
     let mut node = Node::start("n1", record(1, None, Some(config(1, 1, "n1! n2 n3"))), "n2:1");
     node.observe("n2:1").vote("n3", 2, &config(1, 1, "n1! n2 n3"), "").frozen("n2:1");
     node.did("→ n3 VoteReply 2: no: behind (marker 0 data n2:1)");

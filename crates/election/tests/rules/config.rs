@@ -39,7 +39,7 @@ fn c3_a_learner_that_lacks_this_terms_marker_is_not_raised() {
 
 /// What it lacks may be purged where it would get it.
 #[test]
-fn c3_a_learner_that_gets_nothing_of_what_it_lacks_is_not_raised() {
+fn c3_stalled_learner_is_not_promoted() {
     let mut node = Node::leader(2, three(), "n1:1");
     add(&mut node, "n4");
     node.reply("n2", 1, "n1:1-2,M:2").reply("n3", 1, "n1:1-2,M:2").observe("n1:1-2,M:2");
@@ -112,7 +112,7 @@ fn c1_two_changes_in_a_row_never_leave_acknowledged_transactions_behind() {
 }
 
 #[test]
-fn l4_w_is_not_lowered_while_a_commit_may_wait_that_only_the_one_let_go_has_acknowledged() {
+fn l4_keeps_w_while_commit_may_depend_on_removed_voter() {
     // The server keeps its acknowledgement, and with W = 1 it would be enough: the client hears OK, and n2 and n3, a
     // majority of three, lack it.
     let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4"), "n1:1");
@@ -129,7 +129,7 @@ fn l4_w_is_not_lowered_while_a_commit_may_wait_that_only_the_one_let_go_has_ackn
 }
 
 #[test]
-fn l4_w_is_not_lowered_while_the_one_let_go_acknowledges() {
+fn l4_keeps_w_while_removed_voter_acknowledges() {
     let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4"), "");
     remove(&mut node, &["n4"]);
     let config = node.core.record().config.clone().unwrap().id;
@@ -151,7 +151,7 @@ fn c2_followers_take_newer_configs_only() {
 }
 
 #[test]
-fn c2_members_go_out_until_the_receiver_is_known_to_have_them() {
+fn c2_sends_config_until_peer_has_it() {
     let mut node = Node::elected(2, three(), "");
     node.did("→ n2 Heartbeat 2.1 2.1[n1 n2 n3] has - rank 0");
     node.reply("n2", 1, "");
@@ -176,7 +176,7 @@ fn c2_a_candidate_that_is_taught_a_config_asks_anew_at_once() {
 }
 
 #[test]
-fn a_member_that_is_let_go_is_told_and_stops() {
+fn removed_member_is_notified_and_stops() {
     let mut node = Node::follower("n2:1");
     node.hear("n2", Message::Offer { config: config(1, 2, "n2 n3") });
     node.did("mysqld: removed");
@@ -211,7 +211,7 @@ fn a_node_switched_off_takes_part_again_when_switched_on() {
 }
 
 #[test]
-fn a_voter_that_was_let_go_and_is_taken_in_again_stays() {
+fn readded_voter_stays() {
     let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4"), "");
     let answers = |node: &mut Node| {
         for _ in 0..4 {
@@ -229,7 +229,7 @@ fn a_voter_that_was_let_go_and_is_taken_in_again_stays() {
 }
 
 #[test]
-fn c1_nobody_is_removed_without_whom_the_rest_has_no_majority() {
+fn c1_refuses_removal_that_loses_quorum() {
     let mut node = Node::leader(2, three(), "");
     // n2 has been silent for long, and of n1 and n2 both are needed.
     for round in 2..9 {

@@ -36,7 +36,7 @@ fn f2_nobody_is_followed_before_the_suspicion_is_cleared() {
 }
 
 #[test]
-fn f2_what_the_leader_lacks_two_looks_later_is_errant() {
+fn f2_suspect_becomes_errant_after_two_observations() {
     let mut node = hears_n2("n3:1-2");
     observation_of_leader(&mut node, 10, "n3:1,n2:1");
     observation_of_leader(&mut node, 11, "n3:1,n2:1");
@@ -92,7 +92,7 @@ fn f2_an_operator_lets_an_errant_node_lead_when_no_leader_is_heard() {
 }
 
 #[test]
-fn f2_cured_it_follows() {
+fn f2_follows_once_no_longer_errant() {
     let mut node = hears_n2("n3:1-2");
     observation_of_leader(&mut node, 11, "n3:1,n2:1");
     node.observe("n3:1").did("mysqld: follow n2 of term 2");
@@ -118,7 +118,7 @@ fn f1_no_server_no_following_until_it_answers() {
 }
 
 #[test]
-fn f2_what_a_freeze_shows_is_compared_with_the_leader_that_was_elected_meanwhile() {
+fn f2_compares_frozen_position_with_new_leader() {
     let mut node = Node::leader(1, three(), "");
     // n3 campaigns; the freeze reads n1:1, which was in the binlog and acknowledged by nobody, but is reported late.
     node.vote("n3", 2, &three(), "M:1");
@@ -129,7 +129,7 @@ fn f2_what_a_freeze_shows_is_compared_with_the_leader_that_was_elected_meanwhile
 }
 
 #[test]
-fn f2_what_a_leader_lacks_at_its_election_it_lacks_for_good() {
+fn f2_leader_set_at_election_is_final() {
     // Its receiver had stopped. And its marker may wait for this very node: then it observes no second time.
     let mut node = Node::start("n1", record(2, None, Some(three())), "n1:1,M:1");
     node.observe("n1:1,M:1");
@@ -158,7 +158,7 @@ fn f2_what_a_leader_lacks_at_its_election_it_lacks_for_good() {
 }
 
 #[test]
-fn f2_a_leader_whose_server_is_down_measures_by_what_that_had() {
+fn f2_leader_without_server_uses_last_known_set() {
     let mut node = Node::leader(2, three(), "n1:1");
     node.observe("n1:1-9,M:2");
     for _ in 0..3 {
@@ -183,7 +183,7 @@ fn f2_a_leader_whose_server_is_down_measures_by_what_that_had() {
 }
 
 #[test]
-fn f2_who_was_not_asked_for_its_vote_looks_before_it_follows_the_next_leader() {
+fn f2_node_that_did_not_vote_observes_before_following() {
     // Received from the old leader after the last observation, and nowhere among those that elected the new one.
     let mut node = Node::follower("n2:1");
     node.heartbeat("n3", 2, "n2:1").did_not("mysqld: follow");

@@ -13,7 +13,7 @@ fn says(explained: &Explained, node: &str, words: &str) {
 }
 
 #[test]
-fn a_leader_tells_of_everybody() {
+fn leader_explains_every_member() {
     let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4*"), "n1:1-3,M:2");
     node.reply("n2", 1, "n1:1-3,M:2");
     let report = Report { unfit: Some("its disk is full".to_owned()), ..Report::default() };
@@ -64,7 +64,7 @@ fn a_leader_that_hears_nobody_says_so() {
 }
 
 #[test]
-fn a_follower_tells_of_itself() {
+fn follower_explains_itself() {
     let node = Node::follower("n1:1");
     let explained = node.core.explain();
     assert!(why(&explained, "n1").may_lead, "{explained:?}");

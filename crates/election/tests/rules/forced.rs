@@ -56,7 +56,7 @@ fn c6_a_primary_that_has_lost_its_replicas_is_read_behind_a_fence_and_leads_agai
 }
 
 #[test]
-fn c6_the_first_leader_needs_everybody_who_is_left() {
+fn c6_first_election_needs_all_survivors() {
     let mut node = left_of_seven("n4:1");
     // A voter that has not heard of the new config yet has no doubt of its own.
     node.hear("n2", yes(1001));
@@ -81,7 +81,7 @@ fn c6_no_majority_of_those_that_are_left_is_enough() {
 }
 
 #[test]
-fn c6_who_takes_the_config_up_needs_everybody_until_it_has_caught_up() {
+fn c6_needs_all_votes_until_caught_up() {
     let mut node = Node::start("n2", record(1, None, Some(seven())), "n4:1");
     node.hear("n1", Message::Offer { config: forced_config() });
     node.did("save term 1000 vote - config 1000.5 in doubt");
@@ -99,7 +99,7 @@ fn c6_who_takes_the_config_up_needs_everybody_until_it_has_caught_up() {
 }
 
 #[test]
-fn c6_one_of_the_lost_that_comes_back_is_told_and_closed() {
+fn c6_returning_member_is_notified_and_fenced() {
     let mut node = left_of_seven("n4:1");
     node.hear("n2", yes(1001)).hear("n3", yes(1001));
     let offer = "→ n4 Offer 1001.5[n1 n2 n3]";
@@ -146,7 +146,7 @@ fn c6_one_that_is_taken_in_again_or_removed_is_not_lost_any_more() {
 }
 
 #[test]
-fn c6_what_kept_the_last_one_from_leading_counts_no_more() {
+fn c6_force_clears_obstacles_of_last_survivor() {
     // A learner of priority 0 with an errant transaction, in a cluster that is paused.
     let mut paused = config(1, 1, "n1+ n2 n3");
     paused.paused = true;

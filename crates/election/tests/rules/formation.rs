@@ -120,7 +120,7 @@ fn c4_two_formed_at_once_settle_on_the_smaller() {
 }
 
 #[test]
-fn c4_who_formed_another_a_moment_too_late_joins_the_one_that_has_a_leader() {
+fn c4_late_formation_joins_cluster_with_leader() {
     // Forming on every node, one after the other, is what operators do.
     let mut late = fresh("n2");
     form(&mut late, 1);
@@ -181,7 +181,7 @@ fn c4_the_offers_go_on_after_a_restart_and_after_a_pause() {
 }
 
 #[test]
-fn c4_a_node_that_was_let_go_may_join_another_cluster_and_one_that_was_not_may_not() {
+fn c4_only_removed_node_may_join_another_cluster() {
     let removed = GroupConfig { id: ConfigId { term: 3, version: 9 }, ..config(1, 1, "n2 n3") };
     let mut other = config(0, 1, "n1 n8 n9");
     other.cluster = cluster(2);
@@ -255,7 +255,7 @@ fn c4_a_cluster_that_may_have_had_a_leader_is_not_given_up() {
 }
 
 #[test]
-fn c4_who_asks_for_votes_in_a_cluster_that_was_given_up_is_taught_the_new_one() {
+fn c4_candidate_of_disbanded_cluster_learns_new_config() {
     let mut leader = Node::leader(2, config(1, 1, "n1 n2 n3+"), "n1:1-3");
     let ask = |term| Message::PreVote { term: 1, config: ConfigId { term, version: 1 } };
     let step = |message| Event::Message { from: id("n3"), cluster: cluster(9), message };

@@ -121,7 +121,7 @@ fn t1_the_others_hang_below_the_target_before_writes_are_closed() {
 }
 
 #[test]
-fn t1_who_never_hangs_below_the_target_only_makes_it_slower() {
+fn t1_replica_that_does_not_repoint_only_delays_handover() {
     let mut node = leader_that_hears("n1");
     hand_over(&mut node, Some("n2"));
     for _ in 0..12 {
@@ -234,7 +234,7 @@ fn t1_an_opened_primary_freezes_before_it_votes() {
 }
 
 #[test]
-fn t1_the_target_asks_at_once_when_it_hangs_on_who_hands_over() {
+fn t1_target_replicating_from_old_primary_campaigns_at_once() {
     let mut node = Node::follower("n2:1");
     let mut local = view("n1", "n2:1-2");
     local.server.as_mut().unwrap().receives_from = view("n2", "").server.map(|server| server.server_uuid);
@@ -299,7 +299,7 @@ fn t1_the_third_is_asked_only_when_the_old_primary_does_not_elect() {
 }
 
 #[test]
-fn t1_c1_it_stamps_the_config_after_its_first_clients_and_changes_nothing_before() {
+fn t1_c1_target_stamps_config_after_first_clients() {
     let mut node = target(true);
     node.hear("n2", Message::VoteReply { term: 2, refusal: None });
     node.did("arm Heartbeat ClientsFirst");
@@ -370,7 +370,7 @@ fn t1_f2_what_a_target_writes_is_not_errant_before_the_old_primary_has_heard_of_
 }
 
 #[test]
-fn t1_who_replicates_from_the_target_has_the_next_term_on_disk() {
+fn t1_replica_of_target_saves_next_term() {
     let mut leader = leader_that_hears("n1");
     hand_over(&mut leader, Some("n2"));
     let to_n3 = |node: &Node| {
@@ -392,7 +392,7 @@ fn t1_who_replicates_from_the_target_has_the_next_term_on_disk() {
 }
 
 #[test]
-fn t1_it_opens_at_once_only_when_it_is_served_and_the_old_primary_has_voted() {
+fn t1_early_opening_needs_replicas_and_old_primarys_vote() {
     for (served, voter, at_once) in [(true, "n2", true), (false, "n2", false), (true, "n3", false)] {
         let mut node = target(served);
         if voter == "n3" {
@@ -440,7 +440,7 @@ fn t1_a_target_that_was_being_frozen_may_stand_later() {
 }
 
 #[test]
-fn t1_who_has_refused_does_not_stand_on_the_same_word_that_comes_late() {
+fn t1_target_ignores_late_copy_of_refused_request() {
     let mut node = Node::follower("n2:1");
     let told = |attempt| {
         let after = Some(FinalSet { set: gtids("n2:1-2"), attempt, served: false });
@@ -526,7 +526,7 @@ fn t1_whatever_fails_before_the_vote_opens_the_server_again() {
 }
 
 #[test]
-fn t1_a_quiesce_that_failed_was_undone_by_who_did_it() {
+fn t1_failed_quiesce_needs_no_undo() {
     let mut node = Node::leader(2, three(), "");
     hand_over(&mut node, Some("n2"));
     let ticket = node.ticket();

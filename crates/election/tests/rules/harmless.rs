@@ -1,4 +1,4 @@
-//! F2: what a replica wrote of its own and changed no rows by (FLUSH) parts nobody from anybody.
+//! F2: local transactions that change no rows (FLUSH) are not errant.
 
 use crate::kit::*;
 use xenon_election::*;

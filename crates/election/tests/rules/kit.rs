@@ -1,4 +1,4 @@
-//! One core at a time: a state, an event, and what comes of it.
+//! Helpers that test one core: set a state, send an event and check the effects.
 
 use crate::show::{self, Detail, cluster_uuid, server_uuid};
 use std::collections::BTreeMap;

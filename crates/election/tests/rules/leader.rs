@@ -34,7 +34,7 @@ fn a_leader_that_hears_of_a_newer_term_is_fenced_at_once() {
 }
 
 #[test]
-fn d1_a_deposed_leader_is_fenced_and_looked_at_before_it_follows() {
+fn d1_deposed_leader_is_fenced_and_observed_before_following() {
     // Its last observation is from before the fence: what was committed since would go unnoticed (F2).
     let mut node = Node::leader(2, three(), "n1:1");
     node.heartbeat_with("n2", 3, "n1:1,M:2", three().id, None, 9);
@@ -63,7 +63,7 @@ fn c2_a_config_of_a_later_term_ends_a_leadership() {
 }
 
 #[test]
-fn l6_t2_who_cannot_serve_is_fenced_and_names_the_most_recent() {
+fn l6_t2_failed_leader_fences_and_nominates_most_recent() {
     let mut node = Node::leader(2, three(), "n1:1");
     node.fire(Timer::Heartbeat).reply("n2", 2, "n1:1,M:2").reply("n3", 2, "n1:1-2,M:2");
     node.step(Event::CannotServe { term: 2, reason: "mysqld has died".to_owned() });

@@ -95,7 +95,7 @@ fn c5_a_leader_of_two_goes_on_after_a_restart_without_its_partner() {
 }
 
 #[test]
-fn c5_a_third_voter_comes_in_only_when_the_second_has_all_that_was_told_ok() {
+fn c5_third_voter_waits_until_second_has_all_commits() {
     let mut node = pair();
     node.step(Event::Request(Request::Add { nodes: vec![id("n3")], idle: false }));
     node.hear_all(M2);

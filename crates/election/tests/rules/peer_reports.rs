@@ -1,11 +1,11 @@
-//! L6: what other members report that says something about the leader's own server.
+//! L6: the leader's conclusions from its members' reports.
 
 use crate::kit::*;
 use xenon_election::*;
 use xenon_gtid::GtidSet;
 
 #[test]
-fn l6_what_enough_voters_have_is_what_no_commit_should_wait_for() {
+fn l6_computes_transactions_held_by_enough_voters() {
     let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4 n5 n6*"), "n1:1");
     let mut held_after = |from: &str, position: &str, acknowledging: bool| {
         let report = Report { position: Some(at(position)), acknowledging, ..Report::default() };
@@ -21,7 +21,7 @@ fn l6_what_enough_voters_have_is_what_no_commit_should_wait_for() {
 }
 
 #[test]
-fn l6_a_leader_can_give_leadership_away_only_to_who_is_heard_and_fit() {
+fn l6_successor_must_be_reachable_and_fit() {
     let mut node = Node::leader(2, three(), "");
     assert!(node.core.has_successor());
     for other in ["n2", "n3"] {

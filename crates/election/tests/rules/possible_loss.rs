@@ -38,7 +38,7 @@ fn s3_a_restart_of_the_host_is_noticed_and_kept_on_disk() {
 }
 
 #[test]
-fn s3_what_is_no_reason_for_doubt() {
+fn s3_safe_restarts_cause_no_possible_loss() {
     let first = Node::start_in("n1", record(1, None, Some(three())), view("n1", "n2:1"), "b");
     assert!(!may_have_lost_some(&first), "the first start of an agent that keeps the boot");
     let same = Record { boot: Some("b".to_owned()), ..record(1, None, Some(three())) };
@@ -60,7 +60,7 @@ fn s3_a_server_that_syncs_everything_loses_nothing_by_a_restart_of_the_host() {
 }
 
 #[test]
-fn s3_tables_that_may_lack_rows_lead_nobody_and_no_catching_up_helps() {
+fn s3_lost_rows_prevent_leading_even_after_catching_up() {
     let lost = |synced: bool| {
         let mut view = view("n1", "n2:1-2");
         let server = view.server.as_mut().unwrap();
@@ -94,7 +94,7 @@ fn s3_tables_that_may_lack_rows_lead_nobody_and_no_catching_up_helps() {
 }
 
 #[test]
-fn s3_the_only_one_with_data_leads_on_with_what_it_has() {
+fn s3_only_node_with_data_keeps_leading() {
     let alone = Record { boot: Some("a".to_owned()), ..record(1, None, Some(config(1, 1, "n1"))) };
     let mut server = view("n1", "n1:1");
     server.server.as_mut().unwrap().lost_rows = Some("the host lost power".to_owned());
@@ -124,7 +124,7 @@ fn s3_relay_log_recovery_and_a_set_that_shrank_are_reasons_for_doubt() {
 }
 
 #[test]
-fn s3_a_node_in_doubt_is_trusted_again_when_it_has_what_a_later_look_of_the_leader_showed() {
+fn s3_possible_loss_clears_at_later_leader_position() {
     let mut node = rebooted("n2:1");
     let beat = |node: &mut Node, has: &str, observation: u64| {
         node.heartbeat_with("n2", 1, has, three().id, None, observation);
@@ -283,7 +283,7 @@ fn replaced(node: &mut Node, by: Replaced) {
 }
 
 #[test]
-fn w1_a_rewound_server_may_have_only_the_uuid_that_was_told_and_lacks_only_an_end() {
+fn w1_rewound_server_must_have_announced_uuid() {
     let known = Record { server_uuid: Some(show::server_uuid(1)), ..record(1, None, Some(three())) };
     let new = show::server_uuid(9);
     let mut node = Node::start("n1", known, "n1:1-3");

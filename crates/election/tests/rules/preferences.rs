@@ -1,4 +1,4 @@
-//! V8 and the nodes' own wishes: priorities, idle nodes, and giving way to a preferred node.
+//! V8: priorities, idle nodes and the handover to a preferred node.
 
 use crate::kit::*;
 use xenon_election::*;

@@ -45,7 +45,7 @@ fn v1_no_late_yes_when_the_leader_was_heard_again() {
 }
 
 #[test]
-fn v1_who_asks_with_an_old_config_is_told_the_new_one() {
+fn v1_outdated_candidate_receives_new_config() {
     let mut node = Node::start("n1", record(1, None, Some(config(1, 2, "n1 n2"))), "");
     node.hear("n3", ask(2)).did_exactly(&[
         "→ n3 Offer 1.2[n1 n2]",
@@ -72,7 +72,7 @@ fn v1_a_majority_of_pre_votes_is_needed() {
 }
 
 #[test]
-fn c2_a_voter_that_does_not_know_it_is_one_is_told() {
+fn c2_unaware_voter_receives_config() {
     // n4 was raised, the leader died before n4 heard of it, and without n4 there is no majority.
     let mut node = Node::start("n1", record(1, None, Some(config(1, 2, "n1 n2 n3 n4"))), "");
     node.fire(Timer::Election);
@@ -97,7 +97,7 @@ fn v1_an_agent_that_has_just_started_may_have_answered_a_leader_a_moment_ago() {
 }
 
 #[test]
-fn v3_a_voter_that_hears_a_leader_refuses_a_candidate_that_nobody_told_to_stand() {
+fn v3_voter_with_leader_refuses_unnominated_candidate() {
     // n3 got its pre-votes a moment before n2 took its leadership up again (T3).
     let mut node = Node::follower("n2:1");
     let vote = |told| Message::Vote {

@@ -59,7 +59,7 @@ fn w2_a_dead_voter_says_so() {
 }
 
 #[test]
-fn w2_with_three_the_others_get_a_moment_to_make_it_needless() {
+fn w2_waits_for_other_votes_before_rescue() {
     let mut node = asking("n2:1", three());
     node.hear("n2", dead("n2:1-3")).did_not("rescue from n2: n2:2-3");
     node.did("arm Rescue Heartbeat");
@@ -77,7 +77,7 @@ fn w2_with_three_the_others_get_a_moment_to_make_it_needless() {
 }
 
 #[test]
-fn w2_whoever_would_still_lack_votes_fetches_nothing() {
+fn w2_no_rescue_without_enough_votes() {
     // Three of four are needed, and the vote of the dead one makes two.
     let mut node = asking("n2:1", config(1, 1, "n1 n2 n3 n4"));
     node.hear("n2", dead("n2:1-3")).fire(Timer::Rescue).did_exactly(&[]);
@@ -86,7 +86,7 @@ fn w2_whoever_would_still_lack_votes_fetches_nothing() {
 }
 
 #[test]
-fn w2_from_five_on_it_could_turn_out_errant_and_is_left() {
+fn w2_no_rescue_that_could_become_errant_with_five_voters() {
     let mut node = asking("n2:1", config(1, 1, "n1 n2 n3 n4 n5"));
     node.hear("n3", yes());
     node.hear("n2", dead("n2:1-3")).fire(Timer::Rescue).did_exactly(&[]);
@@ -115,7 +115,7 @@ fn w2_a_rescue_that_failed_is_not_tried_again_at_once() {
 }
 
 #[test]
-fn w2_an_answer_that_nobody_waits_for_any_more_changes_nothing() {
+fn w2_ignores_outdated_rescue_result() {
     let mut node = asking("n2:1", two());
     node.hear("n2", dead("n2:1-3"));
     let ticket = node.ticket();

@@ -28,7 +28,7 @@ fn told(node: &mut Node) -> Option<Reserves> {
 }
 
 #[test]
-fn l4_a_leader_calls_upon_others_only_where_it_must() {
+fn l4_leader_uses_reserves_only_when_needed() {
     let table = [
         (reports("", true), reports("", true), Reserves::Rest),
         (reports("", true), reports("n3:1", true), Reserves::Rest),
@@ -44,7 +44,7 @@ fn l4_a_leader_calls_upon_others_only_where_it_must() {
 }
 
 #[test]
-fn l4_they_hear_of_it_at_once() {
+fn l4_reserves_are_notified_at_once() {
     let node = elected_beside(reports("", false), reports("n3:1", true));
     let told = node.effects.iter().any(|effect| {
         matches!(effect, Effect::Send { message: Message::Heartbeat { info, .. }, .. }
@@ -109,7 +109,7 @@ fn f2_beside_an_older_leader_an_invalid_node_does_as_ever() {
 }
 
 #[test]
-fn v3_what_a_resting_node_has_received_since_is_held_against_nobody() {
+fn v3_inactive_reserve_does_not_veto() {
     let observe = |node: &mut Node, received: &str, acknowledging: bool| {
         let mut view = view("n1", received);
         view.server.as_mut().unwrap().acknowledging = acknowledging;

@@ -65,7 +65,7 @@ fn s1_a_leader_that_cannot_save_is_fenced_and_silent() {
 }
 
 #[test]
-fn s1_it_tries_again_until_it_can_and_then_takes_part() {
+fn s1_retries_failed_save_and_rejoins() {
     let mut node = Node::leader(2, three(), "");
     fail(&mut node);
     node.fire(Timer::SaveRetry);

@@ -64,7 +64,7 @@ fn d4_a_promotion_that_loses_the_lease_is_given_up() {
 }
 
 #[test]
-fn d4_a_handover_under_way_is_given_up() {
+fn d4_lost_lease_aborts_handover() {
     let mut node = Node::leader(2, three(), "");
     node.observe("M:2").hear_all("M:2").step(Event::Request(Request::HandOver { target: Some(id("n2")) }));
     assert!(node.core.is_handing_over());
@@ -96,7 +96,7 @@ fn t4_a_pause_that_no_majority_has_heard_of_does_not_keep_a_leader_without_a_lea
 }
 
 #[test]
-fn t4_nobody_stands_while_paused() {
+fn t4_no_campaign_while_paused() {
     let config = GroupConfig { paused: true, ..three() };
     let mut node = Node::start("n1", record(1, None, Some(config.clone())), "n2:1");
     node.observe("n2:1").fire(Timer::Election).did_exactly(&[]);
@@ -124,7 +124,7 @@ fn t4_a_pause_without_a_leader_is_ended_on_one_node_and_then_for_all() {
 }
 
 #[test]
-fn t4_what_one_node_was_told_without_a_leader_counts_until_one_serves() {
+fn t4_local_resume_lasts_until_leader_serves() {
     let config = GroupConfig { paused: true, ..three() };
     let mut node = Node::start("n1", record(1, None, Some(config)), "n2:1");
     node.observe("n2:1").step(Event::Request(Request::Resume));

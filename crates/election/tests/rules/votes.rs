@@ -106,7 +106,7 @@ fn v3_refusals() {
 }
 
 #[test]
-fn c2_a_candidate_that_was_told_to_stand_learns_that_its_config_is_old() {
+fn c2_nominated_candidate_learns_newer_config() {
     let mut node = Node::start("n1", record(1, None, Some(config(1, 2, "n1 n2 n3"))), "");
     node.vote("n3", 2, &three(), "").did("→ n3 Offer 1.2[n1 n2 n3]");
 }

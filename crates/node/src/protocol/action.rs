@@ -10,7 +10,6 @@ use std::time::Duration;
 use xenon_api::{CopyMethod, DrainId, Envelope, EventCode, EventKind, Reply, Report, Request};
 use xenon_election::{GroupConfig, NodeId, Record};
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_plan::rewind::Tail;
 use xenon_plan::{LogPaths, Search};
 
 /// A side effect for the driver to execute.

@@ -5,7 +5,7 @@
 
 use super::unlogged::Unlogged;
 use crate::{Action, Context, Lacked, Out};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::State;
@@ -186,6 +186,7 @@ impl MissingDataWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
 
     fn names(text: &str) -> BTreeSet<String> {
         text.split_whitespace().map(str::to_owned).collect()

@@ -35,7 +35,7 @@ impl Rebuild {
     /// Describes the running or imminent repair, so that operators do not start one manually.
     pub(crate) fn repair(&self, cx: &Context) -> Option<String> {
         let job =
-            self.active_job().filter(|job| !self.is_rechecking()).map(|job| job.status(cx.now).sentence());
+            self.active_job().filter(|_| !self.is_rechecking()).map(|job| job.status(cx.now).sentence());
         job.or_else(|| self.announced_rebuild(cx))
     }
 
@@ -48,7 +48,7 @@ impl Rebuild {
 
     /// Returns the reason why a rebuild does not begin or continue.
     pub(crate) fn blocked(&self) -> Option<BlockedRepair> {
-        let Some(job) = self.active_job().filter(|job| !self.is_rechecking()) else {
+        let Some(job) = self.active_job().filter(|_| !self.is_rechecking()) else {
             return self.auto.obstacle.current().cloned();
         };
         let error = &job.journal.last_error;
