@@ -18,9 +18,11 @@ mod donor;
 mod error;
 mod logical;
 mod old_data;
+pub mod rebuild_dir;
 mod scratch;
 mod stream;
 mod swap;
+mod task;
 mod work_dir;
 
 pub use archive::check::BackupDestination;

@@ -9,7 +9,7 @@ use xenon_mysqld::{
     server_uuid_in,
 };
 
-use crate::scratch::blocking;
+use crate::task::blocking;
 use crate::{CopyError, Swap};
 
 /// The replaced data of a rebuild, and the details for its quarantine summary.

@@ -4,7 +4,7 @@
 //! receiver and reads its position (V3), and only then the old statement starts the receiver again. The voter would
 //! acknowledge for the old leader after its vote.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,13 +12,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xenon_plan::SqlError;
 
-use crate::link::{Link, MYSQL_CLIENT_ATTRIBUTE, PROGRAM, PROGRAM_ATTRIBUTE, Purpose, Rows, named, text};
-use crate::literal::quoted;
-use crate::mariadb::NOTHING;
+use crate::link::{Link, Purpose};
+use crate::process_list::{Owners, sessions};
 
 const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
-
-const NO_SUCH_THREAD: u16 = 1094;
 
 /// The open and the abandoned connections of one client.
 pub(crate) struct Abandoned {
@@ -180,169 +177,5 @@ pub(crate) async fn end_predecessors(link: &mut Link, token: &str, until: Instan
             return Err(SqlError::Timeout { what: what.to_owned(), after_ms });
         }
         tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await;
-    }
-}
-
-/// Kills one session. Returns false if it had already ended.
-pub(crate) async fn kill(link: &mut Link, id: u32, what: &str, until: Instant) -> Result<bool, SqlError> {
-    // On MariaDB, a hard KILL would commit a transaction that waits for an acknowledgement, or send its client OK (D2).
-    let kill = if link.dialect().needs_soft_kill() { "KILL SOFT" } else { "KILL CONNECTION" };
-    kill_by(link, kill, id, what, until).await
-}
-
-async fn kill_by(link: &mut Link, kill: &str, id: u32, what: &str, until: Instant) -> Result<bool, SqlError> {
-    match link.run(what, format!("{kill} {id}"), until).await {
-        Ok(()) => Ok(true),
-        Err(error) if error.is_code(NO_SUCH_THREAD) => Ok(false),
-        Err(error) => Err(error),
-    }
-}
-
-/// One line of the process list.
-#[derive(Debug)]
-pub(crate) struct Session {
-    pub(crate) id: u32,
-    user: String,
-    command: String,
-    state: String,
-    statement: String,
-}
-
-impl Session {
-    /// Kills an agent's session.
-    async fn end(&self, link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
-        if !link.dialect().has_empty_transactions() && self.statement.contains(NOTHING) {
-            // L3: this commits the unacknowledged marker locally. A waiting marker blocks backups, and thus the rebuild
-            // of a replica that could acknowledge the next one.
-            return kill_by(link, "KILL HARD", self.id, what, until).await;
-        }
-        kill(link, self.id, what, until).await
-    }
-
-    fn is_killed(&self) -> bool {
-        self.command.eq_ignore_ascii_case("Killed")
-    }
-
-    /// MariaDB shows "Busy" in place of "Killed" when it cannot lock the session to read its state.
-    pub(crate) fn may_be_killed(&self) -> bool {
-        self.is_killed() || self.command.eq_ignore_ascii_case("Busy")
-    }
-
-    fn is_harmless(&self) -> bool {
-        let state = self.state.to_ascii_lowercase();
-        // MariaDB shows "Commit" for a commit that is queued behind another.
-        let waits = state.starts_with("waiting for semi-sync ack") || state == "commit";
-        let commits =
-            self.statement.trim_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case("commit"));
-        self.is_killed() && (waits || commits)
-    }
-
-    /// A client, not a thread of the server or of replication.
-    pub(crate) fn is_client(&self) -> bool {
-        !self.is_killed() && self.belongs_to_client()
-    }
-
-    /// Returns whether a client may still be connected. MariaDB also shows "Killed" after `KILL QUERY`, which leaves the
-    /// connection open.
-    pub(crate) fn may_have_client(&self, is_mariadb: bool) -> bool {
-        if is_mariadb { self.belongs_to_client() } else { self.is_client() }
-    }
-
-    fn belongs_to_client(&self) -> bool {
-        const SERVER_USERS: [&str; 6] = [
-            "system user",
-            "event_scheduler",
-            "unauthenticated user",
-            "mysql.session",
-            "mysql.sys",
-            "mysql.infoschema",
-        ];
-        const SERVER_COMMANDS: [&str; 5] =
-            ["daemon", "binlog dump", "binlog dump gtid", "connect", "group replication data"];
-        !SERVER_USERS.contains(&self.user.as_str())
-            && !SERVER_COMMANDS.contains(&self.command.to_ascii_lowercase().as_str())
-    }
-}
-
-/// Reads the process list with SHOW, which works in every version and without performance_schema.
-pub(crate) async fn sessions(link: &mut Link, what: &str, until: Instant) -> Result<Vec<Session>, SqlError> {
-    let sets = link.ask(what, "SHOW PROCESSLIST", until).await?;
-    let rows: Rows = sets.into_iter().next().unwrap_or_default();
-    Ok(rows
-        .iter()
-        .filter_map(|row| {
-            Some(Session {
-                id: named(row, &["Id"])?.parse().ok()?,
-                user: named(row, &["User"]).unwrap_or_default(),
-                command: named(row, &["Command"]).unwrap_or_default(),
-                state: named(row, &["State"]).unwrap_or_default(),
-                statement: named(row, &["Info"]).unwrap_or_default(),
-            })
-        })
-        .collect())
-}
-
-/// Extracts the client token from the comment that [`Link::ask`] puts before a statement.
-fn token_in(statement: &str) -> Option<&str> {
-    statement.strip_prefix("/*")?.strip_prefix(PROGRAM)?.trim_start().split_once("*/").map(|(token, _)| token)
-}
-
-/// Identifies the sessions of agents by their connection attributes, or on MariaDB by a statement comment.
-pub(crate) struct Owners {
-    programs: HashSet<u32>,
-    doors: HashMap<u32, String>,
-    /// Whether connection attributes are visible, judged by our own. False without performance_schema.
-    usable: bool,
-}
-
-impl Owners {
-    pub(crate) async fn read(link: &mut Link, what: &str, until: Instant) -> Result<Self, SqlError> {
-        let sql = format!(
-            "SELECT PROCESSLIST_ID, ATTR_NAME, ATTR_VALUE FROM performance_schema.session_connect_attrs \
-             WHERE ATTR_NAME IN ({}, {})",
-            quoted(PROGRAM_ATTRIBUTE),
-            quoted(MYSQL_CLIENT_ATTRIBUTE)
-        );
-        let mut owners = Self { programs: HashSet::new(), doors: HashMap::new(), usable: false };
-        if link.dialect().is_mariadb() {
-            for session in sessions(link, what, until).await? {
-                if let Some(token) = token_in(&session.statement) {
-                    owners.programs.insert(session.id);
-                    owners.doors.insert(session.id, token.to_owned());
-                }
-            }
-            return Ok(owners);
-        }
-        let rows = match link.ask(what, sql, until).await {
-            Ok(sets) => sets.into_iter().next().unwrap_or_default(),
-            // The privilege or the performance_schema table is missing.
-            Err(error) if error.code().is_some() => return Ok(owners),
-            Err(error) => return Err(error),
-        };
-        for row in &rows {
-            let (Some(id), Some(name), value) =
-                (text(row, 0), text(row, 1), text(row, 2).unwrap_or_default())
-            else {
-                continue;
-            };
-            let Ok(id) = id.parse::<u32>() else { continue };
-            if name == MYSQL_CLIENT_ATTRIBUTE {
-                owners.doors.insert(id, value);
-            } else if value == PROGRAM {
-                owners.programs.insert(id);
-            }
-        }
-        owners.usable = owners.doors.contains_key(&link.id());
-        Ok(owners)
-    }
-
-    /// The session is a Xenon agent's.
-    pub(crate) fn is_agent(&self, id: u32) -> bool {
-        self.programs.contains(&id)
-    }
-
-    /// Returns whether the session may belong to the client with this token.
-    fn may_be_of(&self, session: &Session, token: &str) -> bool {
-        !self.usable || self.doors.get(&session.id).is_some_and(|mysql_client| mysql_client == token)
     }
 }

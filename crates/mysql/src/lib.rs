@@ -14,19 +14,17 @@
 
 mod abandoned;
 mod accounts;
-mod acknowledging;
 mod applier_tables;
-mod check_up;
 mod client;
 mod client_activity;
 mod commits;
 mod connections;
 mod control;
 mod databases;
-mod duties;
 mod error;
 mod facts;
 mod greeting;
+mod idle_session;
 mod lag;
 pub mod link;
 pub mod literal;
@@ -38,20 +36,23 @@ mod mariadb;
 mod mysql57;
 mod observe;
 mod options;
+mod peer_login;
 mod peer_tls;
 mod persisted;
-mod places;
+mod process_list;
 mod purge;
 mod redact;
-mod session;
+mod running_statements;
+mod semi_sync_replicas;
+mod server_activity;
+mod server_paths;
 mod set_globals;
+mod settings;
 mod snapshot;
 mod space_waiters;
 mod wake;
-mod work;
 
 pub use accounts::{AccountError, AccountRights, AccountRow};
-pub use check_up::{ServerSettings, ServerThread, is_encrypted_at, log_in, rights_at, source_at};
 pub use client::MysqlClient;
 pub use control::{
     Applied, Control, Ended, Frozen, MarkerWritten, ReadOnlyOutcome, RepairProgress, RescueFiles,
@@ -60,10 +61,12 @@ pub use control::{
 pub use databases::{Databases, Tables};
 pub use error::FromDriver;
 pub use facts::ServerFacts;
-pub use mariadb::copies::{note_applied, written_at};
+pub use mariadb::copy_position::{note_applied, written_at};
 pub use mariadb::definers::PrivilegedObject;
 pub use mysql57::note_executed;
 pub use options::{MysqlClientOptions, Secret};
+pub use peer_login::{is_encrypted_at, log_in, rights_at, source_at};
 pub use peer_tls::PeerTls;
 pub use set_globals::{GlobalFound, GlobalTo, GlobalValue};
+pub use settings::{ServerSettings, ServerThread};
 pub use snapshot::Snapshot;

@@ -6,8 +6,8 @@ use mysql_async::Row;
 use xenon_dialect::Dialect;
 use xenon_plan::{LockWait, SqlError};
 
-use crate::abandoned::kill;
 use crate::link::{Purpose, text, until};
+use crate::process_list::kill;
 use crate::{Ended, MysqlClient, mariadb};
 
 const WHAT: &str = "looking for locks that are waited for";

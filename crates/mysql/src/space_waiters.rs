@@ -5,8 +5,8 @@ use std::time::Duration;
 use xenon_plan::SqlError;
 
 use crate::MysqlClient;
-use crate::abandoned::kill;
 use crate::link::{Purpose, text, until};
+use crate::process_list::kill;
 
 const WHAT: &str = "waking replication threads that found no disk space";
 

@@ -36,14 +36,15 @@ pub use options::persisted::close_at_start;
 pub use options::safe_start::open_start;
 pub use process::arguments::has_memory_for_appliers;
 pub use process::data_dir::folder_of;
+pub use process::error::StartError;
 pub use process::exit::{ExitRecord, shutdown_had_begun};
 pub use process::find::{hold_all_below, hold_by_folder, works_in_folder};
 pub use process::mysql57::renew_server_id;
-pub use process::start::{StartError, joined, mysqld_version, spawn, user, version_of};
+pub use process::program::{joined, spawn, version_of};
+pub use process::start::user;
 pub use process::watch::{ExitSeen, Mysqld, SeenBy};
 pub use process::{MysqldOptions, find_mysqld};
-pub use quarantine::{
-    Dropped, DroppedTransaction, QuarantineError, QuarantineSummary, keep_tail, kept_bytes, kind_in_words,
-    quarantine_of, read_summary,
-};
-pub use rewind::{REWIND_STEPS, Rewind, RewindError, keep_server_id, rename_server, start_options};
+pub use quarantine::summary::{Dropped, DroppedTransaction, QuarantineSummary, kind_in_words};
+pub use quarantine::{QuarantineError, keep_tail, kept_bytes, quarantine_of, read_summary};
+pub use rewind::identity::{keep_server_id, rename_server};
+pub use rewind::{REWIND_STEPS, Rewind, RewindError, start_options};

@@ -15,7 +15,9 @@
 //! dropped, acknowledged or not, and replicated back. This needs a new `server_id`, because a replica skips its own
 //! events.
 
-use std::fs::{File, OpenOptions};
+pub(crate) mod identity;
+
+use std::fs::OpenOptions;
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -29,17 +31,14 @@ use xenon_plan::LogPaths;
 use crate::logs::files::{beginning, listed};
 use crate::logs::position::{server_uuid_in, trusted_binlog};
 use crate::process::not_running::must_be_dead;
+use crate::rewind::identity::{AUTO_CNF, SERVER_ID, keep_server_id, name_server};
 use crate::{BinlogTail, DiskError};
 
 /// The plan's name in the agent's state directory.
 const FILE: &str = "mysqld.rewind";
 const VERSION: u32 = 1;
-/// The file in the agent's state directory that overrides the configured `server_id`.
-const SERVER_ID: &str = "mysqld.server-id";
 /// Limits the starts with truncating recovery, because MariaDB fails to start on a tail that it cannot truncate.
 const RECOVERIES_MAX: u32 = 2;
-const AUTO_CNF: &str = "auto.cnf";
-const AUTO_CNF_BYTES_MAX: u64 = 64 * 1024;
 /// The offset of the first event's flags, after the magic, time, type, server ID, length and position.
 const FLAGS_AT: u64 = 4 + 4 + 1 + 4 + 4 + 4;
 /// `LOG_EVENT_BINLOG_IN_USE_F`.
@@ -303,12 +302,6 @@ pub fn start_options(meta_dir: &Path) -> Result<Vec<String>, RewindError> {
     Ok(options)
 }
 
-/// Saves the `server_id` for all later starts of MariaDB or MySQL 5.7. After a rewind or rebuild, the server needs a
-/// new ID to replicate its own earlier transactions. Blocking.
-pub fn keep_server_id(meta_dir: &Path, server_id: u32) -> Result<(), RewindError> {
-    replace(&meta_dir.join(SERVER_ID), format!("{server_id}\n").as_bytes(), None)
-}
-
 fn is_mariadb(server_uuid: &Uuid) -> bool {
     mariadb::server_of(server_uuid).is_some()
 }
@@ -328,33 +321,4 @@ fn replace(path: &Path, bytes: &[u8], like: Option<&std::fs::Metadata>) -> Resul
 fn sync_parent(path: &Path) -> Result<(), RewindError> {
     let Some(folder) = path.parent() else { return Ok(()) };
     xenon_host::sync_dir(folder).map_err(io_error("make durable", folder))
-}
-
-/// Gives a stopped server a new `server_uuid`, so that it reuses no GTID (I4). Blocking.
-pub fn rename_server(data_dir: &Path, new_server_uuid: Uuid) -> Result<(), RewindError> {
-    must_be_dead(data_dir)?;
-    name_server(data_dir, new_server_uuid)
-}
-
-fn name_server(data_dir: &Path, server_uuid: Uuid) -> Result<(), RewindError> {
-    let path = data_dir.join(AUTO_CNF);
-    let mut text = String::new();
-    let read = File::open(&path).and_then(|file| file.take(AUTO_CNF_BYTES_MAX).read_to_string(&mut text));
-    read.map_err(io_error("read", &path))?;
-    let is_uuid = |line: &str| {
-        let name = line.split('=').next().unwrap_or_default().trim();
-        name == "server-uuid" || name == "server_uuid"
-    };
-    let renamed: String = text
-        .lines()
-        .map(|line| match is_uuid(line) {
-            true => format!("server-uuid={server_uuid}\n"),
-            false => format!("{line}\n"),
-        })
-        .collect();
-    if renamed == text {
-        return Ok(());
-    }
-    let meta = std::fs::metadata(&path).map_err(io_error("read", &path))?;
-    replace(&path, renamed.as_bytes(), Some(&meta))
 }

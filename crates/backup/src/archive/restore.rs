@@ -12,7 +12,7 @@ use xenon_mysqld::version_of;
 use super::DATA;
 use super::files::{PERFORMANCE_SCHEMA, PIECE_BYTES, digest, fill, list, stop_if_cancelled};
 use super::manifest::hex;
-use crate::scratch::blocking;
+use crate::task::blocking;
 use crate::work_dir::sync_folder;
 use crate::{BackupFile, CopyError, Manifest};
 

@@ -1,12 +1,12 @@
 //! The copy of a backup without CLONE: the stream of a backup tool or of a logical copy, received on the same host.
 
 use std::path::Path;
-use xenon_dialect::{Dialect, ServerVersion};
 
 use tokio::sync::watch;
+use xenon_dialect::{Dialect, ServerVersion};
 
 use super::take::tell;
-use crate::scratch::blocking;
+use crate::task::blocking;
 use crate::{
     BackupPhase, BackupProgress, BackupReceiver, BackupRequest, BackupSender, BackupToolPaths, BackupTools,
     CopyError, CopyPosition, Export, Load, ScratchOptions, ServeRequest, StreamLimits, Tool, WorkFolder,

@@ -7,24 +7,25 @@ use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::check::check_target;
-use super::files::{digest, list, tidy};
-use super::replace::{may_replace, replace};
-use super::{DATA, MANIFEST, MANIFEST_SUM, stream};
-use crate::clone::clone_data;
-use crate::scratch::blocking;
-use crate::work_dir::sync_folder;
-use crate::{
-    BackupDestination, BackupOrigin, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Layout,
-    Manifest, Scratch, ScratchOptions, StreamSettings, WorkFolder, backup_method, check_complete, end_marked,
-    finalize_copy, strip_identity, sync_all,
-};
 use tokio::sync::watch;
 use xenon_dialect::{Dialect, Flavor};
 use xenon_mysql::{MysqlClient, ServerFacts, written_at};
 use xenon_mysqld::MysqldOptions;
 use xenon_plan::SqlError;
 use xenon_plan::rebuild::CopyMethod;
+
+use super::check::check_target;
+use super::files::{digest, list, tidy};
+use super::replace::{may_replace, replace};
+use super::{DATA, MANIFEST, MANIFEST_SUM, stream};
+use crate::clone::clone_data;
+use crate::task::blocking;
+use crate::work_dir::sync_folder;
+use crate::{
+    BackupDestination, BackupOrigin, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Layout,
+    Manifest, Scratch, ScratchOptions, StreamSettings, WorkFolder, backup_method, check_complete, end_marked,
+    finalize_copy, strip_identity, sync_all,
+};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Starting includes applying the copy's redo log.

@@ -14,7 +14,7 @@ use xenon_plan::SqlError;
 
 use super::engine_files::FileKind;
 use super::walk;
-use crate::scratch::blocking;
+use crate::task::blocking;
 use crate::{CopyError, Scratch, ScratchOptions};
 
 const WHAT: &str = "reading the encrypted tables of the copy";

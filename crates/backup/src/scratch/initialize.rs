@@ -7,7 +7,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xenon_mysqld::{Defaults, version_of};
 
-use super::{QUICK, blocking};
+use super::QUICK;
+use crate::task::blocking;
 use crate::{CopyError, Scratch, ScratchOptions, own_like};
 
 /// Options of the node that decide how new tables and their indexes are stored.

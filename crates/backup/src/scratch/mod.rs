@@ -3,6 +3,7 @@
 //! It skips the node's option file: one that names a directory for redo logs or binary logs would make it write into those of the
 //! real server. The few options that decide whether it can read the data at all are passed on one by one.
 
+pub(crate) mod arguments;
 mod initialize;
 
 use std::ffi::OsString;
@@ -12,36 +13,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use xenon_dialect::Dialect;
 use xenon_mysql::{MysqlClient, MysqlClientOptions, Secret, ServerFacts};
-use xenon_mysqld::{
-    Defaults, Mysqld, MysqldOptions, SafeSection, hold_all_below, joined, spawn, user, version_of,
-};
+use xenon_mysqld::{Mysqld, MysqldOptions, SafeSection, hold_all_below, spawn, user};
 
+use crate::scratch::arguments::{common, socket};
+use crate::task::blocking;
 use crate::work_dir::sync_folder;
 use crate::{CopyError, Keyring, WorkFolder};
-
-/// Options that must match the node's own for the data to be readable and for CLONE to work.
-const PASSED_ON: [&str; 12] = [
-    "basedir",
-    "plugin_dir",
-    "lc_messages_dir",
-    "character_sets_dir",
-    "innodb_page_size",
-    "innodb_data_file_path",
-    "innodb_checksum_algorithm",
-    "lower_case_table_names",
-    "character_set_server",
-    "collation_server",
-    "early_plugin_load",
-    "max_allowed_packet",
-];
 
 /// Disables durability for disposable data. CLONE still syncs its copy.
 pub(crate) const QUICK: [&str; 2] = ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF"];
 
-/// Longest path of a socket that the kernel takes, bytes.
-const SOCKET_BYTES_MAX: usize = 107;
 const TRY_INTERVAL: Duration = Duration::from_millis(50);
 const TRY_TIMEOUT: Duration = Duration::from_secs(2);
 const GONE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -240,86 +222,6 @@ async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
     mysqld.gone(GONE_TIMEOUT).await.map_err(|error| CopyError::io("cannot end", &path, error))
 }
 
-fn socket(options: &ScratchOptions) -> Result<PathBuf, CopyError> {
-    let path = options.work.path().join("s");
-    if path.as_os_str().len() > SOCKET_BYTES_MAX {
-        let why = format!(
-            "{} is longer than the {SOCKET_BYTES_MAX} bytes that a socket's name may have; use a shorter path",
-            path.display()
-        );
-        return Err(CopyError::impossible("starting a scratch mysqld", why));
-    }
-    Ok(path)
-}
-
-/// Returns the arguments that all scratch servers share.
-async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, CopyError> {
-    let dialect: Dialect = version_of(&options.mysqld.mysqld).await?;
-    let (mysqld, work) = (options.mysqld.clone(), options.work.path().to_owned());
-    let (passed, user) = blocking(move || {
-        let tmp = work.join("tmp");
-        match std::fs::create_dir(&tmp) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                return Err(CopyError::io("cannot create", &tmp, error));
-            }
-            _ => {}
-        }
-        crate::own_like(&tmp, &work)?;
-        let defaults = Defaults::of(&mysqld).map_err(|source| xenon_mysqld::StartError::DefaultsFile {
-            path: mysqld.defaults_file.clone(),
-            source,
-        })?;
-        let user = match user(&mysqld, &defaults)? {
-            Some(user) => Some(user),
-            None => defaults.value("user").map(str::to_owned),
-        };
-        let keyring = work.join("keyring.cnf");
-        let mut passed = match Keyring::of(&mysqld)?.write_option_file(&keyring)? {
-            true => vec![format!("--defaults-file={}", keyring.display())],
-            false => vec!["--no-defaults".to_owned()],
-        };
-        passed.extend(defaults.arguments(&PASSED_ON));
-        if dialect.is_mysql57() {
-            passed.extend(defaults.arguments(&["innodb_undo_tablespaces"]));
-        }
-        if dialect.is_mariadb() {
-            passed.extend(mariadb_arguments(&defaults));
-        }
-        Ok((passed, user))
-    })
-    .await?;
-    let work = options.work.path();
-    let mut arguments = passed.into_iter().map(OsString::from).collect::<Vec<_>>();
-    arguments.push(joined("--datadir=", data));
-    arguments.push(joined("--socket=", &socket(options)?));
-    arguments.push(joined("--pid-file=", &work.join("scratch.pid")));
-    arguments.push(joined("--log-error=", &work.join("scratch.err")));
-    arguments.push(joined("--tmpdir=", &work.join("tmp")));
-    arguments.push(format!("--innodb-buffer-pool-size={}M", options.buffer_pool_mib).into());
-    arguments.push(format!("{}=ON", dialect.keywords().skip_start_option).into());
-    arguments.extend(
-        [
-            "--skip-networking",
-            "--loose-innodb-redo-log-capacity=32M",
-            "--loose-mysqlx=OFF",
-            "--skip-log-bin",
-            // MariaDB has none of the three: its GTIDs are always on, and it persists nothing.
-            "--loose-gtid-mode=ON",
-            "--loose-enforce-gtid-consistency=ON",
-            "--loose-persisted-globals-load=OFF",
-            "--event-scheduler=OFF",
-            "--max-connections=20",
-            // Generated keys would otherwise end up in the copy.
-            "--loose-auto-generate-certs=OFF",
-            "--loose-sha256-password-auto-generate-rsa-keys=OFF",
-            "--loose-caching-sha2-password-auto-generate-rsa-keys=OFF",
-        ]
-        .map(OsString::from),
-    );
-    arguments.extend(user.map(|user| format!("--user={user}").into()));
-    Ok(arguments)
-}
-
 fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyError> {
     let work = options.work.path();
     let path = work.join("scratch.out");
@@ -338,28 +240,4 @@ fn too_slow(what: &str, after: Duration) -> CopyError {
         state: "it is not finished",
         after_ms: u64::try_from(after.as_millis()).unwrap_or(u64::MAX),
     }
-}
-
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, CopyError> + Send + 'static,
-) -> Result<T, CopyError> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(outcome) => outcome,
-        Err(error) => Err(CopyError::io("cannot work on", Path::new("files"), io::Error::other(error))),
-    }
-}
-
-/// Options without which MariaDB cannot read the data, or would rewrite it.
-const MARIADB_OPTIONS: [&str; 2] = ["innodb_log_file_size", "innodb_undo_tablespaces"];
-
-/// Part of the name of every encryption key plugin.
-const KEY_MANAGEMENT: &str = "key_management";
-
-/// Returns the additional arguments for MariaDB. `--skip-ssl` avoids generating a certificate at each start.
-fn mariadb_arguments(defaults: &Defaults) -> Vec<String> {
-    let mut arguments = defaults.arguments(&MARIADB_OPTIONS);
-    let plugins = defaults.arguments(&["plugin_load", "plugin_load_add"]);
-    arguments.extend(plugins.into_iter().filter(|argument| argument.contains(KEY_MANAGEMENT)));
-    arguments.push("--skip-ssl".to_owned());
-    arguments
 }

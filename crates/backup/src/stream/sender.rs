@@ -13,7 +13,7 @@ use xenon_mysql::link::{Purpose, until};
 
 use super::child::{Running, Start, option};
 use super::option_file::OptionFile;
-use crate::scratch::blocking;
+use crate::task::blocking;
 use crate::{BackupTools, StreamError, StreamLimits, Tool, WorkFolder, end_marked};
 
 const PIECE: usize = 64 << 10;

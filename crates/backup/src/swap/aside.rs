@@ -4,7 +4,8 @@ use std::io;
 use std::path::PathBuf;
 
 use super::engine::STAGED;
-use super::{rename, step};
+use super::step;
+use super::steps::rename;
 use crate::data_dir::layout::log_folder;
 use crate::work_dir::sync_folder;
 use crate::{CopyError, Layout, Swap, SwapState};

@@ -7,7 +7,8 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use super::{ALL_ASIDE, all_entries, make, make_like, mark, remove_empty, rename, unmark};
+use super::ALL_ASIDE;
+use super::steps::{all_entries, make, make_like, mark, remove_empty, rename, unmark};
 use crate::data_dir::engine_files::EngineFiles;
 use crate::data_dir::layout::OLD;
 use crate::work_dir::sync_folder;

@@ -11,9 +11,9 @@ use xenon_gtid::GtidSet;
 use xenon_plan::SqlError;
 
 use super::{Control, ReadOnlyOutcome};
-use crate::abandoned::sessions;
 use crate::link::{Rows, text, until};
 use crate::mariadb;
+use crate::process_list::sessions;
 
 const WHAT: &str = "closing writes for a switchover";
 const POLL_INTERVAL: Duration = Duration::from_millis(2);

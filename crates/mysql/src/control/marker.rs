@@ -6,7 +6,7 @@ use xenon_gtid::Uuid;
 use xenon_plan::SqlError;
 
 use super::Control;
-use super::release::write_empty;
+use super::empty_transactions::write_empty;
 use crate::link::{text, until};
 use crate::literal::quoted;
 

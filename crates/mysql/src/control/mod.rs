@@ -2,12 +2,12 @@
 
 mod account;
 mod channels;
+mod empty_transactions;
 mod handover;
 mod marker;
 mod password;
 mod plugins;
 mod read_only;
-mod release;
 mod repair;
 mod replication;
 mod rescue;

@@ -50,9 +50,7 @@ impl Control {
             Err(error) => Err(error),
         }
     }
-}
 
-impl Control {
     /// Loads the clone plugin on a server that the agent did not start. Returns false if it was already loaded.
     pub async fn load_clone_plugin(&mut self, deadline: Duration) -> Result<bool, SqlError> {
         let what = "loading the clone plugin";

@@ -6,8 +6,8 @@ use tokio::time::Instant;
 use xenon_plan::SqlError;
 
 use super::Control;
-use crate::abandoned::{Owners, kill, sessions};
 use crate::link::{Link, text, until};
+use crate::process_list::{Owners, kill, sessions};
 
 /// The outcome of ending the clients' sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

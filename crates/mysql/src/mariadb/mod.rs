@@ -3,26 +3,26 @@
 //! | MySQL | MariaDB |
 //! |---|---|
 //! | GTID sets, by `server_uuid` | the last number of each server in a domain ([`xenon_gtid::mariadb`]) |
-//! | `server_uuid` tells data directories apart | a mark of the agent's ([`folder`]) |
-//! | the marker is a GTID of its own | the term stands in the numbers |
+//! | `server_uuid` tells data directories apart | a random ID that the agent writes ([`data_dir_id`]) |
+//! | the marker is a GTID of its own | the sequence number encodes the term |
 //! | relay logs survive a change of source | they are applied first |
 //! | `super_read_only` | `read_only` alone |
 //! | `offline_mode` | an `init_connect` that fails |
 //! | `performance_schema` | the process list, and the server's files ([`locks`], [`log_readers`]) |
-//! | a copy's data says which transactions it has | it says the last one ([`copies`]) |
+//! | a copy's data says which transactions it has | it says the last one ([`copy_position`]) |
 
 mod account;
 mod cache;
-pub(crate) mod copies;
+pub(crate) mod copy_position;
+mod data_dir_id;
 pub(crate) mod definers;
-mod folder;
-mod forget;
 pub(crate) mod locks;
 pub(crate) mod log_readers;
 mod observe;
 mod offline;
 mod relay_logs;
 mod replication;
+mod reset_binlog;
 mod resume;
 mod writes;
 

@@ -12,9 +12,9 @@ use xenon_mysqld::is_applied;
 use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication, ServerState};
 
-use super::forget::noted;
 use super::offline::is_offline;
 use super::relay_logs::{Backlog, GAP_ERROR, ScanFor, backlog};
+use super::reset_binlog::noted;
 use crate::control::XaRecovery;
 use crate::lag;
 use crate::link::{Link, Rows, named, text};
@@ -70,7 +70,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         None => None,
     };
     if link.folder.is_none_or(|mark| mark == Uuid::default()) {
-        link.folder = Some(super::folder::mark(&data_dir).await?);
+        link.folder = Some(super::data_dir_id::mark(&data_dir).await?);
     }
     let mut state = ServerState {
         folder: link.folder,

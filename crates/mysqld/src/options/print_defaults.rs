@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use crate::process::start::{ANSWER_TIMEOUT, NOT_INHERITED, joined};
+use crate::process::program::{ANSWER_TIMEOUT, NOT_INHERITED, joined};
 
 pub(crate) const PRINT_DEFAULTS: &str = "--print-defaults";
 const POLL_INTERVAL: Duration = Duration::from_millis(2);

@@ -3,11 +3,13 @@
 pub(crate) mod arguments;
 mod capabilities;
 pub(crate) mod data_dir;
+pub(crate) mod error;
 pub(crate) mod exit;
 pub(crate) mod find;
 mod mariadb;
 pub(crate) mod mysql57;
 pub(crate) mod not_running;
+pub(crate) mod program;
 mod record;
 pub(crate) mod start;
 mod thread;

@@ -1,8 +1,9 @@
 //! The arguments and the `server_id` of a MySQL 5.7 server that the agent starts.
 
-use super::start::version_of;
-use crate::{Defaults, MysqldOptions, RewindError, keep_server_id};
 use xenon_dialect::Dialect;
+
+use super::program::version_of;
+use crate::{Defaults, MysqldOptions, RewindError, keep_server_id};
 
 /// Generated IDs stay above those that operators choose.
 const SERVER_ID_MIN: u32 = 1 << 31;

@@ -5,17 +5,12 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
 
-use rustix::process::Pid;
-use tokio::process::{Child, Command};
-use tokio::sync::watch;
-use xenon_dialect::{Dialect, Flavor, ServerVersion};
-use xenon_plan::SqlError;
+use xenon_dialect::{Dialect, Flavor};
 
 use super::arguments::{applier_workers, dependency_tracking, forced_arguments, same_server_id_argument};
-use super::capabilities::without_capabilities;
+use super::error::StartError;
+use super::program::{built_in_data_dir, joined, spawn, version_of};
 use super::record::ProcessRecord;
 use super::{mariadb, mysql57};
 use crate::mount_record::{is_hidden_by_disk, noted_folder};
@@ -25,75 +20,6 @@ use crate::{Defaults, Mysqld, MysqldOptions, RewindError, start_options};
 
 /// A larger `mysqld.out` is rotated at the next start.
 const OUT_BYTES: u64 = 16 * 1024 * 1024;
-
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Environment variables that would make mysqld assume a monitoring parent, notify systemd on the agent's behalf, or
-/// read other option files.
-pub(crate) const NOT_INHERITED: [&str; 10] = [
-    "MYSQLD_PARENT_PID",
-    "NOTIFY_SOCKET",
-    "LISTEN_PID",
-    "LISTEN_FDS",
-    "WATCHDOG_PID",
-    "WATCHDOG_USEC",
-    "MYSQL_HOME",
-    "MYSQL_GROUP_SUFFIX",
-    "MARIADB_HOME",
-    "MARIADB_GROUP_SUFFIX",
-];
-
-/// The resolver timeout, unless the environment sets one. mysqld resolves client and source names, so with the default
-/// an unresponsive name server delays a failover by ten seconds (seen on 9.7.4).
-const NAMES: (&str, &str) = ("RES_OPTIONS", "timeout:1 attempts:2");
-
-/// Why mysqld was not started.
-#[derive(Debug, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages describe the fields")]
-pub enum StartError {
-    /// The program cannot be run.
-    #[error("cannot run {program}: {source}; check mysql.basedir")]
-    Program { program: PathBuf, source: io::Error },
-    /// The program's version is unsupported or unrecognized.
-    #[error("{program}: {source}")]
-    Version { program: PathBuf, source: SqlError },
-    /// The option file cannot be read.
-    #[error("cannot read {path}: {source}; check mysql.defaults-file")]
-    DefaultsFile { path: PathBuf, source: io::Error },
-    /// The agent runs as root, and no user is configured for mysqld.
-    #[error(
-        "mysqld refuses to run as root; put user=mysql into [mysqld] of {path}, or name a datadir there that its \
-         user owns"
-    )]
-    NoUser { path: PathBuf },
-    /// The data directory is empty or missing.
-    #[error("the data folder {data_dir} holds no data; bring it back, mount its disk, or rebuild this node")]
-    NoData { data_dir: PathBuf },
-    /// The disk of the data directory is not mounted, and below it lies the data of another server.
-    #[error(
-        "the data folder {data_dir} holds another server's data, since the disk that was mounted at {mounted_at} is \
-         missing; mount it"
-    )]
-    NotMounted { data_dir: PathBuf, mounted_at: PathBuf },
-    /// Persisted variables cannot be read or corrected, so the server might start writable.
-    #[error(
-        "mysqld is not started, since it might start writable: {path}: {why}; correct the file, or move it away and \
-         repeat the SET PERSIST statements"
-    )]
-    Persisted { path: PathBuf, why: String },
-    /// The `init_file` would make the server writable.
-    #[error("mysqld is not started, since its init_file {path} switches read_only off; remove that from it")]
-    InitFile { path: PathBuf },
-    /// The agent's saved `server_id` or rewind plan cannot be read.
-    #[error("mysqld is not started, since its server_id may have changed: {0}")]
-    Noted(#[from] RewindError),
-    /// A mysqld is already running.
-    #[error("mysqld runs already, as process {pid}")]
-    Running { pid: i32 },
-    /// The output file cannot be opened.
-    #[error("cannot write {path}: {source}")]
-    Output { path: PathBuf, source: io::Error },
-}
 
 /// The options and open files that a start needs.
 struct Prepared {
@@ -220,88 +146,11 @@ fn opens(text: &str) -> bool {
     joined.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '=')).any(is_off)
 }
 
-/// The program's default data directory.
-async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartError> {
-    let said = program_output(program, &["--no-defaults", "--verbose", "--help"]).await?;
-    let line = said.lines().find_map(|line| line.strip_prefix("datadir "));
-    let none = || StartError::Program {
-        program: program.to_owned(),
-        source: io::Error::other("it names no data folder; set datadir in its option file"),
-    };
-    line.map(|folder| PathBuf::from(folder.trim())).ok_or_else(none)
-}
-
 /// Checks for the system tables, without which the server exits with a misleading error. Returns true if the directory
 /// is inaccessible.
 pub(super) fn holds_data(data_dir: &Path) -> bool {
     let is_there = |name: &str| data_dir.join(name).try_exists().unwrap_or(true);
     is_there("mysql.ibd") || is_there("mysql")
-}
-
-/// Spawns the program. A task on the current runtime reaps it.
-pub fn spawn(
-    program: &Path,
-    arguments: &[OsString],
-    out: File,
-    err: File,
-    log: (PathBuf, u64),
-    safe: &SafeSection,
-) -> Result<Mysqld, StartError> {
-    let program_error = |source| StartError::Program { program: program.to_owned(), source };
-    let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).stdout(out).stderr(err).process_group(0).kill_on_drop(false);
-    NOT_INHERITED.iter().for_each(|name| {
-        command.env_remove(name);
-    });
-    if std::env::var_os(NAMES.0).is_none() {
-        command.env(NAMES.0, NAMES.1);
-    }
-    command.envs(safe.environment());
-    let child = without_capabilities(move || command.spawn()).map_err(program_error)?;
-    let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-    let Some(pid) = pid else {
-        return Err(program_error(io::Error::other("it exited immediately")));
-    };
-    // Open the pidfd before reaping begins, so that the PID cannot have been reused.
-    let mut mysqld = Mysqld::hold(pid).map_err(program_error)?;
-    safe.apply(pid);
-    mysqld.reaped = Some(reap(child));
-    mysqld.log = Some(log);
-    Ok(mysqld)
-}
-
-/// The version that a mysqld program reports.
-pub async fn mysqld_version(program: &Path) -> Result<ServerVersion, StartError> {
-    version_of(program).await.map(|dialect| dialect.version)
-}
-
-pub async fn version_of(program: &Path) -> Result<Dialect, StartError> {
-    let text = program_output(program, &["--no-defaults", "--version"]).await?;
-    // "…/mysqld  Ver 9.7.4-1 for Linux on x86_64 ((Debian))", "mariadbd  Ver 10.11.14-MariaDB-log for Linux …"
-    let version = text.split_once("Ver ").map(|(_, rest)| rest).unwrap_or_default();
-    let version = version.split_ascii_whitespace().next().unwrap_or_default();
-    Dialect::of(version)
-        .map_err(|source| StartError::Version { program: program.to_owned(), source: source.into() })
-}
-
-/// Runs the program and returns its standard output. Empty output is an error.
-async fn program_output(program: &Path, arguments: &[&str]) -> Result<String, StartError> {
-    let program_error = |source| StartError::Program { program: program.to_owned(), source };
-    let asked = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
-    let output = match tokio::time::timeout(ANSWER_TIMEOUT, asked).await {
-        Ok(output) => output.map_err(program_error)?,
-        Err(_) => {
-            let what = format!("{} does not answer", arguments.join(" "));
-            return Err(program_error(io::Error::new(io::ErrorKind::TimedOut, what)));
-        }
-    };
-    let text = String::from_utf8_lossy(&output.stdout);
-    if text.trim().is_empty() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        let said = said.lines().next().unwrap_or("it prints nothing").to_owned();
-        return Err(program_error(io::Error::other(said)));
-    }
-    Ok(text.into_owned())
 }
 
 async fn prepare(options: &MysqldOptions) -> Result<Prepared, StartError> {
@@ -352,18 +201,6 @@ fn open_output(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
-/// Reaps the child whenever it ends, so that no zombie keeps its successor from starting.
-fn reap(mut child: Child) -> watch::Receiver<Option<ExitStatus>> {
-    let (tell, reaped) = watch::channel(None);
-    tokio::spawn(async move {
-        match child.wait().await {
-            Ok(status) => drop(tell.send(Some(status))),
-            Err(error) => tracing::warn!(%error, "cannot reap mysqld"),
-        }
-    });
-    reaped
-}
-
 /// Records the process identity. A failure (a full disk) is not fatal, because the server can report its PID file.
 async fn note(options: &MysqldOptions, mysqld: &Mysqld) {
     let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
@@ -372,12 +209,6 @@ async fn note(options: &MysqldOptions, mysqld: &Mysqld) {
     if let Err(error) = saved.unwrap_or_else(|e| Err(io::Error::other(e))) {
         tracing::warn!(%error, path = %options.record_path().display(), "cannot record the process ID of mysqld");
     }
-}
-
-pub fn joined(prefix: &str, path: &Path) -> OsString {
-    let mut argument = OsString::from(prefix);
-    argument.push(path);
-    argument
 }
 
 #[cfg(test)]

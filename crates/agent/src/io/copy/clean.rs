@@ -1,9 +1,9 @@
 //! W3, W4: cleanup after a successful rebuild. Quarantines transactions that only the old data has, then removes it.
 
-use super::{CopyRequest, blocking, work};
+use super::{CopyRequest, blocking};
 use std::path::PathBuf;
 use std::time::Duration;
-use xenon_backup::{OldData, Swap};
+use xenon_backup::{OldData, Swap, rebuild_dir};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::DiskLimits;
 
@@ -26,7 +26,7 @@ pub(crate) struct Dropped {
 
 /// Removes the work directory, and the old data unless it must be kept. Returns a message about anything kept.
 pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String> {
-    work::remove(&order.mysqld).await?;
+    rebuild_dir::remove(&order.mysqld).await.map_err(|error| error.to_string())?;
     let Some(swap) = order.places.swap.clone() else { return Ok(None) };
     let of = swap.clone();
     let aside = blocking(move || {

@@ -1,8 +1,8 @@
 //! W4: disk checks for a rebuild: permissions, free space, and which disk holds the data.
 
-use super::{CopyPaths, blocking, work};
+use super::{CopyPaths, blocking};
 use std::path::Path;
-use xenon_backup::{CopyError, Layout};
+use xenon_backup::{CopyError, Layout, rebuild_dir};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::MysqldOptions;
 use xenon_node::DiskSpace;
@@ -26,7 +26,7 @@ pub(crate) async fn room(options: &MysqldOptions) -> Result<DiskSpace, String> {
         let layout = Layout::of(&options)?;
         let beside = layout.beside().to_owned();
         layout.check_writable()?;
-        work::check_name(&layout)?;
+        rebuild_dir::check_name(&layout)?;
         let space = rustix::fs::statvfs(&beside).map_err(|error| CopyError::Io {
             doing: "cannot read the free space at",
             path: beside.clone(),
@@ -91,9 +91,9 @@ mod tests {
         let kept = [room(&one).await.expect("room").kept, room(&two).await.expect("room").kept];
         assert_eq!((kept, work_folders(beside)), ([1, 2], 0));
         for node in [&one, &two] {
-            work::open_empty(node).await.expect("opened");
+            rebuild_dir::open_empty(node).await.expect("opened");
         }
-        work::remove(&one).await.expect("removed");
+        rebuild_dir::remove(&one).await.expect("removed");
         assert_eq!(work_folders(beside), 1, "the other's copy is left alone");
     }
 
@@ -106,11 +106,11 @@ mod tests {
         let shared = beside.join(".xenon-rebuild");
         std::fs::create_dir_all(shared.join("data")).expect("create");
         std::fs::write(shared.join("made-by-xenon"), "").expect("write");
-        work::open_empty(&one).await.expect("opened");
-        work::remove(&one).await.expect("removed");
+        rebuild_dir::open_empty(&one).await.expect("opened");
+        rebuild_dir::remove(&one).await.expect("removed");
         assert!(shared.join("data").exists(), "it may be the other's");
         std::fs::remove_dir_all(beside.join("mysql2")).expect("remove");
-        work::open_empty(&one).await.expect("opened");
+        rebuild_dir::open_empty(&one).await.expect("opened");
         assert!(!shared.exists());
     }
 }

@@ -5,7 +5,6 @@ mod compare;
 mod disk_space;
 mod logical;
 mod stream;
-mod work;
 
 pub(crate) use clean::{Dropped, clean};
 pub(crate) use compare::{CompareRequest, compare, serve_checksums};
@@ -21,7 +20,8 @@ use tokio::sync::{mpsc, watch};
 use xenon_api::JobPhase;
 use xenon_backup::{
     BackupPhase, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, ExternalFiles, Layout,
-    Scratch, ScratchOptions, Swap, SwapState, clone_data, physical_copy_obstacle, while_kept_down,
+    Scratch, ScratchOptions, Swap, SwapState, clone_data, physical_copy_obstacle, rebuild_dir,
+    while_kept_down,
 };
 use xenon_gtid::GtidSet;
 use xenon_mysql::{MysqlClient, PeerTls, Secret};
@@ -93,15 +93,6 @@ async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Returns the directory whose owner and mode the copy inherits: the data directory (with `true`), or its parent if the
-/// data directory is missing.
-fn ownership_source(layout: &Layout) -> (PathBuf, bool) {
-    match layout.data.exists() {
-        true => (layout.data.clone(), true),
-        false => (layout.data.parent().unwrap_or(Path::new("/")).to_owned(), false),
-    }
-}
-
 pub(crate) async fn on_disk(places: &CopyPaths) -> OnDisk {
     let Some(swap) = places.swap.clone() else { return OnDisk::Unknown };
     let state = tokio::task::spawn_blocking(move || swap.state()).await;
@@ -119,7 +110,7 @@ pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &ProgressSender) 
     if let Some(stream) = &order.stream {
         return stream::copy(order, stream, tell).await;
     }
-    let (layout, work) = work::open_empty(&order.mysqld).await?;
+    let (layout, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(|error| error.to_string())?;
     let to = work.path().join(COPY_DIR);
     if own && !layout.inside {
         return clone(order, &order.mysql_client, to, tell).await;
@@ -203,8 +194,8 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &ProgressSender) -> Result
     let tell = tell.clone();
     blocking(move || {
         let layout = Layout::of(&options)?;
-        let (like, had_data) = ownership_source(&layout);
-        let copy = work::open(&layout)?.path().join(COPY_DIR);
+        let (like, had_data) = rebuild_dir::ownership_source(&layout);
+        let copy = rebuild_dir::open(&layout)?.path().join(COPY_DIR);
         xenon_backup::check_complete(&copy)?;
         xenon_backup::strip_identity(&copy)?;
         xenon_backup::keep_settings(&layout.data, &copy)?;
@@ -236,7 +227,7 @@ async fn check_keys(options: &MysqldOptions) -> Result<(), String> {
     let mysqld = options.clone();
     let (scratch, copy) = blocking(move || {
         let layout = Layout::of(&mysqld)?;
-        let work = work::open(&layout)?;
+        let work = rebuild_dir::open(&layout)?;
         let copy = work.path().join(COPY_DIR);
         if layout.data.exists() {
             xenon_backup::own_like(&copy, &layout.data)?;
@@ -300,7 +291,7 @@ pub(crate) async fn abort_copy(order: &CopyRequest) -> Result<(), String> {
     if let Err(error) = order.mysql_client.kill_abandoned(KILL_TIMEOUT).await {
         tracing::debug!(%error, "the copy statement keeps running until mysqld stops or the agent next changes the server");
     }
-    work::remove(&order.mysqld).await
+    rebuild_dir::remove(&order.mysqld).await.map_err(|error| error.to_string())
 }
 
 /// Returns the size of a data directory without its logs.
@@ -415,7 +406,7 @@ pub(crate) async fn copy_backup(
     backup: &Path,
     tell: &ProgressSender,
 ) -> Result<(), String> {
-    let (_, work) = work::open_empty(&order.mysqld).await?;
+    let (_, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(|error| error.to_string())?;
     let manifest = xenon_backup::read_backup(backup).await.map_err(|error| error.to_string())?;
     let (to, total) = (work.path().join(COPY_DIR), manifest.bytes);
     // Dropping this future drops the sender, which cancels the copy.

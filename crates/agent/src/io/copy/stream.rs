@@ -1,9 +1,6 @@
 //! W4: sends and receives a backup tool's output over the channel between agents, without SSH.
 
-use super::{
-    COPY_DIR, CopyRequest, ProgressSender, QUERY_TIMEOUT, SCRATCH_MIB, blocking, logical, ownership_source,
-    work,
-};
+use super::{COPY_DIR, CopyRequest, ProgressSender, QUERY_TIMEOUT, SCRATCH_MIB, blocking, logical};
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -14,6 +11,7 @@ use xenon_api::{
 use xenon_backup::{
     BackupReceiver, BackupSender, BackupToolPaths, BackupTools, CopyPosition, Layout, ScratchOptions,
     StreamLimits, Tool, WorkFolder, find_backup_tools, logical_copy_obstacle, physical_copy_obstacle,
+    rebuild_dir,
 };
 use xenon_channel::{Bytes, Client, Inflow, Outflow, StreamBounds};
 use xenon_election::NodeId;
@@ -116,7 +114,7 @@ pub(super) async fn copy(
     stream: &StreamCopyRequest,
     tell: &ProgressSender,
 ) -> Result<(), String> {
-    let (_, work) = work::open_empty(&order.mysqld).await?;
+    let (_, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(|error| error.to_string())?;
     let limits = StreamLimits::default();
     let copying = Box::pin(async {
         let Some(tool) = tool_of(stream.method) else {
@@ -132,11 +130,11 @@ pub(super) async fn copy(
     };
     if copied.is_err() {
         // A failure here must not hide the first one: the next try removes leftovers first.
-        if let Err(error) = work::end(&work).await {
+        if let Err(error) = rebuild_dir::kill_processes(&work).await {
             tracing::warn!(%error, "programs of a failed copy are still running");
         }
-        if let Err(error) = work::clear(&work).await {
-            tracing::warn!(error, "an incomplete copy could not be removed");
+        if let Err(error) = rebuild_dir::clear(&work).await {
+            tracing::warn!(%error, "an incomplete copy could not be removed");
         }
     }
     copied
@@ -217,8 +215,8 @@ pub(super) async fn finalize_copy(
     let (options, method) = (order.mysqld.clone(), stream.method);
     let (work, copy, position) = blocking(move || {
         let layout = Layout::of(&options)?;
-        let (like, had_data) = ownership_source(&layout);
-        let work = work::open(&layout)?;
+        let (like, had_data) = rebuild_dir::ownership_source(&layout);
+        let work = rebuild_dir::open(&layout)?;
         let copy = work.path().join(COPY_DIR);
         let position = match method {
             CopyMethod::Logical => Ok(CopyPosition::of_logical_copy(&copy)),

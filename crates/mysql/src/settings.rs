@@ -1,19 +1,14 @@
-//! Queries of doctor: the settings of this host's server, and whether the replication account can log in to the
-//! others.
+//! Queries a server's settings, grants and threads for diagnostics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::Instant;
 use xenon_dialect::Dialect;
-use xenon_gtid::Uuid;
 use xenon_plan::SqlError;
-use xenon_plan::observation::{ReceiverState, Replication};
 
-use crate::greeting::Greeting;
-use crate::link::{Link, Login, Over, Purpose, Rows, text, until};
-use crate::observe::{FILTERS, leaves_out, replication_of};
-use crate::{MysqlClient, MysqlClientOptions, PeerTls, Secret};
+use crate::MysqlClient;
+use crate::link::{Purpose, Rows, text, until};
+use crate::observe::{FILTERS, leaves_out};
 
 const WHAT: &str = "checking mysqld's settings";
 const THREADS: usize = 4096;
@@ -145,38 +140,7 @@ fn thread_of(row: &mysql_async::Row) -> Option<ServerThread> {
     Some(ServerThread { os_id: of(0)?.parse().ok()?, name: of(1)?, session: session.join(", ") })
 }
 
-/// Logs in to a server over TCP and returns the account's GRANT statements.
-pub async fn rights_at(
-    host: &str,
-    port: u16,
-    user: &str,
-    password: &Secret,
-    tls: &PeerTls,
-    deadline: Duration,
-) -> Result<Vec<String>, SqlError> {
-    let until = until(deadline);
-    let mut link = log_in(host, port, user, password, tls, until).await?;
-    let sets = link.ask("reading the account's privileges", "SHOW GRANTS", until).await?;
-    Ok(grants_of(sets.first()))
-}
-
-/// Logs in to a server as a replica does, and returns whether the server counts the session as encrypted.
-pub async fn is_encrypted_at(
-    host: &str,
-    port: u16,
-    user: &str,
-    password: &Secret,
-    tls: &PeerTls,
-    deadline: Duration,
-) -> Result<bool, SqlError> {
-    let until = until(deadline);
-    let mut link = log_in(host, port, user, password, tls, until).await?;
-    let sets =
-        link.ask("asking for the session's cipher", "SHOW SESSION STATUS LIKE 'Ssl_cipher'", until).await?;
-    Ok(sets.iter().flatten().filter_map(|row| text(row, 1)).any(|cipher| !cipher.is_empty()))
-}
-
-fn grants_of(rows: Option<&Rows>) -> Vec<String> {
+pub(crate) fn grants_of(rows: Option<&Rows>) -> Vec<String> {
     rows.into_iter().flatten().filter_map(|row| Some(without_hash(text(row, 0)?))).collect()
 }
 
@@ -185,66 +149,6 @@ fn without_hash(grant: String) -> String {
     let Some((before, behind)) = grant.split_once(" IDENTIFIED ") else { return grant };
     let option = " WITH GRANT OPTION";
     format!("{before}{}", if behind.ends_with(option) { option } else { "" })
-}
-
-/// Returns the `server_uuid` of a remote server's source, or `None` unless both replication threads run. The account
-/// needs REPLICATION CLIENT.
-pub async fn source_at(
-    host: &str,
-    port: u16,
-    user: &str,
-    password: &Secret,
-    tls: &PeerTls,
-    deadline: Duration,
-) -> Result<Option<Uuid>, SqlError> {
-    let until = until(deadline);
-    let mut link = log_in(host, port, user, password, tls, until).await?;
-    let sql = format!("SHOW {} STATUS FOR CHANNEL ''", link.dialect().keywords().replica);
-    let sets = link.ask("asking a server for its source", sql, until).await?;
-    let replication = sets.first().and_then(|rows| rows.first()).map(replication_of).transpose()?.flatten();
-    let runs = |it: &Replication| it.receiver == ReceiverState::Running && it.applier_running;
-    Ok(replication.filter(runs).and_then(|replication| replication.source_uuid))
-}
-
-pub async fn log_in(
-    host: &str,
-    port: u16,
-    user: &str,
-    password: &Secret,
-    tls: &PeerTls,
-    until: Instant,
-) -> Result<Link, SqlError> {
-    let options = MysqlClientOptions {
-        host: host.to_owned(),
-        port,
-        socket: None,
-        user: user.to_owned(),
-        password: password.clone(),
-        connect_deadline: until.saturating_duration_since(Instant::now()),
-    };
-    let mysql_client = MysqlClient::new(options.clone());
-    let over = tls.over();
-    let mut login = Login { user: user.to_owned(), password: password.clone(), over };
-    let opened = Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await;
-    let may_be_tls_failure = matches!(
-        opened,
-        Err(SqlError::Unsupported { .. } | SqlError::Unreachable { .. } | SqlError::Lost { .. })
-    );
-    if !may_be_tls_failure || !matches!(tls, PeerTls::Preferred | PeerTls::Unverified) {
-        return opened;
-    }
-    let replica_would_connect = |greeting: Greeting| match greeting.offers_tls {
-        true => greeting.dialect.may_use_yassl(),
-        // A MariaDB replica falls back to clear text by itself.
-        false => greeting.dialect.is_mariadb() || greeting.dialect.is_mysql57() && *tls == PeerTls::Preferred,
-    };
-    let greeting = Greeting::read(host, port, until.saturating_duration_since(Instant::now())).await;
-    if !greeting.is_some_and(replica_would_connect) {
-        return opened;
-    }
-    // These logins read no rows of applications, and the password is not sent in clear text.
-    login.over = Over::PlainTcp;
-    Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await
 }
 
 #[cfg(test)]

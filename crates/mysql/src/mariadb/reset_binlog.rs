@@ -15,10 +15,10 @@ use xenon_plan::SqlError;
 
 use super::copies;
 use super::observe::Applied;
-use crate::abandoned::kill;
 use crate::control::Control;
 use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
+use crate::process_list::kill;
 
 const NOTE: &str = "xenon-binlog-state";
 const NOTE_MAX: u64 = 1 << 20;
@@ -58,7 +58,7 @@ impl Control {
             resume_position(&position.from_source, &kept).iter().map(ToString::to_string).collect();
         let sql = format!(
             "RESET MASTER; SET GLOBAL gtid_binlog_state = {}; UNLOCK TABLES; SET GLOBAL gtid_slave_pos = {}",
-            copies::state(&kept),
+            copy_position::state(&kept),
             quoted(&last.join(",")),
         );
         let reset = link.run(what, sql, until).await;
@@ -76,7 +76,8 @@ impl Control {
         if kept.is_empty() {
             return Ok(());
         }
-        link.run(what, format!("SET GLOBAL gtid_binlog_state = {}", copies::state(&kept)), until).await?;
+        link.run(what, format!("SET GLOBAL gtid_binlog_state = {}", copy_position::state(&kept)), until)
+            .await?;
         remove(&position.data_dir).await;
         Ok(())
     }

@@ -10,7 +10,7 @@ use xenon_plan::readers::{LogSession, Reader};
 
 use crate::MysqlClient;
 use crate::link::{Purpose, named, text, until};
-use crate::literal::quoted;
+use crate::literal::{identifier, quoted};
 use crate::mariadb::log_readers;
 use crate::mariadb::log_readers::LogReader;
 
@@ -128,8 +128,4 @@ fn session_of(reader: LogReader) -> LogSession {
 fn log_session_of(row: &Row) -> Option<LogSession> {
     let reader = Reader { user: text(row, 0)?, host: text(row, 1).unwrap_or_default() };
     Some(LogSession { reader, server_uuid: text(row, 2).and_then(|uuid| uuid.parse().ok()) })
-}
-
-fn identifier(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }

@@ -9,7 +9,7 @@ use xenon_gtid::Uuid;
 use xenon_host::replace_file;
 use xenon_plan::SqlError;
 
-use super::forget::on_disk;
+use super::reset_binlog::on_disk;
 
 const MARK: &str = "xenon-folder-id";
 const MARK_MAX: u64 = 64;

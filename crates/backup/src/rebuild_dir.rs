@@ -1,8 +1,11 @@
 //! W4: manages a rebuild's work directory, and removes the leftovers of failed copies and interrupted deletions.
 
-use super::{blocking, ownership_source};
-use xenon_backup::{CopyError, Layout, Scratch, WorkFolder, end_marked};
+use std::path::{Path, PathBuf};
+
 use xenon_mysqld::MysqldOptions;
+
+use crate::task::blocking;
+use crate::{CopyError, Layout, Scratch, WorkFolder, end_marked};
 
 /// Part of the work directory's name.
 const WORK: &str = "xenon-rebuild";
@@ -10,17 +13,17 @@ const WORK: &str = "xenon-rebuild";
 const SHARED: &str = ".xenon-rebuild";
 
 /// Creates the work directory or opens the existing one. Blocking.
-pub(super) fn open(layout: &Layout) -> Result<WorkFolder, CopyError> {
+pub fn open(layout: &Layout) -> Result<WorkFolder, CopyError> {
     WorkFolder::open(layout.beside(), &layout.own_name(WORK), &ownership_source(layout).0)
 }
 
 /// Checks that no unrelated file has the work directory's name. Blocking.
-pub(super) fn check_name(layout: &Layout) -> Result<(), CopyError> {
+pub fn check_name(layout: &Layout) -> Result<(), CopyError> {
     WorkFolder::check_name(layout.beside(), &layout.own_name(WORK))
 }
 
 /// Opens the work directory, and clears the processes and files of earlier attempts.
-pub(super) async fn open_empty(options: &MysqldOptions) -> Result<(Layout, WorkFolder), String> {
+pub async fn open_empty(options: &MysqldOptions) -> Result<(Layout, WorkFolder), CopyError> {
     let options = options.clone();
     let (layout, work) = blocking(move || {
         let layout = Layout::of(&options)?;
@@ -28,22 +31,23 @@ pub(super) async fn open_empty(options: &MysqldOptions) -> Result<(Layout, WorkF
         Ok((layout, work))
     })
     .await?;
-    end(&work).await?;
+    kill_processes(&work).await?;
     clear(&work).await?;
     // These leftovers only waste space, so a failure is not fatal.
-    if let Err(error) = remove_rest(&layout).await {
-        tracing::warn!(error, "leftovers of an earlier rebuild beside the data folder could not be removed");
+    if let Err(error) = remove_leftovers(&layout).await {
+        tracing::warn!(%error, "leftovers of an earlier rebuild beside the data folder could not be removed");
     }
     Ok((layout, work))
 }
 
-pub(super) async fn clear(work: &WorkFolder) -> Result<(), String> {
+/// Removes the copy and the scratch data.
+pub async fn clear(work: &WorkFolder) -> Result<(), CopyError> {
     let work = work.clone();
     blocking(move || ["data", "scratch-data"].iter().try_for_each(|name| work.clear(name))).await
 }
 
 /// Kills the processes in the work directory, then removes it and all other leftovers of rebuilds.
-pub(super) async fn remove(options: &MysqldOptions) -> Result<(), String> {
+pub async fn remove(options: &MysqldOptions) -> Result<(), CopyError> {
     let options = options.clone();
     let (layout, work) = blocking(move || {
         let layout = Layout::of(&options)?;
@@ -52,14 +56,14 @@ pub(super) async fn remove(options: &MysqldOptions) -> Result<(), String> {
     })
     .await?;
     if let Some(work) = work {
-        end(&work).await?;
+        kill_processes(&work).await?;
         blocking(move || work.remove()).await?;
     }
-    remove_rest(&layout).await
+    remove_leftovers(&layout).await
 }
 
 /// Removes partly deleted old data and an earlier version's work directory.
-async fn remove_rest(layout: &Layout) -> Result<(), String> {
+async fn remove_leftovers(layout: &Layout) -> Result<(), CopyError> {
     let layout = layout.clone();
     let shared = blocking(move || {
         layout.finish_removing()?;
@@ -67,16 +71,26 @@ async fn remove_rest(layout: &Layout) -> Result<(), String> {
     })
     .await?;
     let Some(shared) = shared else { return Ok(()) };
-    end(&shared).await?;
+    kill_processes(&shared).await?;
     blocking(move || shared.remove()).await
 }
 
-pub(super) async fn end(work: &WorkFolder) -> Result<(), String> {
-    end_marked(work.path()).await.map_err(|error| error.to_string())?;
-    Scratch::end_stale(work.path()).await.map(drop).map_err(|error| error.to_string())
+/// Kills the backup tools and scratch servers of the directory.
+pub async fn kill_processes(work: &WorkFolder) -> Result<(), CopyError> {
+    end_marked(work.path()).await?;
+    Scratch::end_stale(work.path()).await.map(drop)
 }
 
 /// Finds an earlier version's work directory, unless it could belong to another node. Blocking.
 fn shared(layout: &Layout) -> Option<WorkFolder> {
     WorkFolder::find(layout.beside(), SHARED).filter(|_| !layout.inside && layout.is_alone())
+}
+
+/// Returns the directory whose owner and mode the copy inherits: the data directory (with `true`), or its parent if the
+/// data directory is missing.
+pub fn ownership_source(layout: &Layout) -> (PathBuf, bool) {
+    match layout.data.exists() {
+        true => (layout.data.clone(), true),
+        false => (layout.data.parent().unwrap_or(Path::new("/")).to_owned(), false),
+    }
 }

@@ -1,0 +1,160 @@
+//! The durable file operations of a swap. Each passes a fault injection point, so tests can interrupt it.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use rustix::fs::{CWD, RenameFlags};
+use rustix::io::Errno;
+use xenon_host::set_owner;
+
+use super::{OURS, step};
+use crate::CopyError;
+use crate::data_dir::node_files::PERSISTED;
+use crate::work_dir::sync_folder;
+
+/// This directory belongs to the file system and is never moved.
+const LOST_AND_FOUND: &str = "lost+found";
+/// The errors that mean that RENAME_EXCHANGE is unsupported.
+const CANNOT_EXCHANGE: [Errno; 3] = [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP];
+
+/// Creates a directory with the owner and mode of the copy.
+pub(crate) fn make_like(folder: &Path, copy: &Path) -> Result<(), CopyError> {
+    let made = std::fs::create_dir_all(folder).and_then(|()| std::fs::metadata(copy)).and_then(|like| {
+        std::fs::set_permissions(folder, like.permissions())?;
+        set_owner(folder, like.uid(), like.gid())
+    });
+    made.map_err(|error| CopyError::io("cannot create", folder, error))
+}
+
+pub(crate) fn mark(path: &Path) -> Result<(), CopyError> {
+    step()
+        .and_then(|()| File::create(path))
+        .and_then(|file| file.sync_all())
+        .map_err(|error| CopyError::io("cannot create", path, error))?;
+    sync_folder(path.parent().unwrap_or(path))
+}
+
+pub(crate) fn unmark(path: &Path) -> Result<(), CopyError> {
+    remove(path)?;
+    sync_folder(path.parent().unwrap_or(path))
+}
+
+pub(crate) fn remove(path: &Path) -> Result<(), CopyError> {
+    step()
+        .and_then(|()| std::fs::remove_file(path))
+        .map_err(|error| CopyError::io("cannot remove", path, error))
+}
+
+pub(crate) fn remove_empty(folder: &Path) -> Result<(), CopyError> {
+    step()
+        .and_then(|()| std::fs::remove_dir(folder))
+        .map_err(|error| CopyError::io("cannot remove", folder, error))?;
+    sync_folder(folder.parent().unwrap_or(folder))
+}
+
+/// Lists a data directory without the agent's subdirectories and `lost+found`.
+pub(crate) fn data_entries(data: &Path) -> Result<Vec<std::ffi::OsString>, CopyError> {
+    let mut names = all_entries(data)?;
+    names.retain(|name| {
+        let name = name.to_string_lossy();
+        !name.starts_with(OURS) && name != LOST_AND_FOUND
+    });
+    Ok(names)
+}
+
+pub(crate) fn all_entries(folder: &Path) -> Result<Vec<std::ffi::OsString>, CopyError> {
+    let cannot = |error| CopyError::io("cannot read", folder, error);
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(folder).map_err(cannot)? {
+        names.push(entry.map_err(cannot)?.file_name());
+    }
+    names.sort();
+    Ok(names)
+}
+
+pub(crate) fn make(folder: &Path, model: &Path) -> Result<(), CopyError> {
+    match step().and_then(|()| std::fs::create_dir(folder)) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+            return Err(CopyError::io("cannot create", folder, error));
+        }
+        _ => {}
+    }
+    crate::own_like(folder, model)?;
+    sync_folder(folder.parent().unwrap_or(folder))
+}
+
+/// Moves an entry out of the data directory. `mysqld-auto.cnf` is hard-linked instead, so starts stay read-only.
+pub(crate) fn take_out(data: &Path, name: &OsStr, to: &Path) -> Result<(), CopyError> {
+    let (from, to) = (data.join(name), to.join(name));
+    if name != PERSISTED {
+        return rename(&from, &to);
+    }
+    step().map_err(|error| CopyError::io("cannot link", &from, error))?;
+    match std::fs::hard_link(&from, &to) {
+        // Not every file system has links.
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => rename(&from, &to),
+        _ => sync_folder(to.parent().unwrap_or(&to)),
+    }
+}
+
+/// Moves all entries of `from` into the data directory. `out` holds the previous entries.
+pub(crate) fn put_all_in(from: &Path, data: &Path, out: &Path) -> Result<(), CopyError> {
+    for name in all_entries(from)? {
+        rename(&from.join(&name), &data.join(&name))?;
+    }
+    // Renaming one hard link onto another leaves both. Also remove the old link if no new file has replaced it.
+    let (persisted, left) = (data.join(PERSISTED), from.join(PERSISTED));
+    if left.exists() {
+        remove(&left)?;
+    } else if inode(&persisted).is_some_and(|file| inode(&out.join(PERSISTED)) == Some(file)) {
+        remove(&persisted)?;
+    }
+    Ok(())
+}
+
+/// Exchanges two directories atomically. Returns false if the file system does not support this.
+pub(crate) fn exchange(one: &Path, other: &Path) -> Result<bool, CopyError> {
+    let exchanged =
+        step().and_then(|()| Ok(rustix::fs::renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?));
+    match exchanged.and_then(|()| step()) {
+        Err(error)
+            if CANNOT_EXCHANGE.iter().any(|cannot| error.raw_os_error() == Some(cannot.raw_os_error())) =>
+        {
+            return Ok(false);
+        }
+        exchanged => exchanged.map_err(|error| CopyError::io("cannot exchange", one, error))?,
+    }
+    sync_parents(one, other)?;
+    Ok(true)
+}
+
+/// Renames an entry, and syncs both parent directories.
+pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), CopyError> {
+    let renamed = step().and_then(|()| std::fs::rename(from, to)).and_then(|()| step());
+    renamed.map_err(|error| CopyError::io("cannot rename", from, error))?;
+    sync_parents(from, to)
+}
+
+fn sync_parents(from: &Path, to: &Path) -> Result<(), CopyError> {
+    let (old, new) = (from.parent(), to.parent());
+    if let Some(new) = new {
+        sync_folder(new)?;
+    }
+    match old.filter(|_| old != new) {
+        Some(old) => sync_folder(old),
+        None => Ok(()),
+    }
+}
+
+pub(crate) fn inode(path: &Path) -> Option<u64> {
+    std::fs::metadata(path).ok().map(|meta| meta.ino())
+}
+
+pub(crate) fn device(path: &Path) -> Result<u64, CopyError> {
+    std::fs::metadata(path)
+        .map(|meta| meta.dev())
+        .map_err(|error| CopyError::io("cannot access", path, error))
+}

@@ -1,0 +1,129 @@
+//! Runs the mysqld program: as a server with a clean environment, or briefly to read its version and defaults.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use rustix::process::Pid;
+use tokio::process::{Child, Command};
+use tokio::sync::watch;
+use xenon_dialect::Dialect;
+
+use super::capabilities::without_capabilities;
+use super::error::StartError;
+use crate::Mysqld;
+use crate::options::mysqld_safe::SafeSection;
+
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Environment variables that would make mysqld assume a monitoring parent, notify systemd on the agent's behalf, or
+/// read other option files.
+pub(crate) const NOT_INHERITED: [&str; 10] = [
+    "MYSQLD_PARENT_PID",
+    "NOTIFY_SOCKET",
+    "LISTEN_PID",
+    "LISTEN_FDS",
+    "WATCHDOG_PID",
+    "WATCHDOG_USEC",
+    "MYSQL_HOME",
+    "MYSQL_GROUP_SUFFIX",
+    "MARIADB_HOME",
+    "MARIADB_GROUP_SUFFIX",
+];
+/// The resolver timeout, unless the environment sets one. mysqld resolves client and source names, so with the default
+/// an unresponsive name server delays a failover by ten seconds (seen on 9.7.4).
+const NAMES: (&str, &str) = ("RES_OPTIONS", "timeout:1 attempts:2");
+
+/// Spawns the program. A task on the current runtime reaps it.
+pub fn spawn(
+    program: &Path,
+    arguments: &[OsString],
+    out: File,
+    err: File,
+    log: (PathBuf, u64),
+    safe: &SafeSection,
+) -> Result<Mysqld, StartError> {
+    let program_error = |source| StartError::Program { program: program.to_owned(), source };
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(out).stderr(err).process_group(0).kill_on_drop(false);
+    NOT_INHERITED.iter().for_each(|name| {
+        command.env_remove(name);
+    });
+    if std::env::var_os(NAMES.0).is_none() {
+        command.env(NAMES.0, NAMES.1);
+    }
+    command.envs(safe.environment());
+    let child = without_capabilities(move || command.spawn()).map_err(program_error)?;
+    let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
+    let Some(pid) = pid else {
+        return Err(program_error(io::Error::other("it exited immediately")));
+    };
+    // Open the pidfd before reaping begins, so that the PID cannot have been reused.
+    let mut mysqld = Mysqld::hold(pid).map_err(program_error)?;
+    safe.apply(pid);
+    mysqld.reaped = Some(reap(child));
+    mysqld.log = Some(log);
+    Ok(mysqld)
+}
+
+/// Reaps the child whenever it ends, so that no zombie keeps its successor from starting.
+fn reap(mut child: Child) -> watch::Receiver<Option<ExitStatus>> {
+    let (tell, reaped) = watch::channel(None);
+    tokio::spawn(async move {
+        match child.wait().await {
+            Ok(status) => drop(tell.send(Some(status))),
+            Err(error) => tracing::warn!(%error, "cannot reap mysqld"),
+        }
+    });
+    reaped
+}
+
+/// Determines the dialect from `mysqld --version`.
+pub async fn version_of(program: &Path) -> Result<Dialect, StartError> {
+    let text = program_output(program, &["--no-defaults", "--version"]).await?;
+    // "…/mysqld  Ver 9.7.4-1 for Linux on x86_64 ((Debian))", "mariadbd  Ver 10.11.14-MariaDB-log for Linux …"
+    let version = text.split_once("Ver ").map(|(_, rest)| rest).unwrap_or_default();
+    let version = version.split_ascii_whitespace().next().unwrap_or_default();
+    Dialect::of(version)
+        .map_err(|source| StartError::Version { program: program.to_owned(), source: source.into() })
+}
+
+/// The program's default data directory.
+pub(crate) async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartError> {
+    let said = program_output(program, &["--no-defaults", "--verbose", "--help"]).await?;
+    let line = said.lines().find_map(|line| line.strip_prefix("datadir "));
+    let none = || StartError::Program {
+        program: program.to_owned(),
+        source: io::Error::other("it names no data folder; set datadir in its option file"),
+    };
+    line.map(|folder| PathBuf::from(folder.trim())).ok_or_else(none)
+}
+
+/// Runs the program and returns its standard output. Empty output is an error.
+async fn program_output(program: &Path, arguments: &[&str]) -> Result<String, StartError> {
+    let program_error = |source| StartError::Program { program: program.to_owned(), source };
+    let asked = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
+    let output = match tokio::time::timeout(ANSWER_TIMEOUT, asked).await {
+        Ok(output) => output.map_err(program_error)?,
+        Err(_) => {
+            let what = format!("{} does not answer", arguments.join(" "));
+            return Err(program_error(io::Error::new(io::ErrorKind::TimedOut, what)));
+        }
+    };
+    let text = String::from_utf8_lossy(&output.stdout);
+    if text.trim().is_empty() {
+        let said = String::from_utf8_lossy(&output.stderr);
+        let said = said.lines().next().unwrap_or("it prints nothing").to_owned();
+        return Err(program_error(io::Error::other(said)));
+    }
+    Ok(text.into_owned())
+}
+
+/// Appends a path to an option, such as `--datadir=`.
+pub fn joined(prefix: &str, path: &Path) -> OsString {
+    let mut argument = OsString::from(prefix);
+    argument.push(path);
+    argument
+}
