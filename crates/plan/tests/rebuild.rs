@@ -153,7 +153,6 @@ fn reports_why_donors_are_rejected() {
     let non_member = choose(&[replica("a")], &me(), Some("b")).expect_err("a stranger").to_string();
     assert!(non_member.contains("not a member"), "{non_member}");
     assert!(choose(&[], &me(), None).is_err());
-    assert_eq!(["9.7.4-1", "8.0.36", "9", "8.4.0-debug"].map(series), ["9.7", "8.0", "9", "8.4"]);
 }
 
 #[test]

@@ -166,7 +166,7 @@ impl Receiver {
         });
         anyhow::ensure!(
             !roots.is_empty(),
-            "this host has no CA certificates: install the package ca-certificates"
+            "this host has no CA certificates: install the package ca-certificates, or check SSL_CERT_FILE"
         );
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()?
