@@ -242,7 +242,7 @@ impl Driver {
                         format!("{message}. However, it could not be saved in raft.meta-datadir: {if_not}")
                     }
                 };
-                let reply = Reply::Ok(Response::Done { message });
+                let reply = Reply::done(message);
                 // Sending fails only while the agent exits.
                 let _ = inputs.send(xenon_node::Input::Answered(caller, reply).into()).await;
             });

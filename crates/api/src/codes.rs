@@ -2,52 +2,56 @@
 //! agent can add names.
 
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use xenon_election::State;
 use xenon_plan::rebuild::Phase;
 
+/// Defines an enum with a fixed name per variant. Without `or "name"`, it has no `Other` and rejects unknown names.
 macro_rules! string_enum {
-    ($(#[$doc:meta])* $type:ident or $other:literal { $($(#[$about:meta])* $variant:ident = $name:literal,)* }) => {
+    ($(#[$doc:meta])* $type:ident $(or $other:literal)? { $($(#[$about:meta])* $variant:ident = $name:literal,)* }) => {
         $(#[$doc])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         pub enum $type {
             $($(#[$about])* #[serde(rename = $name)] $variant,)*
-            /// Any other value, including those that only a newer agent knows.
-            #[default]
-            #[serde(rename = $other, other)]
-            Other,
+            $(
+                /// Any other value, including those that only a newer agent knows.
+                #[default]
+                #[serde(rename = $other, other)]
+                Other,
+            )?
         }
 
         impl $type {
             /// Every value except `Other`.
-            pub const ALL: &[Self] = &[$(Self::$variant),*];
+            pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
 
             /// Returns the name that JSON, tables and metrics use.
-            pub fn as_str(self) -> &'static str {
+            pub fn word(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)*
-                    Self::Other => $other,
+                    $(Self::Other => $other,)?
                 }
             }
         }
 
-        impl fmt::Display for $type {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.pad(self.as_str())
+        impl std::fmt::Display for $type {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.pad(self.word())
             }
         }
 
         impl PartialEq<&str> for $type {
             fn eq(&self, name: &&str) -> bool {
-                self.as_str() == *name
+                self.word() == *name
             }
         }
     };
 }
+pub(crate) use string_enum;
 
 string_enum! {
     /// A node's role in elections.
+    #[derive(Default)]
     NodeState or "UNKNOWN" {
         /// The elected agent.
         Leader = "LEADER",
@@ -82,6 +86,7 @@ impl From<State> for NodeState {
 
 string_enum! {
     /// A phase of a rebuild, restore or backup.
+    #[derive(Default)]
     JobPhase or "other" {
         /// Checks the prerequisites.
         Check = "check",
@@ -128,6 +133,7 @@ impl From<Phase> for JobPhase {
 
 string_enum! {
     /// Identifies an event that programs react to.
+    #[derive(Default)]
     EventCode or "other" {
         /// The node became the primary.
         Promoted = "promoted",
@@ -144,6 +150,7 @@ string_enum! {
 
 string_enum! {
     /// The cause of an election.
+    #[derive(Default)]
     CauseCode or "other" {
         /// The node knew no leader.
         Start = "start",
@@ -160,6 +167,7 @@ string_enum! {
 
 string_enum! {
     /// Identifies an operator's task in a failover report.
+    #[derive(Default)]
     TaskCode or "other" {
         /// The old primary has not rejoined yet.
         OldPrimaryAway = "old-primary-away",

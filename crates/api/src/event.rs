@@ -1,6 +1,7 @@
 //! The entries of an agent's event log, and queries for them.
 
 use crate::EventCode;
+use crate::codes::string_enum;
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 
@@ -27,63 +28,29 @@ pub struct Event {
     pub since_start_ms: Option<f64>,
 }
 
-/// Kinds of events.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum EventKind {
-    /// Elections: pre-votes, votes, who leads.
-    Election,
-    /// Steps taken at the local mysqld.
-    Step,
-    /// The local mysqld: started, died, hung.
-    Mysqld,
-    /// Membership changes.
-    Config,
-    /// Handovers.
-    Handover,
-    /// An operator's command.
-    Operator,
-    /// Address and hooks.
-    Hook,
-    /// Long jobs: rebuilds, backups, restores.
-    Job,
-    /// Warnings for the operator.
-    #[serde(rename = "trouble")]
-    Warning,
-    /// The agent itself.
-    Agent,
-}
-
-impl EventKind {
-    /// All kinds.
-    pub const ALL: [EventKind; 10] = [
-        EventKind::Election,
-        EventKind::Step,
-        EventKind::Mysqld,
-        EventKind::Config,
-        EventKind::Handover,
-        EventKind::Operator,
-        EventKind::Hook,
-        EventKind::Job,
-        EventKind::Warning,
-        EventKind::Agent,
-    ];
-
-    /// Returns the name shown in logs and tables.
-    pub fn word(self) -> &'static str {
-        match self {
-            EventKind::Election => "election",
-            EventKind::Step => "step",
-            EventKind::Mysqld => "mysqld",
-            EventKind::Config => "config",
-            EventKind::Handover => "handover",
-            EventKind::Operator => "operator",
-            EventKind::Hook => "hook",
-            EventKind::Job => "job",
-            EventKind::Warning => "trouble",
-            EventKind::Agent => "agent",
-        }
+string_enum! {
+    /// Kinds of events.
+    EventKind {
+        /// Elections: pre-votes, votes, who leads.
+        Election = "election",
+        /// Steps taken at the local mysqld.
+        Step = "step",
+        /// The local mysqld: started, died, hung.
+        Mysqld = "mysqld",
+        /// Membership changes.
+        Config = "config",
+        /// Handovers.
+        Handover = "handover",
+        /// An operator's command.
+        Operator = "operator",
+        /// Address and hooks.
+        Hook = "hook",
+        /// Long jobs: rebuilds, backups, restores.
+        Job = "job",
+        /// Warnings for the operator.
+        Warning = "trouble",
+        /// The agent itself.
+        Agent = "agent",
     }
 }
 

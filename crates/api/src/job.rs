@@ -1,5 +1,6 @@
 //! Long-running jobs: rebuilds, backups and restores. An agent runs one at a time.
 
+use crate::codes::string_enum;
 use crate::{CopyMethod, JobPhase};
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
@@ -137,64 +138,42 @@ pub enum BlockCause {
     Other,
 }
 
-/// Kinds of jobs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum JobKind {
-    /// Replaces this node's data with another member's.
-    #[default]
-    Rebuild,
-    /// Copies this node's data to a directory.
-    Backup,
-    /// Replaces this node's data with a backup.
-    Restore,
-}
-
-impl JobKind {
-    /// Returns the name shown in tables.
-    pub fn word(self) -> &'static str {
-        match self {
-            JobKind::Rebuild => "rebuild",
-            JobKind::Backup => "backup",
-            JobKind::Restore => "restore",
-        }
+string_enum! {
+    /// Kinds of jobs.
+    #[derive(Default)]
+    JobKind {
+        /// Replaces this node's data with another member's.
+        #[default]
+        Rebuild = "rebuild",
+        /// Copies this node's data to a directory.
+        Backup = "backup",
+        /// Replaces this node's data with a backup.
+        Restore = "restore",
     }
 }
 
-/// The state of a job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum JobState {
-    /// The job is running.
-    #[default]
-    Running,
-    /// The job waits for its next attempt.
-    Waiting,
-    /// The job succeeded.
-    Done,
-    /// The job failed and is not retried.
-    Failed,
-    /// An operator cancelled the job.
-    Cancelled,
+string_enum! {
+    /// The state of a job.
+    #[derive(Default)]
+    JobState {
+        /// The job is running.
+        #[default]
+        Running = "running",
+        /// The job waits for its next attempt.
+        Waiting = "waiting",
+        /// The job succeeded.
+        Done = "done",
+        /// The job failed and is not retried.
+        Failed = "failed",
+        /// An operator cancelled the job.
+        Cancelled = "cancelled",
+    }
 }
 
 impl JobState {
     /// Returns whether the job is running or waiting for a retry.
     pub fn is_active(self) -> bool {
         matches!(self, JobState::Running | JobState::Waiting)
-    }
-
-    /// Returns the name shown in tables.
-    pub fn word(self) -> &'static str {
-        match self {
-            JobState::Running => "running",
-            JobState::Waiting => "waiting",
-            JobState::Done => "done",
-            JobState::Failed => "failed",
-            JobState::Cancelled => "cancelled",
-        }
     }
 }
 

@@ -3,7 +3,7 @@
 
 use crate::{
     CauseCode, Code, Event, EventCode, EventKind, NodeExplanation, NodeStatus, Refusal, Report, ReportHead,
-    TaskCode, Warning,
+    Response, TaskCode, Warning,
 };
 use std::borrow::Cow;
 use xenon_election::NodeId;
@@ -105,6 +105,16 @@ impl Refusal {
     pub fn is_transient(&self) -> bool {
         self.transient
             || ["try again in a moment", "wait until it has"].iter().any(|it| self.hint.starts_with(it))
+    }
+}
+
+impl Response {
+    /// Returns the node that an accepted switchover promotes. Older agents name it in the last word of their message.
+    pub fn switchover_target(&self) -> Option<NodeId> {
+        let Response::Done { message, target } = self else { return None };
+        target
+            .clone()
+            .or_else(|| message.rsplit(' ').next().filter(|word| word.contains(':')).map(NodeId::from))
     }
 }
 

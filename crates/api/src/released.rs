@@ -72,7 +72,7 @@ fn classifies_legacy_causes() {
         ("mysqld has died", "mysqld"),
         ("the data folder is gone", "other"),
     ] {
-        assert_eq!(CauseCode::from_legacy(sentence).as_str(), code, "{sentence}");
+        assert_eq!(CauseCode::from_legacy(sentence).word(), code, "{sentence}");
     }
 }
 

@@ -46,6 +46,9 @@ pub enum Response {
     Done {
         /// A description of the change.
         message: String,
+        /// The node that a switchover promotes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        target: Option<NodeId>,
     },
     /// To [`Request::Events`].
     Events(EventPage),
@@ -154,6 +157,11 @@ impl From<Refused> for Refusal {
 }
 
 impl Reply {
+    /// Confirms a change.
+    pub fn done(message: impl Into<String>) -> Reply {
+        Reply::Ok(Response::Done { message: message.into(), target: None })
+    }
+
     /// Creates a refusal that tells the caller to try again in a moment.
     pub fn retry_later(what: impl Into<String>) -> Reply {
         Reply::Refused(Refusal::transient(what, Refusal::LATER))

@@ -62,8 +62,8 @@ pub struct NodeStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub maintenance: Vec<Maintenance>,
     /// Warnings that are not among `troubles` because this node is in maintenance.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub kept_back: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty", rename = "kept_back")]
+    pub suppressed: Vec<String>,
     /// The reason why this node may have lost transactions that it acknowledged, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "doubt")]

@@ -128,7 +128,7 @@ impl Session {
         let mut hops = 3;
         while hops > 0 {
             match self.call(&node, request.clone(), REQUEST_TIMEOUT).await {
-                Ok(Reply::Ok(Response::Done { message })) => return Ok((node, message)),
+                Ok(Reply::Ok(Response::Done { message, .. })) => return Ok((node, message)),
                 Ok(Reply::Ok(_)) => return Err(unexpected_response(&node)),
                 Ok(Reply::Refused(refusal)) => match &refusal.ask {
                     Some(other) if other.as_str() != node => {

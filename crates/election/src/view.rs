@@ -128,7 +128,13 @@ impl Election {
 
     /// A planned handover is under way here.
     pub fn is_handing_over(&self) -> bool {
-        matches!(&self.role, Role::Leader(leader) if leader.handover.is_some())
+        self.handover_target().is_some()
+    }
+
+    /// Returns the target of the handover in progress.
+    pub fn handover_target(&self) -> Option<&NodeId> {
+        let Role::Leader(leader) = &self.role else { return None };
+        Some(&leader.handover.as_ref()?.target)
     }
 
     /// T1: the target of a handover for which writes are not being closed yet.

@@ -136,7 +136,7 @@ pub(crate) fn on_newcomers(
 
 /// The core's answer to the formation.
 pub(crate) fn on_formed(out: &mut Out, mut answer: Reply, caller: Caller, what: Option<String>) {
-    if let (Reply::Ok(Response::Done { message }), Some(what)) = (&mut answer, what) {
+    if let (Reply::Ok(Response::Done { message, .. }), Some(what)) = (&mut answer, what) {
         out.log(EventKind::Config, what.clone());
         *message = what;
     }

@@ -62,9 +62,9 @@ pub async fn switch_over(
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let request = Request::Switchover { target: target.clone(), dry_run: false, wait_ms };
         match agents.call(leader, request, CHANGE_TIMEOUT + wait.max(SWITCHOVER_CATCH_UP)).await? {
-            Reply::Ok(Response::Done { message }) => {
+            Reply::Ok(done @ Response::Done { .. }) => {
                 let target = target
-                    .or_else(|| named_in(&message))
+                    .or_else(|| done.switchover_target())
                     .ok_or_else(|| Failed::unexpected_response(leader))?;
                 let bound = handover::WRITABLE_TIMEOUT;
                 handover::wait_for_primary(agents, target.as_str(), Some((leader, seen)), bound).await?;
@@ -92,9 +92,4 @@ pub async fn switch_over(
         }
         slice = REPORT_INTERVAL;
     }
-}
-
-/// The node that the leader has chosen: the last word of its answer.
-fn named_in(message: &str) -> Option<NodeId> {
-    message.rsplit(' ').next().filter(|word| word.contains(':')).map(NodeId::from)
 }

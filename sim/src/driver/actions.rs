@@ -209,7 +209,7 @@ impl World {
         }
         self.write_notes(at);
         if let Some((caller, message, _)) = note.answer {
-            self.on_answer(caller, Some(Reply::Ok(xenon_api::Response::Done { message })));
+            self.on_answer(caller, Some(Reply::done(message)));
         }
     }
 

@@ -36,7 +36,7 @@ fn last_idle_node_neither_votes_nor_leads() {
         cluster.run_for(10 * SECOND);
         assert!((1..=IDLE).all(|node| !cluster.is_open(node)));
         let idle = status(cluster, IDLE);
-        assert_eq!((idle.state.as_str(), idle.leader), ("IDLE", None));
+        assert_eq!((idle.state.word(), idle.leader), ("IDLE", None));
         cluster.heal();
         assert!(!cluster.is_open(IDLE));
         for words in ["vote granted", "campaign in term", "this node leads in term"] {

@@ -12,7 +12,7 @@ fn three_agents_elect_a_leader_that_serves() {
         for node in 1..=3 {
             let status = status(cluster, node);
             let state = if node == leader { "LEADER" } else { "FOLLOWER" };
-            assert_eq!((status.state.as_str(), status.leader.as_ref()), (state, Some(&id)));
+            assert_eq!((status.state.word(), status.leader.as_ref()), (state, Some(&id)));
             assert_eq!(status.view_id, term);
         }
         heals_below(cluster, leader);

@@ -109,7 +109,7 @@ async fn apply_change(
     let text = format!("account '{user}'@'{host}' {}", what.done());
     context.events.push(EventKind::Operator, text.clone());
     let message = format!("{text} on the primary, {}; the other nodes get it by replication", context.me);
-    Reply::Ok(Response::Done { message })
+    Reply::done(message)
 }
 
 /// Returns a refusal if the account name is invalid, or the account belongs to MySQL or the agents.

@@ -30,7 +30,7 @@ pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Repl
     match context.mysql_client.set_globals(&values, QUERY_TIMEOUT).await {
         Ok(()) => {
             let message = format!("{} set on {}, and on no other node", names.join(", "), context.me);
-            Reply::Ok(Response::Done { message })
+            Reply::done(message)
         }
         Err(error) => refusal_for(&error, &names),
     }

@@ -1,6 +1,8 @@
 //! Extractors and types for query strings, path parameters and request bodies. Invalid input becomes a [`Problem`].
 
+use super::App;
 use super::answer::Problem;
+use super::guard::Who;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::request::Parts;
@@ -25,6 +27,26 @@ const USER_MAX: usize = 32;
 const ANONYMOUS: &str = "\"\"";
 /// The longest host part of an account, in characters.
 const HOST_MAX: usize = 255;
+
+impl FromRequestParts<App> for App {
+    type Rejection = Problem;
+
+    async fn from_request_parts(_: &mut Parts, app: &App) -> Result<Self, Problem> {
+        Ok(app.clone())
+    }
+}
+
+impl FromRequestParts<App> for Who {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
+        parts
+            .extensions
+            .get()
+            .cloned()
+            .ok_or_else(|| Problem::internal("this route has no authenticated caller"))
+    }
+}
 
 /// The parsed query string.
 pub(crate) struct QueryParams<T>(pub(crate) T);

@@ -8,8 +8,6 @@ use super::bodies::{
     PurgeBody, RebuildBody, RejoinBody, RestoreBody, SwitchoverBody, endpoint, endpoints, folder,
 };
 use super::guard::Who;
-use axum::Extension;
-use axum::extract::State;
 use axum::response::Response;
 use serde::Serialize;
 use xenon_api::{BackupOptions, JobKind, RebuildOptions, Request, Response as AgentResponse, RestoreOptions};
@@ -53,17 +51,13 @@ impl App {
 
 fn done(node: NodeId, said: AgentResponse) -> Answer {
     match said {
-        AgentResponse::Done { message } => Ok(json(&Done { ok: true, node, message })),
+        AgentResponse::Done { message, .. } => Ok(json(&Done { ok: true, node, message })),
         AgentResponse::Switchover(plan) => Ok(json(&plan)),
         _ => Err(unexpected_response(&node)),
     }
 }
 
-pub(super) async fn switchover(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Json(body): Json<SwitchoverBody>,
-) -> Answer {
+pub(super) async fn switchover(app: App, who: Who, Json(body): Json<SwitchoverBody>) -> Answer {
     let longest = if body.at.is_some() { PLANNED_WAIT_MAX_MS } else { WAIT_MAX_MS };
     if body.wait_ms > longest {
         return Err(Problem::bad_request(
@@ -89,50 +83,29 @@ pub(super) async fn switchover(
     app.lead(request, &who).await
 }
 
-pub(super) async fn cancel_switchover(State(app): State<App>, Extension(who): Extension<Who>) -> Answer {
+pub(super) async fn cancel_switchover(app: App, who: Who) -> Answer {
     app.lead(Request::CancelSwitchover, &who).await
 }
 
-pub(super) async fn pause(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Json(body): Json<PauseBody>,
-) -> Answer {
+pub(super) async fn pause(app: App, who: Who, Json(body): Json<PauseBody>) -> Answer {
     let until = body.until.as_deref().map(|until| read_time("until", until)).transpose()?;
     let request = until.map_or(Request::Pause, |until_unix_ms| Request::PauseUntil { until_unix_ms });
     app.lead(request, &who).await
 }
 
-pub(super) async fn resume(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Json(Nothing {}): Json<Nothing>,
-) -> Answer {
+pub(super) async fn resume(app: App, who: Who, Json(Nothing {}): Json<Nothing>) -> Answer {
     app.lead(Request::Resume, &who).await
 }
 
-pub(super) async fn priority(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-    Json(body): Json<PriorityBody>,
-) -> Answer {
+pub(super) async fn priority(app: App, who: Who, Node(node): Node, Json(body): Json<PriorityBody>) -> Answer {
     app.lead(Request::SetPriority { node, priority: body.priority }, &who).await
 }
 
-pub(super) async fn rejoin(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Json(body): Json<RejoinBody>,
-) -> Answer {
+pub(super) async fn rejoin(app: App, who: Who, Json(body): Json<RejoinBody>) -> Answer {
     app.lead(Request::SetRejoin { rejoin: body.rejoin }, &who).await
 }
 
-pub(super) async fn add_members(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Json(body): Json<MembersBody>,
-) -> Answer {
+pub(super) async fn add_members(app: App, who: Who, Json(body): Json<MembersBody>) -> Answer {
     app.lead(addition(&body.add, body.idle, body.keep.as_deref())?, &who).await
 }
 
@@ -148,20 +121,11 @@ pub(super) fn addition(nodes: &[String], idle: bool, keep: Option<&str>) -> Resu
     }
 }
 
-pub(super) async fn remove_member(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-) -> Answer {
+pub(super) async fn remove_member(app: App, who: Who, Node(node): Node) -> Answer {
     app.lead(Request::ClusterRemove { nodes: vec![node] }, &who).await
 }
 
-pub(super) async fn rebuild(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-    Json(body): Json<RebuildBody>,
-) -> Answer {
+pub(super) async fn rebuild(app: App, who: Who, Node(node): Node, Json(body): Json<RebuildBody>) -> Answer {
     let options = RebuildOptions {
         from: body.from.as_deref().map(endpoint).transpose()?,
         method: body.method,
@@ -172,55 +136,33 @@ pub(super) async fn rebuild(
     app.at(node, Request::Rebuild(options), &who).await
 }
 
-pub(super) async fn cancel_rebuild(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-) -> Answer {
+pub(super) async fn cancel_rebuild(app: App, who: Who, Node(node): Node) -> Answer {
     app.at(node, Request::CancelJob { kind: JobKind::Rebuild }, &who).await
 }
 
-pub(super) async fn backup(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-    Json(body): Json<BackupBody>,
-) -> Answer {
+pub(super) async fn backup(app: App, who: Who, Node(node): Node, Json(body): Json<BackupBody>) -> Answer {
     folder("to", &body.to, "give a new or empty folder on the node's own host, like /backup/monday")?;
     let options = BackupOptions { to: body.to, throttle_mib_s: body.throttle_mib_s };
     app.at(node, Request::Backup(options), &who).await
 }
 
-pub(super) async fn cancel_backup(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-) -> Answer {
+pub(super) async fn cancel_backup(app: App, who: Who, Node(node): Node) -> Answer {
     app.at(node, Request::CancelJob { kind: JobKind::Backup }, &who).await
 }
 
-pub(super) async fn cancel_restore(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-) -> Answer {
+pub(super) async fn cancel_restore(app: App, who: Who, Node(node): Node) -> Answer {
     app.at(node, Request::CancelJob { kind: JobKind::Restore }, &who).await
 }
 
-pub(super) async fn restore(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-    Json(body): Json<RestoreBody>,
-) -> Answer {
+pub(super) async fn restore(app: App, who: Who, Node(node): Node, Json(body): Json<RestoreBody>) -> Answer {
     folder("from", &body.from, "give the backup's folder on the node's own host, like /backup/monday")?;
     let options = RestoreOptions { from: body.from, force: body.force };
     app.at(node, Request::Restore(options), &who).await
 }
 
 pub(super) async fn elections(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
+    app: App,
+    who: Who,
     Node(node): Node,
     Json(body): Json<ElectionsBody>,
 ) -> Answer {
@@ -228,18 +170,13 @@ pub(super) async fn elections(
     app.at(node, request, &who).await
 }
 
-pub(super) async fn purge(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-    Json(body): Json<PurgeBody>,
-) -> Answer {
+pub(super) async fn purge(app: App, who: Who, Node(node): Node, Json(body): Json<PurgeBody>) -> Answer {
     app.at(node, Request::PurgeBinlog { on: body.on }, &who).await
 }
 
 pub(super) async fn mysqld_start(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
+    app: App,
+    who: Who,
     Node(node): Node,
     Json(Nothing {}): Json<Nothing>,
 ) -> Answer {
@@ -247,8 +184,8 @@ pub(super) async fn mysqld_start(
 }
 
 pub(super) async fn mysqld_stop(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
+    app: App,
+    who: Who,
     Node(node): Node,
     Json(Nothing {}): Json<Nothing>,
 ) -> Answer {
@@ -256,20 +193,15 @@ pub(super) async fn mysqld_stop(
 }
 
 pub(super) async fn mysqld_kill(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
+    app: App,
+    who: Who,
     Node(node): Node,
     Json(Nothing {}): Json<Nothing>,
 ) -> Answer {
     app.at(node, Request::MysqlKill, &who).await
 }
 
-pub(super) async fn monitor(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-    Json(body): Json<MonitorBody>,
-) -> Answer {
+pub(super) async fn monitor(app: App, who: Who, Node(node): Node, Json(body): Json<MonitorBody>) -> Answer {
     app.at(node, Request::Monitor { on: body.on }, &who).await
 }
 

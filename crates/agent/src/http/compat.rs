@@ -7,8 +7,7 @@ use super::answer::{Problem, json, json_as};
 use super::bodies::{AddAddressBody, AddressBody, bytes, endpoints, parse};
 use super::change::{Answer, addition};
 use super::guard::Who;
-use axum::Extension;
-use axum::extract::{Request as HttpRequest, State};
+use axum::extract::Request as HttpRequest;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
@@ -64,11 +63,7 @@ fn listed(addresses: &str) -> Vec<String> {
     addresses.split(',').map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned).collect()
 }
 
-pub(super) async fn add(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    request: HttpRequest,
-) -> Response {
+pub(super) async fn add(app: App, who: Who, request: HttpRequest) -> Response {
     let answer = async {
         let body: AddAddressBody = parse(&bytes(request).await?)?;
         app.lead(addition(&listed(&body.address), false, body.keep.as_deref())?, &who).await
@@ -76,11 +71,7 @@ pub(super) async fn add(
     old(answer.await)
 }
 
-pub(super) async fn remove(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    request: HttpRequest,
-) -> Response {
+pub(super) async fn remove(app: App, who: Who, request: HttpRequest) -> Response {
     let answer = async {
         let body: AddressBody = parse(&bytes(request).await?)?;
         let nodes = endpoints(&listed(&body.address))?;
@@ -89,7 +80,7 @@ pub(super) async fn remove(
     old(answer.await)
 }
 
-pub(super) async fn raft_status(State(app): State<App>) -> Response {
+pub(super) async fn raft_status(app: App) -> Response {
     let status = match app.inner.asker.status().await {
         Ok(status) => status,
         Err(problem) => return old(Err(problem)),
@@ -102,7 +93,7 @@ pub(super) async fn raft_status(State(app): State<App>) -> Response {
 }
 
 /// The answer comes when the leader has begun to hand over.
-pub(super) async fn try_to_leader(State(app): State<App>, Extension(who): Extension<Who>) -> Response {
+pub(super) async fn try_to_leader(app: App, who: Who) -> Response {
     let me = app.inner.asker.me().clone();
     let answer = async {
         let status = app.inner.asker.status().await?;
@@ -115,23 +106,23 @@ pub(super) async fn try_to_leader(State(app): State<App>, Extension(who): Extens
     old(answer.await)
 }
 
-pub(super) async fn disable(State(app): State<App>, Extension(who): Extension<Who>) -> Response {
+pub(super) async fn disable(app: App, who: Who) -> Response {
     old(app.here(Request::RaftDisable, &who).await)
 }
 
 /// A no-op. Semi-sync is never disabled independently of elections (D2), so there is no check to disable.
-pub(super) async fn disable_check_semi_sync(State(app): State<App>) -> Response {
+pub(super) async fn disable_check_semi_sync(app: App) -> Response {
     let message = "nothing to switch off: the agents set semi-sync by the members of the cluster".to_owned();
     json(&super::change::Done { ok: true, node: app.inner.asker.me().clone(), message })
 }
 
 /// A no-op for scripts that disable the check and enable it again.
-pub(super) async fn enable_check_semi_sync(State(app): State<App>) -> Response {
+pub(super) async fn enable_check_semi_sync(app: App) -> Response {
     let message = "nothing to switch on: the agents set semi-sync by the members of the cluster".to_owned();
     json(&super::change::Done { ok: true, node: app.inner.asker.me().clone(), message })
 }
 
-pub(super) async fn ping(State(app): State<App>) -> Response {
+pub(super) async fn ping(app: App) -> Response {
     match app.inner.asker.here(Request::Ping, "http", STATUS_TIMEOUT).await {
         Ok(AgentResponse::Pong { .. }) => json(&Pong { status: "OK" }).into_response(),
         Ok(_) => old(Err(unexpected_response(app.inner.asker.me()))),

@@ -6,8 +6,6 @@ use super::answer::{Problem, json};
 use super::bodies::{Json, Node, endpoints};
 use super::guard::Who;
 use crate::storage::events::unix_ms;
-use axum::Extension;
-use axum::extract::State;
 use axum::response::Response;
 use futures_util::future::join_all;
 use serde::Deserialize;
@@ -31,7 +29,7 @@ pub(crate) struct DoctorBody {
 
 type Answer = Result<Response, Problem>;
 
-pub(super) async fn node(State(app): State<App>, Extension(who): Extension<Who>, Node(node): Node) -> Answer {
+pub(super) async fn node(app: App, who: Who, Node(node): Node) -> Answer {
     let _turn = app.check_up()?;
     match app.inner.asker.node(&node, Request::Doctor { peers: Vec::new() }, &who.0, CHECK_UP_TIMEOUT).await?
     {
@@ -40,16 +38,12 @@ pub(super) async fn node(State(app): State<App>, Extension(who): Extension<Who>,
     }
 }
 
-pub(super) async fn cluster(State(app): State<App>, Extension(who): Extension<Who>) -> Answer {
+pub(super) async fn cluster(app: App, who: Who) -> Answer {
     examine(&app, &who, Vec::new()).await
 }
 
 /// Also checks non-members. Requires the operate role, because the agents connect to any address that is given.
-pub(super) async fn with_others(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Json(body): Json<DoctorBody>,
-) -> Answer {
+pub(super) async fn with_others(app: App, who: Who, Json(body): Json<DoctorBody>) -> Answer {
     examine(&app, &who, endpoints(&body.nodes)?).await
 }
 

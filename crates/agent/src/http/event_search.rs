@@ -5,7 +5,6 @@ use super::agent_client::{STATUS_TIMEOUT, unexpected_response};
 use super::answer::{Problem, json};
 use super::bodies::{QueryParams, endpoint};
 use crate::storage::events::unix_ms;
-use axum::extract::State;
 use axum::response::Response;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -148,7 +147,7 @@ fn time(name: &str, text: &str, now_unix_ms: u64) -> Result<u64, Problem> {
 }
 
 pub(super) async fn events(
-    State(app): State<App>,
+    app: App,
     QueryParams(query): QueryParams<EventsQuery>,
 ) -> Result<Response, Problem> {
     let asker = &app.inner.asker;

@@ -5,7 +5,6 @@ use super::answer::Problem;
 use super::bodies::QueryParams;
 use super::event_search::kinds;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::unfold;
@@ -49,7 +48,7 @@ struct Stream {
 }
 
 pub(super) async fn stream(
-    State(app): State<App>,
+    app: App,
     headers: HeaderMap,
     QueryParams(query): QueryParams<StreamQuery>,
 ) -> Result<Response, Problem> {

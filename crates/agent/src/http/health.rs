@@ -4,7 +4,6 @@ use super::App;
 use super::answer::{Problem, json_as};
 use super::bodies::QueryParams;
 use super::view::View;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
@@ -57,14 +56,14 @@ impl App {
     }
 }
 
-pub(super) async fn primary(State(app): State<App>) -> Response {
+pub(super) async fn primary(app: App) -> Response {
     let now = Instant::now();
     let view = app.view();
     let check = view.is_primary(now, app.inner.view_max_age);
     app.health_response(view, check, now)
 }
 
-pub(super) async fn replica(State(app): State<App>, QueryParams(query): QueryParams<LagQuery>) -> Response {
+pub(super) async fn replica(app: App, QueryParams(query): QueryParams<LagQuery>) -> Response {
     let now = Instant::now();
     let most = match query.most() {
         Ok(most) => most,
@@ -75,7 +74,7 @@ pub(super) async fn replica(State(app): State<App>, QueryParams(query): QueryPar
     app.health_response(view, check, now)
 }
 
-pub(super) async fn read_only(State(app): State<App>, QueryParams(query): QueryParams<LagQuery>) -> Response {
+pub(super) async fn read_only(app: App, QueryParams(query): QueryParams<LagQuery>) -> Response {
     let now = Instant::now();
     let most = match query.most() {
         Ok(most) => most,
@@ -88,21 +87,21 @@ pub(super) async fn read_only(State(app): State<App>, QueryParams(query): QueryP
     app.health_response(view, check, now)
 }
 
-pub(super) async fn health(State(app): State<App>) -> Response {
+pub(super) async fn health(app: App) -> Response {
     let now = Instant::now();
     let view = app.view();
     let check = view.is_healthy(now, app.inner.view_max_age);
     app.health_response(view, check, now)
 }
 
-pub(super) async fn ready(State(app): State<App>) -> Response {
+pub(super) async fn ready(app: App) -> Response {
     let now = Instant::now();
     let view = app.view();
     let check = view.is_ready(now, app.inner.view_max_age);
     app.health_response(view, check, now)
 }
 
-pub(super) async fn headroom(State(app): State<App>) -> Response {
+pub(super) async fn headroom(app: App) -> Response {
     let now = Instant::now();
     let view = app.view();
     let check = view.has_headroom(now, app.inner.view_max_age);

@@ -7,8 +7,6 @@ use super::bodies::{Json, Node, endpoint, endpoints};
 use super::change::{Answer, Done, WAIT_MAX_MS, read_time};
 use super::cluster_access::{ClusterAccess, problem};
 use super::guard::Who;
-use axum::Extension;
-use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use xenon_api::{LeftOrLost, MajorityPlan, Refusal, Reply, Request, Response as AgentResponse};
@@ -72,8 +70,8 @@ pub(crate) struct Majority {
 }
 
 pub(super) async fn begin_maintenance(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
+    app: App,
+    who: Who,
     Node(node): Node,
     Json(MaintenanceBody { until, wait_ms, dry_run }): Json<MaintenanceBody>,
 ) -> Answer {
@@ -102,17 +100,13 @@ pub(super) async fn begin_maintenance(
     app.at(node, Request::Maintenance { until_unix_ms }, &who).await
 }
 
-pub(super) async fn end_maintenance(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-) -> Answer {
+pub(super) async fn end_maintenance(app: App, who: Who, Node(node): Node) -> Answer {
     app.at(node, Request::Maintenance { until_unix_ms: None }, &who).await
 }
 
 pub(super) async fn force_majority(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
+    app: App,
+    who: Who,
     Json(MajorityBody { dry_run, confirm, lost }): Json<MajorityBody>,
 ) -> Answer {
     let confirmed = match (&confirm, dry_run) {

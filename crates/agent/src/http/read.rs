@@ -7,7 +7,6 @@ use super::auth::Login;
 use super::bodies::{Node, PathParam, QueryParams};
 use super::rolling::RollingWork;
 use axum::Extension;
-use axum::extract::State;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -112,7 +111,7 @@ pub(crate) struct ReportsQuery {
 type Answer = Result<Response, Problem>;
 
 /// Returns the caller's role, so that the dashboard can hide actions that would be refused.
-pub(super) async fn session(State(app): State<App>, Extension(login): Extension<Login>) -> Answer {
+pub(super) async fn session(app: App, Extension(login): Extension<Login>) -> Answer {
     let role = match login.role {
         ApiRole::Read => "read",
         ApiRole::Operate => "operate",
@@ -120,18 +119,18 @@ pub(super) async fn session(State(app): State<App>, Extension(login): Extension<
     Ok(json(&Session { node: app.inner.asker.me().clone(), name: login.name, role }))
 }
 
-pub(super) async fn status(State(app): State<App>) -> Answer {
+pub(super) async fn status(app: App) -> Answer {
     Ok(json(&app.inner.asker.status().await?))
 }
 
-pub(super) async fn node_status(State(app): State<App>, Node(id): Node) -> Answer {
+pub(super) async fn node_status(app: App, Node(id): Node) -> Answer {
     match app.inner.asker.node(&id, Request::Status, WHO, STATUS_TIMEOUT).await? {
         AgentResponse::Status(status) => Ok(json(&status)),
         _ => Err(unexpected_response(&id)),
     }
 }
 
-pub(super) async fn cluster(State(app): State<App>) -> Answer {
+pub(super) async fn cluster(app: App) -> Answer {
     let answers = app.all_statuses(WHO).await?;
     let health = app.health_of(&answers);
     let outage = Outage::of(answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())).cloned();
@@ -142,7 +141,7 @@ pub(super) async fn cluster(State(app): State<App>) -> Answer {
     Ok(json(&Cluster { health, nodes: nodes.collect(), outage, rolling: app.inner.rolling.work() }))
 }
 
-pub(super) async fn history(State(app): State<App>) -> Answer {
+pub(super) async fn history(app: App) -> Answer {
     let asker = &app.inner.asker;
     let own = asker.status().await?;
     let mut answers = asker.others(&own, &Request::History, WHO).await;
@@ -157,19 +156,19 @@ pub(super) async fn history(State(app): State<App>) -> Answer {
     Ok(json(&histories))
 }
 
-pub(super) async fn members(State(app): State<App>) -> Answer {
+pub(super) async fn members(app: App) -> Answer {
     let own = app.inner.asker.status().await?;
     Ok(json(&Members { leader: own.leader, members: own.members }))
 }
 
-pub(super) async fn explain(State(app): State<App>) -> Answer {
+pub(super) async fn explain(app: App) -> Answer {
     match app.inner.asker.here(Request::Explain, WHO, STATUS_TIMEOUT).await? {
         AgentResponse::Explanation(explanation) => Ok(json(&explanation)),
         _ => Err(unexpected_response(app.inner.asker.me())),
     }
 }
 
-pub(super) async fn reports(State(app): State<App>, QueryParams(query): QueryParams<ReportsQuery>) -> Answer {
+pub(super) async fn reports(app: App, QueryParams(query): QueryParams<ReportsQuery>) -> Answer {
     let asker = &app.inner.asker;
     let AgentResponse::Reports { mut reports } = asker.here(Request::Reports, WHO, STATUS_TIMEOUT).await?
     else {
@@ -190,7 +189,7 @@ pub(super) async fn reports(State(app): State<App>, QueryParams(query): QueryPar
     Ok(json(&Reports { reports, unanswered }))
 }
 
-pub(super) async fn report(State(app): State<App>, PathParam(id): PathParam) -> Answer {
+pub(super) async fn report(app: App, PathParam(id): PathParam) -> Answer {
     let plain = |letter: u8| letter.is_ascii_alphanumeric() || letter == b'-';
     if id.is_empty() || id.len() > 100 || !id.bytes().all(plain) {
         return Err(Problem::bad_request(

@@ -8,8 +8,6 @@ use super::change::{Answer, Done};
 use super::cluster_access::{ClusterAccess, problem};
 use super::guard::Who;
 use crate::storage::events::unix_ms;
-use axum::Extension;
-use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -156,25 +154,17 @@ impl RollingTracker {
     }
 }
 
-pub(super) async fn get(State(app): State<App>) -> Answer {
+pub(super) async fn get(app: App) -> Answer {
     Ok(json(&Rolling { work: app.inner.rolling.work() }))
 }
 
-pub(super) async fn restart(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Json(body): Json<RestartBody>,
-) -> Answer {
+pub(super) async fn restart(app: App, who: Who, Json(body): Json<RestartBody>) -> Answer {
     let wait = wait(body.wait_s, body.nodes.len())?;
     let nodes = body.nodes.iter().map(|node| endpoint(node)).collect::<Result<_, _>>()?;
     begin(app, who, "rolling restart".to_owned(), Work::Restart(nodes), (wait, body.dry_run, true)).await
 }
 
-pub(super) async fn set(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Json(body): Json<SetBody>,
-) -> Answer {
+pub(super) async fn set(app: App, who: Who, Json(body): Json<SetBody>) -> Answer {
     let wait = wait(body.wait_s, body.settings.len())?;
     let settings = body.settings.iter().map(|setting| parse_setting(setting));
     let settings: Vec<_> = settings.collect::<Result<_, _>>().map_err(|_| {
@@ -264,7 +254,7 @@ async fn carry_out(app: &App, who: &Who, plan: &Plan, wait: Duration) {
 }
 
 /// Cancels the operation. A server's own agent completes any step that has already started.
-pub(super) async fn stop(State(app): State<App>) -> Answer {
+pub(super) async fn stop(app: App) -> Answer {
     let keeper = &app.inner.rolling;
     let Some(work) = keeper.work().filter(|work| work.ended.is_none()) else {
         return Err(Problem::refused(Refusal::new(

@@ -6,8 +6,6 @@ use super::answer::{Problem, json};
 use super::bodies::{AccountName, Json, Node, account};
 use super::change::Answer;
 use super::guard::Who;
-use axum::Extension;
-use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use xenon_api::{
     Account, NewAccount, Password, Request, Response as AgentResponse, Rights, StackTool, check_privileges,
@@ -120,17 +118,13 @@ fn place(name: Option<&String>) -> String {
 }
 
 /// Lists the primary's accounts, or this node's if no leader is known.
-pub(super) async fn accounts(State(app): State<App>, Extension(who): Extension<Who>) -> Answer {
+pub(super) async fn accounts(app: App, who: Who) -> Answer {
     let asker = &app.inner.asker;
     let node = asker.status().await?.leader.unwrap_or_else(|| asker.me().clone());
     list(&app, &who, node).await
 }
 
-pub(super) async fn accounts_of(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-) -> Answer {
+pub(super) async fn accounts_of(app: App, who: Who, Node(node): Node) -> Answer {
     list(&app, &who, node).await
 }
 
@@ -141,28 +135,20 @@ async fn list(app: &App, who: &Who, node: NodeId) -> Answer {
     }
 }
 
-pub(super) async fn create_account(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Json(body): Json<AccountBody>,
-) -> Answer {
+pub(super) async fn create_account(app: App, who: Who, Json(body): Json<AccountBody>) -> Answer {
     let rights = body.rights()?;
     let AccountName(user, host) = account(body.user, body.host)?;
     let new = NewAccount { user, host, password: body.password, require_tls: body.requires_tls, rights };
     app.lead(Request::CreateAccount(new), &who).await
 }
 
-pub(super) async fn drop_account(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    AccountName(user, host): AccountName,
-) -> Answer {
+pub(super) async fn drop_account(app: App, who: Who, AccountName(user, host): AccountName) -> Answer {
     app.lead(Request::DropAccount { user, host }, &who).await
 }
 
 pub(super) async fn change_password(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
+    app: App,
+    who: Who,
     AccountName(user, host): AccountName,
     Json(body): Json<PasswordBody>,
 ) -> Answer {
@@ -170,8 +156,8 @@ pub(super) async fn change_password(
 }
 
 pub(super) async fn variables(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
+    app: App,
+    who: Who,
     Node(node): Node,
     Json(body): Json<VariablesBody>,
 ) -> Answer {
@@ -182,12 +168,7 @@ pub(super) async fn variables(
 }
 
 /// Uses POST, because some tools pause the server while they read the stacks.
-pub(super) async fn stacks(
-    State(app): State<App>,
-    Extension(who): Extension<Who>,
-    Node(node): Node,
-    Json(body): Json<StacksBody>,
-) -> Answer {
+pub(super) async fn stacks(app: App, who: Who, Node(node): Node, Json(body): Json<StacksBody>) -> Answer {
     let request = Request::Stacks { tool: body.tool, may_stop: body.stop };
     match app.inner.asker.node(&node, request, &who.0, CHANGE_TIMEOUT).await? {
         AgentResponse::Stacks(stacks) => Ok(json(&stacks)),

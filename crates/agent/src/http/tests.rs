@@ -82,7 +82,7 @@ async fn api(answer: impl Fn(&Request) -> Option<Reply> + Send + 'static) -> Api
 }
 
 fn done(_: &Request) -> Option<Reply> {
-    Some(Reply::Ok(Response::Done { message: "done".to_owned() }))
+    Some(Reply::done("done"))
 }
 
 /// Returns the status of a leader without members.

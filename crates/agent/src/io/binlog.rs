@@ -1,6 +1,7 @@
 //! Direct access to binlog files: classifies transactions, reads a dead server's position, and rewinds its log.
 
 use super::Context;
+use crate::io::error_text;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -77,8 +78,8 @@ impl DeadServer {
         let meta = context.meta_dir().to_owned();
         let work = move || {
             let tail = tail.ok_or("the tail of the binary log is not known any more")?;
-            let folder = keep_tail(&meta, &tail, dropped).map_err(|error| error.to_string())?;
-            let rewind = Rewind::of(&places, &tail, old, new, folder).map_err(|error| error.to_string())?;
+            let folder = keep_tail(&meta, &tail, dropped).map_err(error_text)?;
+            let rewind = Rewind::of(&places, &tail, old, new, folder).map_err(error_text)?;
             let known = known(&rewind, kept_bytes(&meta));
             *kept.lock().unwrap_or_else(PoisonError::into_inner) = Some(rewind);
             Ok::<_, String>(Box::new(known))
@@ -185,7 +186,7 @@ pub(super) async fn judge(
     };
     let judged =
         judge_transactions(&places, &wanted, search, limits, Some(context.mysql_client.event_lister())).await;
-    context.report(Input::Judged { reading, judged: judged.map_err(|error| error.to_string()) }).await;
+    context.report(Input::Judged { reading, judged: judged.map_err(error_text) }).await;
 }
 
 /// I4: reports whether mysqld shut down cleanly. An unclear result counts as a crash, because a new `server_uuid` is
@@ -200,7 +201,7 @@ pub(super) async fn ask_end(context: Arc<Context>, places: Box<LogPaths>) {
 pub(super) async fn rename(context: Arc<Context>, data_dir: PathBuf, server_uuid: Uuid) {
     let renamed = tokio::task::spawn_blocking(move || rename_server(&data_dir, server_uuid)).await;
     let result = match renamed {
-        Ok(result) => result.map_err(|error| error.to_string()),
+        Ok(result) => result.map_err(error_text),
         Err(error) => Err(error.to_string()),
     };
     context.report(Input::Numbers(NumbersOutcome::Renamed { server_uuid, result })).await;

@@ -49,7 +49,7 @@ pub(crate) async fn await_drain(
         None => true,
     };
     let reply = match is_drained {
-        true => Reply::Ok(Response::Done { message: "the client port is drained".to_owned() }),
+        true => Reply::done("the client port is drained"),
         false => Reply::refused("transactions are still open at the client port", "raise client.drain"),
     };
     context.answer(caller, reply).await;

@@ -1,6 +1,7 @@
 //! W2, the candidate's side: fetches missing transactions from another node's log files and applies them locally.
 
 use super::Context;
+use crate::io::error_text;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
@@ -32,8 +33,8 @@ const FILES_MAX: usize = 100_000;
 pub(super) async fn rescue(order: &Rescue, context: &Context) -> Result<(u64, u64), String> {
     let files = {
         let mut control = control(context).await?;
-        control.forget_rescue(STATEMENT_TIMEOUT).await.map_err(text)?;
-        control.rescue_files(STATEMENT_TIMEOUT).await.map_err(text)?
+        control.forget_rescue(STATEMENT_TIMEOUT).await.map_err(error_text)?;
+        control.rescue_files(STATEMENT_TIMEOUT).await.map_err(error_text)?
     };
     let result = match timeout(FETCH_TIMEOUT, fetch(order, &files, context)).await {
         Ok(Ok(head)) => apply(order, &files, head, context).await,
@@ -41,7 +42,7 @@ pub(super) async fn rescue(order: &Rescue, context: &Context) -> Result<(u64, u6
         Err(_) => Err(format!("it could not be fetched within {} s", FETCH_TIMEOUT.as_secs())),
     };
     let mut control = control(context).await?;
-    let cleared = control.forget_rescue(STATEMENT_TIMEOUT).await.map_err(text);
+    let cleared = control.forget_rescue(STATEMENT_TIMEOUT).await.map_err(error_text);
     remove(&files).await;
     // This failure is not fatal: applied transactions stay applied, and the next freeze removes the channel.
     if let Err(why) = cleared {
@@ -51,11 +52,7 @@ pub(super) async fn rescue(order: &Rescue, context: &Context) -> Result<(u64, u6
 }
 
 async fn control(context: &Context) -> Result<Control, String> {
-    context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(text)
-}
-
-fn text(error: impl ToString) -> String {
-    error.to_string()
+    context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(error_text)
 }
 
 /// Downloads the transactions into relay log files that no replication channel uses yet.
@@ -64,8 +61,11 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
     remove(files).await;
     let bounds = StreamBounds { max_bytes: BYTES_MAX + HEAD_MAX as u64, idle: IDLE_TIMEOUT };
     let peer = order.from.as_str();
-    let mut inflow =
-        context.client.open(peer, PATH_STREAM, &order.request, OPEN_TIMEOUT, bounds).await.map_err(text)?;
+    let mut inflow = context
+        .client
+        .open(peer, PATH_STREAM, &order.request, OPEN_TIMEOUT, bounds)
+        .await
+        .map_err(error_text)?;
     let (head, mut rest) = read_head(&mut inflow).await?;
     if !head.gtids.contains_set(&order.lacks) {
         return Err(format!(
@@ -81,7 +81,7 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
         write_file(&path, *length, &mut inflow, &mut rest).await?;
     }
     // The download is valid only after the stream's end mark has proved it complete.
-    if !rest.is_empty() || inflow.next().await.map_err(text)?.is_some() {
+    if !rest.is_empty() || inflow.next().await.map_err(error_text)?.is_some() {
         return Err("it sent more data than announced".to_owned());
     }
     let list = files.list(head.files.len());
@@ -93,7 +93,7 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
 async fn read_head(inflow: &mut Inflow) -> Result<(BinlogTailHead, Bytes), String> {
     let mut line = Vec::new();
     while line.len() <= HEAD_MAX {
-        let mut piece = inflow.next().await.map_err(text)?.ok_or("it sent nothing")?;
+        let mut piece = inflow.next().await.map_err(error_text)?.ok_or("it sent nothing")?;
         let Some(end) = piece.iter().position(|byte| *byte == b'\n') else {
             line.extend_from_slice(&piece);
             continue;
@@ -114,7 +114,7 @@ async fn write_file(path: &Path, length: u64, inflow: &mut Inflow, rest: &mut By
     let mut left = length;
     while left > 0 {
         if rest.is_empty() {
-            *rest = inflow.next().await.map_err(text)?.ok_or("it sent less data than announced")?;
+            *rest = inflow.next().await.map_err(error_text)?.ok_or("it sent less data than announced")?;
         }
         let count = usize::try_from(left).unwrap_or(usize::MAX).min(rest.len());
         let piece = rest.split_to(count);
@@ -137,7 +137,7 @@ async fn give_to_server(path: &Path) -> Result<(), String> {
         }
         std::os::unix::fs::chown(&file, Some(owner.0), Some(owner.1))
     });
-    given.await.map_err(text)?.map_err(|error| cannot_write(path, &error))
+    given.await.map_err(error_text)?.map_err(|error| cannot_write(path, &error))
 }
 
 fn cannot_write(path: &Path, error: &std::io::Error) -> String {
@@ -156,28 +156,30 @@ async fn apply(
 ) -> Result<(u64, u64), String> {
     let until = Instant::now() + APPLY_TIMEOUT;
     let late = || format!("the rescued transactions were not applied within {} s", APPLY_TIMEOUT.as_secs());
-    let state = context.mysql_client.observe(STATEMENT_TIMEOUT).await.map_err(text)?;
+    let state = context.mysql_client.observe(STATEMENT_TIMEOUT).await.map_err(error_text)?;
     let mut control = control(context).await?;
     if state.semi_sync_source.is_some_and(|source| source.enabled) {
         // On a former primary, the applier's commit would wait forever for a semi-sync ACK, and STOP cannot interrupt
         // it. Disabling semi-sync releases no client commit (D2), because a candidate is read-only and drained.
-        control.semi_sync_source_off(STATEMENT_TIMEOUT).await.map_err(text)?;
+        control.semi_sync_source_off(STATEMENT_TIMEOUT).await.map_err(error_text)?;
     }
     if state.replication.as_ref().is_some_and(|replication| !replication.applier_running)
         && !state.unapplied().is_empty()
     {
-        control.start_applier(STATEMENT_TIMEOUT).await.map_err(text)?;
+        control.start_applier(STATEMENT_TIMEOUT).await.map_err(error_text)?;
     }
-    while control.wait_applied(&order.received, APPLY_CHECK_INTERVAL).await.map_err(text)?
+    while control.wait_applied(&order.received, APPLY_CHECK_INTERVAL).await.map_err(error_text)?
         == Applied::TimedOut
     {
         if Instant::now() > until {
             return Err("the existing relay logs could not be applied first".to_owned());
         }
     }
-    control.begin_rescue(files, STATEMENT_TIMEOUT).await.map_err(text)?;
-    while control.wait_applied(&head.gtids, APPLY_CHECK_INTERVAL).await.map_err(text)? == Applied::TimedOut {
-        if let Some(error) = control.rescue_error(STATEMENT_TIMEOUT).await.map_err(text)? {
+    control.begin_rescue(files, STATEMENT_TIMEOUT).await.map_err(error_text)?;
+    while control.wait_applied(&head.gtids, APPLY_CHECK_INTERVAL).await.map_err(error_text)?
+        == Applied::TimedOut
+    {
+        if let Some(error) = control.rescue_error(STATEMENT_TIMEOUT).await.map_err(error_text)? {
             return Err(format!("the applier has stopped: {error}"));
         }
         if Instant::now() > until {

@@ -2,6 +2,7 @@
 
 use super::Context;
 use super::binlog::POSITION_LIMITS;
+use crate::io::error_text;
 use std::io::SeekFrom;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
@@ -36,13 +37,13 @@ async fn write(order: &TailOrder, writer: &mut Outflow) -> Result<(u64, u64), St
         return write_of_dead_server(order, writer).await;
     };
     let tail = replica_tail(&order.places, &order.skipped, required, POSITION_LIMITS).await;
-    let tail = tail.map_err(|error| error.to_string())?;
+    let tail = tail.map_err(error_text)?;
     send_files(order, tail.gtids, tail.count, &tail.files, writer).await
 }
 
 async fn write_of_dead_server(order: &TailOrder, writer: &mut Outflow) -> Result<(u64, u64), String> {
     let (places, received, limits) = (&order.places, &order.skipped, POSITION_LIMITS);
-    let tail = binlog_tail_outside(places, received, limits).await.map_err(|error| error.to_string())?;
+    let tail = binlog_tail_outside(places, received, limits).await.map_err(error_text)?;
     let Some(tail) = tail else {
         return Err("this node's binary log has none of the transactions that the candidate lacks".to_owned());
     };
@@ -56,10 +57,10 @@ async fn write_of_dead_server(order: &TailOrder, writer: &mut Outflow) -> Result
     if tail.gtids.count() != tail.count {
         return Err("some of the missing transactions have no GTID; rebuild one of the two nodes".to_owned());
     }
-    let files = relay_ranges(places, &tail, limits).await.map_err(|error| error.to_string())?;
+    let files = relay_ranges(places, &tail, limits).await.map_err(error_text)?;
     let sent = send_files(order, tail.gtids.clone(), tail.count, &files, writer).await?;
     // If mysqld started meanwhile, it may have truncated the data that was sent.
-    let again = relay_ranges(places, &tail, limits).await.map_err(|error| error.to_string())?;
+    let again = relay_ranges(places, &tail, limits).await.map_err(error_text)?;
     if again != files {
         return Err("the binary log here has changed while it was read".to_owned());
     }
@@ -86,7 +87,7 @@ async fn send_files(
         ));
     }
     let head = BinlogTailHead { gtids, transactions, files: lengths };
-    let mut line = serde_json::to_vec(&head).map_err(|error| error.to_string())?;
+    let mut line = serde_json::to_vec(&head).map_err(error_text)?;
     line.push(b'\n');
     send(writer, line).await?;
     for range in files.iter().flatten() {

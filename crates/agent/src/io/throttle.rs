@@ -1,6 +1,7 @@
 //! Runs the steps of flow control.
 
 use super::{Context, STATEMENT_TIMEOUT};
+use crate::io::error_text;
 use crate::storage::notes::path_of;
 use std::fs::File;
 use std::io::{self, Write};
@@ -28,7 +29,7 @@ async fn execute(context: &Context, step: ThrottleStep) -> ThrottleOutcome {
                 .hold_commits(time, time + STATEMENT_TIMEOUT)
                 .await
                 .map(|()| None)
-                .map_err(|error| error.to_string());
+                .map_err(error_text);
         }
         ThrottleStep::Forget => return save(context, None).await.map(|()| None),
         ThrottleStep::Read => None,
@@ -38,7 +39,7 @@ async fn execute(context: &Context, step: ThrottleStep) -> ThrottleOutcome {
             Some(change)
         }
     };
-    client.group_commit(change, STATEMENT_TIMEOUT).await.map(Some).map_err(|error| error.to_string())
+    client.group_commit(change, STATEMENT_TIMEOUT).await.map(Some).map_err(error_text)
 }
 
 async fn save(context: &Context, change: Option<Override>) -> Result<(), String> {

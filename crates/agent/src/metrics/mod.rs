@@ -140,8 +140,8 @@ fn put_health(page: &mut Page, health: &Health) {
 
 fn put_state(page: &mut Page, measured: &Measured) {
     let status = &measured.node.status;
-    for &state in NodeState::ALL {
-        page.put(&names::STATE, &[&state.as_str().to_ascii_lowercase()], flag(status.state == state));
+    for state in NodeState::ALL {
+        page.put(&names::STATE, &[&state.word().to_ascii_lowercase()], flag(status.state == state));
     }
     page.put(&names::STATE_AGE, &[], status.state_uptime_s);
     page.put(&names::IS_LEADER, &[], flag(status.leads()));
@@ -262,7 +262,7 @@ fn put_elections(page: &mut Page, metric_counters: &MetricCounters) {
 fn put_last_promotion(page: &mut Page, measured: &Measured) {
     if let Some(timing) = &measured.node.status.last_promotion {
         page.put(&names::LAST_PROMOTION, &[], seconds(timing.unix_ms));
-        page.put(&names::LAST_CAUSE, &[timing.cause_code.unwrap_or_default().as_str()], 1);
+        page.put(&names::LAST_CAUSE, &[timing.cause_code.unwrap_or_default().word()], 1);
         let total = timing.phases.last().map_or(0.0, |(_, ms)| *ms);
         page.put(&names::LAST_TOTAL, &[], total / 1e3);
         for (phase, took) in phases(timing) {
@@ -290,19 +290,18 @@ fn phases(timing: &TimingStatus) -> Vec<(&str, f64)> {
 }
 
 fn put_jobs(page: &mut Page, metric_counters: &MetricCounters, job: Option<&JobStatus>) {
-    const KINDS: [JobKind; 3] = [JobKind::Rebuild, JobKind::Backup, JobKind::Restore];
     const ENDS: [JobState; 3] = [JobState::Done, JobState::Failed, JobState::Cancelled];
     for outcome in ["done", "failed"] {
         page.put(&names::REWINDS, &[outcome], metric_counters.rewinds.get(outcome).copied().unwrap_or(0));
     }
-    for kind in KINDS.map(JobKind::word) {
+    for kind in JobKind::ALL.map(JobKind::word) {
         for outcome in ENDS.map(JobState::word) {
             let count = metric_counters.jobs.get(&(kind, outcome)).copied().unwrap_or(0);
             page.put(&names::JOBS, &[kind, outcome], count);
         }
     }
     let job = job.filter(|job| job.is_active());
-    for kind in KINDS {
+    for kind in JobKind::ALL {
         page.put(&names::JOB_ACTIVE, &[kind.word()], flag(job.is_some_and(|job| job.kind == kind)));
     }
     page.put_known(&names::JOB_DONE, job.map(|job| job.bytes_done));

@@ -76,7 +76,7 @@ pub(crate) fn full() -> Measured {
         agents_down: vec![AgentDown { node: NodeId::new("10.0.0.2:8801"), replicating: true }],
         planned_switchover: None,
         maintenance: Vec::new(),
-        kept_back: Vec::new(),
+        suppressed: Vec::new(),
         gives: Some(GivenCopy {
             to: NodeId::new("10.0.0.2:8801"),
             method: CopyMethod::Clone,

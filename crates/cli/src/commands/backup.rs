@@ -49,7 +49,7 @@ fn absolute_if_local(session: &Session, folder: String) -> String {
 async fn begin(session: &Session, request: Request, kind: JobKind, detach: bool, output: Output) -> Outcome {
     let node = session.local();
     let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
-        Response::Done { message } => message,
+        Response::Done { message, .. } => message,
         _ => return Err(session::unexpected_response(node)),
     };
     if detach {

@@ -43,7 +43,7 @@ pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Ou
     });
     let node = session.local();
     let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
-        Response::Done { message } => message,
+        Response::Done { message, .. } => message,
         _ => return Err(session::unexpected_response(node)),
     };
     if options.dry_run || options.detach {

@@ -20,7 +20,7 @@ impl Node {
         let record = self.core.record();
         let config = record.config.as_ref();
         let repair = self.rebuild.repair(&context!(self));
-        let (warnings, kept_back) = self.in_maintenance(self.warnings(repair.is_some()));
+        let (warnings, suppressed) = self.in_maintenance(self.warnings(repair.is_some()));
         NodeStatus {
             id: self.core.id().clone(),
             name: self.config.server.name.clone(),
@@ -52,7 +52,7 @@ impl Node {
             agents_down: self.members.absent.agents_down().to_vec(),
             planned_switchover: self.switchover.scheduled().planned().cloned(),
             maintenance: self.maintenance.all(&context!(self)),
-            kept_back: kept_back.into_iter().map(|warning| warning.message).collect(),
+            suppressed: suppressed.into_iter().map(|warning| warning.message).collect(),
             possible_loss: record.possible_loss.as_ref().map(|loss| loss.reason.clone()),
             rejoin: config.map(|config| config.rejoin).unwrap_or_default(),
             counters: self.reports.counters(),

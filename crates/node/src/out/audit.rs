@@ -152,7 +152,7 @@ fn moves_the_primary(request: &Request) -> bool {
 
 fn outcome_of(reply: &Reply) -> String {
     match reply {
-        Reply::Ok(Response::Done { message }) => format!("done: {}", single_line(message)),
+        Reply::Ok(Response::Done { message, .. }) => format!("done: {}", single_line(message)),
         Reply::Ok(_) => "done".to_owned(),
         Reply::Refused(refusal) => format!("refused: {}", single_line(&refusal.what)),
     }
@@ -172,7 +172,7 @@ mod tests {
     fn formats_outcomes() {
         let refusal = Refusal::new("this node\ndoes not lead", "ask b");
         assert_eq!(outcome_of(&Reply::Refused(refusal)), "refused: this node does not lead");
-        let done = Response::Done { message: "paused".into() };
+        let done = Response::Done { message: "paused".into(), target: None };
         assert_eq!(outcome_of(&Reply::Ok(done)), "done: paused");
         assert_eq!(single_line(&"x".repeat(1000)).len(), TEXT_CHARS_MAX);
     }

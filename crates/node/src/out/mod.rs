@@ -6,7 +6,7 @@ use crate::{Action, FollowUp};
 use audit::Audit;
 use std::collections::VecDeque;
 use std::time::Instant;
-use xenon_api::{CauseCode, EventCode, EventKind, Reply, Response, Trigger};
+use xenon_api::{CauseCode, EventCode, EventKind, Reply, Trigger};
 use xenon_election::NodeId;
 mod audit;
 
@@ -139,5 +139,5 @@ impl Out {
 
 /// The answer to a request that was carried out.
 pub(crate) fn done(message: impl Into<String>) -> Reply {
-    Reply::Ok(Response::Done { message: message.into() })
+    Reply::done(message)
 }

@@ -113,7 +113,7 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
                 id: name,
                 unfit_state: match status.state {
                     NodeState::Leader | NodeState::Follower | NodeState::Idle => None,
-                    state => Some(state.as_str()),
+                    state => Some(state.word()),
                 },
                 alive: status.mysql.alive,
                 leads: request.leader.as_ref() == Some(id) || status.leads(),

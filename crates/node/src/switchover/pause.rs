@@ -73,7 +73,7 @@ impl Switchover {
         };
         let note = until.map(|until_unix_ms| SavedPauseEnd { term: cx.core.record().term, until_unix_ms });
         self.set_pause_end(out, note);
-        if let (Some(until), Response::Done { message }) = (until, response) {
+        if let (Some(until), Response::Done { message, .. }) = (until, response) {
             message
                 .push_str(&format!("; it ends at {}, if a leader serves then", (cx.agent.calendar)(until)));
         }

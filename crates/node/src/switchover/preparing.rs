@@ -4,7 +4,7 @@
 use super::{RETRY_INTERVAL, Switchover, refusal_of};
 use crate::{Context, Out};
 use std::time::Duration;
-use xenon_api::{Refusal, Reply};
+use xenon_api::{Refusal, Reply, Response};
 use xenon_election::NodeId;
 use xenon_plan::duties::Duties;
 
@@ -20,7 +20,10 @@ pub(super) struct Preparing {
 
 impl Switchover {
     /// The core's answer to the handover.
-    pub(crate) fn on_handover_to_switch(&mut self, cx: &Context, out: &mut Out, answer: Reply) {
+    pub(crate) fn on_handover_to_switch(&mut self, cx: &Context, out: &mut Out, mut answer: Reply) {
+        if let Reply::Ok(Response::Done { target, .. }) = &mut answer {
+            *target = cx.core.handover_target().cloned();
+        }
         let Some(mut pending) = self.pending.take() else { return };
         let may_wait = pending.until > pending.asked;
         match (cx.core.preparing_for(), &answer) {

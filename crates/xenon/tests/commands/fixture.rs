@@ -107,7 +107,7 @@ fn answer(state: &mut State, request: &Request) -> Reply {
 }
 
 pub(crate) fn done(message: &str) -> Reply {
-    Reply::Ok(Response::Done { message: message.to_owned() })
+    Reply::done(message)
 }
 
 pub(crate) fn refused(what: &str, hint: &str, ask: Option<&NodeId>) -> Reply {
@@ -329,7 +329,7 @@ fn fresh(id: &NodeId) -> NodeStatus {
         agents_down: Vec::new(),
         planned_switchover: None,
         maintenance: Vec::new(),
-        kept_back: Vec::new(),
+        suppressed: Vec::new(),
         possible_loss: None,
         rejoin: Rejoin::default(),
         counters: Counters::default(),

@@ -409,7 +409,7 @@ fn maintenance() {
     }
     stage.agents[2].set(|status| {
         server_ends(status, "it was shut down");
-        status.kept_back = vec!["mysqld stays down".to_owned()];
+        status.suppressed = vec!["mysqld stays down".to_owned()];
     });
     shows(&stage, "maintenance.txt", 0);
     stage.stop(2);

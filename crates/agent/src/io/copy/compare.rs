@@ -3,7 +3,7 @@
 //! Both servers checksum a snapshot at the same GTID position. The local applier pauses for a few milliseconds while
 //! the leader takes its snapshot, and then applies up to exactly that position.
 
-use crate::io::Context;
+use crate::io::{Context, error_text};
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -40,14 +40,10 @@ pub(crate) struct CompareRequest {
     pub(crate) quarantine: PathBuf,
 }
 
-fn text(error: impl ToString) -> String {
-    error.to_string()
-}
-
 /// Compares the tables. An error says why that is not possible now.
 pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<Comparison, String> {
     let folder = order.quarantine.clone();
-    let summary = tokio::task::spawn_blocking(move || read_summary(&folder)).await.map_err(text)?;
+    let summary = tokio::task::spawn_blocking(move || read_summary(&folder)).await.map_err(error_text)?;
     let mut comparison = Comparison::default();
     let summary = match summary {
         Ok(summary) => summary,
@@ -104,15 +100,15 @@ impl SnapshotPair {
 }
 
 async fn begin(context: &Context, order: &CompareRequest, tables: &[Table]) -> Result<SnapshotPair, String> {
-    let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(text)?;
+    let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(error_text)?;
     // If the pause fails, the applier either keeps running or stops late. The node then notices and restarts it.
-    control.pause_applier(APPLIER_PAUSE_MAX).await.map_err(text)?;
+    control.pause_applier(APPLIER_PAUSE_MAX).await.map_err(error_text)?;
     let begun = timeout(APPLIER_PAUSE_MAX, take_snapshots(context, order, tables, &mut control)).await;
     if !control.is_usable() {
         drop(control);
-        control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(text)?;
+        control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(error_text)?;
     }
-    control.resume_applier(STATEMENT_TIMEOUT).await.map_err(text)?;
+    control.resume_applier(STATEMENT_TIMEOUT).await.map_err(error_text)?;
     begun.unwrap_or_else(|_| Err("the two servers did not reach a common position in time".to_owned()))
 }
 
@@ -130,14 +126,18 @@ async fn take_snapshots(
     };
     let bounds = StreamBounds { max_bytes: ANSWER_MAX, idle: IDLE_TIMEOUT };
     let leader = order.leader.as_str();
-    let inflow =
-        context.client.open(leader, PATH_STREAM, &request, APPLIER_PAUSE_MAX, bounds).await.map_err(text)?;
+    let inflow = context
+        .client
+        .open(leader, PATH_STREAM, &request, APPLIER_PAUSE_MAX, bounds)
+        .await
+        .map_err(error_text)?;
     let mut answers = Answers { inflow, read: Vec::new() };
     let head: ChecksumsHead = answers.next().await?;
-    if control.apply_until(&head.position, APPLIER_PAUSE_MAX).await.map_err(text)? == Applied::TimedOut {
+    if control.apply_until(&head.position, APPLIER_PAUSE_MAX).await.map_err(error_text)? == Applied::TimedOut
+    {
         return Err("this server has not caught up".to_owned());
     }
-    let own = context.mysql_client.snapshot(APPLIER_PAUSE_MAX).await.map_err(text)?;
+    let own = context.mysql_client.snapshot(APPLIER_PAUSE_MAX).await.map_err(error_text)?;
     if *own.position() != head.position {
         return Err("this server is at another position than the leader's snapshot".to_owned());
     }
@@ -160,7 +160,7 @@ impl Answers {
             }
             // The stream's size limit also bounds an unterminated line.
             let piece =
-                self.inflow.next().await.map_err(text)?.ok_or("the leader's answer ends too early")?;
+                self.inflow.next().await.map_err(error_text)?.ok_or("the leader's answer ends too early")?;
             self.read.extend_from_slice(&piece);
         }
     }
@@ -184,7 +184,7 @@ pub(crate) async fn serve_checksums(mysql_client: MysqlClient, tables: Vec<Table
 }
 
 async fn write(mysql_client: &MysqlClient, tables: &[Table], writer: &mut Outflow) -> Result<(), String> {
-    let mut snapshot = mysql_client.snapshot(SNAPSHOT_TIMEOUT).await.map_err(text)?;
+    let mut snapshot = mysql_client.snapshot(SNAPSHOT_TIMEOUT).await.map_err(error_text)?;
     let written = write_sums(&mut snapshot, tables, writer).await;
     if !snapshot.is_usable() {
         kill_timed_out_checksum(mysql_client).await;
@@ -231,7 +231,7 @@ async fn sum(
 }
 
 async fn send(writer: &mut Outflow, answer: &impl serde::Serialize) -> Result<(), String> {
-    let mut line = serde_json::to_vec(answer).map_err(text)?;
+    let mut line = serde_json::to_vec(answer).map_err(error_text)?;
     line.push(b'\n');
-    writer.send(Bytes::from(line)).await.map_err(text)
+    writer.send(Bytes::from(line)).await.map_err(error_text)
 }

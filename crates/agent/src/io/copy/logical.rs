@@ -1,7 +1,8 @@
 //! W4: both ends of a logical copy, over the agents' channel.
 
-use super::stream::{Incoming, text};
+use super::stream::Incoming;
 use super::{COPY_DIR, ProgressSender, ServeRequest, StreamCopyRequest};
+use crate::io::error_text;
 use xenon_backup::{Export, Load, ScratchOptions, WorkFolder};
 use xenon_channel::{Bytes, Outflow};
 use xenon_mysqld::MysqldOptions;
@@ -18,26 +19,26 @@ pub(super) async fn receive(
 ) -> Result<(), String> {
     let options = ScratchOptions { mysqld: mysqld.clone(), work: work.clone(), buffer_pool_mib: LOAD_MIB };
     // The server starts first, because the donor holds locks as soon as the stream is open.
-    let mut load = Load::start(&options, &work.path().join(COPY_DIR)).await.map_err(text)?;
+    let mut load = Load::start(&options, &work.path().join(COPY_DIR)).await.map_err(error_text)?;
     let mut incoming = Incoming::open(stream).await?;
     while let Some(piece) = incoming.next(tell).await? {
-        load.write(piece.to_vec()).await.map_err(text)?;
+        load.write(piece.to_vec()).await.map_err(error_text)?;
     }
     let line = "S10  the stream is complete; comparing each table with the donor's checksum";
     let _ = tell.send(Told::Line(line.to_owned())).await;
-    load.finish().await.map_err(text)
+    load.finish().await.map_err(error_text)
 }
 
 pub(super) async fn send(order: &ServeRequest, writer: &mut Outflow) -> Result<u64, String> {
-    let mut export = Export::start(&order.mysql_client, order.throttle_mib_s).await.map_err(text)?;
+    let mut export = Export::start(&order.mysql_client, order.throttle_mib_s).await.map_err(error_text)?;
     let mut sent = 0;
     loop {
         let piece = tokio::select! {
-            piece = export.next() => piece.map_err(text)?,
+            piece = export.next() => piece.map_err(error_text)?,
             () = writer.hung_up() => return Err("the recipient has disconnected".to_owned()),
         };
         let Some(piece) = piece else { return Ok(sent) };
         sent += piece.len() as u64;
-        writer.send(Bytes::from(piece)).await.map_err(text)?;
+        writer.send(Bytes::from(piece)).await.map_err(error_text)?;
     }
 }

@@ -13,6 +13,7 @@ pub(crate) use stream::{
     ServeRequest, StreamCopyRequest, describe_for_streams, forget_given, give, no_clone_here, tools,
 };
 
+use crate::io::error_text;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -88,7 +89,7 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, CopyError> + Send + 'static,
 ) -> Result<T, String> {
     match tokio::task::spawn_blocking(work).await {
-        Ok(result) => result.map_err(|error| error.to_string()),
+        Ok(result) => result.map_err(error_text),
         Err(_) => Err("its worker thread has exited".to_owned()),
     }
 }
@@ -110,7 +111,7 @@ pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &ProgressSender) 
     if let Some(stream) = &order.stream {
         return stream::copy(order, stream, tell).await;
     }
-    let (layout, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(|error| error.to_string())?;
+    let (layout, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(error_text)?;
     let to = work.path().join(COPY_DIR);
     if own && !layout.inside {
         return clone(order, &order.mysql_client, to, tell).await;
@@ -120,13 +121,12 @@ pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &ProgressSender) 
     let _ = tell.send(Told::Line(line)).await;
     let options =
         ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: SCRATCH_MIB };
-    let scratch =
-        Scratch::start_empty(&options, SCRATCH_START_TIMEOUT).await.map_err(|error| error.to_string())?;
+    let scratch = Scratch::start_empty(&options, SCRATCH_START_TIMEOUT).await.map_err(error_text)?;
     let copied = match scratch.install_plugins_of(&donor_of(order)).await {
         Ok(()) => clone(order, scratch.mysql_client(), to, tell).await,
         Err(error) => Err(error.to_string()),
     };
-    scratch.kill().await.map_err(|error| error.to_string())?;
+    scratch.kill().await.map_err(error_text)?;
     let cleared = work.clone();
     blocking(move || cleared.clear("scratch-data")).await?;
     copied
@@ -163,7 +163,7 @@ async fn clone(
     loop {
         tokio::select! {
             cloned = &mut cloning => {
-                let cloned = cloned.map_err(|error| error.to_string())?;
+                let cloned = cloned.map_err(error_text)?;
                 let done = cloned.progress.copied_bytes;
                 let _ = tell.send(Told::Bytes { done, total: done }).await;
                 return Ok(());
@@ -235,14 +235,14 @@ async fn check_keys(options: &MysqldOptions) -> Result<(), String> {
         Ok((ScratchOptions { mysqld, work, buffer_pool_mib: SCRATCH_MIB }, copy))
     })
     .await?;
-    xenon_backup::check_keys(&scratch, &copy).await.map_err(|error| error.to_string())
+    xenon_backup::check_keys(&scratch, &copy).await.map_err(error_text)
 }
 
 /// Moves the old data aside and the copy into its place.
 pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
     let Some(swap) = order.places.swap.clone() else { return Err("no swap was planned".to_owned()) };
     let renewed = xenon_mysqld::renew_server_id(&order.mysqld, rand::random()).await;
-    renewed.map_err(|error| error.to_string())?;
+    renewed.map_err(error_text)?;
     let order = order.clone();
     blocking(move || {
         let options = &order.mysqld;
@@ -291,7 +291,7 @@ pub(crate) async fn abort_copy(order: &CopyRequest) -> Result<(), String> {
     if let Err(error) = order.mysql_client.kill_abandoned(KILL_TIMEOUT).await {
         tracing::debug!(%error, "the copy statement keeps running until mysqld stops or the agent next changes the server");
     }
-    rebuild_dir::remove(&order.mysqld).await.map_err(|error| error.to_string())
+    rebuild_dir::remove(&order.mysqld).await.map_err(error_text)
 }
 
 /// Returns the size of a data directory without its logs.
@@ -321,11 +321,11 @@ fn log_bytes(data: &Path) -> u64 {
 
 /// Prepares a CLONE donor: checks that all tables can be copied, loads the plugin, and returns the data size.
 pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64, String> {
-    if mysql_client.is_mariadb(QUERY_TIMEOUT).await.map_err(|error| error.to_string())? {
+    if mysql_client.is_mariadb(QUERY_TIMEOUT).await.map_err(error_text)? {
         return Err("its server is MariaDB, which has no CLONE".to_owned());
     }
     let obstacle = physical_copy_obstacle(mysql_client, CopyMethod::Clone, QUERY_TIMEOUT).await;
-    obstacle.map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
+    obstacle.map_err(error_text)?.map_or(Ok(()), Err)?;
     let loaded = async { mysql_client.control(QUERY_TIMEOUT).await?.load_clone_plugin(QUERY_TIMEOUT).await };
     loaded.await.map_err(|error| format!("its server cannot be a donor: {error}"))?;
     data_bytes(data).await
@@ -345,7 +345,7 @@ pub(crate) struct BackupFacts {
 }
 
 pub(crate) async fn backup_facts(order: &CopyRequest, backup: &Path) -> Result<BackupFacts, String> {
-    let manifest = xenon_backup::read_backup(backup).await.map_err(|error| error.to_string())?;
+    let manifest = xenon_backup::read_backup(backup).await.map_err(error_text)?;
     manifest.suits(&order.mysqld.mysqld).await?;
     let room = room(&order.mysqld).await?;
     if backup.starts_with(&room.data) {
@@ -406,8 +406,8 @@ pub(crate) async fn copy_backup(
     backup: &Path,
     tell: &ProgressSender,
 ) -> Result<(), String> {
-    let (_, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(|error| error.to_string())?;
-    let manifest = xenon_backup::read_backup(backup).await.map_err(|error| error.to_string())?;
+    let (_, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(error_text)?;
+    let manifest = xenon_backup::read_backup(backup).await.map_err(error_text)?;
     let (to, total) = (work.path().join(COPY_DIR), manifest.bytes);
     // Dropping this future drops the sender, which cancels the copy.
     let (_hold, cancel) = watch::channel(false);
@@ -418,7 +418,7 @@ pub(crate) async fn copy_backup(
     loop {
         tokio::select! {
             copied = &mut copying => {
-                copied.map_err(|error| error.to_string())?;
+                copied.map_err(error_text)?;
                 let _ = tell.send(Told::Bytes { done: total, total }).await;
                 let (backup, to) = (backup.join("data"), to.clone());
                 // If the data directory is lost, only the backup shows the right owner.
@@ -439,7 +439,7 @@ pub(crate) type BackupRequest = xenon_backup::BackupRequest;
 
 /// Checks the preconditions of a backup and returns the data size.
 pub(crate) async fn check_backup(order: &BackupRequest) -> Result<u64, String> {
-    let room = xenon_backup::check_backup_target(order).await.map_err(|error| error.to_string())?;
+    let room = xenon_backup::check_backup_target(order).await.map_err(error_text)?;
     Ok(room.data_bytes)
 }
 
@@ -511,5 +511,5 @@ pub(crate) async fn clean_up_backup(
     if let Err(error) = mysql_client.control(FACTS_TIMEOUT).await {
         tracing::debug!(%error, "cannot check for statements left by a previous agent");
     }
-    xenon_backup::abandon_backup(to, meta).await.map_err(|error| error.to_string())
+    xenon_backup::abandon_backup(to, meta).await.map_err(error_text)
 }

@@ -1,6 +1,7 @@
 //! W4: sends and receives a backup tool's output over the channel between agents, without SSH.
 
 use super::{COPY_DIR, CopyRequest, ProgressSender, QUERY_TIMEOUT, SCRATCH_MIB, blocking, logical};
+use crate::io::error_text;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -55,10 +56,6 @@ pub(crate) struct StreamCopyRequest {
 /// The donor's parameters for a streamed copy.
 pub(crate) type ServeRequest = xenon_backup::ServeRequest;
 
-pub(super) fn text(error: impl ToString) -> String {
-    error.to_string()
-}
-
 /// The tool of a copy method; CLONE and logical copies have none.
 fn tool_of(way: CopyMethod) -> Option<Tool> {
     match way {
@@ -92,15 +89,17 @@ pub(crate) async fn describe_for_streams(
     places: &BackupToolPaths,
     facts: DonorFacts,
 ) -> Result<DonorFacts, String> {
-    let no_tool =
-        physical_copy_obstacle(mysql_client, CopyMethod::Xtrabackup, QUERY_TIMEOUT).await.map_err(text)?;
+    let no_tool = physical_copy_obstacle(mysql_client, CopyMethod::Xtrabackup, QUERY_TIMEOUT)
+        .await
+        .map_err(error_text)?;
     let describe = |seen: ToolSeen| match no_tool.clone().map_or(seen.found, Err) {
         Ok(version) => ToolFacts { method: seen.way, version: Some(version), lacks: String::new() },
         Err(lacks) => ToolFacts { method: seen.way, version: None, lacks },
     };
     let tools = tools(places).await.into_iter().map(describe).collect();
-    let no_logical =
-        logical_copy_obstacle(mysql_client, QUERY_TIMEOUT).await.unwrap_or_else(|error| Some(text(error)));
+    let no_logical = logical_copy_obstacle(mysql_client, QUERY_TIMEOUT)
+        .await
+        .unwrap_or_else(|error| Some(error_text(error)));
     let (data_bytes, no_clone) = match super::donor(mysql_client, data).await {
         Ok(bytes) => (bytes, None),
         Err(why) => (super::data_bytes(data).await?, Some(why)),
@@ -154,12 +153,12 @@ impl Incoming {
         let bounds = StreamBounds { max_bytes, idle: IDLE_TIMEOUT };
         let opened =
             stream.client.open(stream.from.as_str(), PATH_STREAM, &stream.request, OPEN_TIMEOUT, bounds);
-        Ok(Self { inflow: opened.await.map_err(text)?, reported: Instant::now() })
+        Ok(Self { inflow: opened.await.map_err(error_text)?, reported: Instant::now() })
     }
 
     /// Returns `None` only after the end mark has proved the stream's length and SHA-256.
     pub(super) async fn next(&mut self, tell: &ProgressSender) -> Result<Option<Bytes>, String> {
-        let piece = self.inflow.next().await.map_err(text)?;
+        let piece = self.inflow.next().await.map_err(error_text)?;
         if piece.is_none() || self.reported.elapsed() >= PROGRESS_INTERVAL {
             self.reported = Instant::now();
             let _ = tell.send(Told::Bytes { done: self.inflow.bytes(), total: 0 }).await;
@@ -177,11 +176,11 @@ async fn receive(
 ) -> Result<(), String> {
     let mut incoming = Incoming::open(stream).await?;
     let mut take =
-        BackupReceiver::start(kit, &work.path().join(COPY_DIR), work.path(), limits).map_err(text)?;
+        BackupReceiver::start(kit, &work.path().join(COPY_DIR), work.path(), limits).map_err(error_text)?;
     while let Some(piece) = incoming.next(tell).await? {
-        take.write(&piece).await.map_err(text)?;
+        take.write(&piece).await.map_err(error_text)?;
     }
-    take.finish().await.map_err(text)
+    take.finish().await.map_err(error_text)
 }
 
 async fn prepare(
@@ -198,11 +197,11 @@ async fn prepare(
         kit.version
     );
     let _ = tell.send(Told::Line(line)).await;
-    let memory = xenon_backup::memory_bytes(&stream.memory).map_err(text)?;
+    let memory = xenon_backup::memory_bytes(&stream.memory).map_err(error_text)?;
     let copy = work.path().join(COPY_DIR);
     let (mysqld, directory) = (mysqld.clone(), copy.clone());
     blocking(move || xenon_backup::Keyring::of(&mysqld)?.configure_prepare(&directory)).await?;
-    xenon_backup::prepare_copy(kit, &copy, work.path(), memory, limits).await.map_err(text)
+    xenon_backup::prepare_copy(kit, &copy, work.path(), memory, limits).await.map_err(error_text)
 }
 
 /// Turns the prepared copy into a data directory, and starts a server on it to verify the position that the tool
@@ -230,9 +229,9 @@ pub(super) async fn finalize_copy(
         Ok((work, copy, position))
     })
     .await?;
-    let position = position.map_err(text)?;
+    let position = position.map_err(error_text)?;
     let scratch = ScratchOptions { mysqld: order.mysqld.clone(), work, buffer_pool_mib: SCRATCH_MIB };
-    let facts = xenon_backup::finalize_copy(&scratch, &copy, &position).await.map_err(text)?;
+    let facts = xenon_backup::finalize_copy(&scratch, &copy, &position).await.map_err(error_text)?;
     let line = format!(
         "S10  a server starts on the copy: {}, {} table(s), {}",
         server_name(&facts.version),
@@ -294,7 +293,7 @@ pub(crate) async fn give(
         None => logical::send(&order, &mut writer).await,
     };
     let result = match sent {
-        Ok(bytes) => writer.finish().await.map(|()| bytes).map_err(text),
+        Ok(bytes) => writer.finish().await.map(|()| bytes).map_err(error_text),
         Err(why) => {
             writer.fail(why.clone()).await;
             Err(why)
@@ -312,17 +311,17 @@ async fn pump(
     writer: &mut Outflow,
 ) -> Result<u64, String> {
     let kit = find_backup_tools(tool, places).await?;
-    let mut give = BackupSender::start(&kit, order, StreamLimits::default()).await.map_err(text)?;
+    let mut give = BackupSender::start(&kit, order, StreamLimits::default()).await.map_err(error_text)?;
     loop {
         let piece = tokio::select! {
-            piece = give.next() => piece.map_err(text)?,
+            piece = give.next() => piece.map_err(error_text)?,
             // Without this branch, a silent tool would keep running after the recipient has left.
             () = writer.hung_up() => return Err("the recipient has disconnected".to_owned()),
         };
         match piece {
-            Some(piece) => writer.send(Bytes::from(piece)).await.map_err(text)?,
+            Some(piece) => writer.send(Bytes::from(piece)).await.map_err(error_text)?,
             None => break,
         }
     }
-    give.finish().await.map_err(text)
+    give.finish().await.map_err(error_text)
 }

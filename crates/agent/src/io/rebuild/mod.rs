@@ -213,7 +213,7 @@ async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> 
 /// Replies with the plan of a rebuild, without changing anything.
 pub(super) async fn dry_run(context: Arc<Context>, order: Box<CheckRequest>, caller: Caller) {
     let answer = match admission::admit(&RealHost::new(&context, order.data_dir.clone()), *order).await {
-        Ok(checked) => Reply::Ok(Response::Done { message: describe_plan(&checked) }),
+        Ok(checked) => Reply::done(describe_plan(&checked)),
         Err(refused) => Reply::refused(refused.detail, refused.hint),
     };
     context.answer(caller, answer).await;

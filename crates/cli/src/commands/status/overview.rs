@@ -215,7 +215,7 @@ fn role(status: &NodeStatus, member: Option<&MemberStatus>) -> String {
         (_, NodeState::Candidate) => "candidate",
         (_, NodeState::Learner) => "learner",
         (_, NodeState::Idle) => "idle",
-        (_, other) => other.as_str(),
+        (_, other) => other.word(),
     };
     word.to_owned()
 }
