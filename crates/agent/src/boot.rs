@@ -34,7 +34,7 @@ use xenon_mysqld::{Defaults, Mysqld, Rewind};
 use xenon_node::{LeftRebuild, Node, NoteFile, Start, is_primary_of};
 
 /// Inputs that may wait for the node.
-const INBOX: usize = 1024;
+const INPUT_QUEUE_CAPACITY: usize = 1024;
 /// How long the first observation of the server may take; a server that is still starting is observed later.
 const FIRST_OBSERVATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long one connection attempt to the local server may take.
@@ -57,13 +57,13 @@ fn identity(config: &Config) -> anyhow::Result<(Identity, Option<&'static str>)>
 /// Fails if the agent could not start.
 pub(crate) fn check(config: &Config) -> anyhow::Result<Vec<String>> {
     let (_, warning) = identity(config)?;
-    let clients = clients::check(config).err().map(|error| clients::not_served(&error));
+    let clients = clients::check(config).err().map(|error| clients::unavailable_warning(&error));
     let remarks = warning.map(str::to_owned).into_iter().chain(http::check(config)).chain(clients);
     Ok(remarks.chain(relative_meta_dir(config)).collect())
 }
 
 /// Returns the reasons why the agent could not start mysqld. Blocking.
-pub(crate) fn obstacles_to_mysqld(config: &Config) -> Vec<String> {
+pub(crate) fn mysqld_start_errors(config: &Config) -> Vec<String> {
     if config.raft.witness || config.mysql.monitor_disabled {
         return Vec::new();
     }
@@ -121,7 +121,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     };
     check_endpoint(&config, &id, &record)?;
     let former_endpoint = crate::storage::endpoint::former(folder, &id, &record);
-    let (inputs, inbox) = mpsc::channel(INBOX);
+    let (inputs, inbox) = mpsc::channel(INPUT_QUEUE_CAPACITY);
     webhook::start(&config, inputs.clone(), &events);
     let times = config.timers();
     let mysql_client = mysql_client(&config);
@@ -177,7 +177,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let http = http::start(&config, inputs.clone(), Client::new(identity, options), events.clone());
     // A bad certificate for the client ports must not stop the agent from managing its server.
     let clients = clients::start(&context, &events).unwrap_or_else(|error| {
-        events.push(EventKind::Warning, clients::not_served(&error));
+        events.push(EventKind::Warning, clients::unavailable_warning(&error));
         None
     });
     let start = Start {
@@ -204,7 +204,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         callers: Callers::new(),
         admin: Admin::default(),
         io: Io::new(context, process, service_address, observe, dead, rebuild),
-        supervisor: Supervisor::of_environment(),
+        supervisor: Supervisor::from_environment(),
         http,
         clients,
         not_reached: port.warning(),
@@ -239,10 +239,10 @@ fn check_endpoint(config: &Config, id: &NodeId, record: &Record) -> anyhow::Resu
 
 /// Loads the state files and unfinished work of the previous agent.
 async fn load_previous_state(folder: &Path, events: &Events) -> (xenon_node::Notes, DeadServer, Rebuild) {
-    let mut told = Vec::new();
+    let mut startup_warnings = Vec::new();
     let rewind = Rewind::load(folder).unwrap_or_else(|error| {
         // Each step of a rewind is safe on its own, so it can be left unfinished.
-        told.push(format!("cannot resume an interrupted rewind: {error}"));
+        startup_warnings.push(format!("cannot resume an interrupted rewind: {error}"));
         None
     });
     copy::forget_given(folder).await;
@@ -271,7 +271,7 @@ async fn load_previous_state(folder: &Path, events: &Events) -> (xenon_node::Not
         rebuild: left,
         backup: backup::interrupted_backup(folder),
         last_promotion: events.last_promotion(),
-        told,
+        startup_warnings,
     };
     (notes, DeadServer::new(rewind), Rebuild::new(kept.as_ref()))
 }

@@ -37,7 +37,7 @@ pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
 }
 
 /// Formats the warning for client ports that could not start.
-pub(crate) fn not_served(error: &anyhow::Error) -> String {
+pub(crate) fn unavailable_warning(error: &anyhow::Error) -> String {
     format!(
         "the client port cannot start: {error:#}; correct the client section of xenon.json, and restart the agent"
     )
@@ -97,13 +97,13 @@ pub(crate) fn start(context: &Arc<Context>, events: &Events) -> anyhow::Result<O
 
 async fn serve(address: ListenAddress, port: Port, router: Router, events: Events) {
     let mut again = BIND_INTERVAL;
-    let mut told = false;
+    let mut has_warned = false;
     let listener = loop {
         match bind(&address).await {
             Ok(listener) => break listener,
             // The agent must keep managing its server even without this port.
-            Err(error) if !told => {
-                told = true;
+            Err(error) if !has_warned => {
+                has_warned = true;
                 let text = format!(
                     "the client port cannot listen on {address}: {error}; retrying (see the client section of \
                          xenon.json)"

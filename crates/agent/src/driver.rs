@@ -8,7 +8,7 @@ use crate::clients::ClientPorts;
 use crate::http::ApiHandle;
 use crate::input::Input;
 use crate::io::{Io, drain, sessions};
-use crate::metrics::Measured;
+use crate::metrics::MetricsSnapshot;
 use crate::storage::events::{Events, unix_ms};
 use crate::storage::notes::{Notes, failure_message};
 use crate::storage::record::Store;
@@ -51,7 +51,7 @@ impl Driver {
     /// Runs until the node has nothing more to do after SIGTERM or SIGINT.
     pub(crate) async fn run(mut self, mut inbox: mpsc::Receiver<Input>, mut alarm: Alarm) {
         self.supervisor.ready();
-        self.carry_out_all().await;
+        self.execute_actions().await;
         while !self.node.may_stop() {
             let wake = [
                 self.node.wake_at(),
@@ -166,11 +166,11 @@ impl Driver {
             self.node.hold_rebuild_at(held_phases(self.io.context.meta_dir()));
         }
         self.node.handle(Instant::now(), unix_ms(), input);
-        self.carry_out_all().await;
-        for event in self.io.address.tend() {
+        self.execute_actions().await;
+        for event in self.io.address.supervise() {
             let event = xenon_node::Input::Address(Box::new(event));
             self.node.handle(Instant::now(), unix_ms(), event);
-            self.carry_out_all().await;
+            self.execute_actions().await;
         }
         if self.supervisor.is_connected() {
             self.supervisor.update(self.node.one_line());
@@ -183,7 +183,7 @@ impl Driver {
         }
     }
 
-    async fn carry_out_all(&mut self) {
+    async fn execute_actions(&mut self) {
         while let Some(action) = self.node.poll() {
             match action {
                 Action::Save(record) => {
@@ -253,14 +253,14 @@ impl Driver {
         }
     }
 
-    fn measured(&self) -> Measured {
-        Measured {
+    fn measured(&self) -> MetricsSnapshot {
+        MetricsSnapshot {
             node: self.node.measures(),
             events: self.events.counts(),
             started_unix_ms: self.events.started_unix_ms(),
             witness: self.io.context.config.raft.witness,
             clients: self.clients.as_ref().map(ClientPorts::counts),
-            wrong_logins: self.http.as_ref().map_or(0, ApiHandle::wrong_logins),
+            failed_login_count: self.http.as_ref().map_or(0, ApiHandle::failed_login_count),
         }
     }
 }

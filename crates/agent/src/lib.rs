@@ -45,12 +45,12 @@ struct Arguments {
     stop_mysqld: bool,
     /// Accepted for scripts of the Go tool. IDLE makes this node a permanent replica, like raft.super-idle.
     #[arg(short, long, ignore_case = true)]
-    role: Option<RoleWord>,
+    role: Option<Role>,
 }
 
 #[derive(Clone, Copy, ValueEnum, PartialEq, Eq)]
 #[value(rename_all = "UPPER")]
-enum RoleWord {
+enum Role {
     Leader,
     Follower,
     Idle,
@@ -61,7 +61,7 @@ pub fn main() -> ExitCode {
     if let Some(guarded) = io::address::run_guard(std::env::args_os().skip(1)) {
         return guarded;
     }
-    let arguments = match Arguments::try_parse_from(std::env::args_os().map(with_two_dashes)) {
+    let arguments = match Arguments::try_parse_from(std::env::args_os().map(normalize_long_option)) {
         Ok(arguments) => arguments,
         Err(error) => {
             let _ = error.print();
@@ -115,14 +115,14 @@ fn check(loaded: &Loaded) -> ExitCode {
         Err(error) => return not_started(&error),
     };
     let found = loaded.warnings.iter().map(|finding| loaded.warnings.line_of(finding));
-    let obstacles = boot::obstacles_to_mysqld(&loaded.config);
+    let obstacles = boot::mysqld_start_errors(&loaded.config);
     let starts_mysqld = obstacles.is_empty();
-    let told: Vec<String> = found.chain(further).chain(obstacles).collect();
-    for line in &told {
+    let problems: Vec<String> = found.chain(further).chain(obstacles).collect();
+    for line in &problems {
         eprintln!("{line}");
     }
     let file = loaded.source.path.display();
-    match told.len() {
+    match problems.len() {
         0 => println!("{file} is in order"),
         count if !starts_mysqld => {
             println!("{file}: {count} warning(s); the agent would start, but could not start mysqld")
@@ -133,7 +133,7 @@ fn check(loaded: &Loaded) -> ExitCode {
 }
 
 /// The Go tool took `-config FILE` and `-role ROLE` as well.
-fn with_two_dashes(argument: OsString) -> OsString {
+fn normalize_long_option(argument: OsString) -> OsString {
     let is_long = |name: &str| {
         let rest = argument.to_str().and_then(|text| text.strip_prefix(name));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('='))
@@ -146,10 +146,10 @@ fn with_two_dashes(argument: OsString) -> OsString {
     long
 }
 
-fn take_role(role: RoleWord, config: &mut xenon_config::Config) {
+fn take_role(role: Role, config: &mut xenon_config::Config) {
     match role {
-        RoleWord::Idle => config.raft.super_idle = true,
-        RoleWord::Leader | RoleWord::Follower => {
+        Role::Idle => config.raft.super_idle = true,
+        Role::Leader | Role::Follower => {
             tracing::info!("-r has no effect: an election chooses the leader");
         }
     }
@@ -185,9 +185,10 @@ mod tests {
             &["xenon", "-c", "/etc/x.json", "-r", "LEADER"],
         ] {
             let arguments =
-                Arguments::try_parse_from(line.iter().map(OsString::from).map(with_two_dashes)).unwrap();
+                Arguments::try_parse_from(line.iter().map(OsString::from).map(normalize_long_option))
+                    .unwrap();
             assert_eq!(arguments.config, Some(PathBuf::from("/etc/x.json")), "{line:?}");
-            assert!(arguments.role == Some(RoleWord::Leader), "{line:?}");
+            assert!(arguments.role == Some(Role::Leader), "{line:?}");
         }
     }
 

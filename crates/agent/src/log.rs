@@ -13,7 +13,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use xenon_config::{LogFormat, LogLevel};
 
 /// Lines that may wait for the disk; further ones are dropped and counted.
-const QUEUE: usize = 4096;
+const QUEUE_CAPACITY: usize = 4096;
 /// An idle writer sleeps this long to let a batch accumulate.
 const BATCH_DELAY: Duration = Duration::from_millis(10);
 /// How long the agent waits for pending lines when it exits.
@@ -21,7 +21,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Starts logging. Drop the returned guard last: it waits briefly for pending lines.
 pub(crate) fn start(level: LogLevel, format: LogFormat) -> Flush {
-    let (lines, queue) = sync_channel(QUEUE);
+    let (lines, queue) = sync_channel(QUEUE_CAPACITY);
     let lost = Arc::new(AtomicU64::new(0));
     let writer_lost = Arc::clone(&lost);
     // If the thread cannot start, the agent runs without a log.

@@ -129,8 +129,8 @@ async fn on_call(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing 
 fn with_address(who: &str, from: IpAddr) -> String {
     match who.strip_suffix(')') {
         None => format!("{who} ({from})"),
-        Some(told) if told.ends_with(&format!(" {from}")) => who.to_owned(),
-        Some(told) => format!("{told}, through {from})"),
+        Some(name) if name.ends_with(&format!(" {from}")) => who.to_owned(),
+        Some(name) => format!("{name}, through {from})"),
     }
 }
 
@@ -141,12 +141,12 @@ mod tests {
     #[test]
     fn appends_caller_address_once() {
         let from = "10.0.0.9".parse().unwrap();
-        for (who, told) in [
+        for (who, name) in [
             ("root@db1", "root@db1 (10.0.0.9)"),
             ("ann (http 10.0.0.9)", "ann (http 10.0.0.9)"),
             ("ann (http 10.0.0.7)", "ann (http 10.0.0.7, through 10.0.0.9)"),
         ] {
-            assert_eq!(with_address(who, from), told);
+            assert_eq!(with_address(who, from), name);
         }
     }
 }

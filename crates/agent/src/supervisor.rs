@@ -16,14 +16,14 @@ const STATUS_CHARS_MAX: usize = 200;
 pub(crate) struct Supervisor {
     socket: Option<UnixDatagram>,
     /// Interval between watchdog pings: half of the watchdog timeout.
-    every: Option<Duration>,
+    ping_interval: Option<Duration>,
     next: Option<Instant>,
-    told: String,
+    last_status: String,
 }
 
 impl Supervisor {
     /// Connects to `NOTIFY_SOCKET`, if it is set.
-    pub(crate) fn of_environment() -> Supervisor {
+    pub(crate) fn from_environment() -> Supervisor {
         let text = |name| std::env::var(name).ok();
         let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return Supervisor::default() };
         let is_for_us = text("WATCHDOG_PID").is_none_or(|pid| pid == std::process::id().to_string());
@@ -39,14 +39,14 @@ impl Supervisor {
                 return Supervisor::default();
             }
         };
-        let every = watchdog.map(|bound| bound / 2).filter(|every| !every.is_zero());
-        Supervisor { socket: Some(socket), every, next: None, told: String::new() }
+        let ping_interval = watchdog.map(|bound| bound / 2).filter(|ping_interval| !ping_interval.is_zero());
+        Supervisor { socket: Some(socket), ping_interval, next: None, last_status: String::new() }
     }
 
     /// Reports that the event loop is starting. The agent's port may still be waiting for DNS.
     pub(crate) fn ready(&mut self) {
         self.send("READY=1");
-        self.next = self.every.map(|every| Instant::now() + every);
+        self.next = self.ping_interval.map(|ping_interval| Instant::now() + ping_interval);
     }
 
     /// Returns when the next watchdog ping is due.
@@ -56,21 +56,21 @@ impl Supervisor {
 
     /// Runs on the event loop, so that a hung loop triggers the watchdog.
     fn ping(&mut self, now: Instant) {
-        if let (Some(next), Some(every)) = (self.next, self.every)
+        if let (Some(next), Some(ping_interval)) = (self.next, self.ping_interval)
             && next <= now
         {
-            self.next = Some(now + every);
+            self.next = Some(now + ping_interval);
             self.send("WATCHDOG=1");
         }
     }
 
     /// One line for `systemctl status`, sent when it has changed.
     fn status(&mut self, line: String) {
-        if self.told != line {
+        if self.last_status != line {
             let shown: String =
                 line.chars().filter(|letter| !letter.is_control()).take(STATUS_CHARS_MAX).collect();
             self.send(&format!("STATUS={shown}"));
-            self.told = line;
+            self.last_status = line;
         }
     }
 

@@ -451,7 +451,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_told_with_all_that_was_asked_for_and_no_secret() {
+    fn descriptions_include_arguments_but_no_secrets() {
         let told = |json: &str| serde_json::from_str::<Request>(json).expect(json).told();
         for (json, words) in [
             (

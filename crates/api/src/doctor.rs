@@ -1,8 +1,8 @@
 //! The findings of `doctor`.
 
-mod across;
+mod comparison;
 
-pub use across::{Answered, compare_nodes};
+pub use comparison::{Answered, compare_nodes};
 
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;

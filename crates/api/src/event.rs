@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_back_does_not_turn_a_node_around() {
+    fn merging_keeps_node_order_after_a_clock_jump() {
         let a = vec![event("a", 1, 100, ""), event("a", 2, 50, ""), event("a", 3, 200, "")];
         let b = vec![event("b", 1, 99, ""), event("b", 2, 150, "")];
         let order: Vec<_> =
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_looked_for_in_large_and_small_letters() {
+    fn text_search_ignores_case() {
         let query = EventQuery { words: "disk".to_owned(), limit: 1, newest: true, ..EventQuery::default() };
         let all = ["the Disk is full", "DISKS are well", "a vote"].map(|text| event("a", 1, 1, text));
         let picked: Vec<String> = query.pick(all).into_iter().map(|event| event.text).collect();

@@ -8,40 +8,40 @@ mod account;
 mod call;
 mod client_port;
 mod codes;
-mod data;
 mod doctor;
 mod event;
 mod fencing;
 mod flow;
+mod formation;
 mod history;
 mod job;
 mod legacy;
 mod maintenance;
 mod majority;
 mod metadata;
+mod observation_skew;
 mod outage;
-mod planned;
 mod privilege;
 #[cfg(test)]
 mod released;
 mod reply;
 mod report;
+mod scheduled_switchover;
 mod set_statement;
 mod stacks;
 mod status;
 mod stream;
 mod survivors;
-mod together;
 
 pub use account::{Account, NewAccount, Password, Rights};
 pub use call::{Call, Request};
 pub use client_port::{DrainId, PinnedSession, ServerThread, SessionQuestion};
 pub use codes::{CauseCode, EventCode, JobPhase, NodeState, TaskCode};
-pub use data::{DataSummary, FormationFacts, ServerData};
 pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compare_nodes};
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};
 pub use fencing::{Leadership, Leaderships};
 pub use flow::{FlowStatus, SWITCHOVER_CATCH_UP};
+pub use formation::{DataSummary, FormationFacts, ServerData};
 pub use history::History;
 pub use job::{
     BackupOptions, BlockCause, BlockedRepair, DonorFacts, GivenCopy, JobKind, JobState, JobStatus,
@@ -50,15 +50,16 @@ pub use job::{
 pub use maintenance::{CheckedGlobal, Maintenance};
 pub use majority::{LastPrimary, LeftOrLost, MajorityPlan, SurvivorFacts};
 pub use metadata::TraceMetadata;
+pub use observation_skew::as_of_one_moment;
 pub use outage::Outage;
-pub use planned::PlannedSwitchover;
 pub use privilege::check_privileges;
 pub use reply::{Refusal, Reply, Response, SwitchoverPlan};
 pub use report::{
     Explanation, NodeExplanation, Report, ReportHead, ReportKind, ReportOutcome, ReportPhase, ReportVote,
     Trigger,
 };
-pub use set_statement::{Assignment, NotUnderstood, Value, parse_set, parse_setting};
+pub use scheduled_switchover::PlannedSwitchover;
+pub use set_statement::{Assignment, SetSyntaxError, Value, parse_set, parse_setting};
 pub use stacks::{StackTool, Stacks, ThreadStack};
 pub use status::{
     AddressState, AgentDown, BackupStatus, Counters, MemberStatus, MysqlStatus, MysqldStatus, NodeStatus,
@@ -66,7 +67,6 @@ pub use status::{
 };
 pub use stream::{BinlogTailHead, ChecksumsHead, StreamRequest, TableChecksum, Wanted};
 pub use survivors::Survivors;
-pub use together::as_of_one_moment;
 pub use xenon_plan::rebuild::CopyMethod;
 pub use xenon_plan::{Code, Command, Severity, Warning};
 

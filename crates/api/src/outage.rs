@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 
 /// The tolerated clock skew between nodes.
-const CLOCKS_DIFFER_MAX_MS: u64 = 1_000;
+const CLOCK_SKEW_MAX_MS: u64 = 1_000;
 
 /// Clients cannot write, as far as the reporting node knows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,14 +37,14 @@ impl Outage {
         if statuses.iter().any(has_primary) {
             return None;
         }
-        let speaks_for_itself = |status: &NodeStatus| {
+        let was_primary = |status: &NodeStatus| {
             status.outage.as_ref().is_some_and(|outage| outage.old_primary.as_ref() == Some(&status.id))
         };
-        let about_itself = statuses.iter().filter(|status| speaks_for_itself(status));
-        let about_itself: Vec<&NodeId> = about_itself.map(|status| &status.id).collect();
+        let former_primaries = statuses.iter().filter(|status| was_primary(status));
+        let former_primaries: Vec<&NodeId> = former_primaries.map(|status| &status.id).collect();
         let counts = |status: &&&NodeStatus| {
             let old = status.outage.as_ref().and_then(|outage| outage.old_primary.as_ref());
-            old.is_none_or(|old| *old == status.id || !about_itself.contains(&old))
+            old.is_none_or(|old| *old == status.id || !former_primaries.contains(&old))
         };
         let known = statuses.iter().filter(counts).filter_map(|status| status.outage.as_ref());
         // Prefer the most recent contact with a primary, and otherwise the greatest lower bound.
@@ -72,41 +72,40 @@ impl ReportHead {
     pub fn join(reports: &mut [ReportHead]) {
         let all = reports.to_vec();
         for report in reports {
-            report.part_of = report.whole(&all).map(|whole| whole.id.clone());
+            report.part_of = report.main_report(&all).map(|main_report| main_report.id.clone());
             report.outage_cause = report.first_cause(&all);
         }
     }
 
     /// Returns the main report of this outage, unless it is this one.
-    fn whole<'a>(&self, all: &'a [ReportHead]) -> Option<&'a ReportHead> {
-        let same = || all.iter().filter(|other| self.is_about_the_outage_of(other));
+    fn main_report<'a>(&self, all: &'a [ReportHead]) -> Option<&'a ReportHead> {
+        let same = || all.iter().filter(|other| self.shares_outage_with(other));
         let ended = || same().filter(|other| other.outcome == ReportOutcome::Promoted);
         if self.outcome == ReportOutcome::Promoted {
             let unnoticed = |other: &&ReportHead| {
-                let noticed =
-                    other.last_good_unix_ms.unwrap_or(u64::MAX).saturating_add(CLOCKS_DIFFER_MAX_MS);
+                let noticed = other.last_good_unix_ms.unwrap_or(u64::MAX).saturating_add(CLOCK_SKEW_MAX_MS);
                 other.term > self.term && noticed < self.ended_unix_ms()
             };
-            return ended().filter(unnoticed).max_by_key(|other| other.place());
+            return ended().filter(unnoticed).max_by_key(|other| other.sort_key());
         }
         // An aborted switchover leaves the old primary in place.
         let campaign = |other: &&ReportHead| other.kind != ReportKind::Switchover;
-        let newest = || same().filter(campaign).max_by_key(|other| other.place());
+        let newest = || same().filter(campaign).max_by_key(|other| other.sort_key());
         ended()
-            .min_by_key(|other| other.place())
-            .map(|first| first.whole(all).unwrap_or(first))
-            .or_else(|| newest().filter(|newest| campaign(&self) && newest.place() > self.place()))
+            .min_by_key(|other| other.sort_key())
+            .map(|first| first.main_report(all).unwrap_or(first))
+            .or_else(|| newest().filter(|newest| campaign(&self) && newest.sort_key() > self.sort_key()))
     }
 
-    fn is_about_the_outage_of(&self, other: &ReportHead) -> bool {
+    fn shares_outage_with(&self, other: &ReportHead) -> bool {
         // A handover that a leader aborts is unrelated to the election of that leader.
-        let is_its_own = self.node == other.node && self.term == other.term;
+        let is_same_leadership = self.node == other.node && self.term == other.term;
         let since = other.last_good_unix_ms.unwrap_or(other.began_unix_ms).min(other.began_unix_ms);
         self.id != other.id
             && self.term <= other.term
-            && !is_its_own
-            && self.ended_unix_ms() + CLOCKS_DIFFER_MAX_MS >= since
-            && other.ended_unix_ms() + CLOCKS_DIFFER_MAX_MS >= self.began_unix_ms
+            && !is_same_leadership
+            && self.ended_unix_ms() + CLOCK_SKEW_MAX_MS >= since
+            && other.ended_unix_ms() + CLOCK_SKEW_MAX_MS >= self.began_unix_ms
     }
 
     fn ended_unix_ms(&self) -> u64 {
@@ -114,7 +113,7 @@ impl ReportHead {
     }
 
     /// Sorts by term first, because clocks differ.
-    fn place(&self) -> (u64, u64, &str) {
+    fn sort_key(&self) -> (u64, u64, &str) {
         (self.term, self.began_unix_ms, &self.id)
     }
 
@@ -125,8 +124,10 @@ impl ReportHead {
         if blames_old(&self) {
             return None;
         }
-        let parts = all.iter().filter(|other| other.whole(all).is_some_and(|whole| whole.id == self.id));
-        parts.filter(blames_old).min_by_key(|part| part.place()).map(|part| part.cause.clone())
+        let parts = all
+            .iter()
+            .filter(|other| other.main_report(all).is_some_and(|main_report| main_report.id == self.id));
+        parts.filter(blames_old).min_by_key(|part| part.sort_key()).map(|part| part.cause.clone())
     }
 }
 
@@ -182,27 +183,27 @@ mod tests {
         "config_path":"","version":"","pid":1,"uptime_s":1,"state_uptime_s":1}"#;
 
     #[test]
-    fn whoever_knows_best_says_for_how_long() {
-        let told = |statuses: &[NodeStatus]| Outage::of(statuses).map(|outage| outage.for_ms);
-        assert_eq!(told(&[status(1, None), status(2, None)]), None);
+    fn selects_the_most_reliable_duration() {
+        let reported = |statuses: &[NodeStatus]| Outage::of(statuses).map(|outage| outage.for_ms);
+        assert_eq!(reported(&[status(1, None), status(2, None)]), None);
         // The old primary's own figure overrides a follower's later heartbeat.
-        assert_eq!(told(&[status(1, Some((9_000, 1))), status(2, Some((1_000, 1)))]), Some(9_000));
+        assert_eq!(reported(&[status(1, Some((9_000, 1))), status(2, Some((1_000, 1)))]), Some(9_000));
         // One node has heard a later primary.
-        assert_eq!(told(&[status(1, Some((9_000, 1))), status(2, Some((4_000, 3)))]), Some(4_000));
+        assert_eq!(reported(&[status(1, Some((9_000, 1))), status(2, Some((4_000, 3)))]), Some(4_000));
         // An exact duration beats a lower bound, and the greatest lower bound beats the others.
-        assert_eq!(told(&[status(1, Some((500, 0))), status(2, Some((7_000, 3)))]), Some(7_000));
-        assert_eq!(told(&[status(1, Some((500, 0))), status(2, Some((800, 0)))]), Some(800));
+        assert_eq!(reported(&[status(1, Some((500, 0))), status(2, Some((7_000, 3)))]), Some(7_000));
+        assert_eq!(reported(&[status(1, Some((500, 0))), status(2, Some((800, 0)))]), Some(800));
 
         let leads = |number, outage| NodeStatus { state: crate::NodeState::Leader, ..status(number, outage) };
-        assert_eq!(told(&[leads(1, None), status(2, Some((700, 3)))]), None, "a primary serves");
+        assert_eq!(reported(&[leads(1, None), status(2, Some((700, 3)))]), None, "a primary serves");
         // A leader that only its follower hears may still be serving.
         let follows =
             |number| NodeStatus { leader: Some(NodeId::new("10.0.0.3:8801")), ..status(number, None) };
-        assert_eq!(told(&[follows(1), status(2, Some((700, 3)))]), None);
-        assert_eq!(told(&[follows(1), status(3, Some((700, 3)))]), Some(700));
+        assert_eq!(reported(&[follows(1), status(2, Some((700, 3)))]), None);
+        assert_eq!(reported(&[follows(1), status(3, Some((700, 3)))]), Some(700));
     }
 
-    fn wholes(reports: &mut [ReportHead]) -> Vec<Option<&str>> {
+    fn main_reports(reports: &mut [ReportHead]) -> Vec<Option<&str>> {
         ReportHead::join(reports);
         reports.iter().map(|report| report.part_of.as_deref()).collect()
     }
@@ -210,7 +211,7 @@ mod tests {
     use ReportOutcome::{GivenUp, Promoted};
 
     #[test]
-    fn campaigns_of_one_outage_are_one_with_the_cause_that_began_it() {
+    fn groups_campaigns_under_the_original_cause() {
         let mut reports = [
             report(3, 3, Promoted, 100.0, 111.0, 111.6),
             report(2, 2, GivenUp, 100.0, 100.2, 111.1),
@@ -219,42 +220,48 @@ mod tests {
         ];
         reports[0].cause = "leader 10.0.0.2:8801 of term 2 is not heard any more".to_owned();
         reports[1].cause = format!("{OLD} cannot serve any more: mysqld has died");
-        let whole = reports[0].id.clone();
-        assert_eq!(wholes(&mut reports), [None, Some(whole.as_str()), Some(whole.as_str())]);
-        let told = reports[0].outage_cause.as_deref();
-        assert!(told.is_some_and(|cause| cause.contains(OLD)), "{told:?}");
+        let main_report = reports[0].id.clone();
+        assert_eq!(
+            main_reports(&mut reports),
+            [None, Some(main_report.as_str()), Some(main_report.as_str())]
+        );
+        let reported = reports[0].outage_cause.as_deref();
+        assert!(reported.is_some_and(|cause| cause.contains(OLD)), "{reported:?}");
         assert_eq!(reports[1].outage_cause, None);
     }
 
     /// After two suspended agents resume, the old leader can be writable for a moment.
     #[test]
-    fn a_primary_that_nobody_has_noticed_has_not_ended_it() {
+    fn unnoticed_promotion_does_not_end_an_outage() {
         let mut reports = [
             report(3, 2, Promoted, 99.0, 110.0, 112.0),
             report(1, 1, Promoted, 99.7, 110.8, 110.9),
             report(2, 1, GivenUp, 99.7, 110.0, 110.1),
             report(1, 1, Promoted, 80.0, 80.5, 81.0),
         ];
-        let whole = reports[0].id.clone();
-        assert_eq!(wholes(&mut reports), [None, Some(whole.as_str()), Some(whole.as_str()), None]);
+        let main_report = reports[0].id.clone();
+        assert_eq!(
+            main_reports(&mut reports),
+            [None, Some(main_report.as_str()), Some(main_report.as_str()), None]
+        );
         // If a node heard that primary, there were two outages.
         reports[0].last_good_unix_ms = Some(111_500);
-        assert_eq!(wholes(&mut reports)[1], None);
+        assert_eq!(main_reports(&mut reports)[1], None);
     }
 
     #[test]
-    fn an_outage_that_goes_on_is_one_too() {
+    fn groups_campaigns_of_an_ongoing_outage() {
         let mut reports = [
             report(3, 4, GivenUp, 100.0, 160.0, 161.0),
             report(2, 3, GivenUp, 100.0, 130.0, 131.0),
             report(2, 2, GivenUp, 100.0, 100.2, 101.0),
         ];
         let newest = reports[0].id.clone();
-        assert_eq!(wholes(&mut reports), [None, Some(newest.as_str()), Some(newest.as_str())]);
+        assert_eq!(main_reports(&mut reports), [None, Some(newest.as_str()), Some(newest.as_str())]);
     }
 
     #[test]
-    fn what_has_nothing_to_do_with_each_other_stays_apart() {
+    fn keeps_unrelated_reports_separate() {
         let mut reports = [
             report(3, 7, Promoted, 900.0, 900.1, 900.4),
             // The new leader later aborts a switchover.
@@ -264,9 +271,9 @@ mod tests {
             report(3, 5, GivenUp, 400.0, 400.1, 401.0),
             report(2, 4, Promoted, 100.0, 100.1, 100.4),
         ];
-        assert_eq!(wholes(&mut reports), [None; 5]);
+        assert_eq!(main_reports(&mut reports), [None; 5]);
         // Older agents omit this time.
         reports[0].last_good_unix_ms = None;
-        assert_eq!(wholes(&mut reports), [None; 5]);
+        assert_eq!(main_reports(&mut reports), [None; 5]);
     }
 }

@@ -2,7 +2,7 @@
 
 /// The lowest level on which a privilege can be granted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Reach {
+enum Scope {
     Table,
     Database,
     Server,
@@ -107,20 +107,20 @@ const ON_SERVERS: &[&str] = &[
 /// # Errors
 /// A name is unknown or does not fit the scope, or `ALL` is combined with others.
 pub fn check_privileges(list: &str, database: &str, table: &str) -> Result<Vec<String>, String> {
-    let reach = match (database, table) {
-        ("*", "*") => Reach::Server,
+    let scope = match (database, table) {
+        ("*", "*") => Scope::Server,
         ("*", _) => return Err(format!("a table, {table:?}, without its database; name it with --database")),
-        (_, "*") => Reach::Database,
-        _ => Reach::Table,
+        (_, "*") => Scope::Database,
+        _ => Scope::Table,
     };
     let mut privileges: Vec<String> = Vec::new();
     for word in list.split(',').map(str::trim).filter(|word| !word.is_empty()) {
         let name = word.split_whitespace().collect::<Vec<_>>().join(" ").to_ascii_uppercase();
         let name = if name == "ALL PRIVILEGES" { "ALL".to_owned() } else { name };
         if name != "ALL" {
-            let Some(least) = reach_of(&name) else { return Err(unknown(word)) };
-            if least > reach {
-                let on = if least == Reach::Server {
+            let Some(least) = scope_of(&name) else { return Err(unknown(word)) };
+            if least > scope {
+                let on = if least == Scope::Server {
                     "the whole server (*.*)"
                 } else {
                     "a database (--table '*')"
@@ -141,10 +141,10 @@ pub fn check_privileges(list: &str, database: &str, table: &str) -> Result<Vec<S
     Ok(privileges)
 }
 
-fn reach_of(name: &str) -> Option<Reach> {
-    [(ON_TABLES, Reach::Table), (ON_DATABASES, Reach::Database), (ON_SERVERS, Reach::Server)]
+fn scope_of(name: &str) -> Option<Scope> {
+    [(ON_TABLES, Scope::Table), (ON_DATABASES, Scope::Database), (ON_SERVERS, Scope::Server)]
         .into_iter()
-        .find_map(|(names, reach)| names.contains(&name).then_some(reach))
+        .find_map(|(names, scope)| names.contains(&name).then_some(scope))
 }
 
 fn unknown(word: &str) -> String {
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_that_are_good_and_bad() {
+    fn validates_privilege_lists() {
         assert_eq!(
             check_privileges("select,  insert,SELECT", "app", "*"),
             Ok(vec!["SELECT".into(), "INSERT".into()])

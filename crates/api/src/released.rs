@@ -6,12 +6,16 @@ use std::path::Path;
 use xenon_election::Message;
 
 /// Asserts that `new` has every field of `old`, with the same value.
-fn has(new: &Value, old: &Value, at: &str) {
+fn assert_contains(new: &Value, old: &Value, at: &str) {
     match (new, old) {
         (Value::Object(new), Value::Object(old)) => {
             for (key, value) in old {
                 let at = format!("{at}.{key}");
-                has(new.get(key).unwrap_or_else(|| panic!("{at} is not sent any more")), value, &at);
+                assert_contains(
+                    new.get(key).unwrap_or_else(|| panic!("{at} is not sent any more")),
+                    value,
+                    &at,
+                );
             }
         }
         _ => assert_eq!(new, old, "{at}"),
@@ -19,7 +23,7 @@ fn has(new: &Value, old: &Value, at: &str) {
 }
 
 #[test]
-fn its_messages_are_understood_and_sent() {
+fn election_messages_match_the_first_release() {
     let a = "97a445c7-eb0a-11f1-960d-02fc00000001";
     let cluster = "f7256d79-30a0-4791-84c0-ccdf186fc011";
     let id = json!({"term": 3, "version": 1});
@@ -52,7 +56,7 @@ fn its_messages_are_understood_and_sent() {
     ] {
         let read: Message =
             serde_json::from_value(message.clone()).unwrap_or_else(|error| panic!("{message}: {error}"));
-        has(&serde_json::to_value(&read).expect("JSON"), &message, "message");
+        assert_contains(&serde_json::to_value(&read).expect("JSON"), &message, "message");
     }
 }
 

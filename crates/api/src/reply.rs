@@ -4,9 +4,9 @@
 use crate::Request;
 use crate::account::Account;
 use crate::client_port::{PinnedSession, ServerThread};
-use crate::data::FormationFacts;
 use crate::doctor::CheckUp;
 use crate::event::EventPage;
+use crate::formation::FormationFacts;
 use crate::history::History;
 use crate::job::DonorFacts;
 use crate::maintenance::CheckedGlobal;

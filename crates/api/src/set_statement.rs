@@ -41,25 +41,25 @@ pub enum Value {
 
 /// A syntax error, with a suggested correction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NotUnderstood(String);
+pub struct SetSyntaxError(String);
 
-impl fmt::Display for NotUnderstood {
+impl fmt::Display for SetSyntaxError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for NotUnderstood {}
+impl std::error::Error for SetSyntaxError {}
 
-fn reject<T>(why: impl Into<String>) -> Result<T, NotUnderstood> {
-    Err(NotUnderstood(why.into()))
+fn reject<T>(why: impl Into<String>) -> Result<T, SetSyntaxError> {
+    Err(SetSyntaxError(why.into()))
 }
 
 /// Reads `SET GLOBAL a = 1, PERSIST b = 'x'`; `@@global.a` and `@@persist.b` are the same in other words.
 ///
 /// # Errors
 /// It is something else: another statement, a session variable, an expression, several statements.
-pub fn parse_set(text: &str) -> Result<Vec<Assignment>, NotUnderstood> {
+pub fn parse_set(text: &str) -> Result<Vec<Assignment>, SetSyntaxError> {
     if text.len() > STATEMENT_BYTES_MAX {
         return reject(format!("the statement has more than {STATEMENT_BYTES_MAX} bytes"));
     }
@@ -93,7 +93,7 @@ pub fn parse_set(text: &str) -> Result<Vec<Assignment>, NotUnderstood> {
 ///
 /// # Errors
 /// There is no name, or no value.
-pub fn parse_setting(text: &str) -> Result<Assignment, NotUnderstood> {
+pub fn parse_setting(text: &str) -> Result<Assignment, SetSyntaxError> {
     let Some((name, value)) = text.split_once('=') else {
         return reject(format!("{text:?} has no value: write it as NAME=VALUE"));
     };
@@ -123,7 +123,7 @@ fn bytes(size: &str) -> Option<String> {
 }
 
 /// Consumes one `SCOPE name = value`.
-fn assignment(lexer: &mut Lexer<'_>) -> Result<Assignment, NotUnderstood> {
+fn assignment(lexer: &mut Lexer<'_>) -> Result<Assignment, SetSyntaxError> {
     let scoped_name = match lexer.next_token() {
         Token::SystemVariable(name) => name.to_vec(),
         Token::Word(scope) => [scope, b".", take_until(lexer, b":=")].concat(),
@@ -148,7 +148,7 @@ fn assignment(lexer: &mut Lexer<'_>) -> Result<Assignment, NotUnderstood> {
     })
 }
 
-fn value(lexer: &mut Lexer<'_>, name: &str) -> Result<Value, NotUnderstood> {
+fn value(lexer: &mut Lexer<'_>, name: &str) -> Result<Value, SetSyntaxError> {
     if let [quote @ (b'\'' | b'"'), ..] = *lexer.rest {
         return match lexer.next_token() {
             Token::Quoted(text) if !lexer.has_unclosed_quote => Ok(Value::Text(unescape(text, quote))),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused() {
+    fn rejects_other_statements() {
         for statement in [
             "",
             "SELECT 1",

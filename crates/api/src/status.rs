@@ -3,7 +3,7 @@
 use crate::job::{BlockedRepair, GivenCopy, JobStatus};
 use crate::maintenance::Maintenance;
 use crate::outage::Outage;
-use crate::planned::PlannedSwitchover;
+use crate::scheduled_switchover::PlannedSwitchover;
 use crate::{CauseCode, NodeState};
 use serde::{Deserialize, Serialize};
 use xenon_election::{NodeId, Rejoin, Standing};
@@ -176,8 +176,12 @@ impl AgentDown {
     }
 
     /// The entry for a member in the leader's status.
-    pub fn find<'a>(node: &NodeId, told: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a AgentDown> {
-        told.into_iter()
+    pub fn find<'a>(
+        node: &NodeId,
+        statuses: impl IntoIterator<Item = &'a NodeStatus>,
+    ) -> Option<&'a AgentDown> {
+        statuses
+            .into_iter()
             .filter(|status| status.leads())
             .flat_map(|status| &status.agents_down)
             .find(|down| down.node == *node)

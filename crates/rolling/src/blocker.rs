@@ -18,7 +18,7 @@ pub(super) enum Settling<'a> {
 }
 
 impl Settling<'_> {
-    fn is_about(self, node: &str) -> bool {
+    fn includes(self, node: &str) -> bool {
         match self {
             Settling::Nobody => false,
             Settling::Node(settling) => settling == node,
@@ -77,11 +77,11 @@ pub(super) fn first(answers: &[Answer], wanted: &str, settling: Settling, unfit:
     }
     statuses().find_map(|status| {
         let member = primary.members.iter().find(|member| member.id == status.id);
-        of_node(status, member, settling.is_about(status.id.as_str()), unfit)
+        node_blocker(status, member, settling.includes(status.id.as_str()), unfit)
     })
 }
 
-fn of_node(
+fn node_blocker(
     status: &NodeStatus,
     member: Option<&MemberStatus>,
     settles: bool,
@@ -114,10 +114,10 @@ fn of_node(
     }
     let mysql = &status.mysql;
     if !status.mysqld.running {
-        return passing(&because("has no running mysqld", &status.mysqld.last_error));
+        return passing(&with_error("has no running mysqld", &status.mysqld.last_error));
     }
     if !mysql.alive {
-        return passing(&because("has a mysqld that does not answer", &mysql.last_error));
+        return passing(&with_error("has a mysqld that does not answer", &mysql.last_error));
     }
     if status.leads() {
         return None;
@@ -142,7 +142,7 @@ fn of_node(
 
 /// Returns the reason if commits would stall while this replica is down. With only two data nodes, the primary
 /// continues alone (DEGRADED).
-pub(super) fn would_wait(answers: &[Answer], leader: &str, node: &str) -> Option<String> {
+pub(super) fn commits_would_stall(answers: &[Answer], leader: &str, node: &str) -> Option<String> {
     let statuses = || answers.iter().filter_map(Answer::status);
     let primary = statuses().find(|status| status.id.as_str() == leader)?;
     let votes = |id: &str| {
@@ -165,6 +165,6 @@ pub(super) fn would_wait(answers: &[Answer], leader: &str, node: &str) -> Option
 }
 
 /// Appends the error, if any. A server that is just starting has none.
-fn because(what: &str, why: &str) -> String {
+fn with_error(what: &str, why: &str) -> String {
     if why.is_empty() { what.to_owned() } else { format!("{what}: {why}") }
 }

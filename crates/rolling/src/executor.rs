@@ -48,7 +48,7 @@ impl<'a, A: Agents> Executor<'a, A> {
 
     async fn restart(&mut self, node: &str) -> Outcome {
         let answers = self.poll_cluster().await;
-        if let Some(why) = blocker::would_wait(&answers, &self.leader, node) {
+        if let Some(why) = blocker::commits_would_stall(&answers, &self.leader, node) {
             return Err(Failed::new(why));
         }
         let before = status(self.agents, node).await?.mysqld;

@@ -6,7 +6,7 @@ use xenon_api::{NodeStatus, Value};
 use xenon_election::{NodeId, Standing};
 
 /// Variables that make a server reject more statements. The primary must stop writing those statements first.
-const STRICTER: [&str; 2] = ["innodb_strict_mode", "sql_require_primary_key"];
+const STRICTNESS_VARIABLES: [&str; 2] = ["innodb_strict_mode", "sql_require_primary_key"];
 
 /// One step of a rolling restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,8 +78,8 @@ pub(super) fn notes(leader: &NodeStatus, target: Option<&NodeId>) -> Vec<String>
 pub(super) fn is_primary_first(name: &str, now: &str, to: &Value) -> bool {
     let number = |text: &str| text.parse::<f64>().ok();
     match to {
-        Value::Number(to) if STRICTER.contains(&name) => to != "0",
-        Value::Text(to) if STRICTER.contains(&name) => to.eq_ignore_ascii_case("on"),
+        Value::Number(to) if STRICTNESS_VARIABLES.contains(&name) => to != "0",
+        Value::Text(to) if STRICTNESS_VARIABLES.contains(&name) => to.eq_ignore_ascii_case("on"),
         Value::Number(to) => number(to).zip(number(now)).is_some_and(|(to, now)| to < now),
         Value::Text(_) | Value::Default => false,
     }

@@ -161,7 +161,7 @@ fn detects_blockers() {
 
 #[test]
 fn restart_must_not_stall_commits() {
-    let of = |answers: &[Answer]| blocker::would_wait(answers, FIRST, THIRD);
+    let of = |answers: &[Answer]| blocker::commits_would_stall(answers, FIRST, THIRD);
     assert_eq!(of(&cluster(0, |_| {})), None);
     let no_other = cluster(1, |status| status.mysql.semi_sync_replica = Some(false));
     assert!(of(&no_other).is_some_and(|why| why.contains("0 other replica(s) acknowledge them, 1 must")));

@@ -45,7 +45,7 @@ pub(super) async fn list(context: &Context) -> Reply {
     Reply::Ok(Response::Accounts { accounts: accounts.collect() })
 }
 
-pub(super) async fn create(context: &Context, turns: &Semaphore, account: NewAccount) -> Reply {
+pub(super) async fn create(context: &Context, permits: &Semaphore, account: NewAccount) -> Reply {
     let NewAccount { user, host, password, require_tls, rights } = account;
     let rights = match rights {
         Rights::None => AccountRights::None,
@@ -65,13 +65,13 @@ pub(super) async fn create(context: &Context, turns: &Semaphore, account: NewAcc
     let Some(password) = valid_password(&password) else { return bad_password() };
     let change =
         context.mysql_client.create_account(&user, &host, &password, require_tls, &rights, QUERY_TIMEOUT);
-    apply_change(context, turns, Change::Make, (&user, &host), change).await
+    apply_change(context, permits, Change::Make, (&user, &host), change).await
 }
 
-pub(super) async fn remove(context: &Context, turns: &Semaphore, user: String, host: String) -> Reply {
+pub(super) async fn remove(context: &Context, permits: &Semaphore, user: String, host: String) -> Reply {
     apply_change(
         context,
-        turns,
+        permits,
         Change::Drop,
         (&user, &host),
         context.mysql_client.drop_account(&user, &host, QUERY_TIMEOUT),
@@ -81,20 +81,20 @@ pub(super) async fn remove(context: &Context, turns: &Semaphore, user: String, h
 
 pub(super) async fn change_password(
     context: &Context,
-    turns: &Semaphore,
+    permits: &Semaphore,
     user: String,
     host: String,
     password: &Password,
 ) -> Reply {
     let Some(password) = valid_password(password) else { return bad_password() };
     let change = context.mysql_client.change_password(&user, &host, &password, QUERY_TIMEOUT);
-    apply_change(context, turns, Change::Password, (&user, &host), change).await
+    apply_change(context, permits, Change::Password, (&user, &host), change).await
 }
 
 /// Makes the change, unless the account is protected or too many changes are under way.
 async fn apply_change(
     context: &Context,
-    turns: &Semaphore,
+    permits: &Semaphore,
     what: Change,
     (user, host): (&str, &str),
     change: impl Future<Output = Result<(), AccountError>>,
@@ -102,7 +102,7 @@ async fn apply_change(
     if let Some(refused) = protected(&context.config, what, user, host) {
         return refused;
     }
-    let Ok(_turn) = turns.try_acquire() else { return busy("other account changes are under way") };
+    let Ok(_permit) = permits.try_acquire() else { return busy("other account changes are under way") };
     if let Err(error) = change.await {
         return Reply::refused(error.to_string(), error.hint());
     }

@@ -1,6 +1,6 @@
 //! Doctor check: could this node take over the service address if it became the leader?
 
-use super::judge::Findings;
+use super::checks::Findings;
 use xenon_address::{Link, Missing, NoLink, Service, Settings};
 use xenon_api::Level;
 
@@ -16,10 +16,10 @@ pub(super) async fn check(settings: Settings, found: &mut Findings) {
         Ok(places) => places.map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
-    judge(&xenon_address::check(), &places, found);
+    report(&xenon_address::check(), &places, found);
 }
 
-fn judge(rights: &Result<(), Missing>, places: &Result<Places, String>, found: &mut Findings) {
+fn report(rights: &Result<(), Missing>, places: &Result<Places, String>, found: &mut Findings) {
     match rights {
         Ok(()) => found.ok(CHECK, "the agent may move the service address"),
         Err(missing) => found.add(
@@ -56,7 +56,7 @@ mod tests {
         let service = Service { ip: "fd00::100".parse().unwrap(), prefix: 64 };
         let nowhere = Err(NoLink::Unknown { service });
         let mut found = Findings::default();
-        judge(&Ok(()), &Ok(vec![(service, nowhere)]), &mut found);
+        report(&Ok(()), &Ok(vec![(service, nowhere)]), &mut found);
         let levels: Vec<Level> = found.0.iter().map(|(_, level, ..)| *level).collect();
         assert_eq!(levels, [Level::Ok, Level::Error]);
         assert!(found.0[1].2.contains("fd00::100/64"), "{found:?}");

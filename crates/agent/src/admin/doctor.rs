@@ -1,6 +1,6 @@
 //! `doctor`: this node checks its server, its host, and its connections to every other node.
 
-use super::judge::{self, CheckContext, Findings};
+use super::checks::{self, CheckContext, Findings};
 use super::{address, busy, host_facts, next_start, preflight, replication_tls, reverse_dns};
 use crate::io::{Context, address as service_address};
 use crate::storage::events::{blocking_with_timeout, unix_ms};
@@ -57,18 +57,18 @@ struct DoctorRun {
 
 pub(super) async fn check_up(
     context: Arc<Context>,
-    turns: &Semaphore,
+    permits: &Semaphore,
     host: Arc<Semaphore>,
     others: Vec<NodeId>,
     known: Snapshot,
 ) -> Reply {
-    let Ok(_turn) = turns.try_acquire() else {
+    let Ok(_permit) = permits.try_acquire() else {
         return busy("two doctor runs are already in progress on this node");
     };
     let members = known.members.iter().map(|(id, _)| id.clone());
     let wanted = others.into_iter().filter(|id| id.as_str().parse::<Endpoint>().is_ok());
     let peers: BTreeSet<NodeId> = members.chain(wanted).filter(|id| *id != context.me).collect();
-    let order = DoctorRun {
+    let run = DoctorRun {
         host,
         peers: peers.into_iter().take(PEERS_MAX).collect(),
         addresses: known.members.iter().filter_map(|(_, address)| *address).collect(),
@@ -80,20 +80,20 @@ pub(super) async fn check_up(
         dangers: known.dangers,
         context,
     };
-    Reply::Ok(Response::CheckUp(Box::new(order.carry_out().await)))
+    Reply::Ok(Response::CheckUp(Box::new(run.execute().await)))
 }
 
 impl DoctorRun {
-    async fn carry_out(self) -> CheckUp {
+    async fn execute(self) -> CheckUp {
         let witness = self.context.config.raft.witness;
-        let (settings, own_rights, peers) = tokio::join!(
+        let (settings, local_grants, peers) = tokio::join!(
             async {
                 if witness { None } else { Some(self.context.mysql_client.settings(SERVER_TIMEOUT).await) }
             },
-            async { if witness { None } else { Some(self.own_rights().await) } },
-            self.reach_all(),
+            async { if witness { None } else { Some(self.local_grants().await) } },
+            self.check_peers(),
         );
-        let beside = CheckContext {
+        let check_context = CheckContext {
             leads: self.leads,
             agent_purges: !self.context.config.raft.purge_binlog_disabled,
             agent_starts: self.mysqld.is_some(),
@@ -101,7 +101,7 @@ impl DoctorRun {
             now_s: i64::try_from(unix_ms() / 1000).unwrap_or(i64::MAX),
         };
         let mut found = Findings::default();
-        judge::node_status::check(&self.status, &mut found);
+        checks::node_status::check(&self.status, &mut found);
         for danger in &self.dangers {
             found.add(danger.check, Level::Error, &danger.what, danger.hint);
         }
@@ -112,30 +112,30 @@ impl DoctorRun {
             Some(Ok(settings)) => {
                 let version = settings.variables.get("version").map(String::as_str).unwrap_or_default();
                 found.ok("server", format!("mysqld answers: {}", xenon_dialect::server_name(version)));
-                judge::server(settings, host.as_ref().ok(), &beside, &mut found);
-                judge::variables::blame_role_variables(&self.context.config, &mut found);
-                judge::encryption::check(settings, &mut found);
-                judge::slow_replicas::event_size(settings, &mut found);
-                if beside.leads {
-                    let rows_min = judge::slow_replicas::KEYLESS_ROWS_MIN;
+                checks::server(settings, host.as_ref().ok(), &check_context, &mut found);
+                checks::variables::blame_role_variables(&self.context.config, &mut found);
+                checks::encryption::check(settings, &mut found);
+                checks::slow_replicas::event_size(settings, &mut found);
+                if check_context.leads {
+                    let rows_min = checks::slow_replicas::KEYLESS_ROWS_MIN;
                     let tables = self.context.mysql_client.keyless_tables(rows_min, SERVER_TIMEOUT).await;
-                    judge::slow_replicas::primary_keys(tables, &mut found);
+                    checks::slow_replicas::primary_keys(tables, &mut found);
                 }
-                if settings.dialect().is_mariadb() && beside.leads {
+                if settings.dialect().is_mariadb() && check_context.leads {
                     let objects = self.context.mysql_client.privileged_objects(DEFINERS_TIMEOUT).await;
-                    judge::definers::check(objects, &mut found);
+                    checks::definers::check(objects, &mut found);
                 }
                 if settings.dialect().is_mariadb() {
-                    let tool = find_backup_tools(Tool::Mariabackup, &self.context.kit_places())
+                    let tool = find_backup_tools(Tool::Mariabackup, &self.context.backup_tool_paths())
                         .await
-                        .map(|kit| kit.version);
-                    judge::mariadb::backup_tool(&tool, &mut found);
+                        .map(|backup_tool| backup_tool.version);
+                    checks::mariadb::backup_tool(&tool, &mut found);
                 }
                 if settings.dialect().is_mysql57() {
-                    let tool = find_backup_tools(Tool::Xtrabackup, &self.context.kit_places())
+                    let tool = find_backup_tools(Tool::Xtrabackup, &self.context.backup_tool_paths())
                         .await
-                        .map(|kit| kit.version);
-                    judge::mysql57::backup_tool(&tool, &mut found);
+                        .map(|backup_tool| backup_tool.version);
+                    checks::mysql57::backup_tool(&tool, &mut found);
                 }
             }
             Some(Err(error)) => {
@@ -143,7 +143,7 @@ impl DoctorRun {
                     "server",
                     Level::Error,
                     error.to_string(),
-                    judge::node_status::hint_of_server(&self.status),
+                    checks::node_status::server_down_hint(&self.status),
                 );
                 found.add(
                     "settings",
@@ -153,16 +153,16 @@ impl DoctorRun {
                 );
             }
         }
-        if let Some((rights, settings)) = own_rights.zip(known) {
+        if let Some((rights, settings)) = local_grants.zip(known) {
             let user = &self.context.config.replication.user;
             let is_member = self.status.cluster.is_some();
-            judge::rights::replication_account(&rights, user, settings, is_member, &mut found);
+            checks::rights::replication_account(&rights, user, settings, is_member, &mut found);
         }
-        if let Some(lacks) = host.as_ref().ok().and_then(|host| host.open_start.as_ref()) {
-            judge::mariadb::start(lacks, &mut found);
+        if let Some(lacks) = host.as_ref().ok().and_then(|host| host.writable_start.as_ref()) {
+            checks::mariadb::start(lacks, &mut found);
         }
         match &host {
-            Ok(host) => judge::host(host, &beside, &mut found),
+            Ok(host) => checks::host(host, &check_context, &mut found),
             Err(why) => {
                 found.add("host", Level::Unknown, why.clone(), "check this host's disks and DNS server")
             }
@@ -179,13 +179,13 @@ impl DoctorRun {
             found.0.extend(Box::pin(replication_tls::check(&self.context, settings)).await.0);
             reverse_dns::check(settings, &self.addresses, &mut found).await;
         }
-        judge::network_security(&self.context.config, &mut found);
+        checks::network_security(&self.context.config, &mut found);
         if let Some(settings) = service_address::settings(&self.context.config) {
             address::check(settings, &mut found).await;
         }
-        judge::node_status::warnings(&self.status, &mut found);
+        checks::node_status::warnings(&self.status, &mut found);
         if self.context.config.server.endpoint.is_loopback() {
-            found.on_one_machine();
+            found.allow_shared_disk();
         }
         found.0.extend(peers.into_iter().flat_map(|found| found.0));
         let node = Some(self.context.me.clone());
@@ -213,7 +213,7 @@ impl DoctorRun {
     }
 
     /// Logs in to the local server as a replica would, over TCP, and returns the replication account's grants.
-    async fn own_rights(&self) -> Result<Vec<String>, SqlError> {
+    async fn local_grants(&self) -> Result<Vec<String>, SqlError> {
         let host = self.context.config.replication_host();
         self.rights(host, self.context.config.mysql.port).await
     }
@@ -252,7 +252,7 @@ impl DoctorRun {
         all.extend(data.clone().map(|path| (host_facts::Content::Data, path)));
         all.extend(
             binlogs
-                .filter(|path| data.as_deref().is_none_or(|data| !same(path, data)))
+                .filter(|path| data.as_deref().is_none_or(|data| !is_same_path(path, data)))
                 .map(|path| (host_facts::Content::BinaryLogs, path)),
         );
         all.push((host_facts::Content::AgentState, self.context.config.raft.meta_datadir.clone()));
@@ -302,14 +302,14 @@ impl DoctorRun {
         [Some(self.context.config.raft.meta_datadir.clone()), backups, copy].into_iter().flatten().collect()
     }
 
-    async fn reach_all(&self) -> Vec<Findings> {
+    async fn check_peers(&self) -> Vec<Findings> {
         let peers = self.peers.clone();
-        let calls = peers.into_iter().map(|peer| async move { self.reach(&peer).await });
+        let calls = peers.into_iter().map(|peer| async move { self.check_peer(&peer).await });
         futures_util::stream::iter(calls).buffered(CONCURRENT_PEERS_MAX).collect().await
     }
 
     /// Checks the other node's agent over the agents' channel, and its server over TCP, as a replica connects.
-    async fn reach(&self, peer: &NodeId) -> Findings {
+    async fn check_peer(&self, peer: &NodeId) -> Findings {
         let mut found = Findings::default();
         let mut answer = self.ask(peer, Request::Status).await;
         if matches!(answer, Err(ChannelError::Timeout { .. })) {
@@ -334,7 +334,7 @@ impl DoctorRun {
                 return found;
             }
             Err(error) => {
-                judge::connectivity::no_agent(&self.context.me, peer, &error, &mut found);
+                checks::connectivity::agent_unreachable(&self.context.me, peer, &error, &mut found);
                 return found;
             }
         };
@@ -360,7 +360,7 @@ impl DoctorRun {
                 "check the network, and run xenoncli doctor again",
             ),
         }
-        self.reach_server(peer, &status, &mut found).await;
+        self.check_peer_server(peer, &status, &mut found).await;
         found
     }
 
@@ -375,7 +375,7 @@ impl DoctorRun {
         Ok(shortest)
     }
 
-    async fn reach_server(&self, peer: &NodeId, status: &NodeStatus, found: &mut Findings) {
+    async fn check_peer_server(&self, peer: &NodeId, status: &NodeStatus, found: &mut Findings) {
         if self.context.config.raft.witness {
             return;
         }
@@ -388,7 +388,7 @@ impl DoctorRun {
                 format!("{peer}: its mysqld does not answer its own agent"),
                 format!(
                     "on {peer}: {}; then run xenoncli doctor again",
-                    judge::node_status::hint_of_server(status)
+                    checks::node_status::server_down_hint(status)
                 ),
             );
             return;
@@ -406,7 +406,9 @@ impl DoctorRun {
                 format!("{peer}: it belongs to no cluster yet, and {error}"),
                 "the agents create the account when the cluster is formed; run xenoncli doctor again then",
             ),
-            Err(error) => judge::connectivity::no_server(&self.context.me, peer, &address, &error, found),
+            Err(error) => {
+                checks::connectivity::server_unreachable(&self.context.me, peer, &address, &error, found)
+            }
         }
     }
 
@@ -416,7 +418,7 @@ impl DoctorRun {
     }
 }
 
-fn same(a: &Path, b: &Path) -> bool {
+fn is_same_path(a: &Path, b: &Path) -> bool {
     a.components().eq(b.components())
 }
 

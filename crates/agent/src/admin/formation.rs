@@ -1,6 +1,6 @@
 //! Collects the facts for cluster formation: this node's data, and any reason why it cannot lead or follow.
 
-use super::{doctor, judge};
+use super::{checks, doctor};
 use crate::io::Context;
 use std::time::Duration;
 use xenon_api::{DataSummary, FormationFacts, Reply, Response, ServerData};
@@ -50,11 +50,11 @@ async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Resu
              restart mysqld"
         ));
     }
-    let open_start = judge::open_start(&settings).filter(|_| context.config.mysql.monitor_disabled);
-    facts.never_follows = never_follows(&server).or(open_start.map(|danger| danger.to_string()));
+    let writable_start = checks::writable_start(&settings).filter(|_| context.config.mysql.monitor_disabled);
+    facts.never_follows = never_follows(&server).or(writable_start.map(|danger| danger.to_string()));
     facts.facts = doctor::facts(Some(&settings), &context.config);
     // A receiver that an agent has stopped for an election has no error.
-    let well =
+    let is_healthy =
         server.replication.as_ref().filter(|it| it.receiver_error.is_empty() && it.applier_error.is_empty());
     let is_on = |it: &Replication| it.receiver == ReceiverState::Running && it.applier_running;
     let data = facts.server.insert(ServerData {
@@ -62,7 +62,7 @@ async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Resu
         received: server.received(),
         writable: server.is_writable(),
         is_replica: server.replication.is_some(),
-        source: well
+        source: is_healthy
             .filter(|it| facts.never_led || is_on(it))
             .and_then(|replication| replication.source_uuid),
         holds: None,

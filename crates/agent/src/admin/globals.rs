@@ -26,7 +26,7 @@ fn without_values(error: &SqlError, names: &[String]) -> String {
 }
 
 pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Reply {
-    let (names, values) = of_assignments(assignments);
+    let (names, values) = to_global_values(assignments);
     match context.mysql_client.set_globals(&values, QUERY_TIMEOUT).await {
         Ok(()) => {
             let message = format!("{} set on {}, and on no other node", names.join(", "), context.me);
@@ -38,7 +38,7 @@ pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Repl
 
 /// Dry run for a cluster-wide change: returns how this server would apply the values, or why they are refused.
 pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Reply {
-    let (names, values) = of_assignments(assignments);
+    let (names, values) = to_global_values(assignments);
     if let Some(refused) = values
         .iter()
         .find_map(|value| config_conflict(&context.config, value).or_else(|| fails_doctor(value)))
@@ -95,7 +95,7 @@ fn config_conflict(config: &Config, value: &GlobalValue) -> Option<Reply> {
     })
 }
 
-fn of_assignments(assignments: Vec<Assignment>) -> (Vec<String>, Vec<GlobalValue>) {
+fn to_global_values(assignments: Vec<Assignment>) -> (Vec<String>, Vec<GlobalValue>) {
     let names = assignments.iter().map(|assignment| assignment.name.clone()).collect();
     let values = assignments.into_iter().map(|Assignment { name, value, persist, at_start }| GlobalValue {
         name,

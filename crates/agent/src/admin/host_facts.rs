@@ -4,7 +4,7 @@ use super::apparmor;
 use std::net::ToSocketAddrs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use xenon_mysqld::{MysqldOptions, left_to_mysqld_safe, open_start};
+use xenon_mysqld::{MysqldOptions, left_to_mysqld_safe, writable_start};
 
 /// The content of a directory whose disk is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,11 +26,11 @@ impl Content {
 
 /// Disk usage of one directory.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct DiskUsage {
     pub(super) what: Content,
     pub(super) path: PathBuf,
     /// Bytes available to unprivileged users, and total bytes.
-    pub(super) room: Result<(u64, u64), String>,
+    pub(super) space: Result<(u64, u64), String>,
     /// The directory is on the root file system.
     pub(super) on_root: bool,
 }
@@ -38,7 +38,7 @@ pub(super) struct Place {
 /// The collected facts.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Host {
-    pub(super) places: Vec<Place>,
+    pub(super) places: Vec<DiskUsage>,
     /// Files that the agent may open; `None` = without a limit, or not known.
     pub(super) open_files: Option<u64>,
     /// Mode of xenon.json; `None` = it is not accessible.
@@ -46,7 +46,7 @@ pub(super) struct Host {
     /// The socket path of a running server, if the file is missing.
     pub(super) lost_socket: Option<PathBuf>,
     /// Options of the section `mysqld_safe` that have no effect, since the agent starts mysqld without that script.
-    pub(super) left_to_script: Vec<String>,
+    pub(super) ignored_wrapper_options: Vec<String>,
     /// The systemd services that start mysqld at boot.
     pub(super) services: Vec<String>,
     /// Hosts that cannot be resolved, with the reason.
@@ -60,7 +60,7 @@ pub(super) struct Host {
     /// Directories that AppArmor forbids mysqld to write to.
     pub(super) denied: Vec<PathBuf>,
     /// Options missing from the option file of a MariaDB server that the agent does not start.
-    pub(super) open_start: Option<Vec<&'static str>>,
+    pub(super) writable_start: Option<Vec<&'static str>>,
 }
 
 /// The paths, hosts and options to inspect.
@@ -86,10 +86,10 @@ pub(super) fn read(at: &HostQuery) -> Host {
     let places = at
         .places
         .iter()
-        .map(|(what, path)| Place {
+        .map(|(what, path)| DiskUsage {
             what,
             path: path.clone(),
-            room: room(path),
+            space: space(path),
             on_root: root.is_some() && std::fs::metadata(path).ok().map(|meta| meta.dev()) == root,
         })
         .collect();
@@ -107,7 +107,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
         places,
         open_files: open_files(&limits),
         config_mode: std::fs::metadata(&at.config).ok().map(|meta| meta.mode() & 0o777),
-        left_to_script: at.mysqld.as_ref().map(left_to_mysqld_safe).unwrap_or_default(),
+        ignored_wrapper_options: at.mysqld.as_ref().map(left_to_mysqld_safe).unwrap_or_default(),
         lost_socket: at.socket.clone().filter(|path| !path.exists()),
         services: services(Path::new("/etc/systemd/system")),
         unresolved,
@@ -119,11 +119,11 @@ pub(super) fn read(at: &HostQuery) -> Host {
         semi_sync_files: at.plugin_dir.as_deref().is_some_and(has_semi_sync),
         clone_file: at.plugin_dir.as_deref().is_some_and(|folder| folder.join("mysql_clone.so").is_file()),
         denied: apparmor::denied(at.process, &at.written),
-        open_start: at.started_by_others.as_ref().map(open_start),
+        writable_start: at.started_by_others.as_ref().map(writable_start),
     }
 }
 
-fn room(path: &Path) -> Result<(u64, u64), String> {
+fn space(path: &Path) -> Result<(u64, u64), String> {
     let stat = rustix::fs::statvfs(path).map_err(|error| format!("{}: {error}", path.display()))?;
     Ok((stat.f_bavail.saturating_mul(stat.f_frsize), stat.f_blocks.saturating_mul(stat.f_frsize)))
 }
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn services_that_are_enabled() {
+    fn lists_enabled_services() {
         let folder = tempfile::tempdir().expect("a folder");
         assert!(services(folder.path()).is_empty());
         let wants = folder.path().join("multi-user.target.wants");
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn this_host() {
+    fn collects_local_host_facts() {
         let at = HostQuery {
             places: vec![
                 (Content::Data, PathBuf::from("/")),
@@ -197,7 +197,7 @@ mod tests {
             written: Vec::new(),
         };
         let host = read(&at);
-        assert!(host.places[0].on_root && host.places[0].room.is_ok() && host.places[1].room.is_err());
+        assert!(host.places[0].on_root && host.places[0].space.is_ok() && host.places[1].space.is_err());
         assert!(host.unresolved.is_empty() && host.config_mode.is_none());
         assert_eq!(host.lost_socket, Some(PathBuf::from("/nowhere")));
     }

@@ -5,12 +5,12 @@
 mod accounts;
 mod address;
 mod apparmor;
+mod checks;
 mod doctor;
 mod formation;
 mod frames;
 mod globals;
 mod host_facts;
-mod judge;
 mod next_start;
 mod preflight;
 mod replication_tls;
@@ -42,8 +42,8 @@ pub(crate) struct Admin {
 
 impl Default for Admin {
     fn default() -> Self {
-        let turns = |count| Arc::new(Semaphore::new(count));
-        Self { stacks: turns(1), check_ups: turns(2), host: turns(1), accounts: turns(4) }
+        let permits = |count| Arc::new(Semaphore::new(count));
+        Self { stacks: permits(1), check_ups: permits(2), host: permits(1), accounts: permits(4) }
     }
 }
 
@@ -54,11 +54,11 @@ fn busy(what: &str) -> Reply {
 impl Admin {
     /// Answers the caller when the request is done.
     pub(crate) fn answer(&self, context: Arc<Context>, request: Request, caller: Caller, known: Snapshot) {
-        let answer = self.carry_out(Arc::clone(&context), request, known);
+        let answer = self.execute(Arc::clone(&context), request, known);
         tokio::spawn(async move { context.answer(caller, Box::pin(answer).await).await });
     }
 
-    fn carry_out(
+    fn execute(
         &self,
         context: Arc<Context>,
         request: Request,

@@ -1,6 +1,6 @@
 //! `doctor`: checks that the next start of mysqld and of the agent would find the same data.
 
-use super::judge::Findings;
+use super::checks::Findings;
 use crate::io::process;
 use std::path::Path;
 use xenon_api::Level;

@@ -1,6 +1,6 @@
 //! Runs the admission checks of rebuilds and backups for `doctor`.
 
-use super::judge::Findings;
+use super::checks::Findings;
 use crate::io::Context;
 use crate::io::host::RealHost;
 use std::path::PathBuf;
@@ -70,7 +70,7 @@ async fn rebuild(host: &RealHost<'_>, recipient: &Recipient, donors: &[NodeId]) 
 }
 
 async fn backup(context: &Context, data_dir: Option<PathBuf>) -> Outcome {
-    let (mysqld, places) = (context.mysqld_options(data_dir), context.kit_places());
+    let (mysqld, places) = (context.mysqld_options(data_dir), context.backup_tool_paths());
     match check_backup_source(&mysqld, &context.mysql_client, &places).await {
         Ok((_, method)) => passed(format!("this node can be backed up (method: {})", method.word())),
         Err(CopyError::Sql(error)) => (Level::Unknown, error.to_string(), RETRY.to_owned()),

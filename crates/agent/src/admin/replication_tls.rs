@@ -1,7 +1,7 @@
 //! `doctor`: reports whether replication is really encrypted and verified, whatever the configuration asks for.
 
 use super::QUERY_TIMEOUT;
-use super::judge::Findings;
+use super::checks::Findings;
 use crate::io::Context;
 use xenon_api::Level;
 use xenon_mysql::{PeerTls, ServerSettings, is_encrypted_at};

@@ -1,7 +1,7 @@
 //! Doctor check for slow reverse DNS lookups of other nodes. Unless `skip_name_resolve` is on, mysqld resolves each
 //! client's host name before it answers.
 
-use super::judge::Findings;
+use super::checks::Findings;
 use futures_util::StreamExt;
 use std::net::IpAddr;
 use std::process::Stdio;

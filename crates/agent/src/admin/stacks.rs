@@ -37,7 +37,7 @@ const TOOLS: [StackTool; 4] = [StackTool::EuStack, StackTool::Quickstack, StackT
 
 pub(super) async fn dump_stacks(
     context: &Context,
-    turns: &Semaphore,
+    permits: &Semaphore,
     known: &Snapshot,
     tool: StackTool,
     may_stop: bool,
@@ -61,8 +61,10 @@ pub(super) async fn dump_stacks(
              milliseconds, and other tools pause the server for at most 0.8 s",
         );
     }
-    let Ok(_turn) = turns.try_acquire() else { return busy("another request for the stacks is under way") };
-    let choice = Choice { tool, only_proc: whose.is_some() && !may_stop, is_needed: whose.is_some() };
+    let Ok(_permit) = permits.try_acquire() else {
+        return busy("another request for the stacks is under way");
+    };
+    let choice = Choice { tool, only_proc: whose.is_some() && !may_stop, serves_clients: whose.is_some() };
     match read(&context.mysql_client, pid, choice).await {
         Ok(stacks) => Reply::Ok(Response::Stacks(Box::new(stacks))),
         Err((what, hint)) => Reply::refused(what, hint),
@@ -73,12 +75,12 @@ struct Choice {
     tool: StackTool,
     only_proc: bool,
     /// Clients wait for the server.
-    is_needed: bool,
+    serves_clients: bool,
 }
 
 impl Choice {
     fn bound(&self, tool: StackTool) -> Duration {
-        if self.is_needed && tool != StackTool::EuStack { SERVER_PAUSE_MAX } else { TOOL_TIMEOUT }
+        if self.serves_clients && tool != StackTool::EuStack { SERVER_PAUSE_MAX } else { TOOL_TIMEOUT }
     }
 }
 
@@ -144,17 +146,17 @@ async fn read(mysql_client: &MysqlClient, pid: i32, choice: Choice) -> Result<St
     Ok(Stacks { pid, tool: used, note, took_ms, threads, cut })
 }
 
-/// Shrinks the threads to `room` bytes of JSON, dropping outer frames first and then whole threads. Returns whether
+/// Shrinks the threads to `bytes_max` bytes of JSON, dropping outer frames first and then whole threads. Returns whether
 /// anything was dropped.
-fn shorten(threads: &mut Vec<ThreadStack>, room: usize) -> bool {
+fn shorten(threads: &mut Vec<ThreadStack>, bytes_max: usize) -> bool {
     // The extra byte is the comma. Serializing a thread cannot fail.
     let size = |thread: &ThreadStack| serde_json::to_vec(thread).map_or(0, |json| json.len() + 1);
     let mut frames = threads.iter().map(|thread| thread.frames.len()).max().unwrap_or(0);
     let mut cut = false;
-    while threads.iter().map(size).sum::<usize>() > room {
+    while threads.iter().map(size).sum::<usize>() > bytes_max {
         cut = true;
         if frames == 0 {
-            let mut left = room;
+            let mut left = bytes_max;
             let fits = threads.iter().take_while(|thread| {
                 let rest = left.checked_sub(size(thread));
                 left = rest.unwrap_or(left);
@@ -305,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_threads_of_this_process() {
+    fn reads_threads_from_proc() {
         let pid = i32::try_from(std::process::id()).expect("a number");
         let threads = threads_of(Path::new("/proc"), pid);
         assert!(!threads.is_empty());
@@ -317,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn stacks_are_cut_to_what_the_channel_takes() {
+    fn truncates_stacks_to_the_reply_limit() {
         let thread = |tid| ThreadStack {
             tid,
             name: "thread/sql/one_connection".to_owned(),
@@ -336,7 +338,7 @@ mod tests {
 
     #[test]
     fn a_leaders_server_is_not_stopped_by_default() {
-        let choice = Choice { tool: StackTool::Auto, only_proc: true, is_needed: true };
+        let choice = Choice { tool: StackTool::Auto, only_proc: true, serves_clients: true };
         let (tool, path, note) = choose(&choice).expect("it may");
         assert!(tool == StackTool::Proc && path.is_none() && note.contains("--stop"), "{note}");
         assert!(
@@ -346,7 +348,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_tool_that_hangs_is_ended() {
+    async fn kills_a_hung_tool() {
         let script = tempfile::NamedTempFile::new().expect("a file").into_temp_path();
         std::fs::write(&script, "#!/bin/sh\nexec sleep 600\n").expect("written");
         use std::os::unix::fs::PermissionsExt;

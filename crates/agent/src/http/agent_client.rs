@@ -1,6 +1,6 @@
 //! Calls to this node, and to other agents over the agents' channel.
 
-use super::answer::Problem;
+use super::problem::Problem;
 use crate::input::Input;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ impl AgentClient {
         &self.me
     }
 
-    async fn reply_here(&self, request: Request, who: &str, deadline: Duration) -> Result<Reply, Problem> {
+    async fn local_reply(&self, request: Request, who: &str, deadline: Duration) -> Result<Reply, Problem> {
         let call = Call { version: PROTOCOL_VERSION, who: who.to_owned(), request };
         let asked = async {
             let (reply, answer) = oneshot::channel();
@@ -51,7 +51,7 @@ impl AgentClient {
         match timeout(deadline, asked).await {
             Ok(Some(reply)) => Ok(reply),
             Ok(None) => Err(Problem::unavailable("this agent is stopping")),
-            Err(_) => Err(Problem::no_answer(format!(
+            Err(_) => Err(Problem::gateway_timeout(format!(
                 "the agent of {} did not answer within {} ms",
                 self.me,
                 deadline.as_millis()
@@ -59,7 +59,7 @@ impl AgentClient {
         }
     }
 
-    async fn reply_there(
+    async fn remote_reply(
         &self,
         node: &NodeId,
         request: Request,
@@ -90,8 +90,8 @@ impl AgentClient {
         deadline: Duration,
     ) -> Result<Reply, Problem> {
         match *node == self.me {
-            true => self.reply_here(request, who, deadline).await,
-            false => self.reply_there(node, request, who, deadline).await,
+            true => self.local_reply(request, who, deadline).await,
+            false => self.remote_reply(node, request, who, deadline).await,
         }
     }
 
@@ -102,7 +102,7 @@ impl AgentClient {
         who: &str,
         deadline: Duration,
     ) -> Result<Response, Problem> {
-        response(self.reply_here(request, who, deadline).await?)
+        response(self.local_reply(request, who, deadline).await?)
     }
 
     /// Calls the leader. Follows one redirect only, to avoid loops, and retries temporary refusals for a few seconds.
@@ -120,10 +120,10 @@ impl AgentClient {
     }
 
     async fn leader_once(&self, request: Request, who: &str) -> Result<(NodeId, Reply), Problem> {
-        let reply = self.reply_here(request.clone(), who, CHANGE_TIMEOUT).await?;
+        let reply = self.local_reply(request.clone(), who, CHANGE_TIMEOUT).await?;
         match &reply {
             Reply::Refused(Refusal { ask: Some(leader), .. }) if *leader != self.me => {
-                let reply = self.reply_there(leader, request, who, CHANGE_TIMEOUT).await?;
+                let reply = self.remote_reply(leader, request, who, CHANGE_TIMEOUT).await?;
                 Ok((leader.clone(), reply))
             }
             _ => Ok((self.me.clone(), reply)),
@@ -179,7 +179,7 @@ impl AgentClient {
         let page = crate::metrics::page(&self.inputs, accept, health, STATUS_TIMEOUT).await;
         page.ok_or_else(|| {
             let ms = STATUS_TIMEOUT.as_millis();
-            Problem::no_answer(format!("the agent of {} did not answer within {ms} ms", self.me))
+            Problem::gateway_timeout(format!("the agent of {} did not answer within {ms} ms", self.me))
         })
     }
 
@@ -203,7 +203,7 @@ impl AgentClient {
     ) -> BTreeMap<NodeId, Result<Response, Problem>> {
         let others = status.members.iter().map(|member| &member.id).filter(|id| **id != self.me);
         let answers = others.map(|id| async move {
-            let reply = self.reply_there(id, request.clone(), who, deadline).await;
+            let reply = self.remote_reply(id, request.clone(), who, deadline).await;
             (id.clone(), reply.and_then(response))
         });
         join_all(answers).await.into_iter().collect()

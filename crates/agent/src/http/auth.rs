@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_password_lets_nobody_in_from_elsewhere() {
+    fn empty_password_works_only_locally() {
         let logins = logins("");
         let header = format!("Basic {}", STANDARD.encode("root:"));
         assert_eq!(logins.check(Some(header.as_bytes()), Some(THERE)), Err(LoginError::Wrong));

@@ -1,8 +1,8 @@
 //! Extractors and types for query strings, path parameters and request bodies. Invalid input becomes a [`Problem`].
 
 use super::App;
-use super::answer::Problem;
 use super::guard::Who;
+use super::problem::Problem;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::request::Parts;
@@ -164,7 +164,7 @@ pub(super) async fn bytes(request: Request) -> Result<Bytes, Problem> {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Problem::too_large(BODY_MAX_BYTES)),
         Ok(Err(_)) => Err(Problem::bad_request("the body of the request is broken", "repeat the request")),
-        Err(_) => Err(Problem::too_slow()),
+        Err(_) => Err(Problem::request_timeout()),
     }
 }
 
@@ -206,8 +206,8 @@ pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
 
 /// Removes the unexpected value from a serde error, because it may be a misplaced password.
 fn without_value(error: &str) -> String {
-    let tells_it = ["invalid type", "invalid value", "invalid length", "unknown variant"];
-    let kind = tells_it.into_iter().find(|kind| error.starts_with(kind));
+    let quotes_value = ["invalid type", "invalid value", "invalid length", "unknown variant"];
+    let kind = quotes_value.into_iter().find(|kind| error.starts_with(kind));
     // The trailing "expected" part contains no client input.
     match (kind, error.rsplit_once(", expected ")) {
         (Some(kind), Some((_, expected))) => format!("{kind}, expected {expected}"),

@@ -2,12 +2,12 @@
 
 use super::App;
 use super::agent_client::{CHANGE_TIMEOUT, unexpected_response};
-use super::answer::{Problem, json};
 use super::bodies::{
     BackupBody, ElectionsBody, Json, MembersBody, MonitorBody, Node, Nothing, PauseBody, PriorityBody,
     PurgeBody, RebuildBody, RejoinBody, RestoreBody, SwitchoverBody, endpoint, endpoints, folder,
 };
 use super::guard::Who;
+use super::problem::{Problem, json};
 use axum::response::Response;
 use serde::Serialize;
 use xenon_api::{BackupOptions, JobKind, RebuildOptions, Request, Response as AgentResponse, RestoreOptions};
@@ -34,23 +34,23 @@ pub(crate) struct Done {
 pub(super) type Answer = Result<Response, Problem>;
 
 impl App {
-    pub(super) async fn lead(&self, request: Request, who: &Who) -> Answer {
-        let (node, said) = self.inner.asker.leader(request, &who.0).await?;
-        done(node, said)
+    pub(super) async fn change_on_leader(&self, request: Request, who: &Who) -> Answer {
+        let (node, agent_response) = self.inner.agent_client.leader(request, &who.0).await?;
+        done(node, agent_response)
     }
 
     pub(super) async fn at(&self, node: NodeId, request: Request, who: &Who) -> Answer {
-        let said = self.inner.asker.node(&node, request, &who.0, CHANGE_TIMEOUT).await?;
-        done(node, said)
+        let agent_response = self.inner.agent_client.node(&node, request, &who.0, CHANGE_TIMEOUT).await?;
+        done(node, agent_response)
     }
 
     pub(super) async fn here(&self, request: Request, who: &Who) -> Answer {
-        self.at(self.inner.asker.me().clone(), request, who).await
+        self.at(self.inner.agent_client.me().clone(), request, who).await
     }
 }
 
-fn done(node: NodeId, said: AgentResponse) -> Answer {
-    match said {
+fn done(node: NodeId, agent_response: AgentResponse) -> Answer {
+    match agent_response {
         AgentResponse::Done { message, .. } => Ok(json(&Done { ok: true, node, message })),
         AgentResponse::Switchover(plan) => Ok(json(&plan)),
         _ => Err(unexpected_response(&node)),
@@ -80,33 +80,33 @@ pub(super) async fn switchover(app: App, who: Who, Json(body): Json<SwitchoverBo
             Request::PlanSwitchover { target, at_unix_ms, wait_ms }
         }
     };
-    app.lead(request, &who).await
+    app.change_on_leader(request, &who).await
 }
 
 pub(super) async fn cancel_switchover(app: App, who: Who) -> Answer {
-    app.lead(Request::CancelSwitchover, &who).await
+    app.change_on_leader(Request::CancelSwitchover, &who).await
 }
 
 pub(super) async fn pause(app: App, who: Who, Json(body): Json<PauseBody>) -> Answer {
     let until = body.until.as_deref().map(|until| read_time("until", until)).transpose()?;
     let request = until.map_or(Request::Pause, |until_unix_ms| Request::PauseUntil { until_unix_ms });
-    app.lead(request, &who).await
+    app.change_on_leader(request, &who).await
 }
 
 pub(super) async fn resume(app: App, who: Who, Json(Nothing {}): Json<Nothing>) -> Answer {
-    app.lead(Request::Resume, &who).await
+    app.change_on_leader(Request::Resume, &who).await
 }
 
 pub(super) async fn priority(app: App, who: Who, Node(node): Node, Json(body): Json<PriorityBody>) -> Answer {
-    app.lead(Request::SetPriority { node, priority: body.priority }, &who).await
+    app.change_on_leader(Request::SetPriority { node, priority: body.priority }, &who).await
 }
 
 pub(super) async fn rejoin(app: App, who: Who, Json(body): Json<RejoinBody>) -> Answer {
-    app.lead(Request::SetRejoin { rejoin: body.rejoin }, &who).await
+    app.change_on_leader(Request::SetRejoin { rejoin: body.rejoin }, &who).await
 }
 
 pub(super) async fn add_members(app: App, who: Who, Json(body): Json<MembersBody>) -> Answer {
-    app.lead(addition(&body.add, body.idle, body.keep.as_deref())?, &who).await
+    app.change_on_leader(addition(&body.add, body.idle, body.keep.as_deref())?, &who).await
 }
 
 pub(super) fn addition(nodes: &[String], idle: bool, keep: Option<&str>) -> Result<Request, Problem> {
@@ -122,7 +122,7 @@ pub(super) fn addition(nodes: &[String], idle: bool, keep: Option<&str>) -> Resu
 }
 
 pub(super) async fn remove_member(app: App, who: Who, Node(node): Node) -> Answer {
-    app.lead(Request::ClusterRemove { nodes: vec![node] }, &who).await
+    app.change_on_leader(Request::ClusterRemove { nodes: vec![node] }, &who).await
 }
 
 pub(super) async fn rebuild(app: App, who: Who, Node(node): Node, Json(body): Json<RebuildBody>) -> Answer {

@@ -2,8 +2,8 @@
 
 use super::App;
 use super::agent_client::unexpected_response;
-use super::answer::Problem;
 use super::guard::Who;
+use super::problem::Problem;
 use std::time::Duration;
 use xenon_api::{NodeStatus, Refusal, Reply, Request, Response as AgentResponse, as_of_one_moment};
 use xenon_election::NodeId;
@@ -18,8 +18,8 @@ pub(super) struct ClusterAccess<'a> {
 
 impl Agents for ClusterAccess<'_> {
     async fn call(&self, node: &str, request: Request, deadline: Duration) -> Outcome<Reply> {
-        let asker = &self.app.inner.asker;
-        asker.reply(&NodeId::new(node), request, &self.who.0, deadline).await.map_err(failed)
+        let agent_client = &self.app.inner.agent_client;
+        agent_client.reply(&NodeId::new(node), request, &self.who.0, deadline).await.map_err(failed)
     }
 
     async fn cluster(&self) -> Vec<Answer> {
@@ -44,9 +44,9 @@ impl App {
         &self,
         who: &str,
     ) -> Result<Vec<(NodeId, Result<NodeStatus, Problem>)>, Problem> {
-        let asker = &self.inner.asker;
-        let own = asker.status().await?;
-        let mut answers = asker.others(&own, &Request::Status, who).await;
+        let agent_client = &self.inner.agent_client;
+        let own = agent_client.status().await?;
+        let mut answers = agent_client.others(&own, &Request::Status, who).await;
         let mut nodes: Vec<(NodeId, Result<NodeStatus, Problem>)> = Vec::new();
         for id in own.members.iter().map(|member| &member.id).filter(|id| **id != own.id) {
             let answer = match answers.remove(id) {

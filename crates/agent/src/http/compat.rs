@@ -3,10 +3,10 @@
 
 use super::App;
 use super::agent_client::{STATUS_TIMEOUT, unexpected_response};
-use super::answer::{Problem, json, json_as};
 use super::bodies::{AddAddressBody, AddressBody, bytes, endpoints, parse};
 use super::change::{Answer, addition};
 use super::guard::Who;
+use super::problem::{Problem, json, json_as};
 use axum::extract::Request as HttpRequest;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -43,7 +43,7 @@ pub(crate) struct OldProblem {
 }
 
 /// Returns whether the path belongs to the Go tool's API.
-pub(super) fn is_old(path: &str) -> bool {
+pub(super) fn is_go_api(path: &str) -> bool {
     path.starts_with("/v1/")
 }
 
@@ -66,7 +66,7 @@ fn listed(addresses: &str) -> Vec<String> {
 pub(super) async fn add(app: App, who: Who, request: HttpRequest) -> Response {
     let answer = async {
         let body: AddAddressBody = parse(&bytes(request).await?)?;
-        app.lead(addition(&listed(&body.address), false, body.keep.as_deref())?, &who).await
+        app.change_on_leader(addition(&listed(&body.address), false, body.keep.as_deref())?, &who).await
     };
     old(answer.await)
 }
@@ -75,13 +75,13 @@ pub(super) async fn remove(app: App, who: Who, request: HttpRequest) -> Response
     let answer = async {
         let body: AddressBody = parse(&bytes(request).await?)?;
         let nodes = endpoints(&listed(&body.address))?;
-        app.lead(Request::ClusterRemove { nodes }, &who).await
+        app.change_on_leader(Request::ClusterRemove { nodes }, &who).await
     };
     old(answer.await)
 }
 
 pub(super) async fn raft_status(app: App) -> Response {
-    let status = match app.inner.asker.status().await {
+    let status = match app.inner.agent_client.status().await {
         Ok(status) => status,
         Err(problem) => return old(Err(problem)),
     };
@@ -94,14 +94,14 @@ pub(super) async fn raft_status(app: App) -> Response {
 
 /// The answer comes when the leader has begun to hand over.
 pub(super) async fn try_to_leader(app: App, who: Who) -> Response {
-    let me = app.inner.asker.me().clone();
+    let me = app.inner.agent_client.me().clone();
     let answer = async {
-        let status = app.inner.asker.status().await?;
+        let status = app.inner.agent_client.status().await?;
         if status.leader.as_ref() == Some(&me) {
             let message = format!("{me} leads already");
             return Ok(json(&super::change::Done { ok: true, node: me, message }));
         }
-        app.lead(Request::HandOver { target: Some(me) }, &who).await
+        app.change_on_leader(Request::HandOver { target: Some(me) }, &who).await
     };
     old(answer.await)
 }
@@ -113,19 +113,19 @@ pub(super) async fn disable(app: App, who: Who) -> Response {
 /// A no-op. Semi-sync is never disabled independently of elections (D2), so there is no check to disable.
 pub(super) async fn disable_check_semi_sync(app: App) -> Response {
     let message = "nothing to switch off: the agents set semi-sync by the members of the cluster".to_owned();
-    json(&super::change::Done { ok: true, node: app.inner.asker.me().clone(), message })
+    json(&super::change::Done { ok: true, node: app.inner.agent_client.me().clone(), message })
 }
 
 /// A no-op for scripts that disable the check and enable it again.
 pub(super) async fn enable_check_semi_sync(app: App) -> Response {
     let message = "nothing to switch on: the agents set semi-sync by the members of the cluster".to_owned();
-    json(&super::change::Done { ok: true, node: app.inner.asker.me().clone(), message })
+    json(&super::change::Done { ok: true, node: app.inner.agent_client.me().clone(), message })
 }
 
 pub(super) async fn ping(app: App) -> Response {
-    match app.inner.asker.here(Request::Ping, "http", STATUS_TIMEOUT).await {
+    match app.inner.agent_client.here(Request::Ping, "http", STATUS_TIMEOUT).await {
         Ok(AgentResponse::Pong { .. }) => json(&Pong { status: "OK" }).into_response(),
-        Ok(_) => old(Err(unexpected_response(app.inner.asker.me()))),
+        Ok(_) => old(Err(unexpected_response(app.inner.agent_client.me()))),
         Err(problem) => old(Err(problem)),
     }
 }

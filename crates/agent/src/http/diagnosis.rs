@@ -1,7 +1,7 @@
 //! The cluster's health as this agent sees it, for the API, the dashboard and the metrics.
 
 use super::App;
-use super::answer::Problem;
+use super::problem::Problem;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
@@ -32,13 +32,13 @@ impl App {
         let nodes = answers
             .iter()
             .map(|(id, status)| Node { id: id.as_str(), status: status.as_ref().map_err(silence) });
-        Cluster::new(self.inner.asker.me().as_str(), nodes.collect()).health()
+        Cluster::new(self.inner.agent_client.me().as_str(), nodes.collect()).health()
     }
 
     /// Returns a recent result. Concurrent callers share one query.
     pub(super) async fn cached_health(&self) -> Result<Health, Problem> {
         let cache = &self.inner.health;
-        let _turn = cache.turn.acquire().await;
+        let _permit = cache.turn.acquire().await;
         let recent = cache.latest.borrow().clone().filter(|(at, _)| at.elapsed() < CACHE_MAX_AGE);
         if let Some((_, health)) = recent {
             return health;

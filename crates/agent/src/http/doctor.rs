@@ -2,9 +2,9 @@
 
 use super::App;
 use super::agent_client::unexpected_response;
-use super::answer::{Problem, json};
 use super::bodies::{Json, Node, endpoints};
 use super::guard::Who;
+use super::problem::{Problem, json};
 use crate::storage::events::unix_ms;
 use axum::response::Response;
 use futures_util::future::join_all;
@@ -15,7 +15,7 @@ use xenon_api::{Answered, Diagnosis, Finding, Level, Request, Response as AgentR
 use xenon_election::NodeId;
 
 /// Covers a node's checks of its peers, server and disks.
-const CHECK_UP_TIMEOUT: Duration = Duration::from_secs(25);
+const DOCTOR_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// `POST /api/v1/doctor`.
 #[derive(Debug, Deserialize)]
@@ -30,8 +30,12 @@ pub(crate) struct DoctorBody {
 type Answer = Result<Response, Problem>;
 
 pub(super) async fn node(app: App, who: Who, Node(node): Node) -> Answer {
-    let _turn = app.check_up()?;
-    match app.inner.asker.node(&node, Request::Doctor { peers: Vec::new() }, &who.0, CHECK_UP_TIMEOUT).await?
+    let _permit = app.check_up()?;
+    match app
+        .inner
+        .agent_client
+        .node(&node, Request::Doctor { peers: Vec::new() }, &who.0, DOCTOR_TIMEOUT)
+        .await?
     {
         AgentResponse::CheckUp(check_up) => Ok(json(&check_up)),
         _ => Err(unexpected_response(&node)),
@@ -48,15 +52,15 @@ pub(super) async fn with_others(app: App, who: Who, Json(body): Json<DoctorBody>
 }
 
 async fn examine(app: &App, who: &Who, named: Vec<NodeId>) -> Answer {
-    let _turn = app.check_up()?;
-    let asker = &app.inner.asker;
-    let members = asker.status().await?.members.into_iter().map(|member| member.id);
-    let nodes: BTreeSet<NodeId> = members.chain(named).chain([asker.me().clone()]).collect();
+    let _permit = app.check_up()?;
+    let agent_client = &app.inner.agent_client;
+    let members = agent_client.status().await?.members.into_iter().map(|member| member.id);
+    let nodes: BTreeSet<NodeId> = members.chain(named).chain([agent_client.me().clone()]).collect();
     let peers: Vec<NodeId> = nodes.into_iter().collect();
     let asked = peers.iter().map(|node| {
         let request = Request::Doctor { peers: peers.clone() };
         async move {
-            match asker.any(node, request, &who.0, CHECK_UP_TIMEOUT).await {
+            match agent_client.any(node, request, &who.0, DOCTOR_TIMEOUT).await {
                 Ok(AgentResponse::CheckUp(check_up)) => {
                     Ok(Answered { check_up: *check_up, here_unix_ms: unix_ms() })
                 }

@@ -2,8 +2,8 @@
 
 use super::App;
 use super::agent_client::{STATUS_TIMEOUT, unexpected_response};
-use super::answer::{Problem, json};
 use super::bodies::{QueryParams, endpoint};
+use super::problem::{Problem, json};
 use crate::storage::events::unix_ms;
 use axum::response::Response;
 use jiff::Timestamp;
@@ -16,7 +16,7 @@ use xenon_election::NodeId;
 const PAGE_MAX: usize = EventQuery::LIMIT_MAX as usize;
 /// Longer than for a status: agents search their disks for older events.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
-const WORDS_MAX: usize = 200;
+const SEARCH_BYTES_MAX: usize = 200;
 /// The caller's name in calls that are not logged.
 const WHO: &str = "http";
 
@@ -97,9 +97,9 @@ impl EventsQuery {
             text.as_deref().map(|text| time(name, text, now_unix_ms)).transpose()
         };
         let words = self.grep.as_deref().unwrap_or_default().to_lowercase();
-        if words.len() > WORDS_MAX {
+        if words.len() > SEARCH_BYTES_MAX {
             return Err(Problem::bad_request(
-                format!("grep has more than {WORDS_MAX} bytes"),
+                format!("grep has more than {SEARCH_BYTES_MAX} bytes"),
                 "use a shorter search text",
             ));
         }
@@ -150,7 +150,7 @@ pub(super) async fn events(
     app: App,
     QueryParams(query): QueryParams<EventsQuery>,
 ) -> Result<Response, Problem> {
-    let asker = &app.inner.asker;
+    let agent_client = &app.inner.agent_client;
     let limit = query.limit()?;
     let wanted = query.to_agents(unix_ms())?;
     if query.all && (query.after > 0 || query.node.is_some()) {
@@ -159,10 +159,11 @@ pub(super) async fn events(
             "use since to page through the events of all nodes",
         ));
     }
-    let node = query.node.as_deref().map(endpoint).transpose()?.unwrap_or_else(|| asker.me().clone());
+    let node = query.node.as_deref().map(endpoint).transpose()?.unwrap_or_else(|| agent_client.me().clone());
     if query.is_plain() {
         let in_memory = Request::Events { after: query.after, wait_ms: 0 };
-        let AgentResponse::Events(page) = asker.node(&node, in_memory, WHO, STATUS_TIMEOUT).await? else {
+        let AgentResponse::Events(page) = agent_client.node(&node, in_memory, WHO, STATUS_TIMEOUT).await?
+        else {
             return Err(unexpected_response(&node));
         };
         // A client that pages on from events found on disk may need events that are no longer in memory.
@@ -170,9 +171,10 @@ pub(super) async fn events(
             return Ok(answer(page, limit));
         }
     }
-    let _turn = app.search().await?;
+    let _permit = app.search().await?;
     let request = Request::FindEvents(wanted.clone());
-    let AgentResponse::Events(page) = asker.node(&node, request.clone(), WHO, SEARCH_TIMEOUT).await? else {
+    let AgentResponse::Events(page) = agent_client.node(&node, request.clone(), WHO, SEARCH_TIMEOUT).await?
+    else {
         return Err(unexpected_response(&node));
     };
     let EventPage { mut events, agent_started_unix_ms, mut gap } = page;
@@ -182,9 +184,9 @@ pub(super) async fn events(
     }
     let mut unanswered = Vec::new();
     if query.all {
-        let own = asker.status().await?;
+        let own = agent_client.status().await?;
         let mut of_nodes = vec![events];
-        for (id, answer) in asker.others_within(&own, &request, WHO, SEARCH_TIMEOUT).await {
+        for (id, answer) in agent_client.others_within(&own, &request, WHO, SEARCH_TIMEOUT).await {
             match answer {
                 Ok(AgentResponse::Events(page)) => {
                     gap |= page.gap;

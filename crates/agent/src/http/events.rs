@@ -1,9 +1,9 @@
 //! Streams the event log as server-sent events: `id` is the sequence number, `data` the event.
 
 use super::App;
-use super::answer::Problem;
 use super::bodies::QueryParams;
 use super::event_search::kinds;
+use super::problem::Problem;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
@@ -80,9 +80,9 @@ impl Stream {
     async fn page(&self, after: u64, wait_ms: u64) -> Result<EventPage, Problem> {
         let deadline = LOOP_TIMEOUT + Duration::from_millis(wait_ms);
         let request = Request::Events { after, wait_ms };
-        match self.app.inner.asker.here(request, "http", deadline).await? {
+        match self.app.inner.agent_client.here(request, "http", deadline).await? {
             AgentResponse::Events(page) => Ok(page),
-            _ => Err(super::agent_client::unexpected_response(self.app.inner.asker.me())),
+            _ => Err(super::agent_client::unexpected_response(self.app.inner.agent_client.me())),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Middleware: rate limiting, cross-site request protection, security headers and authentication.
 
 use super::App;
-use super::answer::Problem;
 use super::auth::LoginError;
-use super::compat::{is_old, old};
+use super::compat::{is_go_api, old};
+use super::problem::Problem;
 use super::routes::is_probe;
 use axum::extract::{Extension, Request, State};
 use axum::http::uri::Authority;
@@ -48,7 +48,7 @@ const HEADERS: [(HeaderName, &str); 6] = [
 ];
 
 /// Applies the rate limit, the cross-site check and the security headers to every route.
-pub(super) async fn everything(
+pub(super) async fn common_checks(
     State(app): State<App>,
     Extension(Peer(peer)): Extension<Peer>,
     request: Request,
@@ -56,7 +56,9 @@ pub(super) async fn everything(
 ) -> Response {
     let counted = if is_probe(request.uri().path()) { Ok(()) } else { app.inner.limits.request(peer) };
     let mut response = match counted {
-        Err(wait) => Problem::too_many("too many requests from this address", seconds(wait)).into_response(),
+        Err(wait) => {
+            Problem::too_many_requests("too many requests from this address", seconds(wait)).into_response()
+        }
         Ok(()) if is_cross_site_change(request.method(), request.headers()) => Problem::forbidden(
             "cross-site requests may not make changes",
             "request changes from a program, or from the dashboard at this address",
@@ -85,20 +87,21 @@ pub(super) async fn login(
     if header.is_some()
         && let Err(wait) = app.inner.limits.may_log_in(peer)
     {
-        return Problem::too_many("too many failed logins from this address", seconds(wait)).into_response();
+        return Problem::too_many_requests("too many failed logins from this address", seconds(wait))
+            .into_response();
     }
     // A loopback address proves nothing behind a proxy, or after DNS rebinding in a local browser.
-    let is_direct = !is_forwarded(request.headers()) && names_this_host(request.headers());
+    let is_direct = !is_forwarded(request.headers()) && is_loopback_host(request.headers());
     let from = is_direct.then_some(peer);
     let login = match app.inner.logins.check(header, from) {
         Ok(login) => login,
-        Err(LoginError::Absent) => return ask_for_login("no login was given", &request),
+        Err(LoginError::Absent) => return login_challenge("no login was given", &request),
         Err(LoginError::Wrong) => {
             app.inner.guesses.count(peer);
-            if app.inner.limits.wrong_login(peer) {
+            if app.inner.limits.record_failed_login(peer) {
                 tracing::warn!(%peer, "too many failed HTTP logins: that address is blocked for a minute");
             }
-            return ask_for_login("this login is not known", &request);
+            return login_challenge("this login is not known", &request);
         }
     };
     if access == Access::Operate && login.role < ApiRole::Operate {
@@ -117,7 +120,7 @@ fn is_forwarded(headers: &HeaderMap) -> bool {
 
 /// Returns whether `Host` is `localhost` or a loopback address. After DNS rebinding, requests from a foreign page count
 /// as same-origin, and only this header reveals them.
-fn names_this_host(headers: &HeaderMap) -> bool {
+fn is_loopback_host(headers: &HeaderMap) -> bool {
     let mut hosts = headers.get_all(header::HOST).iter();
     let (Some(host), None) = (hosts.next().and_then(|host| host.to_str().ok()), hosts.next()) else {
         return false;
@@ -136,12 +139,12 @@ fn seconds(wait: Duration) -> u64 {
 
 /// Builds the 401 response. Scripts get a `Bearer` challenge, because `Basic` would open the browser's login dialog
 /// instead of the dashboard's.
-fn ask_for_login(detail: &str, request: &Request) -> Response {
+fn login_challenge(detail: &str, request: &Request) -> Response {
     let is_script = request.headers().get("sec-fetch-dest").is_some_and(|dest| dest.as_bytes() == b"empty");
     let scheme =
         if is_script { "Bearer realm=\"xenon\"" } else { "Basic realm=\"xenon\", charset=\"UTF-8\"" };
     let problem = Problem::unauthorized(detail);
-    let mut response = match is_old(request.uri().path()) {
+    let mut response = match is_go_api(request.uri().path()) {
         true => old(Err(problem)),
         false => problem.into_response(),
     };
@@ -176,7 +179,7 @@ mod tests {
                 .iter()
                 .map(|host| (header::HOST, HeaderValue::from_static(host)))
                 .collect::<HeaderMap>();
-            names_this_host(&headers)
+            is_loopback_host(&headers)
         };
         for host in ["localhost", "LocalHost:6060", "127.0.0.1:6060", "127.1.2.3", "[::1]", "[::1]:6060"] {
             assert!(is_ours(&[host]), "{host}");
@@ -198,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_of_other_sites_change_nothing() {
+    fn rejects_cross_site_changes() {
         let is_other = |method: Method, list: &[(&'static str, &'static str)]| {
             let headers = list
                 .iter()

@@ -1,8 +1,8 @@
 //! Health checks for load balancers and supervisors. They need no login and never wait for mysqld.
 
 use super::App;
-use super::answer::{Problem, json_as};
 use super::bodies::QueryParams;
+use super::problem::{Problem, json_as};
 use super::view::View;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -46,7 +46,7 @@ impl App {
         let lag = view.replica.ok().and_then(|()| view.lag(now));
         let health = Health {
             ok: check.is_ok(),
-            node: self.inner.asker.me().to_string(),
+            node: self.inner.agent_client.me().to_string(),
             state: view.state,
             why: check.err().unwrap_or_default(),
             lag_ms: lag.map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX)),
@@ -65,25 +65,25 @@ pub(super) async fn primary(app: App) -> Response {
 
 pub(super) async fn replica(app: App, QueryParams(query): QueryParams<LagQuery>) -> Response {
     let now = Instant::now();
-    let most = match query.most() {
-        Ok(most) => most,
+    let max_lag = match query.max_lag() {
+        Ok(max_lag) => max_lag,
         Err(problem) => return problem.into_response(),
     };
     let view = app.view();
-    let check = view.is_replica(now, app.inner.view_max_age, most);
+    let check = view.is_replica(now, app.inner.view_max_age, max_lag);
     app.health_response(view, check, now)
 }
 
 pub(super) async fn read_only(app: App, QueryParams(query): QueryParams<LagQuery>) -> Response {
     let now = Instant::now();
-    let most = match query.most() {
-        Ok(most) => most,
+    let max_lag = match query.max_lag() {
+        Ok(max_lag) => max_lag,
         Err(problem) => return problem.into_response(),
     };
     let view = app.view();
     let check = view
         .is_primary(now, app.inner.view_max_age)
-        .or_else(|_| view.is_replica(now, app.inner.view_max_age, most));
+        .or_else(|_| view.is_replica(now, app.inner.view_max_age, max_lag));
     app.health_response(view, check, now)
 }
 
@@ -109,7 +109,7 @@ pub(super) async fn headroom(app: App) -> Response {
 }
 
 impl LagQuery {
-    fn most(&self) -> Result<Option<Duration>, Problem> {
+    fn max_lag(&self) -> Result<Option<Duration>, Problem> {
         self.lag.as_deref().map(duration).transpose()
     }
 }

@@ -11,9 +11,9 @@ const RATE_PER_S: f64 = 200.0;
 /// Capacity of the token bucket.
 const BURST: f64 = 400.0;
 /// The number of failed logins that locks an address out.
-const WRONG_MAX: u32 = 10;
+const FAILED_LOGINS_MAX: u32 = 10;
 /// The window starts at the first failed login.
-const WRONG_WINDOW: Duration = Duration::from_secs(60);
+const LOCKOUT_WINDOW: Duration = Duration::from_secs(60);
 /// Limit on tracked addresses. The least recently seen are evicted.
 const ADDRESSES_MAX: usize = 4096;
 
@@ -52,27 +52,27 @@ impl Limits {
         let now = Instant::now();
         let peers = self.peers(now);
         let Some(peer) = peers.get(&network(from)) else { return Ok(()) };
-        let over = peer.wrong_since + WRONG_WINDOW;
-        if peer.wrong >= WRONG_MAX && now < over { Err(over - now) } else { Ok(()) }
+        let over = peer.wrong_since + LOCKOUT_WINDOW;
+        if peer.wrong >= FAILED_LOGINS_MAX && now < over { Err(over - now) } else { Ok(()) }
     }
 
     /// Counts a failed login. Returns `true` if it starts a lockout.
-    pub(crate) fn wrong_login(&self, from: IpAddr) -> bool {
+    pub(crate) fn record_failed_login(&self, from: IpAddr) -> bool {
         let now = Instant::now();
         let mut peers = self.peers(now);
         let peer = peers.entry(network(from)).or_insert_with(|| Peer::new(now));
-        if peer.wrong == 0 || now >= peer.wrong_since + WRONG_WINDOW {
+        if peer.wrong == 0 || now >= peer.wrong_since + LOCKOUT_WINDOW {
             (peer.wrong, peer.wrong_since) = (0, now);
         }
         peer.wrong += 1;
-        peer.wrong == WRONG_MAX
+        peer.wrong == FAILED_LOGINS_MAX
     }
 
     fn peers(&self, now: Instant) -> MutexGuard<'_, HashMap<IpAddr, Peer>> {
         let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         if peers.len() >= ADDRESSES_MAX {
             // Evict expired entries first, and addresses with failed logins last.
-            peers.retain(|_, peer| now.saturating_duration_since(peer.heard) < WRONG_WINDOW);
+            peers.retain(|_, peer| now.saturating_duration_since(peer.heard) < LOCKOUT_WINDOW);
         }
         if peers.len() >= ADDRESSES_MAX {
             let mut oldest: Vec<_> =
@@ -111,7 +111,7 @@ mod tests {
     const PEER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 7));
 
     #[tokio::test(start_paused = true)]
-    async fn a_burst_then_a_rate() {
+    async fn limits_the_rate_after_a_burst() {
         let limits = Limits::default();
         let burst = (0..1000).take_while(|_| limits.request(PEER).is_ok()).count();
         assert_eq!(burst, 400);
@@ -126,7 +126,7 @@ mod tests {
         let limits = Limits::default();
         for number in 1..=10 {
             assert!(limits.may_log_in(PEER).is_ok());
-            assert_eq!(limits.wrong_login(PEER), number == 10);
+            assert_eq!(limits.record_failed_login(PEER), number == 10);
         }
         let wait = limits.may_log_in(PEER).unwrap_err();
         assert!(wait <= Duration::from_secs(60) && wait > Duration::from_secs(59));
@@ -136,10 +136,10 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn many_addresses_take_bounded_memory_and_hide_no_guesser() {
+    async fn eviction_keeps_lockouts() {
         let limits = Limits::default();
         for _ in 0..10 {
-            limits.wrong_login(PEER);
+            limits.record_failed_login(PEER);
         }
         for number in 0..20_000u32 {
             let _ = limits.request(IpAddr::V4((0x0b00_0000 + number).into()));

@@ -2,11 +2,11 @@
 
 use super::App;
 use super::agent_client::{AgentClient, STATUS_TIMEOUT, unexpected_response};
-use super::answer::{Problem, json};
 use super::bodies::{Json, Node, endpoint, endpoints};
 use super::change::{Answer, Done, WAIT_MAX_MS, read_time};
 use super::cluster_access::{ClusterAccess, problem};
 use super::guard::Who;
+use super::problem::{Problem, json};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use xenon_api::{LeftOrLost, MajorityPlan, Refusal, Reply, Request, Response as AgentResponse};
@@ -16,7 +16,7 @@ use xenon_rolling::{plan_switchover, switch_over};
 /// Covers the agent's poll of the other nodes (at most two seconds) and the save of its record.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limit on redirects to a better-informed node.
-const HOPS_MAX: usize = 3;
+const REDIRECTS_MAX: usize = 3;
 
 /// `POST /api/v1/nodes/{id}/maintenance`.
 #[derive(Debug, Deserialize)]
@@ -80,22 +80,22 @@ pub(super) async fn begin_maintenance(
     }
     let until_unix_ms = Some(read_time("until", &until)?);
     let AgentResponse::Status(status) =
-        app.inner.asker.node(&node, Request::Status, &who.0, STATUS_TIMEOUT).await?
+        app.inner.agent_client.node(&node, Request::Status, &who.0, STATUS_TIMEOUT).await?
     else {
         return Err(unexpected_response(&node));
     };
     let leads = status.leads();
-    let way = ClusterAccess { app: &app, who: &who, on_progress: &|_| {} };
+    let cluster_access = ClusterAccess { app: &app, who: &who, on_progress: &|_| {} };
     if dry_run {
         if leads {
-            return Ok(json(&plan_switchover(&way, node.as_str(), None).await.map_err(problem)?));
+            return Ok(json(&plan_switchover(&cluster_access, node.as_str(), None).await.map_err(problem)?));
         }
         let message = format!("{node} does not lead: writes are unaffected, and reads go to other nodes");
         return Ok(json(&Done { ok: true, node, message }));
     }
     if leads {
         let wait = Duration::from_millis(wait_ms);
-        switch_over(&way, node.as_str(), status.view_id, None, wait).await.map_err(problem)?;
+        switch_over(&cluster_access, node.as_str(), status.view_id, None, wait).await.map_err(problem)?;
     }
     app.at(node, Request::Maintenance { until_unix_ms }, &who).await
 }
@@ -120,7 +120,7 @@ pub(super) async fn force_majority(
         }
     };
     let lost = if lost.is_empty() { None } else { Some(endpoints(&lost)?) };
-    let plan = plan(&app.inner.asker, &who).await?;
+    let plan = plan(&app.inner.agent_client, &who).await?;
     let Some(node) = confirmed else {
         let lost = plan.lost();
         let MajorityPlan { keep, nodes, losses } = plan;
@@ -137,11 +137,11 @@ pub(super) async fn force_majority(
 }
 
 /// Fetches the plan from this agent, following redirects to an agent with a newer member list.
-async fn plan(asker: &AgentClient, who: &Who) -> Result<MajorityPlan, Problem> {
-    let mut node = asker.me().clone();
-    for _ in 0..HOPS_MAX {
+async fn plan(agent_client: &AgentClient, who: &Who) -> Result<MajorityPlan, Problem> {
+    let mut node = agent_client.me().clone();
+    for _ in 0..REDIRECTS_MAX {
         let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
-        match asker.reply(&node, request, &who.0, MAJORITY_TIMEOUT).await? {
+        match agent_client.reply(&node, request, &who.0, MAJORITY_TIMEOUT).await? {
             Reply::Ok(AgentResponse::Majority(plan)) => return Ok(plan),
             Reply::Ok(_) => return Err(unexpected_response(&node)),
             Reply::Refused(Refusal { ask: Some(other), .. }) if other != node => node = other,

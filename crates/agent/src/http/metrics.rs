@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 pub(super) async fn metrics(app: App, headers: HeaderMap) -> Response {
     let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let health = app.cached_health().await.ok();
-    match app.inner.asker.metrics(accept, health).await {
+    match app.inner.agent_client.metrics(accept, health).await {
         Ok((kind, page)) => ([(header::CONTENT_TYPE, HeaderValue::from_static(kind))], page).into_response(),
         Err(problem) => problem.into_response(),
     }

@@ -4,7 +4,6 @@
 //! loop publishes, so a hung server does not delay them.
 
 mod agent_client;
-mod answer;
 mod auth;
 mod bodies;
 mod change;
@@ -23,6 +22,7 @@ mod maintenance;
 mod metrics;
 #[cfg(test)]
 mod openapi;
+mod problem;
 mod read;
 mod rolling;
 mod routes;
@@ -37,11 +37,11 @@ mod write_timeout;
 use crate::input::Input;
 use crate::storage::events::Events;
 use agent_client::AgentClient;
-use answer::Problem;
 use auth::Logins;
 use failed_logins::FailedLogins;
 use limits::Limits;
 pub(crate) use listen::bind;
+use problem::Problem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -60,7 +60,7 @@ const STREAMS_MAX: usize = 32;
 /// Limit on concurrent event searches, each of which may read the disks of all nodes.
 const SEARCHES_MAX: usize = 4;
 /// Limit on concurrent doctor runs, in which every node checks its peers, server and disks.
-const CHECK_UPS_MAX: usize = 2;
+const DOCTOR_RUNS_MAX: usize = 2;
 
 /// State shared by all handlers.
 #[derive(Clone)]
@@ -69,7 +69,7 @@ pub(crate) struct App {
 }
 
 struct Inner {
-    asker: AgentClient,
+    agent_client: AgentClient,
     logins: Logins,
     limits: Limits,
     guesses: FailedLogins,
@@ -90,7 +90,7 @@ pub(crate) struct ApiHandle {
     view: watch::Sender<View>,
     warning: watch::Receiver<Option<String>>,
     /// Longest interval between published views.
-    every: Duration,
+    publish_interval: Duration,
     published: Instant,
     known: LastLag,
     witness: bool,
@@ -101,7 +101,7 @@ pub(crate) struct ApiHandle {
 impl ApiHandle {
     /// Returns when the next view is due, even if no input arrives.
     pub(crate) fn wake_at(&self) -> Instant {
-        self.published + self.every
+        self.published + self.publish_interval
     }
 
     /// Publishes a new view. The event loop calls this after every iteration.
@@ -116,7 +116,7 @@ impl ApiHandle {
     }
 
     /// Returns the number of failed logins since the agent started.
-    pub(crate) fn wrong_logins(&self) -> u64 {
+    pub(crate) fn failed_login_count(&self) -> u64 {
         self.guesses.total()
     }
 }
@@ -132,7 +132,7 @@ impl App {
     ) -> App {
         let lease = Duration::from_millis(config.timers().lease_ms);
         let inner = Inner {
-            asker: AgentClient::new(NodeId::new(config.server.endpoint.to_string()), inputs, client),
+            agent_client: AgentClient::new(NodeId::new(config.server.endpoint.to_string()), inputs, client),
             logins: Logins::new(config),
             limits: Limits::default(),
             guesses,
@@ -140,7 +140,7 @@ impl App {
             view_max_age: lease.max(view::STALE_AFTER_MIN),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             searches: Semaphore::new(SEARCHES_MAX),
-            check_ups: Semaphore::new(CHECK_UPS_MAX),
+            check_ups: Semaphore::new(DOCTOR_RUNS_MAX),
             health: diagnosis::HealthCache::default(),
             rolling: rolling::RollingTracker::default(),
             log: Box::new(log),
@@ -182,27 +182,27 @@ pub(crate) fn start(
     }
     let lease = Duration::from_millis(config.timers().lease_ms);
     let (view, views) = watch::channel(View::unknown(Instant::now()));
-    let (told, warning) = watch::channel(None);
+    let (warning_tx, warning) = watch::channel(None);
     let warnings = events.clone();
     let guesses = FailedLogins::new(move |text| warnings.push(EventKind::Warning, text));
     let operators = events.clone();
     let log = move |text| operators.push(EventKind::Operator, text);
     let app = App::new(config, inputs, client, views, guesses.clone(), log);
     let address = config.server.peer_address.clone();
-    let served = listen::run(address, tls::Files::of(config), routes::router(app), told);
-    let thread = match begin_thread(served, events.clone()) {
+    let served = listen::run(address, tls::Files::of(config), routes::router(app), warning_tx);
+    let thread = match spawn_thread(served, events.clone()) {
         Ok(thread) => thread,
         Err(error) => {
-            events.push(EventKind::Warning, not_served(&error));
+            events.push(EventKind::Warning, unavailable_warning(&error));
             return None;
         }
     };
     // With default timers this causes no extra wake-ups, because heartbeats publish more often.
-    let every = (lease / 3).clamp(Duration::from_millis(20), Duration::from_millis(250));
+    let publish_interval = (lease / 3).clamp(Duration::from_millis(20), Duration::from_millis(250));
     Some(ApiHandle {
         view,
         warning,
-        every,
+        publish_interval,
         published: Instant::now(),
         known: LastLag::default(),
         witness: config.raft.witness,
@@ -212,7 +212,7 @@ pub(crate) fn start(
 }
 
 /// Spawns the HTTP thread, which exits when the returned sender is dropped.
-fn begin_thread(
+fn spawn_thread(
     serve: impl Future<Output = ()> + Send + 'static,
     events: Events,
 ) -> io::Result<oneshot::Sender<()>> {
@@ -226,12 +226,12 @@ fn begin_thread(
                     _ = dropped => {}
                 }
             }),
-            Err(error) => events.push(EventKind::Warning, not_served(&error)),
+            Err(error) => events.push(EventKind::Warning, unavailable_warning(&error)),
         }
     })?;
     Ok(outlet)
 }
 
-fn not_served(error: &io::Error) -> String {
+fn unavailable_warning(error: &io::Error) -> String {
     format!("the HTTP API is not served: its thread cannot be started: {error}")
 }

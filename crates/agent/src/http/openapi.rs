@@ -5,7 +5,6 @@
 
 mod parameters;
 
-use super::answer::Problem;
 use super::bodies::{
     AddAddressBody, AddressBody, BackupBody, ElectionsBody, MembersBody, MonitorBody, Nothing, PauseBody,
     PriorityBody, PurgeBody, RebuildBody, RejoinBody, RestoreBody, SwitchoverBody,
@@ -18,6 +17,7 @@ use super::events::StreamQuery;
 use super::guard::Access;
 use super::health::{Health, LagQuery};
 use super::maintenance::{MaintenanceBody, Majority, MajorityBody};
+use super::problem::Problem;
 use super::read::{Cluster, Histories, Members, Reports, ReportsQuery, Session};
 use super::rolling::{RestartBody, Rolling, RollingPlan, SetBody};
 use super::routes::{ROUTES, Route};
@@ -424,7 +424,7 @@ fn problems(route: &Route, route_doc: &RouteDoc) -> Vec<(&'static str, &'static 
 
 fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
     let route_doc = route_doc(route, make);
-    let is_old = route.path.starts_with("/v1/");
+    let is_go_api = route.path.starts_with("/v1/");
     let content = match &route_doc.answer {
         Some(schema) => json!({route_doc.kind: {"schema": schema}}),
         None if route_doc.kind == JSON => json!({JSON: {"schema": {"type": "object"}}}),
@@ -432,14 +432,14 @@ fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
     };
     let mut responses = Map::new();
     responses.insert("200".to_owned(), json!({"description": "Success", "content": content}));
-    let problem = if is_old && route.method != "GET" {
+    let problem = if is_go_api && route.method != "GET" {
         make.subschema_for::<OldProblem>()
     } else {
         make.subschema_for::<Problem>()
     };
     for (status, description) in problems(route, &route_doc) {
         let mut problem = json!({"description": description, "content": {PROBLEM: {"schema": problem}}});
-        if is_old {
+        if is_go_api {
             // The shared middleware runs before the legacy handlers and uses another error format.
             problem["content"][PROBLEM]["schema"] = json!({"type": "object"});
         }

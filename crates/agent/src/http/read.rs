@@ -2,9 +2,9 @@
 
 use super::App;
 use super::agent_client::{STATUS_TIMEOUT, unexpected_response};
-use super::answer::{Problem, json};
 use super::auth::Login;
 use super::bodies::{Node, PathParam, QueryParams};
+use super::problem::{Problem, json};
 use super::rolling::RollingWork;
 use axum::Extension;
 use axum::response::Response;
@@ -116,15 +116,15 @@ pub(super) async fn session(app: App, Extension(login): Extension<Login>) -> Ans
         ApiRole::Read => "read",
         ApiRole::Operate => "operate",
     };
-    Ok(json(&Session { node: app.inner.asker.me().clone(), name: login.name, role }))
+    Ok(json(&Session { node: app.inner.agent_client.me().clone(), name: login.name, role }))
 }
 
 pub(super) async fn status(app: App) -> Answer {
-    Ok(json(&app.inner.asker.status().await?))
+    Ok(json(&app.inner.agent_client.status().await?))
 }
 
 pub(super) async fn node_status(app: App, Node(id): Node) -> Answer {
-    match app.inner.asker.node(&id, Request::Status, WHO, STATUS_TIMEOUT).await? {
+    match app.inner.agent_client.node(&id, Request::Status, WHO, STATUS_TIMEOUT).await? {
         AgentResponse::Status(status) => Ok(json(&status)),
         _ => Err(unexpected_response(&id)),
     }
@@ -142,10 +142,10 @@ pub(super) async fn cluster(app: App) -> Answer {
 }
 
 pub(super) async fn history(app: App) -> Answer {
-    let asker = &app.inner.asker;
-    let own = asker.status().await?;
-    let mut answers = asker.others(&own, &Request::History, WHO).await;
-    answers.insert(own.id.clone(), asker.here(Request::History, WHO, STATUS_TIMEOUT).await);
+    let agent_client = &app.inner.agent_client;
+    let own = agent_client.status().await?;
+    let mut answers = agent_client.others(&own, &Request::History, WHO).await;
+    answers.insert(own.id.clone(), agent_client.here(Request::History, WHO, STATUS_TIMEOUT).await);
     let mut histories = Histories { nodes: Vec::new(), unanswered: Vec::new() };
     for (id, answer) in answers {
         match answer {
@@ -157,27 +157,28 @@ pub(super) async fn history(app: App) -> Answer {
 }
 
 pub(super) async fn members(app: App) -> Answer {
-    let own = app.inner.asker.status().await?;
+    let own = app.inner.agent_client.status().await?;
     Ok(json(&Members { leader: own.leader, members: own.members }))
 }
 
 pub(super) async fn explain(app: App) -> Answer {
-    match app.inner.asker.here(Request::Explain, WHO, STATUS_TIMEOUT).await? {
+    match app.inner.agent_client.here(Request::Explain, WHO, STATUS_TIMEOUT).await? {
         AgentResponse::Explanation(explanation) => Ok(json(&explanation)),
-        _ => Err(unexpected_response(app.inner.asker.me())),
+        _ => Err(unexpected_response(app.inner.agent_client.me())),
     }
 }
 
 pub(super) async fn reports(app: App, QueryParams(query): QueryParams<ReportsQuery>) -> Answer {
-    let asker = &app.inner.asker;
-    let AgentResponse::Reports { mut reports } = asker.here(Request::Reports, WHO, STATUS_TIMEOUT).await?
+    let agent_client = &app.inner.agent_client;
+    let AgentResponse::Reports { mut reports } =
+        agent_client.here(Request::Reports, WHO, STATUS_TIMEOUT).await?
     else {
-        return Err(unexpected_response(asker.me()));
+        return Err(unexpected_response(agent_client.me()));
     };
     let mut unanswered = Vec::new();
     if query.all {
-        let own = asker.status().await?;
-        for (id, answer) in asker.others(&own, &Request::Reports, WHO).await {
+        let own = agent_client.status().await?;
+        for (id, answer) in agent_client.others(&own, &Request::Reports, WHO).await {
             match answer {
                 Ok(AgentResponse::Reports { reports: more }) => reports.extend(more),
                 _ => unanswered.push(id),
@@ -197,14 +198,16 @@ pub(super) async fn report(app: App, PathParam(id): PathParam) -> Answer {
             "GET /api/v1/reports lists them",
         ));
     }
-    let asker = &app.inner.asker;
+    let agent_client = &app.inner.agent_client;
     let request = Request::Report { id };
-    if let Ok(AgentResponse::Report(mut report)) = asker.here(request.clone(), WHO, STATUS_TIMEOUT).await {
+    if let Ok(AgentResponse::Report(mut report)) =
+        agent_client.here(request.clone(), WHO, STATUS_TIMEOUT).await
+    {
         report.decode_tasks();
         return Ok(json(&report));
     }
-    let own = asker.status().await?;
-    for answer in asker.others(&own, &request, WHO).await.into_values() {
+    let own = agent_client.status().await?;
+    for answer in agent_client.others(&own, &request, WHO).await.into_values() {
         if let Ok(AgentResponse::Report(mut report)) = answer {
             report.decode_tasks();
             return Ok(json(&report));

@@ -2,11 +2,11 @@
 //! reports progress on request. If the agent stops, the operation ends and all servers keep running.
 
 use super::App;
-use super::answer::{Problem, json};
 use super::bodies::{Json, endpoint};
 use super::change::{Answer, Done};
 use super::cluster_access::{ClusterAccess, problem};
 use super::guard::Who;
+use super::problem::{Problem, json};
 use crate::storage::events::unix_ms;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -202,11 +202,11 @@ async fn begin(
     work: Work,
     (wait, dry_run, may_restart): (Duration, bool, bool),
 ) -> Answer {
-    let way = ClusterAccess { app: &app, who: &who, on_progress: &|_| {} };
-    let plan = Plan::of(&way, work).await.map_err(problem)?;
+    let cluster_access = ClusterAccess { app: &app, who: &who, on_progress: &|_| {} };
+    let plan = Plan::of(&cluster_access, work).await.map_err(problem)?;
     let consequence = plan.consequence();
     if dry_run {
-        let DryRun { steps, blockers, notes } = plan.dry_run(&way).await;
+        let DryRun { steps, blockers, notes } = plan.dry_run(&cluster_access).await;
         let ok = blockers.is_empty();
         return Ok(json(&RollingPlan { ok, steps, consequence, hindrances: blockers, notes }));
     }
@@ -231,7 +231,7 @@ async fn begin(
             "wait for it to finish, or cancel it",
         )));
     }
-    let node = app.inner.asker.me().clone();
+    let node = app.inner.agent_client.me().clone();
     tokio::spawn(async move { carry_out(&app, &who, &plan, wait).await });
     Ok(json(&Done { ok: true, node, message: format!("{what} has begun") }))
 }
@@ -245,8 +245,9 @@ async fn carry_out(app: &App, who: &Who, plan: &Plan, wait: Duration) {
             work.said.drain(..more);
         });
     };
-    let way = ClusterAccess { app, who, on_progress: &on_progress };
-    let Ended { ok, message, hint, done, left } = plan.carry_out(&way, wait, keeper.stop.notified()).await;
+    let cluster_access = ClusterAccess { app, who, on_progress: &on_progress };
+    let Ended { ok, message, hint, done, left } =
+        plan.carry_out(&cluster_access, wait, keeper.stop.notified()).await;
     let what = keeper.work().map(|work| work.what).unwrap_or_default();
     (app.inner.log)(format!("{what}, asked by {}: {message}", who.0));
     let ended = RollingEnd { ok, unix_ms: unix_ms(), message, cure: hint, done, left };
@@ -264,5 +265,5 @@ pub(super) async fn stop(app: App) -> Answer {
     };
     keeper.stop.notify_waiters();
     let message = format!("{} stops; a restart that has begun is finished", work.what);
-    Ok(json(&Done { ok: true, node: app.inner.asker.me().clone(), message }))
+    Ok(json(&Done { ok: true, node: app.inner.agent_client.me().clone(), message }))
 }

@@ -1,7 +1,7 @@
 //! The route table, with the access level of each route. The OpenAPI document is checked against it.
 
-use super::answer::Problem;
 use super::guard::{self, Access};
+use super::problem::Problem;
 use super::{
     App, change, compat, doctor, event_search, events, health, maintenance, metrics, read, rolling,
     server_admin, ui,
@@ -137,7 +137,7 @@ pub(super) fn router(app: App) -> Router {
         .fallback(|| async {
             Problem::not_found("there is nothing at this path", "GET /api/v1/openapi.json lists the routes")
         })
-        .layer(from_fn_with_state(app.clone(), guard::everything))
+        .layer(from_fn_with_state(app.clone(), guard::common_checks))
         .with_state(app)
 }
 

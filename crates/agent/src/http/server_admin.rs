@@ -2,10 +2,10 @@
 
 use super::App;
 use super::agent_client::{CHANGE_TIMEOUT, unexpected_response};
-use super::answer::{Problem, json};
 use super::bodies::{AccountName, Json, Node, account};
 use super::change::Answer;
 use super::guard::Who;
+use super::problem::{Problem, json};
 use serde::{Deserialize, Serialize};
 use xenon_api::{
     Account, NewAccount, Password, Request, Response as AgentResponse, Rights, StackTool, check_privileges,
@@ -119,8 +119,8 @@ fn place(name: Option<&String>) -> String {
 
 /// Lists the primary's accounts, or this node's if no leader is known.
 pub(super) async fn accounts(app: App, who: Who) -> Answer {
-    let asker = &app.inner.asker;
-    let node = asker.status().await?.leader.unwrap_or_else(|| asker.me().clone());
+    let agent_client = &app.inner.agent_client;
+    let node = agent_client.status().await?.leader.unwrap_or_else(|| agent_client.me().clone());
     list(&app, &who, node).await
 }
 
@@ -129,7 +129,7 @@ pub(super) async fn accounts_of(app: App, who: Who, Node(node): Node) -> Answer 
 }
 
 async fn list(app: &App, who: &Who, node: NodeId) -> Answer {
-    match app.inner.asker.node(&node, Request::Accounts, &who.0, CHANGE_TIMEOUT).await? {
+    match app.inner.agent_client.node(&node, Request::Accounts, &who.0, CHANGE_TIMEOUT).await? {
         AgentResponse::Accounts { accounts } => Ok(json(&Accounts { node, accounts })),
         _ => Err(unexpected_response(&node)),
     }
@@ -139,11 +139,11 @@ pub(super) async fn create_account(app: App, who: Who, Json(body): Json<AccountB
     let rights = body.rights()?;
     let AccountName(user, host) = account(body.user, body.host)?;
     let new = NewAccount { user, host, password: body.password, require_tls: body.requires_tls, rights };
-    app.lead(Request::CreateAccount(new), &who).await
+    app.change_on_leader(Request::CreateAccount(new), &who).await
 }
 
 pub(super) async fn drop_account(app: App, who: Who, AccountName(user, host): AccountName) -> Answer {
-    app.lead(Request::DropAccount { user, host }, &who).await
+    app.change_on_leader(Request::DropAccount { user, host }, &who).await
 }
 
 pub(super) async fn change_password(
@@ -152,7 +152,7 @@ pub(super) async fn change_password(
     AccountName(user, host): AccountName,
     Json(body): Json<PasswordBody>,
 ) -> Answer {
-    app.lead(Request::ChangePassword { user, host, password: body.password }, &who).await
+    app.change_on_leader(Request::ChangePassword { user, host, password: body.password }, &who).await
 }
 
 pub(super) async fn variables(
@@ -170,7 +170,7 @@ pub(super) async fn variables(
 /// Uses POST, because some tools pause the server while they read the stacks.
 pub(super) async fn stacks(app: App, who: Who, Node(node): Node, Json(body): Json<StacksBody>) -> Answer {
     let request = Request::Stacks { tool: body.tool, may_stop: body.stop };
-    match app.inner.asker.node(&node, request, &who.0, CHANGE_TIMEOUT).await? {
+    match app.inner.agent_client.node(&node, request, &who.0, CHANGE_TIMEOUT).await? {
         AgentResponse::Stacks(stacks) => Ok(json(&stacks)),
         _ => Err(unexpected_response(&node)),
     }

@@ -33,7 +33,7 @@ const PASSWORD: &str = "geheim-pass";
 const READER: &str = "reading-token-0123456789";
 const OPERATOR: &str = "operating-token-0123456789";
 /// Generous enough for a busy machine.
-const BOUND: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Api {
     address: SocketAddr,
@@ -43,7 +43,7 @@ struct Api {
     guesses: FailedLogins,
 }
 
-struct Got {
+struct HttpResponse {
     status: u16,
     head: String,
     body: String,
@@ -109,10 +109,10 @@ impl Api {
             let _ = stream.read_to_end(&mut got).await;
             String::from_utf8(got).expect("answers are text")
         };
-        timeout(BOUND, exchange).await.expect("the connection ends by itself")
+        timeout(TEST_TIMEOUT, exchange).await.expect("the connection ends by itself")
     }
 
-    async fn send(&self, method: &str, path: &str, headers: &[&str], body: &str) -> Got {
+    async fn send(&self, method: &str, path: &str, headers: &[&str], body: &str) -> HttpResponse {
         let mut text = format!("{method} {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n", self.address);
         for header in headers {
             text.push_str(header);
@@ -124,11 +124,11 @@ impl Api {
         got(&self.raw(format!("{text}\r\n{body}").as_bytes()).await)
     }
 
-    async fn get(&self, path: &str) -> Got {
+    async fn get(&self, path: &str) -> HttpResponse {
         self.send("GET", path, &[&bearer(READER)], "").await
     }
 
-    async fn post(&self, path: &str, body: &str) -> Got {
+    async fn post(&self, path: &str, body: &str) -> HttpResponse {
         self.send("POST", path, &[&bearer(OPERATOR), JSON], body).await
     }
 
@@ -149,14 +149,14 @@ fn basic(user: &str, password: &str) -> String {
     format!("Authorization: Basic {text}")
 }
 
-fn got(text: &str) -> Got {
+fn got(text: &str) -> HttpResponse {
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((text, ""));
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
-    Got { status, head: head.to_lowercase(), body: body.to_owned() }
+    HttpResponse { status, head: head.to_lowercase(), body: body.to_owned() }
 }
 
 /// Asserts that the response is a problem with a detail and a hint, and leaks no secret.
-fn is_problem(got: &Got, status: u16) {
+fn is_problem(got: &HttpResponse, status: u16) {
     assert_eq!(got.status, status, "{} {}", got.head, got.body);
     assert!(got.head.contains("content-type: application/problem+json"), "{}", got.head);
     let problem: serde_json::Value = serde_json::from_str(&got.body).expect("JSON");
@@ -219,7 +219,7 @@ async fn health_checks_bypass_the_rate_limit() {
 }
 
 #[tokio::test]
-async fn logins_roles_and_wrong_ones() {
+async fn enforces_logins_and_roles() {
     let api = api(done).await;
     let pause = "/api/v1/pause";
     is_problem(&api.send("POST", pause, &[JSON], "").await, 401);
@@ -339,7 +339,7 @@ async fn maps_change_requests_to_calls() {
 }
 
 #[tokio::test]
-async fn refusals_and_silence_of_the_loop() {
+async fn maps_refusals_and_timeouts_to_problems() {
     let api = api(|request| match request {
         Request::Ping | Request::Explain => None,
         _ => Some(Reply::Refused(Refusal {
@@ -463,7 +463,7 @@ async fn history_includes_all_responding_nodes() {
 }
 
 #[tokio::test]
-async fn events_as_they_happen() {
+async fn streams_events() {
     let event = |seq| Event {
         seq,
         unix_ms: 1,
@@ -492,7 +492,7 @@ async fn events_as_they_happen() {
         let mut text = String::new();
         let mut buffer = [0; 4096];
         while !text.contains(until) {
-            let count = timeout(BOUND, stream.read(&mut buffer)).await.expect("more comes").unwrap();
+            let count = timeout(TEST_TIMEOUT, stream.read(&mut buffer)).await.expect("more comes").unwrap();
             assert!(count > 0, "ended: {text}");
             text.push_str(&String::from_utf8_lossy(&buffer[..count]));
         }

@@ -15,7 +15,7 @@ use xenon_config::Config;
 /// A certificate chain has a few kilobytes. A much larger file indicates a wrong path.
 const LONGEST_FILE_BYTES: u64 = 1 << 20;
 /// Read and write permission for users other than the owner and group.
-const OTHERS: u32 = 0o006;
+const WORLD_ACCESS: u32 = 0o006;
 
 /// Certificate and key, as the config names them.
 #[derive(Debug, Clone)]
@@ -36,7 +36,7 @@ impl Files {
 pub(super) fn acceptor(files: &Files) -> Result<TlsAcceptor, String> {
     let (cert, _) = read(&files.cert)?;
     let (key, mode) = read(&files.key)?;
-    if mode & OTHERS != 0 {
+    if mode & WORLD_ACCESS != 0 {
         return Err(format!("everybody on this host can read {} (chmod 600)", files.key.display()));
     }
     let chain = CertificateDer::pem_slice_iter(&cert)
@@ -53,11 +53,11 @@ pub(super) fn acceptor(files: &Files) -> Result<TlsAcceptor, String> {
 }
 
 fn read(path: &Path) -> Result<(Vec<u8>, u32), String> {
-    let told = |error: std::io::Error| format!("{}: {error}", path.display());
-    let file = File::open(path).map_err(told)?;
+    let with_path = |error: std::io::Error| format!("{}: {error}", path.display());
+    let file = File::open(path).map_err(with_path)?;
     // Read the mode from the open file, so that the file cannot be swapped after the check.
-    let mode = file.metadata().map_err(told)?.permissions().mode();
+    let mode = file.metadata().map_err(with_path)?.permissions().mode();
     let mut bytes = Vec::new();
-    file.take(LONGEST_FILE_BYTES).read_to_end(&mut bytes).map_err(told)?;
+    file.take(LONGEST_FILE_BYTES).read_to_end(&mut bytes).map_err(with_path)?;
     Ok((bytes, mode))
 }

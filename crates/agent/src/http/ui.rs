@@ -1,7 +1,7 @@
 //! Serves the dashboard's assets, which are embedded in the binary. No file from the host is ever served.
 
-use super::answer::Problem;
 use super::bodies::PathParam;
+use super::problem::Problem;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn every_file_is_part_of_the_program() {
+    fn all_assets_are_embedded() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("ui");
         let there = std::fs::read_dir(folder).expect("its folder");
         let there: BTreeSet<_> =

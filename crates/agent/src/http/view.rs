@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lag_that_is_not_known_any_more_grows() {
+    fn stale_lag_grows_with_age() {
         let at = Instant::now();
         let secs = Duration::from_secs;
         let replica = View { replica: Ok(()), lag: Some((at, secs(1))), ..View::unknown(at) };

@@ -22,8 +22,8 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a server whose agent is down may take to name its source.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
-const SERVERS_AT_ONCE: usize = 8;
-const AGENTS_AT_ONCE: usize = 16;
+const CONCURRENT_SERVERS_MAX: usize = 8;
+const CONCURRENT_AGENTS_MAX: usize = 16;
 
 /// Sends a notification and ignores the reply: notifications are either repeated or purely informational.
 pub(super) async fn tell(context: Arc<Context>, node: NodeId, request: Request) {
@@ -98,7 +98,7 @@ pub(super) async fn ask_sources(context: Arc<Context>, own: Uuid, servers: Vec<(
         let source = source_at(&host, port, user, password, tls, SOURCE_TIMEOUT).await.ok()?;
         Some((node, source))
     });
-    let answers: Vec<_> = answers.buffered(SERVERS_AT_ONCE).collect().await;
+    let answers: Vec<_> = answers.buffered(CONCURRENT_SERVERS_MAX).collect().await;
     context.report(Input::Sources { own, servers: answers.into_iter().flatten().collect() }).await;
 }
 
@@ -119,7 +119,7 @@ pub(super) async fn ask_survivors(context: Arc<Context>, others: Vec<NodeId>, qu
         };
         (id, answer)
     });
-    let answers: BTreeMap<_, _> = answers.buffer_unordered(AGENTS_AT_ONCE).collect().await;
+    let answers: BTreeMap<_, _> = answers.buffer_unordered(CONCURRENT_AGENTS_MAX).collect().await;
     context.report(Input::Survivors(question, answers)).await;
 }
 
@@ -135,7 +135,7 @@ pub(super) async fn ask_for_purge(context: Arc<Context>, config: Box<GroupConfig
         };
         Some((id.to_string(), purge_answer(*status, config)))
     });
-    let answers: Vec<_> = answers.buffer_unordered(AGENTS_AT_ONCE).collect().await;
+    let answers: Vec<_> = answers.buffer_unordered(CONCURRENT_AGENTS_MAX).collect().await;
     let answers: BTreeMap<_, _> = answers.into_iter().flatten().collect();
     context.report(Input::PurgeAnswers(answers)).await;
 }

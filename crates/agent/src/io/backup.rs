@@ -14,7 +14,7 @@ use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
 const NOTE: &str = "backup.running";
 const NOTE_BYTES_MAX: u64 = 8192;
 /// Capacity of the progress queue.
-const QUEUE: usize = 4;
+const QUEUE_CAPACITY: usize = 4;
 
 #[derive(Default)]
 pub(super) struct Backup {
@@ -45,7 +45,7 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
         to,
         throttle_mib_per_s,
         stream: StreamSettings {
-            places: context.kit_places(),
+            places: context.backup_tool_paths(),
             parallel: context.config.backup.backup_parallel,
             iops: context.config.backup.backup_iops_limits,
             memory: context.config.backup.backup_use_memory.clone(),
@@ -68,12 +68,12 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
     if !may {
         return;
     }
-    let (tell, mut told) = mpsc::channel(QUEUE);
-    let mut taking = std::pin::pin!(copy::take_backup(&order, cancelled, tell));
+    let (progress_tx, mut progress_rx) = mpsc::channel(QUEUE_CAPACITY);
+    let mut taking = std::pin::pin!(copy::take_backup(&order, cancelled, progress_tx));
     let end = loop {
         tokio::select! {
             end = &mut taking => break end,
-            Some(BackupProgressReport { phase, done, total }) = told.recv() => {
+            Some(BackupProgressReport { phase, done, total }) = progress_rx.recv() => {
                 report(BackupOutcome::At { phase, done, total }).await;
             }
         }

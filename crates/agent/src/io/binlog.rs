@@ -9,7 +9,7 @@ use xenon_binlog::Transaction;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysqld::{
     BinlogTail, DiskError, DiskLimits, Dropped, Rewind, RewindError, binlog_tail_outside, ended_cleanly,
-    judge_transactions, keep_tail, kept_bytes, kind_in_words, position_on_disk, rename_server,
+    judge_transactions, kept_bytes, kind_in_words, position_on_disk, quarantine_tail, rename_server,
     shutdown_had_begun,
 };
 use xenon_node::{Input, NotCut, NumbersOutcome, Reading, RewindOutcome, TailFound};
@@ -22,9 +22,9 @@ pub(super) const POSITION_LIMITS: DiskLimits =
 /// Limits for reading the tail that only a crashed primary has.
 const TAIL_LIMITS: DiskLimits = DiskLimits { bytes_max: 16 << 30, deadline: Duration::from_secs(60) };
 /// Limits for reading recent transactions while a vote waits for the result.
-const SOON_LIMITS: DiskLimits = DiskLimits { bytes_max: 256 << 20, deadline: Duration::from_millis(400) };
+const RECENT_LIMITS: DiskLimits = DiskLimits { bytes_max: 256 << 20, deadline: Duration::from_millis(400) };
 /// Limits for searching the whole log.
-const THOROUGH_LIMITS: DiskLimits = DiskLimits { bytes_max: 8 << 30, deadline: Duration::from_secs(30) };
+const FULL_SCAN_LIMITS: DiskLimits = DiskLimits { bytes_max: 8 << 30, deadline: Duration::from_secs(30) };
 /// An exiting mysqld holds its data directory until the kernel has freed its memory, which takes 80 ms per GB.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -56,7 +56,7 @@ impl DeadServer {
     }
 
     /// W3: copies the tail to the quarantine before any file is changed.
-    pub(super) fn keep_tail(
+    pub(super) fn quarantine_tail(
         &self,
         context: Arc<Context>,
         places: Box<LogPaths>,
@@ -78,7 +78,7 @@ impl DeadServer {
         let meta = context.meta_dir().to_owned();
         let work = move || {
             let tail = tail.ok_or("the tail of the binary log is not known any more")?;
-            let folder = keep_tail(&meta, &tail, dropped).map_err(error_text)?;
+            let folder = quarantine_tail(&meta, &tail, dropped).map_err(error_text)?;
             let rewind = Rewind::of(&places, &tail, old, new, folder).map_err(error_text)?;
             let known = known(&rewind, kept_bytes(&meta));
             *kept.lock().unwrap_or_else(PoisonError::into_inner) = Some(rewind);
@@ -181,8 +181,8 @@ pub(super) async fn judge(
     search: Search,
 ) {
     let limits = match reading {
-        Reading::Soon => SOON_LIMITS,
-        Reading::Thorough => THOROUGH_LIMITS,
+        Reading::Soon => RECENT_LIMITS,
+        Reading::Thorough => FULL_SCAN_LIMITS,
     };
     let judged =
         judge_transactions(&places, &wanted, search, limits, Some(context.mysql_client.event_lister())).await;
@@ -191,7 +191,7 @@ pub(super) async fn judge(
 
 /// I4: reports whether mysqld shut down cleanly. An unclear result counts as a crash, because a new `server_uuid` is
 /// harmless.
-pub(super) async fn ask_end(context: Arc<Context>, places: Box<LogPaths>) {
+pub(super) async fn check_clean_shutdown(context: Arc<Context>, places: Box<LogPaths>) {
     let ended = tokio::task::spawn_blocking(move || ended_cleanly(&places)).await;
     let in_order = matches!(ended, Ok(Ok(true)));
     context.report(Input::Numbers(NumbersOutcome::Ended { in_order })).await;

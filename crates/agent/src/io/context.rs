@@ -100,7 +100,7 @@ impl Context {
     }
 
     /// Returns the locations to search for xtrabackup and mariadb-backup.
-    pub(crate) fn kit_places(&self) -> BackupToolPaths {
+    pub(crate) fn backup_tool_paths(&self) -> BackupToolPaths {
         let bindir = self.config.backup.xtrabackup_bindir.clone();
         BackupToolPaths { bindir, mysqld: process::options(&self.config).mysqld }
     }

@@ -26,7 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Written in one attempt: one block of most file systems.
 const BLOCK: [u8; 4096] = [0x78; 4096];
 /// Fallback file name if O_TMPFILE is unsupported.
-const NAME: &str = "xenon-disk-probe.tmp";
+const PROBE_FILE: &str = "xenon-disk-probe.tmp";
 
 /// The start time of the running probe.
 type ProbeStart = Arc<Mutex<Option<Instant>>>;
@@ -129,13 +129,13 @@ fn probe_loop(
         let report = attempt(&target);
         note(None);
         let is_bad = !matches!(report.written, Written::Done | Written::NotAllowed);
-        let news = DiskAttempt {
+        let probe_result = DiskAttempt {
             place: target.worker.map_or(Folder::Unknown, |pid| folder_of(pid, &target.folder)),
             binlog_bytes: target.binlog.as_ref().and_then(|path| Some(std::fs::metadata(path).ok()?.len())),
             folder: target.folder.clone(),
             report,
         };
-        if inputs.blocking_send(Input::Disk(Box::new(news)).into()).is_err() {
+        if inputs.blocking_send(Input::Disk(Box::new(probe_result)).into()).is_err() {
             return;
         }
         let pause = if is_bad && !was_bad { CONFIRM_INTERVAL } else { ATTEMPT_INTERVAL };
@@ -185,7 +185,7 @@ fn write_block(folder: &Path) -> std::io::Result<()> {
     match rustix::fs::open(folder, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, mode) {
         Ok(file) => write_durably(File::from(file)),
         Err(Errno::OPNOTSUPP | Errno::ISDIR) => {
-            let path = folder.join(NAME);
+            let path = folder.join(PROBE_FILE);
             let outcome = File::create(&path).and_then(write_durably);
             let removed = std::fs::remove_file(&path);
             outcome.and(removed)

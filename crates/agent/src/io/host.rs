@@ -81,8 +81,8 @@ impl Host for RealHost<'_> {
     }
 
     async fn copy_tools(&self) -> (Vec<ToolSeen>, Option<String>) {
-        let places = self.context.kit_places();
-        tokio::join!(copy::tools(&places), copy::no_clone_here(&self.mysqld))
+        let places = self.context.backup_tool_paths();
+        tokio::join!(copy::tools(&places), copy::local_clone_obstacle(&self.mysqld))
     }
 
     async fn grants_at(&self, donor: &DonorFacts) -> Result<Vec<String>, SqlError> {

@@ -143,10 +143,12 @@ impl Io {
                 tokio::spawn(binlog::judge(context, reading, places, wanted, search));
             }
             Action::FindTail { places, set } => self.dead.find_tail(context, places, set),
-            Action::KeepTail { places, why, old, new } => self.dead.keep_tail(context, places, why, old, new),
+            Action::KeepTail { places, why, old, new } => {
+                self.dead.quarantine_tail(context, places, why, old, new)
+            }
             Action::CutTail => self.dead.cut_tail(context),
             Action::ForgetRewind => self.dead.forget(&context),
-            Action::AskEnd(places) => drop(tokio::spawn(binlog::ask_end(context, places))),
+            Action::AskEnd(places) => drop(tokio::spawn(binlog::check_clean_shutdown(context, places))),
             Action::RenameServer { data_dir, server_uuid } => {
                 tokio::spawn(binlog::rename(context, data_dir, server_uuid));
             }
@@ -202,7 +204,7 @@ impl Io {
             Action::Fence(action) => self.fencer.carry_out(context, action),
             Action::EndHook => {
                 if let Some(hook) = self.hook.take() {
-                    tokio::spawn(hook.make_way());
+                    tokio::spawn(hook.supersede());
                 }
             }
             // Carried out by the driver.
@@ -251,7 +253,7 @@ impl Io {
             }
             ServedStream::Copy { to, method, throttle_mib_s, data_dir } => {
                 let order = rebuild::Donation { to, method, throttle_mib_s, data_dir };
-                tokio::spawn(rebuild::give(context, order, writer));
+                tokio::spawn(rebuild::serve_copy(context, order, writer));
             }
         }
         answer

@@ -18,7 +18,7 @@ use xenon_plan::{Ensured, Planned, SqlError, Step, Variables};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Waits for the applier are split into slices of this length, with an observation between them.
-const APPLY_PIECE_TIMEOUT: Duration = Duration::from_secs(2);
+const APPLY_SLICE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a new source may take to get its first replicas: waiting longer would gain nothing.
 const REPLICAS_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// T1: how long writes may take to drain at a handover.
@@ -187,16 +187,16 @@ async fn run_step(
         Step::StopReceiver => control.stop_receiver(STATEMENT_TIMEOUT).await?,
         Step::StartReceiver => control.start_receiver(STATEMENT_TIMEOUT).await?,
         Step::StopReplication => {
-            let told = "a partly received transaction is rolled back";
+            let note = "a partly received transaction is rolled back";
             return Ok(match control.stop_replication(STATEMENT_TIMEOUT).await? {
                 Stopped::Whole => StepOutcome::Done(None),
-                Stopped::WithoutAPart => StepOutcome::Done(Some(told.to_owned())),
+                Stopped::WithoutAPart => StepOutcome::Done(Some(note.to_owned())),
                 Stopped::RollsBack => StepOutcome::NotYet,
             });
         }
         Step::ForgetSource => control.reset_replication_all(STATEMENT_TIMEOUT).await?,
         Step::WaitApplied { set } => {
-            return Ok(match control.wait_applied(set, APPLY_PIECE_TIMEOUT).await? {
+            return Ok(match control.wait_applied(set, APPLY_SLICE_TIMEOUT).await? {
                 Applied::Applied => StepOutcome::Done(None),
                 Applied::TimedOut => StepOutcome::NotYet,
             });
@@ -246,7 +246,7 @@ async fn run_step(
         }
         Step::ReleaseCommits { gtid } => control.release_commits(gtid, STATEMENT_TIMEOUT).await?,
         Step::ForgetOwn { gtids } => control.forget_own(gtids, STATEMENT_TIMEOUT).await?,
-        Step::RepairData => match control.repair_data(APPLY_PIECE_TIMEOUT).await? {
+        Step::RepairData => match control.repair_data(APPLY_SLICE_TIMEOUT).await? {
             RepairProgress::Done => {}
             RepairProgress::Running => return Ok(StepOutcome::NotYet),
             RepairProgress::Idempotent(report) => return Ok(StepOutcome::Done(Some(report))),

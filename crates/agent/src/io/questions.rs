@@ -24,7 +24,7 @@ pub(super) async fn ask(context: Arc<Context>, question: Question, pid: Option<i
     let (mysql_client, began) = (&context.mysql_client, Instant::now());
     let answer = match question {
         Question::ServerPaths => match mysql_client.places(ASK_TIMEOUT).await {
-            Ok(places) => where_files_are(&context, places, pid).await,
+            Ok(places) => locate_disks(&context, places, pid).await,
             Err(error) => {
                 return tracing::debug!(%error, "the server's file paths are not known yet; retrying");
             }
@@ -66,7 +66,7 @@ pub(super) async fn ask(context: Arc<Context>, question: Question, pid: Option<i
 }
 
 /// Finds one directory per disk and whether mysqld runs as root. Also records which disk holds the data.
-async fn where_files_are(context: &Context, places: ServerPaths, pid: Option<i32>) -> Input {
+async fn locate_disks(context: &Context, places: ServerPaths, pid: Option<i32>) -> Input {
     let options = context.mysqld_options(Some(places.data.clone()).filter(|data| data.is_absolute()));
     tokio::spawn(note_disk(options));
     let asked = places.clone();

@@ -86,7 +86,7 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
     }
     let list = files.list(head.files.len());
     tokio::fs::write(&files.index, list).await.map_err(|error| cannot_write(&files.index, &error))?;
-    give_to_server(&files.index).await?;
+    inherit_owner(&files.index).await?;
     Ok(head)
 }
 
@@ -122,11 +122,11 @@ async fn write_file(path: &Path, length: u64, inflow: &mut Inflow, rest: &mut By
         left -= count as u64;
     }
     file.flush().await.map_err(wrong)?;
-    give_to_server(path).await
+    inherit_owner(path).await
 }
 
 /// Gives a file the owner of its directory. The agent may run as root, but mysqld must read and delete the file.
-async fn give_to_server(path: &Path) -> Result<(), String> {
+async fn inherit_owner(path: &Path) -> Result<(), String> {
     let file = path.to_owned();
     let given = tokio::task::spawn_blocking(move || {
         let Some(folder) = file.parent() else { return Ok(()) };
@@ -208,13 +208,13 @@ mod tests {
         let folder = tempfile::tempdir().expect("folder");
         let file = folder.path().join("relay-xenon_rescue.000001");
         std::fs::write(&file, "x").expect("write");
-        give_to_server(&file).await.expect("ours already");
+        inherit_owner(&file).await.expect("ours already");
         if !rustix::process::geteuid().is_root() {
             xenon_skip::unsupported("changing the owner of a file needs root");
             return;
         }
         std::os::unix::fs::chown(folder.path(), Some(999), Some(998)).expect("chown");
-        give_to_server(&file).await.expect("given");
+        inherit_owner(&file).await.expect("given");
         let meta = std::fs::metadata(&file).expect("metadata");
         assert_eq!((meta.uid(), meta.gid()), (999, 998));
     }

@@ -22,7 +22,7 @@ use xenon_router::Counts;
 
 /// A consistent snapshot of the values, taken by the event loop.
 #[derive(Debug, Clone)]
-pub(crate) struct Measured {
+pub(crate) struct MetricsSnapshot {
     pub(crate) node: Measures,
     /// Event counts by kind.
     pub(crate) events: BTreeMap<&'static str, u64>,
@@ -32,7 +32,7 @@ pub(crate) struct Measured {
     /// `None` without a port for clients.
     pub(crate) clients: Option<Counts>,
     /// Failed logins to the HTTP API.
-    pub(crate) wrong_logins: u64,
+    pub(crate) failed_login_count: u64,
 }
 
 /// A page and its `Content-Type` for a request with this `Accept` header; `None` when the loop does not answer in
@@ -53,7 +53,7 @@ pub(crate) async fn page(
     Some((format.content_type(), render(&measured, health.as_ref(), format)))
 }
 
-fn render(measured: &Measured, health: Option<&Health>, format: Format) -> String {
+fn render(measured: &MetricsSnapshot, health: Option<&Health>, format: Format) -> String {
     let mut page = Page::new(format);
     let status = &measured.node.status;
     put_node(&mut page, status);
@@ -80,7 +80,7 @@ fn render(measured: &Measured, health: Option<&Health>, format: Format) -> Strin
     for kind in EventKind::ALL.map(EventKind::word) {
         page.put(&names::EVENTS, &[kind], measured.events.get(kind).copied().unwrap_or(0));
     }
-    page.put(&names::WRONG_LOGINS, &[], measured.wrong_logins);
+    page.put(&names::WRONG_LOGINS, &[], measured.failed_login_count);
     if let Some(clients) = &measured.clients {
         page.put(&names::CLIENTS, &[], clients.sessions);
         page.put(&names::CLIENTS_MOVED, &[], clients.moved);
@@ -138,7 +138,7 @@ fn put_health(page: &mut Page, health: &Health) {
     }
 }
 
-fn put_state(page: &mut Page, measured: &Measured) {
+fn put_state(page: &mut Page, measured: &MetricsSnapshot) {
     let status = &measured.node.status;
     for state in NodeState::ALL {
         page.put(&names::STATE, &[&state.word().to_ascii_lowercase()], flag(status.state == state));
@@ -183,7 +183,7 @@ fn standing(standing: Standing) -> &'static str {
     }
 }
 
-fn put_mysqld(page: &mut Page, measured: &Measured) {
+fn put_mysqld(page: &mut Page, measured: &MetricsSnapshot) {
     let (mysqld, mysql) = (&measured.node.status.mysqld, &measured.node.status.mysql);
     page.put(&names::MYSQLD_UP, &[], flag(mysqld.running));
     page.put(&names::MYSQLD_ANSWERS, &[], flag(mysql.alive));
@@ -201,7 +201,7 @@ fn put_mysqld(page: &mut Page, measured: &Measured) {
     page.put_known(&names::OFFLINE, measured.node.server.as_ref().map(|server| flag(server.offline_mode)));
 }
 
-fn put_positions(page: &mut Page, measured: &Measured) {
+fn put_positions(page: &mut Page, measured: &MetricsSnapshot) {
     // Omit the values of a server that was never observed, because 0 would be misleading.
     let known = |set: &GtidSet| measured.node.server.is_some().then(|| set.count());
     page.put_known(&names::EXECUTED, known(&measured.node.status.mysql.executed));
@@ -225,7 +225,7 @@ fn put_replication(page: &mut Page, replication: Option<&ReplicationStatus>) {
     page.put(&names::SOURCE, &[&replication.source], 1);
 }
 
-fn put_semi_sync(page: &mut Page, measured: &Measured) {
+fn put_semi_sync(page: &mut Page, measured: &MetricsSnapshot) {
     let mysql = &measured.node.status.mysql;
     let seen = measured.node.server.as_ref().and_then(|server| server.semi_sync_source);
     let source = mysql.semi_sync_source;
@@ -259,7 +259,7 @@ fn put_elections(page: &mut Page, metric_counters: &MetricCounters) {
     page.put(&names::HANDOVERS_DONE, &[], metric_counters.handovers_done);
 }
 
-fn put_last_promotion(page: &mut Page, measured: &Measured) {
+fn put_last_promotion(page: &mut Page, measured: &MetricsSnapshot) {
     if let Some(timing) = &measured.node.status.last_promotion {
         page.put(&names::LAST_PROMOTION, &[], seconds(timing.unix_ms));
         page.put(&names::LAST_CAUSE, &[timing.cause_code.unwrap_or_default().word()], 1);

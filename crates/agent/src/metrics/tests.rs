@@ -24,7 +24,7 @@ fn read(path: &str) -> String {
 }
 
 /// A node about which everything is known.
-pub(crate) fn full() -> Measured {
+pub(crate) fn full() -> MetricsSnapshot {
     let id = NodeId::new("10.0.0.1:8801");
     let member = |id: &str, standing| MemberStatus {
         id: NodeId::new(id),
@@ -145,7 +145,7 @@ pub(crate) fn full() -> Measured {
         semi_sync_source: Some(SemiSyncSource { operational: true, ..SemiSyncSource::default() }),
         ..ServerState::default()
     };
-    Measured {
+    MetricsSnapshot {
         node: Measures {
             status,
             metric_counters,
@@ -160,12 +160,12 @@ pub(crate) fn full() -> Measured {
         started_unix_ms: 1_700_000_000_000,
         witness: false,
         clients: Some(Counts { sessions: 4, moved: 3, repeated: 2, lost: 1 }),
-        wrong_logins: 3,
+        failed_login_count: 3,
     }
 }
 
 /// Renders the page of a node whose peer does not answer.
-fn render(measured: &Measured, format: Format) -> String {
+fn render(measured: &MetricsSnapshot, format: Format) -> String {
     use xenon_diagnosis::{Cluster, Node, Silence};
     let status = &measured.node.status;
     let peer = Node { id: "10.0.0.2:8801", status: Err(Silence::Timeout(Duration::ZERO)) };
@@ -294,7 +294,7 @@ fn omits_unknown_values() {
 
 #[test]
 fn witness_omits_mysqld_metrics() {
-    let mut witness = Measured { witness: true, ..full() };
+    let mut witness = MetricsSnapshot { witness: true, ..full() };
     witness.node.server = None;
     let page = render(&witness, Format::Prometheus);
     assert!(page.contains("\nxenon_witness 1\n") && !page.contains("xenon_mysql"), "{page}");
@@ -411,7 +411,7 @@ fn sample_dashboard_is_valid() {
 
 /// Runs promtool if it is installed (Debian package: prometheus).
 #[test]
-fn promtool_finds_nothing_to_mend() {
+fn passes_promtool() {
     use std::io::Write as _;
     use std::process::{Command, Stdio};
     let promtool =

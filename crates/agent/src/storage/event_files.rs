@@ -14,7 +14,7 @@ use xenon_api::{Event, EventQuery, Report, ReportHead};
 use xenon_host::AtomicWrite;
 
 /// Lines that may wait for the disk.
-const QUEUE: usize = 4096;
+const QUEUE_CAPACITY: usize = 4096;
 /// Event files are rotated at this size.
 const FILE_BYTES: u64 = 4 << 20;
 const EVENT_FILES_MAX: usize = 4;
@@ -56,11 +56,11 @@ impl EventStore {
     }
 
     fn start(meta: &Path, open: Open) -> EventStore {
-        let (jobs, queue) = sync_channel(QUEUE);
+        let (jobs, queue) = sync_channel(QUEUE_CAPACITY);
         let warning = Arc::new(Mutex::new(None));
         let mut files = Files { meta: meta.to_owned(), open, current: None, unsynced: Unsynced::default() };
-        let told = Arc::clone(&warning);
-        let work = move || work(&queue, &mut files, &told);
+        let writer_warning = Arc::clone(&warning);
+        let work = move || work(&queue, &mut files, &writer_warning);
         if let Err(error) = std::thread::Builder::new().name("events".to_owned()).spawn(work) {
             set(
                 &warning,
@@ -355,13 +355,13 @@ impl StoreReader {
     }
 
     /// Returns the newest matching report of the last `among`.
-    pub(crate) fn newest(&self, among: usize, meant: impl Fn(&ReportHead) -> bool) -> Option<Report> {
+    pub(crate) fn newest(&self, among: usize, filter_fn: impl Fn(&ReportHead) -> bool) -> Option<Report> {
         let files = report_files(&self.meta.join(REPORTS_DIR)).unwrap_or_default();
         files.iter().rev().take(among).find_map(|path| {
             let bytes = read_report(path).ok()?;
             // Parse only the summary first, because most reports do not match.
-            let is_meant = serde_json::from_slice(&bytes).is_ok_and(|head| meant(&head));
-            if is_meant { serde_json::from_slice(&bytes).ok() } else { None }
+            let is_match = serde_json::from_slice(&bytes).is_ok_and(|head| filter_fn(&head));
+            if is_match { serde_json::from_slice(&bytes).ok() } else { None }
         })
     }
 

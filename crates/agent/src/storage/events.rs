@@ -131,7 +131,7 @@ impl Events {
     }
 
     /// Returns the events of the failover or handover that began at the given time.
-    pub(super) fn of_trace(&self, began_unix_ms: u64, most: usize) -> Vec<Event> {
+    pub(super) fn trace_events(&self, began_unix_ms: u64, most: usize) -> Vec<Event> {
         let list = self.list();
         let begin = list.traces.iter().rev().find(|(began, _)| *began == began_unix_ms);
         let after = begin.map_or(list.last_seq, |(_, seq)| *seq);
@@ -212,12 +212,12 @@ impl Events {
 /// Runs work that may hang (disk, DNS) on a blocking thread, and returns `None` after `bound`. The permit is held until
 /// the work ends, even after a timeout: blocking threads are few, cannot be cancelled, and are needed to start mysqld.
 pub(crate) async fn blocking_with_timeout<T: Send + 'static>(
-    turns: &Arc<Semaphore>,
+    permits: &Arc<Semaphore>,
     bound: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
     let done = async {
-        let turn = Arc::clone(turns).acquire_owned().await.ok()?;
+        let turn = Arc::clone(permits).acquire_owned().await.ok()?;
         let work = move || {
             let done = work();
             drop(turn);
@@ -249,16 +249,16 @@ mod tests {
 
     #[tokio::test]
     async fn hung_thread_keeps_its_permit_after_timeout() {
-        let turns = Arc::new(Semaphore::new(1));
+        let permits = Arc::new(Semaphore::new(1));
         let (let_go, held) = std::sync::mpsc::channel::<()>();
         let hangs = move || held.recv().is_err();
-        assert_eq!(blocking_with_timeout(&turns, Duration::from_millis(50), hangs).await, None);
+        assert_eq!(blocking_with_timeout(&permits, Duration::from_millis(50), hangs).await, None);
         assert_eq!(
-            blocking_with_timeout(&turns, Duration::from_millis(50), || ()).await,
+            blocking_with_timeout(&permits, Duration::from_millis(50), || ()).await,
             None,
             "no second thread"
         );
         drop(let_go);
-        assert_eq!(blocking_with_timeout(&turns, Duration::from_secs(20), || 7).await, Some(7));
+        assert_eq!(blocking_with_timeout(&permits, Duration::from_secs(20), || 7).await, Some(7));
     }
 }

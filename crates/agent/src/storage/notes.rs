@@ -18,7 +18,7 @@ use xenon_node::NoteFile;
 const NOTE_BYTES: usize = 4096;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Hex digits of the checksum that precedes the content.
-const SUM_DIGITS: usize = 8;
+const CHECKSUM_DIGITS: usize = 8;
 
 /// A file's pending content, and the callers that wait for the write.
 struct Waiting {

@@ -23,7 +23,7 @@ const HEADER_BYTES: usize = 8 + 4 + 4 + 8 + 4;
 const MAGIC: &[u8; 8] = b"XENONREC";
 const FORMAT: u32 = 2;
 /// The two-slot format of agents before 0.1. Such a file is migrated when it is opened.
-const FORMAT_OF_ONE_PAIR: u32 = 1;
+const TWO_SLOT_FORMAT: u32 = 1;
 /// Slots in the file.
 const SLOTS: u64 = 4;
 
@@ -193,7 +193,7 @@ fn prepare(file: &File, from: u64) -> io::Result<()> {
 fn migrate(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreError> {
     let write_error = |source| StoreError::Io { doing: "write", path: path.to_owned(), source };
     let slots = [read_slot(file, path, 0)?, read_slot(file, path, 1)?];
-    if slots.iter().any(|slot| matches!(slot, Slot::Whole { format: FORMAT, .. })) {
+    if slots.iter().any(|slot| matches!(slot, Slot::Intact { format: FORMAT, .. })) {
         return Err(StoreError::Damaged { path: path.to_owned(), detail: "it is truncated".to_owned() });
     }
     let old = newest_legacy_record(slots, path)?;
@@ -210,7 +210,7 @@ fn migrate(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreError
 enum Slot {
     Empty,
     Torn(Torn),
-    Whole { format: u32, seq: u64, record: Box<Record> },
+    Intact { format: u32, seq: u64, record: Box<Record> },
 }
 
 /// The kind of damage in a slot.
@@ -223,8 +223,8 @@ enum Torn {
 }
 
 impl Slot {
-    fn is_whole(&self) -> bool {
-        matches!(self, Slot::Whole { .. })
+    fn is_intact(&self) -> bool {
+        matches!(self, Slot::Intact { .. })
     }
 
     fn word(&self) -> &'static str {
@@ -232,7 +232,7 @@ impl Slot {
             Slot::Empty => "empty",
             Slot::Torn(Torn::Mixed) => "checksum does not match",
             Slot::Torn(Torn::Corrupt(detail)) => detail,
-            Slot::Whole { .. } => "whole",
+            Slot::Intact { .. } => "whole",
         }
     }
 }
@@ -254,19 +254,19 @@ fn read_newest(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreE
     let damaged =
         || StoreError::Damaged { path: path.to_owned(), detail: format!("its slots, in order: {detail}") };
     let bad: Vec<u64> =
-        (0..).zip(&slots).filter(|(_, slot)| !slot.is_whole()).map(|(number, _)| number).collect();
+        (0..).zip(&slots).filter(|(_, slot)| !slot.is_intact()).map(|(number, _)| number).collect();
     let [one, two, three, four] = slots;
     let newest =
         match [PairState::of(one, two), PairState::of(three, four)] {
             // The first save was never begun, or cut short: nothing was ever saved.
-            [PairState::Nothing | PairState::CutShort, PairState::Nothing] => return Ok((None, 0)),
+            [PairState::Nothing | PairState::Interrupted, PairState::Nothing] => return Ok((None, 0)),
             // Only the first save can have an empty pair beside it.
             [PairState::Save { seq: 1, record }, PairState::Nothing] => (1, record),
             [PairState::Save { seq: a, record: first }, PairState::Save { seq: b, record: second }] => {
                 if a > b { (a, first) } else { (b, second) }
             }
-            [PairState::Save { seq, record }, PairState::CutShort]
-            | [PairState::CutShort, PairState::Save { seq, record }] => (seq, record),
+            [PairState::Save { seq, record }, PairState::Interrupted]
+            | [PairState::Interrupted, PairState::Save { seq, record }] => (seq, record),
             _ => return Err(damaged()),
         };
     let (seq, record) = newest;
@@ -285,7 +285,7 @@ enum PairState {
     /// Never written.
     Nothing,
     /// An interrupted save.
-    CutShort,
+    Interrupted,
     Save {
         seq: u64,
         record: Box<Record>,
@@ -297,15 +297,15 @@ enum PairState {
 impl PairState {
     fn of(one: Slot, two: Slot) -> PairState {
         match (one, two) {
-            (Slot::Whole { seq: a, record, .. }, Slot::Whole { seq: b, .. }) if a >= b => {
+            (Slot::Intact { seq: a, record, .. }, Slot::Intact { seq: b, .. }) if a >= b => {
                 PairState::Save { seq: a, record }
             }
-            (_, Slot::Whole { seq, record, .. }) | (Slot::Whole { seq, record, .. }, _) => {
+            (_, Slot::Intact { seq, record, .. }) | (Slot::Intact { seq, record, .. }, _) => {
                 PairState::Save { seq, record }
             }
             (Slot::Empty, Slot::Empty) => PairState::Nothing,
             (Slot::Empty | Slot::Torn(Torn::Mixed), Slot::Empty | Slot::Torn(Torn::Mixed)) => {
-                PairState::CutShort
+                PairState::Interrupted
             }
             _ => PairState::Corrupt,
         }
@@ -315,11 +315,11 @@ impl PairState {
 /// Picks the record of a two-slot file. If a save stopped between the slots, the newer one wins.
 fn newest_legacy_record(slots: [Slot; 2], path: &Path) -> Result<Option<(u64, Box<Record>)>, StoreError> {
     match slots {
-        [Slot::Whole { seq: a, record: first, .. }, Slot::Whole { seq: b, record: second, .. }] => {
+        [Slot::Intact { seq: a, record: first, .. }, Slot::Intact { seq: b, record: second, .. }] => {
             Ok(Some(if a >= b { (a, first) } else { (b, second) }))
         }
         // One slot torn: a save was interrupted, and the other slot is what counts.
-        [Slot::Whole { seq, record, .. }, _] | [_, Slot::Whole { seq, record, .. }] => {
+        [Slot::Intact { seq, record, .. }, _] | [_, Slot::Intact { seq, record, .. }] => {
             Ok(Some((seq, record)))
         }
         // The very first save was interrupted in its first slot: nothing was ever saved.
@@ -356,12 +356,12 @@ fn read_slot(file: &File, path: &Path, slot: u64) -> Result<Slot, StoreError> {
     if number(24) != checksum(&header[..24], body) {
         return Ok(Slot::Torn(Torn::Mixed));
     }
-    if ![FORMAT, FORMAT_OF_ONE_PAIR].contains(&number(8)) {
+    if ![FORMAT, TWO_SLOT_FORMAT].contains(&number(8)) {
         return Err(StoreError::Newer { path: path.to_owned(), found: number(8) });
     }
     let seq = u64::from(number(16)) | u64::from(number(20)) << 32;
     match serde_json::from_slice::<Content>(body) {
-        Ok(content) => Ok(Slot::Whole { format: number(8), seq, record: Box::new(content.record) }),
+        Ok(content) => Ok(Slot::Intact { format: number(8), seq, record: Box::new(content.record) }),
         Err(_) => Ok(Slot::Torn(Torn::Corrupt("invalid content"))),
     }
 }

@@ -17,10 +17,10 @@ const STARTUP_SCAN_MAX: usize = 20;
 impl Events {
     /// Attaches the events to a report and returns it. Stores it in memory now, and on disk asynchronously.
     pub(crate) fn keep_report(&self, mut report: Report) -> Report {
-        report.events = self.of_trace(report.head.began_unix_ms, EVENTS_MAX);
+        report.events = self.trace_events(report.head.began_unix_ms, EVENTS_MAX);
         self.event_store().report(&report);
         if report.head.outcome == ReportOutcome::Promoted {
-            self.log(EventKind::Election, Some(EventCode::Promoted), in_one_line(&report.head), None);
+            self.log(EventKind::Election, Some(EventCode::Promoted), promotion_message(&report.head), None);
         }
         self.list().recent.put(report.clone());
         report
@@ -28,7 +28,7 @@ impl Events {
 
     /// Adds a follow-up about a former primary to the newest report on it, which may predate an agent restart.
     pub(crate) async fn amend(self, node: NodeId, follow_up: FollowUp, back: bool) {
-        if !self.recalls_report_about(&node).await {
+        if !self.load_report_about(&node).await {
             return;
         }
         let amended = {
@@ -42,7 +42,7 @@ impl Events {
     }
 
     /// Whether there is a report in memory, after loading it from the disk if need be.
-    async fn recalls_report_about(&self, node: &NodeId) -> bool {
+    async fn load_report_about(&self, node: &NodeId) -> bool {
         if self.list().recent.reports.iter().any(|report| FollowUp::is_about(&report.head, node)) {
             return true;
         }
@@ -108,7 +108,7 @@ impl Events {
 }
 
 /// Formats the event that announces a promotion, with the former primary and the cause.
-fn in_one_line(head: &ReportHead) -> String {
+fn promotion_message(head: &ReportHead) -> String {
     let before = match &head.old_primary {
         Some(old) if *old == head.node => " again".to_owned(),
         Some(old) => format!(" instead of {old}"),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Saves waiting behind a disk that does not answer.
-const QUEUE: usize = 4;
+const QUEUE_CAPACITY: usize = 4;
 
 struct Save {
     pair: Pair,
@@ -25,7 +25,7 @@ pub(crate) struct Saver {
 
 impl Saver {
     pub(crate) fn start(file: File, path: PathBuf) -> Result<Saver, StoreError> {
-        let (saves, queue) = mpsc::sync_channel::<Save>(QUEUE);
+        let (saves, queue) = mpsc::sync_channel::<Save>(QUEUE_CAPACITY);
         let write = move || {
             while let Ok(save) = queue.recv() {
                 // Write even if the caller has timed out, because the record may hold a vote.

@@ -38,24 +38,24 @@ pub(super) fn write(
 ) -> String {
     let message = serde_json::to_value(Message { cluster, event }).unwrap_or_default();
     match (body, &message) {
-        (Some(body), Value::Object(fields)) => filled(&body.0, fields, service).to_string(),
+        (Some(body), Value::Object(fields)) => rendered(&body.0, fields, service).to_string(),
         _ => message.to_string(),
     }
 }
 
-fn filled(body: &Value, fields: &Map<String, Value>, service: WebhookService) -> Value {
+fn rendered(body: &Value, fields: &Map<String, Value>, service: WebhookService) -> Value {
     match body {
         Value::String(text) => {
             // Only the event's text is truncated, so the rest of the template survives.
             let render = |event: &str| with_fields(text, fields, event);
-            let room = length_limit(service).saturating_sub(render("").len())
+            let text_limit = length_limit(service).saturating_sub(render("").len())
                 / text.matches("{text}").count().max(1);
             let event = fields.get("text").and_then(Value::as_str).unwrap_or_default();
-            render(&escape(service, event, room)).into()
+            render(&escape(service, event, text_limit)).into()
         }
-        Value::Array(items) => items.iter().map(|item| filled(item, fields, service)).collect(),
+        Value::Array(items) => items.iter().map(|item| rendered(item, fields, service)).collect(),
         Value::Object(members) => {
-            members.iter().map(|(key, value)| (key.clone(), filled(value, fields, service))).collect()
+            members.iter().map(|(key, value)| (key.clone(), rendered(value, fields, service))).collect()
         }
         other => other.clone(),
     }
@@ -63,30 +63,30 @@ fn filled(body: &Value, fields: &Map<String, Value>, service: WebhookService) ->
 
 /// Substitutes `{field}` placeholders. Braces within substituted values are not expanded.
 fn with_fields(text: &str, fields: &Map<String, Value>, event_text: &str) -> String {
-    let (mut filled, mut rest) = (String::new(), text);
+    let (mut rendered, mut rest) = (String::new(), text);
     while let Some((before, behind)) = rest.split_once('{') {
-        filled.push_str(before);
+        rendered.push_str(before);
         let field = behind.split_once('}').and_then(|(name, behind)| Some((fields.get(name)?, behind)));
         rest = match field {
             Some((_, after)) if behind.starts_with("text}") => {
-                filled.push_str(event_text);
+                rendered.push_str(event_text);
                 after
             }
             Some((Value::String(text), behind)) => {
-                filled.push_str(text);
+                rendered.push_str(text);
                 behind
             }
             Some((other, behind)) => {
-                filled.push_str(&other.to_string());
+                rendered.push_str(&other.to_string());
                 behind
             }
             None => {
-                filled.push('{');
+                rendered.push('{');
                 behind
             }
         };
     }
-    filled + rest
+    rendered + rest
 }
 
 #[cfg(test)]

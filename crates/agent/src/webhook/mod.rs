@@ -23,14 +23,14 @@ use xenon_config::{Config, WebhookBody, WebhookEvent};
 use xenon_gtid::Uuid;
 
 /// Limit on queued messages. A longer backlog would be too much for anyone to read.
-const WAITING_MAX: usize = if cfg!(test) { 5 } else { 100 };
+const QUEUED_MAX: usize = if cfg!(test) { 5 } else { 100 };
 /// How often one message is tried.
-const TRIES_MAX: u32 = if cfg!(test) { 6 } else { 10 };
+const ATTEMPTS_MAX: u32 = if cfg!(test) { 6 } else { 10 };
 /// Consecutive failures before the receiver is reported as down. A single failure is not worth a warning.
 const FAILURES_BEFORE_WARNING: u32 = 3;
 /// Initial delay of the exponential backoff.
-const PAUSE_MIN: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1000 });
-const PAUSE_MAX: Duration = Duration::from_millis(if cfg!(test) { 20 } else { 60_000 });
+const BACKOFF_MIN: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1000 });
+const BACKOFF_MAX: Duration = Duration::from_millis(if cfg!(test) { 20 } else { 60_000 });
 /// How long to wait for an event before waiting again.
 const EVENT_WAIT_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Timeout for getting the cluster UUID from the event loop, which may be blocked by the very disk fault to report.
@@ -39,7 +39,7 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Starts to send messages when the config names a receiver. Events before this moment are not sent.
 pub(crate) fn start(config: &Config, inputs: mpsc::Sender<Input>, events: &Events) {
     let Some(receiver) = Receiver::new(config) else { return };
-    let messenger = Messenger::new(config, receiver, inputs, events.clone());
+    let messenger = WebhookSender::new(config, receiver, inputs, events.clone());
     let run =
         move || match runtime::Builder::new_current_thread().enable_all().max_blocking_threads(2).build() {
             Ok(runtime) => runtime.block_on(messenger.run()),
@@ -51,7 +51,7 @@ pub(crate) fn start(config: &Config, inputs: mpsc::Sender<Input>, events: &Event
     }
 }
 
-struct Messenger {
+struct WebhookSender {
     receiver: Receiver,
     wanted: Vec<WebhookEvent>,
     body: Option<WebhookBody>,
@@ -65,16 +65,21 @@ struct Messenger {
     /// Consecutive failures across all messages.
     failures: u32,
     /// A delivery failure has been logged.
-    is_away: bool,
+    is_failing: bool,
     /// Messages dropped since the last successful delivery.
     dropped: u64,
     /// The last known cluster UUID.
     cluster: Option<Uuid>,
 }
 
-impl Messenger {
-    fn new(config: &Config, receiver: Receiver, inputs: mpsc::Sender<Input>, events: Events) -> Messenger {
-        Messenger {
+impl WebhookSender {
+    fn new(
+        config: &Config,
+        receiver: Receiver,
+        inputs: mpsc::Sender<Input>,
+        events: Events,
+    ) -> WebhookSender {
+        WebhookSender {
             receiver,
             wanted: config.webhook.events.clone(),
             body: config.webhook.body.clone(),
@@ -84,7 +89,7 @@ impl Messenger {
             waiting: VecDeque::new(),
             tries: 0,
             failures: 0,
-            is_away: false,
+            is_failing: false,
             dropped: 0,
             cluster: None,
         }
@@ -115,7 +120,7 @@ impl Messenger {
                 if !is_wanted(&event, &self.wanted) {
                     continue;
                 }
-                if self.waiting.len() == WAITING_MAX {
+                if self.waiting.len() == QUEUED_MAX {
                     self.drop_first();
                 }
                 self.waiting.push_back(event);
@@ -144,7 +149,7 @@ impl Messenger {
         self.waiting.pop_front();
         (self.tries, self.failures) = (0, 0);
         let url = &self.receiver.url;
-        if std::mem::take(&mut self.is_away) {
+        if std::mem::take(&mut self.is_failing) {
             self.events.push(EventKind::Agent, format!("messages arrive at {url} again"));
         }
         let dropped = std::mem::take(&mut self.dropped);
@@ -159,11 +164,11 @@ impl Messenger {
     async fn on_failure(&mut self, failure: &Failure) {
         self.tries += 1;
         self.failures = self.failures.saturating_add(1);
-        let is_last = failure.is_final || self.tries >= TRIES_MAX;
-        if !self.is_away
-            && (is_last || self.failures >= FAILURES_BEFORE_WARNING || failure.retry_after > PAUSE_MAX)
+        let is_last = failure.is_final || self.tries >= ATTEMPTS_MAX;
+        if !self.is_failing
+            && (is_last || self.failures >= FAILURES_BEFORE_WARNING || failure.retry_after > BACKOFF_MAX)
         {
-            self.is_away = true;
+            self.is_failing = true;
             let text = format!(
                 "messages do not arrive at {}: {}; check that host, webhook.url and webhook.token-file",
                 self.receiver.url, failure.why
@@ -174,8 +179,8 @@ impl Messenger {
             self.drop_first();
         }
         if !failure.is_final {
-            let doubled = PAUSE_MIN.saturating_mul(1 << (self.failures - 1).min(16));
-            sleep(doubled.min(PAUSE_MAX).max(failure.retry_after)).await;
+            let doubled = BACKOFF_MIN.saturating_mul(1 << (self.failures - 1).min(16));
+            sleep(doubled.min(BACKOFF_MAX).max(failure.retry_after)).await;
         }
     }
 }

@@ -27,7 +27,7 @@ use tokio_rustls::TlsConnector;
 use xenon_config::{Config, Secret, WebhookService, WebhookUrl};
 
 /// Timeout for one attempt, from name lookup to response.
-const TRY_TIMEOUT: Duration = if cfg!(test) { Duration::from_secs(5) } else { Duration::from_secs(10) };
+const ATTEMPT_TIMEOUT: Duration = if cfg!(test) { Duration::from_secs(5) } else { Duration::from_secs(10) };
 /// The longest `Retry-After` that is honoured.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// The longest reply that is searched for an error code, bytes.
@@ -80,9 +80,9 @@ impl Receiver {
         // Drives the connections, and closes them when this call ends.
         let mut connections = JoinSet::new();
         // The handshake future is large, so it is boxed.
-        let response = timeout(TRY_TIMEOUT, Box::pin(self.exchange(message, &mut connections)))
+        let response = timeout(ATTEMPT_TIMEOUT, Box::pin(self.exchange(message, &mut connections)))
             .await
-            .map_err(|_| Failure::temporary(format!("no answer within {} ms", TRY_TIMEOUT.as_millis())))?
+            .map_err(|_| Failure::temporary(format!("no answer within {} ms", ATTEMPT_TIMEOUT.as_millis())))?
             .map_err(|error| Failure::temporary(format!("{error:#}")))?;
         let status = response.status();
         let header = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
@@ -94,7 +94,8 @@ impl Receiver {
             );
         let (why, is_final) = if status.is_success() {
             // A reply that is too long or incomplete does not contradict its status.
-            let body = timeout(TRY_TIMEOUT, Limited::new(response.into_body(), REPLY_MAX).collect()).await;
+            let body =
+                timeout(ATTEMPT_TIMEOUT, Limited::new(response.into_body(), REPLY_MAX).collect()).await;
             let code = body.ok().and_then(|body| service::error_code(self.service, &body.ok()?.to_bytes()));
             let Some(code) = code else { return Ok(()) };
             // Rate limits are reported in this way too, so the message is retried.

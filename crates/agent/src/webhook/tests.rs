@@ -20,7 +20,7 @@ use xenon_election::NodeId;
 const NOT_ARRIVING: &str = "messages do not arrive at";
 
 /// Generous enough for a busy machine.
-const BOUND: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 const TOKEN: &str = "geheim-token";
 const PATH: &str = "/geheim-path?key=geheim-key";
 
@@ -97,20 +97,20 @@ async fn answer(
     }
 }
 
-struct Scene {
+struct Fixture {
     events: Events,
     before: u64,
     _folder: TempDir,
     _messenger: JoinSet<()>,
 }
 
-impl Scene {
+impl Fixture {
     /// Starts an event log and a webhook sender for this address.
-    fn begin(scheme: &str, to: SocketAddr, authorities: Vec<PathBuf>) -> Scene {
+    fn begin(scheme: &str, to: SocketAddr, authorities: Vec<PathBuf>) -> Fixture {
         Self::with_config(scheme, to, authorities, Config::default())
     }
 
-    fn with_config(scheme: &str, to: SocketAddr, authorities: Vec<PathBuf>, mut config: Config) -> Scene {
+    fn with_config(scheme: &str, to: SocketAddr, authorities: Vec<PathBuf>, mut config: Config) -> Fixture {
         let folder = tempfile::tempdir().unwrap();
         let (event_store, earlier) = EventStore::open(folder.path());
         let events = Events::new(NodeId::new("10.0.0.1:8801"), event_store, earlier);
@@ -123,14 +123,14 @@ impl Scene {
         let (inputs, mut inbox) = mpsc::channel(1);
         let mut tasks = JoinSet::new();
         let before = events.last_seq();
-        tasks.spawn(Messenger::new(&config, receiver, inputs, events.clone()).run());
+        tasks.spawn(WebhookSender::new(&config, receiver, inputs, events.clone()).run());
         tasks.spawn(async move {
             while let Some(input) = inbox.recv().await {
                 let Input::Measure { reply } = input else { panic!("nothing else is asked") };
                 let _ = reply.send(Box::new(crate::metrics::tests::full()));
             }
         });
-        Scene { events, before, _folder: folder, _messenger: tasks }
+        Fixture { events, before, _folder: folder, _messenger: tasks }
     }
 
     fn warn(&self, text: &str) {
@@ -138,10 +138,10 @@ impl Scene {
     }
 
     /// Waits for an event with this prefix. Returns all events so far, and asserts that none leaks a secret.
-    async fn told(&self, wanted: &str) -> Vec<String> {
+    async fn wait_for_event(&self, wanted: &str) -> Vec<String> {
         let looked_for = async {
             loop {
-                let page = self.events.page(self.before, BOUND).await;
+                let page = self.events.page(self.before, TEST_TIMEOUT).await;
                 let texts: Vec<String> = page.events.into_iter().map(|event| event.text).collect();
                 if texts.iter().any(|text| text.starts_with(wanted)) {
                     return texts;
@@ -149,14 +149,14 @@ impl Scene {
                 sleep(Duration::from_millis(1)).await;
             }
         };
-        let texts = timeout(BOUND, looked_for).await.expect(wanted);
+        let texts = timeout(TEST_TIMEOUT, looked_for).await.expect(wanted);
         assert!(texts.iter().all(|text| !text.contains("geheim")), "{texts:?}");
         texts
     }
 }
 
 async fn next(requests: &mut mpsc::UnboundedReceiver<(String, Value)>) -> (String, Value) {
-    timeout(BOUND, requests.recv()).await.expect("a request").expect("the server runs")
+    timeout(TEST_TIMEOUT, requests.recv()).await.expect("a request").expect("the server runs")
 }
 
 async fn next_text(requests: &mut mpsc::UnboundedReceiver<(String, Value)>) -> String {
@@ -177,10 +177,10 @@ fn count(texts: &[String], begin: &str) -> usize {
 async fn chosen_events_arrive_once_and_in_order() {
     let (listener, address) = listen().await;
     let mut requests = serve(listener, None, Vec::new());
-    let scene = Scene::begin("http", address, Vec::new());
-    scene.warn("one");
-    scene.events.push(EventKind::Step, "nobody's business");
-    scene.warn("two");
+    let fixture = Fixture::begin("http", address, Vec::new());
+    fixture.warn("one");
+    fixture.events.push(EventKind::Step, "nobody's business");
+    fixture.warn("two");
     let (head, body) = next(&mut requests).await;
     assert!(head.starts_with(&format!("post {PATH} http/1.1\r\n")), "{head}");
     for header in [
@@ -191,13 +191,13 @@ async fn chosen_events_arrive_once_and_in_order() {
         assert!(head.lines().any(|line| line == header), "{header}: {head}");
     }
     let cluster = crate::metrics::tests::full().node.status.cluster.unwrap().to_string();
-    let told = |field: &str| body[field].as_str().unwrap();
+    let wait_for_event = |field: &str| body[field].as_str().unwrap();
     assert_eq!(
-        (told("text"), told("kind"), told("node"), told("cluster")),
+        (wait_for_event("text"), wait_for_event("kind"), wait_for_event("node"), wait_for_event("cluster")),
         ("one", "trouble", "10.0.0.1:8801", cluster.as_str())
     );
     assert_eq!(next_text(&mut requests).await, "two");
-    scene.warn("three");
+    fixture.warn("three");
     assert_eq!(next_text(&mut requests).await, "three");
 }
 
@@ -206,17 +206,17 @@ async fn retries_failing_receiver_and_warns_once() {
     let (listener, address) = listen().await;
     let busy = Act::Answer("500 Internal Server Error");
     let mut requests = serve(listener, None, vec![busy, FINE, Act::Break, Act::Hang, busy, busy]);
-    let scene = Scene::begin("http", address, Vec::new());
-    scene.warn("one");
+    let fixture = Fixture::begin("http", address, Vec::new());
+    fixture.warn("one");
     assert_eq!([next_text(&mut requests).await, next_text(&mut requests).await], ["one", "one"]);
-    scene.warn("two");
+    fixture.warn("two");
     for _ in 0..5 {
         assert_eq!(next_text(&mut requests).await, "two");
     }
-    let texts = scene.told("messages arrive at http://127.0.0.1").await;
+    let texts = fixture.wait_for_event("messages arrive at http://127.0.0.1").await;
     assert_eq!(count(&texts, NOT_ARRIVING), 1, "{texts:?}");
     assert_eq!(texts.len(), 4, "one failure is no news, and nothing was dropped: {texts:?}");
-    scene.warn("three");
+    fixture.warn("three");
     assert_eq!(next_text(&mut requests).await, "three", "it does not talk about itself");
 }
 
@@ -224,16 +224,16 @@ async fn retries_failing_receiver_and_warns_once() {
 async fn while_the_receiver_is_away_the_oldest_are_dropped_and_counted() {
     let (listener, address) = listen().await;
     drop(listener);
-    let scene = Scene::begin("http", address, Vec::new());
+    let fixture = Fixture::begin("http", address, Vec::new());
     const ALL: usize = 12;
     for number in 0..ALL {
-        scene.warn(&format!("number {number:02}"));
+        fixture.warn(&format!("number {number:02}"));
     }
-    let texts = scene.told(NOT_ARRIVING).await;
+    let texts = fixture.wait_for_event(NOT_ARRIVING).await;
     assert!(texts.iter().any(|text| text.contains("refused")), "{texts:?}");
     let mut requests = serve(TcpListener::bind(address).await.unwrap(), None, Vec::new());
     // All earlier messages may be dropped before the receiver is back.
-    scene.warn("number 99");
+    fixture.warn("number 99");
     let mut arrived = Vec::new();
     let dropped = loop {
         let text = next_text(&mut requests).await;
@@ -243,9 +243,9 @@ async fn while_the_receiver_is_away_the_oldest_are_dropped_and_counted() {
         }
     };
     assert!(arrived.is_sorted() && arrived.last().unwrap() == "number 99", "{arrived:?}");
-    assert!(arrived.len() <= WAITING_MAX, "{arrived:?}");
+    assert!(arrived.len() <= QUEUED_MAX, "{arrived:?}");
     assert_eq!(dropped + arrived.len(), ALL + 1, "{arrived:?}");
-    assert_eq!(count(&scene.told("number 99").await, NOT_ARRIVING), 1);
+    assert_eq!(count(&fixture.wait_for_event("number 99").await, NOT_ARRIVING), 1);
 }
 
 #[tokio::test]
@@ -256,14 +256,14 @@ async fn does_not_retry_rejections_or_follow_redirects() {
     let redirect = format!("307 Temporary Redirect\r\nLocation: http://{there}/").leak();
     let acts = vec![Act::Answer(redirect), Act::Answer("404 Not Found")];
     let mut requests = serve(listener, None, acts);
-    let scene = Scene::begin("http", address, Vec::new());
+    let fixture = Fixture::begin("http", address, Vec::new());
     for text in ["one", "two", "three"] {
-        scene.warn(text);
+        fixture.warn(text);
         assert_eq!(next_text(&mut requests).await, text);
     }
     let dropped = next_text(&mut requests).await;
     assert!(dropped.starts_with("messages dropped: 2, which http://127.0.0.1:"), "{dropped}");
-    let texts = scene.told(&dropped).await;
+    let texts = fixture.wait_for_event(&dropped).await;
     assert!(
         texts.iter().any(|text| text.contains("is not followed; check that host, webhook.url")),
         "{texts:?}"
@@ -295,9 +295,9 @@ async fn over_tls_the_receivers_certificate_counts() {
     let mut requests = serve(listener, Some(TlsAcceptor::from(Arc::new(config))), Vec::new());
 
     let (proxy, proxy_address) = listen().await;
-    let proxied = Scene::with_config("https", address, vec![trusted.clone()], with_proxy(proxy_address));
+    let proxied = Fixture::with_config("https", address, vec![trusted.clone()], with_proxy(proxy_address));
     proxied.warn("through the tunnel");
-    let (mut client, _) = timeout(BOUND, proxy.accept()).await.unwrap().unwrap();
+    let (mut client, _) = timeout(TEST_TIMEOUT, proxy.accept()).await.unwrap().unwrap();
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         head.push(client.read_u8().await.unwrap().into());
@@ -310,13 +310,13 @@ async fn over_tls_the_receivers_certificate_counts() {
     let (head, body) = next(&mut requests).await;
     assert!(body["text"] == "through the tunnel" && !head.contains("proxy-authorization"), "{head}");
 
-    let scene = Scene::begin("https", address, vec![trusted]);
-    scene.warn("one");
+    let fixture = Fixture::begin("https", address, vec![trusted]);
+    fixture.warn("one");
     assert_eq!(next_text(&mut requests).await, "one");
     for (authorities, why) in [(vec![others], "certificate"), (Vec::new(), "ca-certificates")] {
-        let scene = Scene::begin("https", address, authorities);
-        scene.warn("nobody reads this");
-        let texts = scene.told(NOT_ARRIVING).await;
+        let fixture = Fixture::begin("https", address, authorities);
+        fixture.warn("nobody reads this");
+        let texts = fixture.wait_for_event(NOT_ARRIVING).await;
         assert!(texts.iter().any(|text| text.starts_with(NOT_ARRIVING) && text.contains(why)), "{texts:?}");
     }
     assert!(requests.try_recv().is_err());
@@ -333,8 +333,8 @@ fn with_proxy(proxy: SocketAddr) -> Config {
 async fn a_proxy_gets_plain_requests_with_the_full_url() {
     let ((_receiver, address), (proxy, proxy_address)) = (listen().await, listen().await);
     let mut requests = serve(proxy, None, Vec::new());
-    let scene = Scene::with_config("http", address, Vec::new(), with_proxy(proxy_address));
-    scene.warn("one");
+    let fixture = Fixture::with_config("http", address, Vec::new(), with_proxy(proxy_address));
+    fixture.warn("one");
     let (head, _) = next(&mut requests).await;
     assert!(head.starts_with(&format!("post http://{address}{PATH} ")), "{head}");
     assert!(head.contains("proxy-authorization: basic dtpw"), "{head}");
@@ -344,9 +344,9 @@ async fn a_proxy_gets_plain_requests_with_the_full_url() {
 async fn an_error_code_in_a_200_reply_is_reported_and_retried() {
     let (listener, address) = listen().await;
     let _requests = serve(listener, None, vec![Act::Body(r#"{"errcode":310000,"errmsg":"geheim"}"#); 3]);
-    let scene = Scene::begin("http", address, Vec::new());
-    scene.warn("one");
-    let texts = scene.told("messages arrive at").await;
+    let fixture = Fixture::begin("http", address, Vec::new());
+    fixture.warn("one");
+    let texts = fixture.wait_for_event("messages arrive at").await;
     assert!(texts.iter().any(|text| text.contains("error code 310000")), "{texts:?}");
 }
 
@@ -354,9 +354,9 @@ async fn an_error_code_in_a_200_reply_is_reported_and_retried() {
 async fn retry_after_delays_the_next_request() {
     let (listener, address) = listen().await;
     let mut requests = serve(listener, None, vec![Act::Answer("429 Too Many Requests\r\nRetry-After: 1")]);
-    let scene = Scene::begin("http", address, Vec::new());
+    let fixture = Fixture::begin("http", address, Vec::new());
     let began = std::time::Instant::now();
-    scene.warn("one");
+    fixture.warn("one");
     assert_eq!([next_text(&mut requests).await, next_text(&mut requests).await], ["one", "one"]);
     // A slow machine cannot break a lower bound.
     assert!(began.elapsed() >= Duration::from_secs(1));
@@ -373,7 +373,7 @@ async fn a_list_body_is_sent_with_its_text_truncated() {
     let mut config = Config::default();
     config.webhook.service = xenon_config::WebhookService::PagerDuty;
     config.webhook.body = Some(WebhookBody(serde_json::json!(["{text} ({kind})"])));
-    let scene = Scene::with_config("http", address, Vec::new(), config);
-    scene.warn(&"x".repeat(1500));
+    let fixture = Fixture::with_config("http", address, Vec::new(), config);
+    fixture.warn(&"x".repeat(1500));
     assert_eq!(next(&mut requests).await.1[0], format!("{}… (trouble)", "x".repeat(1011)));
 }

@@ -102,7 +102,7 @@ async fn rolling_operation_runs_in_background_and_reports_progress() {
 }
 
 #[tokio::test]
-async fn rolling_work_that_cannot_be_done_is_not_begun() {
+async fn refuses_impossible_rolling_operations() {
     let api = api(answer).await;
     // Nobody could take over while the only server restarts.
     for (path, body) in [

@@ -1,6 +1,6 @@
 //! Tests the listener: port in use, connection limits and TLS.
 
-use super::{BOUND, api, done};
+use super::{TEST_TIMEOUT, api, done};
 use crate::http::listen;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ async fn limits_connections_per_address_and_closes_idle_ones() {
     // Further connections from this address are closed or reset until the idle ones have timed out.
     let mut refused = false;
     let begun = Instant::now();
-    while begun.elapsed() < BOUND {
+    while begun.elapsed() < TEST_TIMEOUT {
         match api.get("/health").await.status {
             0 => refused = true,
             _ if refused => return,
@@ -37,11 +37,15 @@ async fn retries_and_reports_port_in_use() {
     let (told, mut warning) = watch::channel(None);
     let router = axum::Router::new();
     let task = tokio::spawn(listen::run(address.to_string().parse().unwrap(), None, router, told));
-    let why =
-        timeout(BOUND, warning.wait_for(Option::is_some)).await.expect("told").unwrap().clone().unwrap();
+    let why = timeout(TEST_TIMEOUT, warning.wait_for(Option::is_some))
+        .await
+        .expect("told")
+        .unwrap()
+        .clone()
+        .unwrap();
     assert!(why.contains(&address.to_string()) && why.contains("server.peer-address"), "{why}");
     drop(held);
-    timeout(BOUND, warning.wait_for(Option::is_none)).await.expect("bound in the end").unwrap();
+    timeout(TEST_TIMEOUT, warning.wait_for(Option::is_none)).await.expect("bound in the end").unwrap();
     TcpStream::connect(address).await.expect("it listens");
     task.abort();
 }
@@ -81,12 +85,12 @@ async fn tls_with_the_operators_own_certificate() {
     let mut stream = connector.connect(ServerName::try_from("localhost").unwrap(), plain).await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await.unwrap();
     let mut got = String::new();
-    let _ = timeout(BOUND, stream.read_to_string(&mut got)).await.expect("it ends");
+    let _ = timeout(TEST_TIMEOUT, stream.read_to_string(&mut got)).await.expect("it ends");
     assert!(got.contains("behind TLS"), "{got}");
     // Without TLS: nothing is answered.
     let mut plain = TcpStream::connect(address).await.unwrap();
     plain.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
     let mut got = Vec::new();
-    let _ = timeout(BOUND, plain.read_to_end(&mut got)).await.expect("it ends");
+    let _ = timeout(TEST_TIMEOUT, plain.read_to_end(&mut got)).await.expect("it ends");
     assert!(!String::from_utf8_lossy(&got).contains("behind TLS"));
 }

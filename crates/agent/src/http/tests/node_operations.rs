@@ -10,7 +10,7 @@ use xenon_api::{
 use xenon_election::NodeId;
 
 const ME: &str = "127.0.0.1:8080";
-const HUSH: &str = "Hush-4713";
+const SECRET: &str = "Hush-4713";
 
 fn answer(request: &Request) -> Option<Reply> {
     let said = match request {
@@ -41,7 +41,7 @@ fn answer(request: &Request) -> Option<Reply> {
 async fn maps_node_and_account_requests_to_calls() {
     let api = api(answer).await;
     let account = |host: &str, rights| {
-        let (user, host, password) = ("app".to_owned(), host.to_owned(), Password::from(HUSH));
+        let (user, host, password) = ("app".to_owned(), host.to_owned(), Password::from(SECRET));
         Request::CreateAccount(NewAccount { user, host, password, require_tls: false, rights })
     };
     let some = Rights::Some {
@@ -53,7 +53,7 @@ async fn maps_node_and_account_requests_to_calls() {
     let statement = "SET GLOBAL max_connections = 500";
     let (user, host) = ("app".to_owned(), "10.0.0.%".to_owned());
     let of_node = |path: &str| format!("/api/v1/nodes/{ME}/{path}");
-    let new = |rest: &str| format!(r#"{{"user":"app","host":"%","password":"{HUSH}"{rest}}}"#);
+    let new = |rest: &str| format!(r#"{{"user":"app","host":"%","password":"{SECRET}"{rest}}}"#);
     let asked = [
         (of_node("restore"), r#"{"from":"/backup/x","force":true}"#.to_owned(), Request::Restore(restore)),
         (of_node("elections"), r#"{"on":false}"#.to_owned(), Request::RaftDisable),
@@ -79,18 +79,18 @@ async fn maps_node_and_account_requests_to_calls() {
         ),
         (
             "/api/v1/accounts/app/10.0.0.%25/password".to_owned(),
-            format!(r#"{{"password":"{HUSH}"}}"#),
+            format!(r#"{{"password":"{SECRET}"}}"#),
             Request::ChangePassword {
                 user: user.clone(),
                 host: host.clone(),
-                password: Password::from(HUSH),
+                password: Password::from(SECRET),
             },
         ),
     ];
     for (path, body, request) in asked {
         let got = api.post(&path, &body).await;
         assert_eq!(got.status, 200, "{path}: {}", got.body);
-        assert!(!got.body.contains(HUSH), "{path}: {}", got.body);
+        assert!(!got.body.contains(SECRET), "{path}: {}", got.body);
         assert_eq!(api.asked().last(), Some(&request), "{path}");
         // A read-only login is rejected before the request reaches the event loop.
         let count = api.asked().len();
@@ -131,29 +131,29 @@ async fn rejects_invalid_requests_without_echoing_passwords() {
     for (path, body) in [
         (&of_node("restore"), r#"{"from":"relative"}"#.to_owned()),
         (&of_node("restore"), "{}".to_owned()),
-        (&of_node("elections"), format!(r#"{{"on":"{HUSH}"}}"#)),
+        (&of_node("elections"), format!(r#"{{"on":"{SECRET}"}}"#)),
         (&of_node("purge"), "{}".to_owned()),
-        (&of_node("stacks"), format!(r#"{{"tool":"{HUSH}"}}"#)),
+        (&of_node("stacks"), format!(r#"{{"tool":"{SECRET}"}}"#)),
         (&of_node("variables"), r#"{"statement":"DROP TABLE t"}"#.to_owned()),
         (&of_node("variables"), r#"{"statement":"SET GLOBAL a = 1; DROP TABLE t"}"#.to_owned()),
         (&"/api/v1/doctor".to_owned(), r#"{"nodes":["nowhere"]}"#.to_owned()),
-        (&accounts, format!(r#"{{"user":"app","password":"{HUSH}"}}"#)),
-        (&accounts, format!(r#"{{"user":"","host":"%","password":"{HUSH}"}}"#)),
-        (&accounts, format!(r#"{{"user":"root ","host":"%","password":"{HUSH}"}}"#)),
-        (&"/api/v1/accounts/root%20/%25/password".to_owned(), format!(r#"{{"password":"{HUSH}"}}"#)),
-        (&accounts, format!(r#"{{"user":"app","host":"%","password":["{HUSH}"]}}"#)),
-        (&accounts, format!(r#"{{"user":"app","host":"%","password":"x","requires_tls":"{HUSH}"}}"#)),
-        (&accounts, format!(r#"{{"user":"a","host":"%","password":"{HUSH}","database":"d"}}"#)),
-        (&accounts, format!(r#"{{"user":"a","host":"%","password":"{HUSH}","privileges":["SELEC"]}}"#)),
+        (&accounts, format!(r#"{{"user":"app","password":"{SECRET}"}}"#)),
+        (&accounts, format!(r#"{{"user":"","host":"%","password":"{SECRET}"}}"#)),
+        (&accounts, format!(r#"{{"user":"root ","host":"%","password":"{SECRET}"}}"#)),
+        (&"/api/v1/accounts/root%20/%25/password".to_owned(), format!(r#"{{"password":"{SECRET}"}}"#)),
+        (&accounts, format!(r#"{{"user":"app","host":"%","password":["{SECRET}"]}}"#)),
+        (&accounts, format!(r#"{{"user":"app","host":"%","password":"x","requires_tls":"{SECRET}"}}"#)),
+        (&accounts, format!(r#"{{"user":"a","host":"%","password":"{SECRET}","database":"d"}}"#)),
+        (&accounts, format!(r#"{{"user":"a","host":"%","password":"{SECRET}","privileges":["SELEC"]}}"#)),
         (
             &accounts,
             format!(
-                r#"{{"user":"a","host":"%","password":"{HUSH}","is_super":true,"privileges":["SELECT"]}}"#
+                r#"{{"user":"a","host":"%","password":"{SECRET}","is_super":true,"privileges":["SELECT"]}}"#
             ),
         ),
-        (&password, format!(r#"{{"password":{{"is":"{HUSH}"}}}}"#)),
+        (&password, format!(r#"{{"password":{{"is":"{SECRET}"}}}}"#)),
         (&password, r#"{"password":4713}"#.to_owned()),
-        (&"/api/v1/accounts/a%0Ab/%25/password".to_owned(), format!(r#"{{"password":"{HUSH}"}}"#)),
+        (&"/api/v1/accounts/a%0Ab/%25/password".to_owned(), format!(r#"{{"password":"{SECRET}"}}"#)),
     ] {
         let got = api.post(path, &body).await;
         is_problem(&got, 400);

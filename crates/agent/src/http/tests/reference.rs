@@ -49,7 +49,7 @@ fn the_page_has_every_request_and_no_other() {
 }
 
 #[test]
-fn the_page_has_every_health_check_and_what_else_is_open() {
+fn documents_all_unauthenticated_routes() {
     let told: BTreeSet<&str> = first_cells()
         .filter_map(|cell| codes(cell).next()?.split('?').next())
         .filter(|code| code.starts_with('/') && *code != "/metrics")

@@ -28,7 +28,7 @@ const STABLE_UPTIME: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) enum GuardEvent {
     /// The guard sent a message.
-    Said { id: u64, answer: Answer },
+    Message { id: u64, answer: Answer },
     /// The guard exited.
     Ended {
         id: u64,
@@ -116,16 +116,16 @@ impl Guard {
         }
     }
 
-    pub(super) fn on_event(&mut self, news: GuardEvent) -> Option<String> {
-        match news {
-            GuardEvent::Said { id, answer } => {
+    pub(super) fn on_event(&mut self, update: GuardEvent) -> Option<String> {
+        match update {
+            GuardEvent::Message { id, answer } => {
                 let running = self.running.as_mut().filter(|running| running.id == id)?;
                 match answer {
                     Answer::Heard => {
                         self.why.clear();
                         if running.waiting.pop_front().is_some_and(|(_, until)| until) {
                             // This guard now covers the address, so the earlier guards must not remove it.
-                            self.end_old();
+                            self.kill_old_guards();
                         }
                         None
                     }
@@ -150,7 +150,7 @@ impl Guard {
         }
     }
 
-    pub(super) fn tend(&mut self) -> Option<String> {
+    pub(super) fn supervise(&mut self) -> Option<String> {
         if self.start_at.is_some_and(|at| at <= Instant::now()) {
             self.launch();
         }
@@ -164,7 +164,7 @@ impl Guard {
         )
     }
 
-    pub(super) fn end_old(&mut self) {
+    pub(super) fn kill_old_guards(&mut self) {
         for guard in self.old.drain(..) {
             leftover::end(&guard);
         }
@@ -208,13 +208,13 @@ fn launch(id: u64, folder: &Path, inputs: &mpsc::Sender<Input>) -> std::io::Resu
     let inputs = inputs.clone();
     tokio::spawn(async move {
         let how = watch::until_ended(child, reader, killed, |answer| {
-            let news = GuardEvent::Said { id, answer };
+            let update = GuardEvent::Message { id, answer };
             let inputs = inputs.clone();
-            async move { inputs.send(ThreadEvent::Guard(news).into()).await.is_ok() }
+            async move { inputs.send(ThreadEvent::Guard(update).into()).await.is_ok() }
         })
         .await;
-        let news = GuardEvent::Ended { id, how };
-        let _ = inputs.send(ThreadEvent::Guard(news).into()).await;
+        let update = GuardEvent::Ended { id, how };
+        let _ = inputs.send(ThreadEvent::Guard(update).into()).await;
     });
     Ok(Running { id, stream: ours, waiting: VecDeque::new(), since: Instant::now(), kill: Some(kill) })
 }

@@ -18,7 +18,7 @@ use xenon_config::Config;
 use xenon_node::{AddressEvent, AddressFound, AddressRequest};
 
 /// Capacity of the queue from the worker thread to the event loop.
-const QUEUE: usize = 64;
+const QUEUE_CAPACITY: usize = 64;
 /// The guard gets a new deadline if it is at least this much later.
 const DEADLINE_EXTENSION_MIN: Duration = Duration::from_millis(50);
 /// The guard gets a new deadline if it is at least this much earlier. Smaller differences are clock-reading noise.
@@ -34,8 +34,8 @@ pub(crate) enum ThreadEvent {
 }
 
 impl From<ThreadEvent> for Input {
-    fn from(news: ThreadEvent) -> Input {
-        Input::Address(Box::new(news))
+    fn from(update: ThreadEvent) -> Input {
+        Input::Address(Box::new(update))
     }
 }
 
@@ -127,11 +127,11 @@ impl ServiceAddress {
     fn hold(&mut self, until: Moment) {
         // An earlier deadline matters too: after a pause ends, other nodes can lead while the guard's deadline is still
         // a minute away.
-        let news = self.until.is_none_or(|told| {
+        let update = self.until.is_none_or(|told| {
             until.since(told).is_some_and(|by| by >= DEADLINE_EXTENSION_MIN)
                 || told.since(until).is_some_and(|by| by >= DEADLINE_REDUCTION_MIN)
         });
-        if self.wanted && news {
+        if self.wanted && update {
             self.until = Some(until);
             self.send_deadline(until);
             self.command(Command::Hold { until });
@@ -149,18 +149,18 @@ impl ServiceAddress {
         (self.wanted, self.until) = (false, None);
         if let Some(guard) = &mut self.guard {
             guard.send(&Order::Free);
-            guard.end_old();
+            guard.kill_old_guards();
         }
     }
 
     /// Translates an event for the node.
-    pub(crate) fn on_event(&mut self, news: ThreadEvent) -> Vec<AddressEvent> {
-        match news {
-            ThreadEvent::AddressWorker(news) => self.on_worker(news).into_iter().collect(),
-            ThreadEvent::Guard(news) => {
+    pub(crate) fn on_event(&mut self, update: ThreadEvent) -> Vec<AddressEvent> {
+        match update {
+            ThreadEvent::AddressWorker(update) => self.on_worker(update).into_iter().collect(),
+            ThreadEvent::Guard(update) => {
                 let Some(guard) = &mut self.guard else { return Vec::new() };
-                let removed = matches!(&news, GuardEvent::Said { answer: Answer::Removed(1..), .. });
-                let text = guard.on_event(news).map(AddressEvent::Warning);
+                let removed = matches!(&update, GuardEvent::Message { answer: Answer::Removed(1..), .. });
+                let text = guard.on_event(update).map(AddressEvent::Warning);
                 if !removed {
                     return text.into_iter().collect();
                 }
@@ -170,14 +170,14 @@ impl ServiceAddress {
         }
     }
 
-    fn on_worker(&mut self, news: xenon_address::WorkerEvent) -> Option<AddressEvent> {
-        use xenon_address::WorkerEvent as Said;
-        Some(match news {
-            Said::Taken(Taken { places, missing, others, ms }) => {
-                let words = |(service, text): (Service, String)| (service.to_string(), text);
+    fn on_worker(&mut self, update: xenon_address::WorkerEvent) -> Option<AddressEvent> {
+        use xenon_address::WorkerEvent as Message;
+        Some(match update {
+            Message::Taken(Taken { places, missing, others, ms }) => {
+                let labelled = |(service, text): (Service, String)| (service.to_string(), text);
                 AddressEvent::Taken {
-                    places: places.into_iter().map(words).collect(),
-                    missing: missing.into_iter().map(words).collect(),
+                    places: places.into_iter().map(labelled).collect(),
+                    missing: missing.into_iter().map(labelled).collect(),
                     others: others
                         .into_iter()
                         .map(|(ip, mac)| (ip.to_string(), mac.map(|mac| mac.to_string())))
@@ -185,19 +185,21 @@ impl ServiceAddress {
                     ms,
                 }
             }
-            Said::NotTaken(why) | Said::NotDropped(why) => AddressEvent::NotMoved(why),
-            Said::Dropped { removed, reset, ms } => {
+            Message::NotTaken(why) | Message::NotDropped(why) => AddressEvent::NotMoved(why),
+            Message::Dropped { removed, reset, ms } => {
                 self.on_gone();
                 AddressEvent::Dropped { removed, reset, ms }
             }
-            Said::Lapsed => {
+            Message::Lapsed => {
                 self.on_gone();
                 AddressEvent::Lapsed
             }
-            Said::PutBack { service, link } => AddressEvent::PutBack { address: service.to_string(), link },
-            Said::Late { service, link } => AddressEvent::Late { address: service.to_string(), link },
-            Said::Uninvited(ip) => AddressEvent::Uninvited(ip.to_string()),
-            Said::Warnings(warnings) => {
+            Message::PutBack { service, link } => {
+                AddressEvent::PutBack { address: service.to_string(), link }
+            }
+            Message::Late { service, link } => AddressEvent::Late { address: service.to_string(), link },
+            Message::Uninvited(ip) => AddressEvent::Uninvited(ip.to_string()),
+            Message::Warnings(warnings) => {
                 self.warnings = warnings;
                 return None;
             }
@@ -205,14 +207,14 @@ impl ServiceAddress {
     }
 
     /// Keeps a guard running, and reports the warnings when they change.
-    pub(crate) fn tend(&mut self) -> Vec<AddressEvent> {
-        let told = self.guard.as_mut().and_then(Guard::tend).map(AddressEvent::Warning);
+    pub(crate) fn supervise(&mut self) -> Vec<AddressEvent> {
+        let told = self.guard.as_mut().and_then(Guard::supervise).map(AddressEvent::Warning);
         let guard = self.guard.as_ref().and_then(Guard::warning);
         let all: Vec<String> =
             self.broken.iter().cloned().chain(guard).chain(self.warnings.iter().cloned()).collect();
-        let news = (all != self.reported).then(|| AddressEvent::Warnings(all.clone()));
+        let update = (all != self.reported).then(|| AddressEvent::Warnings(all.clone()));
         self.reported = all;
-        told.into_iter().chain(news).collect()
+        told.into_iter().chain(update).collect()
     }
 
     /// Returns when the guard must next be checked, even if no input arrives.
@@ -259,18 +261,18 @@ pub(crate) fn settings(config: &Config) -> Option<Settings> {
 
 /// Returns a non-blocking callback that passes worker events to the event loop.
 fn forward(inputs: &mpsc::Sender<Input>) -> impl Fn(xenon_address::WorkerEvent) + Send + 'static {
-    let (tell, mut news) = mpsc::channel(QUEUE);
+    let (notify, mut update) = mpsc::channel(QUEUE_CAPACITY);
     let inputs = inputs.clone();
     tokio::spawn(async move {
-        while let Some(news) = news.recv().await {
-            if inputs.send(ThreadEvent::AddressWorker(news).into()).await.is_err() {
+        while let Some(update) = update.recv().await {
+            if inputs.send(ThreadEvent::AddressWorker(update).into()).await.is_err() {
                 return;
             }
         }
     });
-    move |news| {
+    move |update| {
         // The queue fills only if the event loop hangs. The node repeats its request afterwards.
-        let _ = tell.try_send(news);
+        let _ = notify.try_send(update);
     }
 }
 

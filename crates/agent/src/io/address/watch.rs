@@ -6,12 +6,12 @@ use tokio::process::Child;
 use tokio::sync::oneshot;
 use xenon_address::guard::Answer;
 
-/// Passes each message to `tell` until the guard or the event loop ends. Returns the guard's exit status.
+/// Passes each message to `notify` until the guard or the event loop ends. Returns the guard's exit status.
 pub(super) async fn until_ended<F: Future<Output = bool>>(
     mut child: Child,
     reader: UnixStream,
     killed: oneshot::Receiver<()>,
-    tell: impl Fn(Answer) -> F,
+    notify: impl Fn(Answer) -> F,
 ) -> String {
     let hear = async {
         let Ok(reader) = tokio::net::UnixStream::from_std(reader) else { return };
@@ -19,7 +19,7 @@ pub(super) async fn until_ended<F: Future<Output = bool>>(
         // Lines need no length limit, because the guard is this same program.
         while let Ok(Some(line)) = lines.next_line().await {
             if let Some(answer) = Answer::parse(&line)
-                && !tell(answer).await
+                && !notify(answer).await
             {
                 return;
             }

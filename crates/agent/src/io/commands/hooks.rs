@@ -28,7 +28,7 @@ pub(crate) struct Running {
 
 impl Running {
     /// Waits for this hook to exit. A start command is obsolete by then, so it is killed without a report.
-    pub(crate) async fn make_way(self) {
+    pub(crate) async fn supersede(self) {
         if self.up {
             // The command may have exited already.
             let _ = self.kill.send(());
@@ -49,7 +49,7 @@ pub(crate) fn spawn(
     let (kill, mut killed) = oneshot::channel();
     let task = tokio::spawn(async move {
         if let Some(before) = before {
-            before.make_way().await;
+            before.supersede().await;
         }
         let mut command = match command {
             HookCommand::Shell(line) => ShellCommand::new(&line),
@@ -71,10 +71,10 @@ pub(crate) fn spawn(
 mod tests {
     use super::*;
 
-    const BOUND: Duration = Duration::from_secs(20);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
     #[tokio::test]
-    async fn a_start_command_that_still_runs_makes_way_for_the_stop_command() {
+    async fn stop_command_kills_a_running_start_command() {
         let folder = tempfile::tempdir().unwrap();
         let child = folder.path().join("child");
         let (inputs, mut inbox) = mpsc::channel(4);
@@ -83,7 +83,7 @@ mod tests {
             command: HookCommand::Shell(command),
             environment: Vec::new(),
             up,
-            bound: BOUND,
+            bound: TEST_TIMEOUT,
         };
         let start = spawn(hook(command, true), Arc::default(), inputs.clone(), None);
         let pid = loop {
@@ -93,7 +93,8 @@ mod tests {
             }
         };
         let stop = spawn(hook("echo undone".to_owned(), false), Arc::default(), inputs, Some(start));
-        let said = tokio::time::timeout(BOUND, inbox.recv()).await.expect("it waits for the start command");
+        let said =
+            tokio::time::timeout(TEST_TIMEOUT, inbox.recv()).await.expect("it waits for the start command");
         assert!(
             matches!(&said, Some(Input::Node(xenon_node::Input::Hook { up: false, result: Ok(text) })) if text == "undone")
         );

@@ -10,7 +10,7 @@ use xenon_config::Secret;
 use xenon_node::HookFailure;
 
 /// The number of bytes that are kept of a command's output.
-const OUTPUT: usize = 4096;
+const OUTPUT_BYTES_MAX: usize = 4096;
 /// The time for killed processes to close their pipes. A process that left the group, and so lives on, never
 /// does.
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -120,7 +120,7 @@ async fn drain(from: Option<impl AsyncReadExt + Unpin>) -> Vec<u8> {
     let Some(mut from) = from else { return output };
     let mut bytes = [0; 1024];
     while let Ok(read @ 1..) = from.read(&mut bytes).await {
-        let room = OUTPUT.saturating_sub(output.len());
+        let room = OUTPUT_BYTES_MAX.saturating_sub(output.len());
         output.extend(bytes.iter().take(read.min(room)));
     }
     output
@@ -130,7 +130,7 @@ async fn drain(from: Option<impl AsyncReadExt + Unpin>) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    const BOUND: Duration = Duration::from_secs(20);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
     async fn ended(
         command: &str,
@@ -142,24 +142,24 @@ mod tests {
 
     #[tokio::test]
     async fn the_output_is_kept_and_a_failure_says_why() {
-        assert_eq!(ended("echo moved", Vec::new(), BOUND).await.unwrap(), "moved");
-        let error = ended("echo 'no such device' >&2; exit 2", Vec::new(), BOUND).await.unwrap_err();
+        assert_eq!(ended("echo moved", Vec::new(), TEST_TIMEOUT).await.unwrap(), "moved");
+        let error = ended("echo 'no such device' >&2; exit 2", Vec::new(), TEST_TIMEOUT).await.unwrap_err();
         assert!(matches!(error, HookFailure::Exited(_)));
         let error = error.to_string();
         assert!(error.contains("exit status: 2") && error.contains("no such device"), "{error}");
     }
 
     #[tokio::test]
-    async fn it_is_told_what_happens() {
+    async fn passes_the_environment() {
         let environment = vec![("XENON_EVENT", "start".to_owned()), ("XENON_WHY", "a 'b' $c".to_owned())];
         assert_eq!(
-            ended("echo \"$XENON_EVENT: $XENON_WHY\"", environment, BOUND).await.unwrap(),
+            ended("echo \"$XENON_EVENT: $XENON_WHY\"", environment, TEST_TIMEOUT).await.unwrap(),
             "start: a 'b' $c"
         );
     }
 
     #[tokio::test]
-    async fn one_that_hangs_is_killed_with_its_children() {
+    async fn kills_a_hung_command_and_its_children() {
         let folder = tempfile::tempdir().unwrap();
         let mark = folder.path().join("mark");
         let command = format!("(sleep 1; touch {}) & wait", mark.display());
@@ -173,7 +173,7 @@ mod tests {
 
     #[tokio::test]
     async fn endless_output_is_bounded() {
-        let text = ended("head -c 1000000 /dev/zero | tr '\\0' x", Vec::new(), BOUND).await.unwrap();
-        assert_eq!(text.len(), OUTPUT);
+        let text = ended("head -c 1000000 /dev/zero | tr '\\0' x", Vec::new(), TEST_TIMEOUT).await.unwrap();
+        assert_eq!(text.len(), OUTPUT_BYTES_MAX);
     }
 }

@@ -185,14 +185,18 @@ pub(crate) async fn serve_checksums(mysql_client: MysqlClient, tables: Vec<Table
 
 async fn write(mysql_client: &MysqlClient, tables: &[Table], writer: &mut Outflow) -> Result<(), String> {
     let mut snapshot = mysql_client.snapshot(SNAPSHOT_TIMEOUT).await.map_err(error_text)?;
-    let written = write_sums(&mut snapshot, tables, writer).await;
+    let written = write_checksums(&mut snapshot, tables, writer).await;
     if !snapshot.is_usable() {
         kill_timed_out_checksum(mysql_client).await;
     }
     written
 }
 
-async fn write_sums(snapshot: &mut Snapshot, tables: &[Table], writer: &mut Outflow) -> Result<(), String> {
+async fn write_checksums(
+    snapshot: &mut Snapshot,
+    tables: &[Table],
+    writer: &mut Outflow,
+) -> Result<(), String> {
     send(writer, &ChecksumsHead { position: snapshot.position().clone(), exact: snapshot.is_exact() })
         .await?;
     let until = Instant::now() + LEADER_TOTAL_TIMEOUT;

@@ -15,17 +15,17 @@ pub(super) async fn receive(
     mysqld: &MysqldOptions,
     stream: &StreamCopyRequest,
     work: &WorkFolder,
-    tell: &ProgressSender,
+    progress_tx: &ProgressSender,
 ) -> Result<(), String> {
     let options = ScratchOptions { mysqld: mysqld.clone(), work: work.clone(), buffer_pool_mib: LOAD_MIB };
     // The server starts first, because the donor holds locks as soon as the stream is open.
     let mut load = Load::start(&options, &work.path().join(COPY_DIR)).await.map_err(error_text)?;
     let mut incoming = Incoming::open(stream).await?;
-    while let Some(piece) = incoming.next(tell).await? {
+    while let Some(piece) = incoming.next(progress_tx).await? {
         load.write(piece.to_vec()).await.map_err(error_text)?;
     }
     let line = "S10  the stream is complete; comparing each table with the donor's checksum";
-    let _ = tell.send(Told::Line(line.to_owned())).await;
+    let _ = progress_tx.send(Told::Line(line.to_owned())).await;
     load.finish().await.map_err(error_text)
 }
 

@@ -10,7 +10,8 @@ pub(crate) use clean::{Dropped, clean};
 pub(crate) use compare::{CompareRequest, compare, serve_checksums};
 pub(crate) use disk_space::{note_disk, outside_bytes, room};
 pub(crate) use stream::{
-    ServeRequest, StreamCopyRequest, describe_for_streams, forget_given, give, no_clone_here, tools,
+    ServeRequest, StreamCopyRequest, describe_for_streams, forget_given, local_clone_obstacle, serve_copy,
+    tools,
 };
 
 use crate::io::error_text;
@@ -107,23 +108,23 @@ pub(crate) async fn on_disk(places: &CopyPaths) -> OnDisk {
 
 /// Copies the donor's data into the work directory. CLONE runs on the local server if it is usable (`own`), and
 /// otherwise on a scratch server.
-pub(crate) async fn copy(order: &CopyRequest, own: bool, tell: &ProgressSender) -> Result<(), String> {
+pub(crate) async fn copy(order: &CopyRequest, own: bool, progress_tx: &ProgressSender) -> Result<(), String> {
     if let Some(stream) = &order.stream {
-        return stream::copy(order, stream, tell).await;
+        return stream::copy(order, stream, progress_tx).await;
     }
     let (layout, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(error_text)?;
     let to = work.path().join(COPY_DIR);
     if own && !layout.inside {
-        return clone(order, &order.mysql_client, to, tell).await;
+        return clone(order, &order.mysql_client, to, progress_tx).await;
     }
     let line =
         "this node's own mysqld cannot receive the copy: starting a temporary server instead".to_owned();
-    let _ = tell.send(Told::Line(line)).await;
+    let _ = progress_tx.send(Told::Line(line)).await;
     let options =
         ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: SCRATCH_MIB };
     let scratch = Scratch::start_empty(&options, SCRATCH_START_TIMEOUT).await.map_err(error_text)?;
     let copied = match scratch.install_plugins_of(&donor_of(order)).await {
-        Ok(()) => clone(order, scratch.mysql_client(), to, tell).await,
+        Ok(()) => clone(order, scratch.mysql_client(), to, progress_tx).await,
         Err(error) => Err(error.to_string()),
     };
     scratch.kill().await.map_err(error_text)?;
@@ -146,7 +147,7 @@ async fn clone(
     order: &CopyRequest,
     mysql_client: &MysqlClient,
     to: PathBuf,
-    tell: &ProgressSender,
+    progress_tx: &ProgressSender,
 ) -> Result<(), String> {
     let order = CloneRequest {
         from: CloneFrom::Donor(donor_of(order)),
@@ -165,20 +166,20 @@ async fn clone(
             cloned = &mut cloning => {
                 let cloned = cloned.map_err(error_text)?;
                 let done = cloned.progress.copied_bytes;
-                let _ = tell.send(Told::Bytes { done, total: done }).await;
+                let _ = progress_tx.send(Told::Bytes { done, total: done }).await;
                 return Ok(());
             }
             Ok(()) = seen.changed() => {
                 let now = seen.borrow_and_update().clone();
-                let told = Told::Bytes { done: now.copied_bytes, total: now.estimate_bytes };
-                let _ = tell.send(told).await;
+                let last_report = Told::Bytes { done: now.copied_bytes, total: now.estimate_bytes };
+                let _ = progress_tx.send(last_report).await;
             }
         }
     }
 }
 
 /// Checks that the copy is complete, strips the donor's identity, sets the owner, syncs it, and plans the swap.
-pub(crate) async fn verify(order: &CopyRequest, tell: &ProgressSender) -> Result<CopyPaths, String> {
+pub(crate) async fn verify(order: &CopyRequest, progress_tx: &ProgressSender) -> Result<CopyPaths, String> {
     // L5: mysqld is stopped next, and its supervisor will restart it immediately on the old data.
     if order.started_elsewhere
         && let Err(error) = order.mysql_client.persist_closed_start(QUERY_TIMEOUT).await
@@ -186,12 +187,12 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &ProgressSender) -> Result
         tracing::warn!(%error, "super_read_only could not be persisted for this node's next start");
     }
     let executed = match &order.stream {
-        Some(stream) => stream::finalize_copy(order, stream, tell).await?,
+        Some(stream) => stream::finalize_copy(order, stream, progress_tx).await?,
         None => GtidSet::new(),
     };
     check_keys(&order.mysqld).await?;
     let (options, stamp) = (order.mysqld.clone(), order.stamp.clone());
-    let tell = tell.clone();
+    let progress_tx = progress_tx.clone();
     blocking(move || {
         let layout = Layout::of(&options)?;
         let (like, had_data) = rebuild_dir::ownership_source(&layout);
@@ -211,11 +212,11 @@ pub(crate) async fn verify(order: &CopyRequest, tell: &ProgressSender) -> Result
                 others.len(),
                 file.display()
             );
-            let _ = tell.blocking_send(Told::Line(line));
+            let _ = progress_tx.blocking_send(Told::Line(line));
         }
         for file in external.kept() {
             let line = format!("an old tablespace will be kept as {}", file.display());
-            let _ = tell.blocking_send(Told::Line(line));
+            let _ = progress_tx.blocking_send(Told::Line(line));
         }
         Ok(CopyPaths { swap: Some(Swap::plan(layout, &copy, &stamp)?), had_data, executed, external })
     })
@@ -404,7 +405,7 @@ async fn own_data(mysql_client: &MysqlClient, data: &Path) -> Option<String> {
 pub(crate) async fn copy_backup(
     order: &CopyRequest,
     backup: &Path,
-    tell: &ProgressSender,
+    progress_tx: &ProgressSender,
 ) -> Result<(), String> {
     let (_, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(error_text)?;
     let manifest = xenon_backup::read_backup(backup).await.map_err(error_text)?;
@@ -414,21 +415,21 @@ pub(crate) async fn copy_backup(
     let (count, mut counted) = watch::channel(0_u64);
     let each = move |bytes| count.send_modify(|done| *done += bytes);
     let mut copying = std::pin::pin!(xenon_backup::copy_backup(backup, &manifest, &to, cancel, each));
-    let mut told = tokio::time::Instant::now();
+    let mut last_report = tokio::time::Instant::now();
     loop {
         tokio::select! {
             copied = &mut copying => {
                 copied.map_err(error_text)?;
-                let _ = tell.send(Told::Bytes { done: total, total }).await;
+                let _ = progress_tx.send(Told::Bytes { done: total, total }).await;
                 let (backup, to) = (backup.join("data"), to.clone());
                 // If the data directory is lost, only the backup shows the right owner.
                 return blocking(move || xenon_backup::own_like(&to, &backup)).await;
             }
             Ok(()) = counted.changed() => {
                 let done = *counted.borrow_and_update();
-                if told.elapsed() >= PROGRESS_INTERVAL {
-                    told = tokio::time::Instant::now();
-                    let _ = tell.send(Told::Bytes { done, total }).await;
+                if last_report.elapsed() >= PROGRESS_INTERVAL {
+                    last_report = tokio::time::Instant::now();
+                    let _ = progress_tx.send(Told::Bytes { done, total }).await;
                 }
             }
         }
@@ -473,11 +474,11 @@ pub(crate) struct BackupProgressReport {
 pub(crate) async fn take_backup(
     order: &BackupRequest,
     cancel: watch::Receiver<bool>,
-    tell: mpsc::Sender<BackupProgressReport>,
+    progress_tx: mpsc::Sender<BackupProgressReport>,
 ) -> BackupEnd {
     let (progress, mut seen) = watch::channel(xenon_backup::BackupProgress::default());
     let mut taking = std::pin::pin!(xenon_backup::take_backup(order, &progress, cancel));
-    let mut told = (tokio::time::Instant::now(), JobPhase::Check);
+    let mut last_report = (tokio::time::Instant::now(), JobPhase::Check);
     loop {
         tokio::select! {
             taken = &mut taking => return match taken {
@@ -492,9 +493,9 @@ pub(crate) async fn take_backup(
             Ok(()) = seen.changed() => {
                 let now = *seen.borrow_and_update();
                 let at = BackupProgressReport { phase: job_phase(now.phase), done: now.done_bytes, total: now.total_bytes };
-                if told.1 != at.phase || told.0.elapsed() >= PROGRESS_INTERVAL {
-                    told = (tokio::time::Instant::now(), at.phase);
-                    let _ = tell.send(at).await;
+                if last_report.1 != at.phase || last_report.0.elapsed() >= PROGRESS_INTERVAL {
+                    last_report = (tokio::time::Instant::now(), at.phase);
+                    let _ = progress_tx.send(at).await;
                 }
             }
         }

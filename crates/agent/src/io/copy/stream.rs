@@ -68,7 +68,7 @@ fn tool_of(way: CopyMethod) -> Option<Tool> {
 /// Finds the backup tools that are installed on this host.
 pub(crate) async fn tools(places: &BackupToolPaths) -> Vec<ToolSeen> {
     let find = |way, tool| async move {
-        ToolSeen { way, found: find_backup_tools(tool, places).await.map(|kit| kit.version) }
+        ToolSeen { way, found: find_backup_tools(tool, places).await.map(|backup_tool| backup_tool.version) }
     };
     let (xtrabackup, mariabackup) = tokio::join!(
         find(CopyMethod::Xtrabackup, Tool::Xtrabackup),
@@ -78,7 +78,7 @@ pub(crate) async fn tools(places: &BackupToolPaths) -> Vec<ToolSeen> {
 }
 
 /// Returns why the local MySQL installation cannot receive a CLONE.
-pub(crate) async fn no_clone_here(options: &MysqldOptions) -> Option<String> {
+pub(crate) async fn local_clone_obstacle(options: &MysqldOptions) -> Option<String> {
     xenon_backup::clone_missing(options).await
 }
 
@@ -111,17 +111,17 @@ pub(crate) async fn describe_for_streams(
 pub(super) async fn copy(
     order: &CopyRequest,
     stream: &StreamCopyRequest,
-    tell: &ProgressSender,
+    progress_tx: &ProgressSender,
 ) -> Result<(), String> {
     let (_, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(|error| error.to_string())?;
     let limits = StreamLimits::default();
     let copying = Box::pin(async {
         let Some(tool) = tool_of(stream.method) else {
-            return logical::receive(&order.mysqld, stream, &work, tell).await;
+            return logical::receive(&order.mysqld, stream, &work, progress_tx).await;
         };
-        let kit = find_backup_tools(tool, &stream.places).await?;
-        receive(stream, &kit, &work, limits, tell).await?;
-        prepare(&order.mysqld, stream, &kit, &work, limits, tell).await
+        let backup_tool = find_backup_tools(tool, &stream.places).await?;
+        receive(stream, &backup_tool, &work, limits, progress_tx).await?;
+        prepare(&order.mysqld, stream, &backup_tool, &work, limits, progress_tx).await
     });
     let copied = match tokio::time::timeout(limits.total, copying).await {
         Ok(result) => result,
@@ -157,11 +157,11 @@ impl Incoming {
     }
 
     /// Returns `None` only after the end mark has proved the stream's length and SHA-256.
-    pub(super) async fn next(&mut self, tell: &ProgressSender) -> Result<Option<Bytes>, String> {
+    pub(super) async fn next(&mut self, progress_tx: &ProgressSender) -> Result<Option<Bytes>, String> {
         let piece = self.inflow.next().await.map_err(error_text)?;
         if piece.is_none() || self.reported.elapsed() >= PROGRESS_INTERVAL {
             self.reported = Instant::now();
-            let _ = tell.send(Told::Bytes { done: self.inflow.bytes(), total: 0 }).await;
+            let _ = progress_tx.send(Told::Bytes { done: self.inflow.bytes(), total: 0 }).await;
         }
         Ok(piece)
     }
@@ -169,15 +169,15 @@ impl Incoming {
 
 async fn receive(
     stream: &StreamCopyRequest,
-    kit: &BackupTools,
+    backup_tool: &BackupTools,
     work: &WorkFolder,
     limits: StreamLimits,
-    tell: &ProgressSender,
+    progress_tx: &ProgressSender,
 ) -> Result<(), String> {
     let mut incoming = Incoming::open(stream).await?;
-    let mut take =
-        BackupReceiver::start(kit, &work.path().join(COPY_DIR), work.path(), limits).map_err(error_text)?;
-    while let Some(piece) = incoming.next(tell).await? {
+    let mut take = BackupReceiver::start(backup_tool, &work.path().join(COPY_DIR), work.path(), limits)
+        .map_err(error_text)?;
+    while let Some(piece) = incoming.next(progress_tx).await? {
         take.write(&piece).await.map_err(error_text)?;
     }
     take.finish().await.map_err(error_text)
@@ -186,22 +186,22 @@ async fn receive(
 async fn prepare(
     mysqld: &MysqldOptions,
     stream: &StreamCopyRequest,
-    kit: &BackupTools,
+    backup_tool: &BackupTools,
     work: &WorkFolder,
     limits: StreamLimits,
-    tell: &ProgressSender,
+    progress_tx: &ProgressSender,
 ) -> Result<(), String> {
     let line = format!(
         "S10  the stream is complete and unpacked; preparing it with {} {}",
-        kit.tool.word(),
-        kit.version
+        backup_tool.tool.word(),
+        backup_tool.version
     );
-    let _ = tell.send(Told::Line(line)).await;
+    let _ = progress_tx.send(Told::Line(line)).await;
     let memory = xenon_backup::memory_bytes(&stream.memory).map_err(error_text)?;
     let copy = work.path().join(COPY_DIR);
     let (mysqld, directory) = (mysqld.clone(), copy.clone());
     blocking(move || xenon_backup::Keyring::of(&mysqld)?.configure_prepare(&directory)).await?;
-    xenon_backup::prepare_copy(kit, &copy, work.path(), memory, limits).await.map_err(error_text)
+    xenon_backup::prepare_copy(backup_tool, &copy, work.path(), memory, limits).await.map_err(error_text)
 }
 
 /// Turns the prepared copy into a data directory, and starts a server on it to verify the position that the tool
@@ -209,7 +209,7 @@ async fn prepare(
 pub(super) async fn finalize_copy(
     order: &CopyRequest,
     stream: &StreamCopyRequest,
-    tell: &ProgressSender,
+    progress_tx: &ProgressSender,
 ) -> Result<GtidSet, String> {
     let (options, method) = (order.mysqld.clone(), stream.method);
     let (work, copy, position) = blocking(move || {
@@ -223,7 +223,7 @@ pub(super) async fn finalize_copy(
         };
         let position = position.and_then(|position| {
             xenon_backup::tidy_copy(&copy)?;
-            xenon_backup::give_to_server(&options, &copy, &like, had_data)?;
+            xenon_backup::inherit_owner(&options, &copy, &like, had_data)?;
             Ok(position)
         });
         Ok((work, copy, position))
@@ -238,16 +238,16 @@ pub(super) async fn finalize_copy(
         facts.tables,
         xenon_plan::brief(&facts.executed)
     );
-    let _ = tell.send(Told::Line(line)).await;
+    let _ = progress_tx.send(Told::Line(line)).await;
     match position {
         CopyPosition::Gtids(_) => Ok(GtidSet::new()),
-        CopyPosition::MariaDb(_) => written_before(stream, &facts.executed).await,
+        CopyPosition::MariaDb(_) => full_gtid_set(stream, &facts.executed).await,
     }
 }
 
 /// Reconstructs the full GTID set of a MariaDB copy, whose own position covers only the last writer. Polls the donor
 /// until its status is at least as recent as the copy.
-async fn written_before(stream: &StreamCopyRequest, position: &GtidSet) -> Result<GtidSet, String> {
+async fn full_gtid_set(stream: &StreamCopyRequest, position: &GtidSet) -> Result<GtidSet, String> {
     let until = Instant::now() + STATUS_TIMEOUT;
     let mut later = GtidSet::new();
     while !later.contains_set(position) && Instant::now() < until {
@@ -282,7 +282,7 @@ pub(crate) async fn forget_given(meta: &Path) {
 }
 
 /// Sends a copy. The stream gets its end mark only if the tool or the export has succeeded.
-pub(crate) async fn give(
+pub(crate) async fn serve_copy(
     order: ServeRequest,
     method: CopyMethod,
     places: BackupToolPaths,
@@ -310,11 +310,12 @@ async fn pump(
     places: &BackupToolPaths,
     writer: &mut Outflow,
 ) -> Result<u64, String> {
-    let kit = find_backup_tools(tool, places).await?;
-    let mut give = BackupSender::start(&kit, order, StreamLimits::default()).await.map_err(error_text)?;
+    let backup_tool = find_backup_tools(tool, places).await?;
+    let mut serve_copy =
+        BackupSender::start(&backup_tool, order, StreamLimits::default()).await.map_err(error_text)?;
     loop {
         let piece = tokio::select! {
-            piece = give.next() => piece.map_err(error_text)?,
+            piece = serve_copy.next() => piece.map_err(error_text)?,
             // Without this branch, a silent tool would keep running after the recipient has left.
             () = writer.hung_up() => return Err("the recipient has disconnected".to_owned()),
         };
@@ -323,5 +324,5 @@ async fn pump(
             None => break,
         }
     }
-    give.finish().await.map_err(error_text)
+    serve_copy.finish().await.map_err(error_text)
 }

@@ -29,7 +29,7 @@ use xenon_plan::rebuild::Phase;
 /// Timeout for each statement that detaches the copy from its donor.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Capacity of the progress queue.
-const QUEUE: usize = 16;
+const QUEUE_CAPACITY: usize = 16;
 
 /// A rebuild's start time (Unix milliseconds), which identifies it, and its directories.
 type SharedPaths = Arc<Mutex<(u64, CopyPaths)>>;
@@ -50,18 +50,18 @@ impl Rebuild {
     pub(super) fn begin(&mut self, context: Arc<Context>, id: u64, work: Work, order: PhaseRequest) {
         let known = Arc::clone(&self.places);
         let task = tokio::spawn(async move {
-            let (tell, mut told) = mpsc::channel(QUEUE);
+            let (progress_tx, mut progress) = mpsc::channel(QUEUE_CAPACITY);
             let report = |what| context.report(Input::Rebuild(Box::new(PhaseEvent { work: id, what })));
-            let mut working = std::pin::pin!(carry_out(&context, work, order, &known, tell));
+            let mut working = std::pin::pin!(carry_out(&context, work, order, &known, progress_tx));
             let what = loop {
                 tokio::select! {
                     what = &mut working => break what,
-                    Some(told) = told.recv() => report(PhaseOutcome::Told(told)).await,
+                    Some(progress) = progress.recv() => report(PhaseOutcome::Told(progress)).await,
                 }
             };
             // Deliver the remaining progress reports before the result.
-            while let Ok(told) = told.try_recv() {
-                report(PhaseOutcome::Told(told)).await;
+            while let Ok(progress) = progress.try_recv() {
+                report(PhaseOutcome::Told(progress)).await;
             }
             report(what).await;
         });
@@ -80,14 +80,14 @@ async fn carry_out(
     work: Work,
     order: PhaseRequest,
     known: &SharedPaths,
-    tell: copy::ProgressSender,
+    progress_tx: copy::ProgressSender,
 ) -> PhaseOutcome {
     let began = order.journal.started_unix_ms;
     let places = known.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let places = Some(places).filter(|(of, _)| *of == began).map(|(_, places)| places).unwrap_or_default();
     let kept = JournalFile { journal: order.journal.clone(), places: places.clone() };
     let file = journal::file(context.meta_dir());
-    let for_copy = copy_order(context, &order, places);
+    let for_copy = copy_request(context, &order, places);
     let host = &RealHost::new(context, order.data_dir.clone());
     match work {
         Work::Note => PhaseOutcome::Noted(journal::save(&file, kept).await),
@@ -96,10 +96,10 @@ async fn carry_out(
             PhaseOutcome::Checked(Box::new(restore::check(host, &for_copy, &backup, force, cluster).await))
         }
         Work::Copy { own } => PhaseOutcome::Copied(match &order.journal.backup {
-            Some(backup) => copy::copy_backup(&for_copy, backup.as_ref(), &tell).await,
-            None => copy::copy(&for_copy, own, &tell).await,
+            Some(backup) => copy::copy_backup(&for_copy, backup.as_ref(), &progress_tx).await,
+            None => copy::copy(&for_copy, own, &progress_tx).await,
         }),
-        Work::Verify => PhaseOutcome::Verified(copy::verify(&for_copy, &tell).await.map(|places| {
+        Work::Verify => PhaseOutcome::Verified(copy::verify(&for_copy, &progress_tx).await.map(|places| {
             let old_data = places.old_data().map(PathBuf::from);
             *known.lock().unwrap_or_else(PoisonError::into_inner) = (began, places);
             old_data
@@ -126,7 +126,7 @@ async fn carry_out(
     }
 }
 
-fn copy_order(context: &Context, order: &PhaseRequest, places: CopyPaths) -> copy::CopyRequest {
+fn copy_request(context: &Context, order: &PhaseRequest, places: CopyPaths) -> copy::CopyRequest {
     let (config, journal) = (&context.config, &order.journal);
     let donor = journal.donor.as_ref();
     copy::CopyRequest {
@@ -141,7 +141,7 @@ fn copy_order(context: &Context, order: &PhaseRequest, places: CopyPaths) -> cop
         throttle_mib_s: journal.throttle_mib_s.unwrap_or(config.backup.throttle_mib_s),
         places,
         stamp: format!("{}-{}", journal.started_unix_ms, journal.tries),
-        stream: stream_order(context, order),
+        stream: stream_request(context, order),
         dropped: order.dropped.as_ref().map(|dropped| copy::Dropped {
             meta_dir: context.meta_dir().to_owned(),
             errant: dropped.errant.clone(),
@@ -154,7 +154,7 @@ fn copy_order(context: &Context, order: &PhaseRequest, places: CopyPaths) -> cop
 }
 
 /// `None` for a rebuild by CLONE, and as long as no donor is known.
-fn stream_order(context: &Context, order: &PhaseRequest) -> Option<StreamCopyRequest> {
+fn stream_request(context: &Context, order: &PhaseRequest) -> Option<StreamCopyRequest> {
     let journal = &order.journal;
     let donor = journal.donor.as_ref().filter(|_| journal.way != CopyMethod::Clone)?;
     let backup = &context.config.backup;
@@ -172,7 +172,7 @@ fn stream_order(context: &Context, order: &PhaseRequest) -> Option<StreamCopyReq
             what,
         },
         method: journal.way,
-        places: context.kit_places(),
+        places: context.backup_tool_paths(),
         memory: backup.backup_use_memory.clone(),
         data_bytes: donor.data_bytes,
         executed: donor.executed.clone(),
@@ -242,7 +242,8 @@ pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, c
         return context.answer(caller, refusal).await;
     }
     let checked = if streams {
-        copy::describe_for_streams(&context.mysql_client, &data_dir, &context.kit_places(), facts).await
+        copy::describe_for_streams(&context.mysql_client, &data_dir, &context.backup_tool_paths(), facts)
+            .await
     } else {
         copy::donor(&context.mysql_client, &data_dir)
             .await
@@ -269,7 +270,7 @@ pub(super) struct Donation {
     pub(super) data_dir: PathBuf,
 }
 
-pub(super) async fn give(context: Arc<Context>, donation: Donation, writer: Outflow) {
+pub(super) async fn serve_copy(context: Arc<Context>, donation: Donation, writer: Outflow) {
     let Donation { to, method, throttle_mib_s, data_dir } = donation;
     let backup = &context.config.backup;
     let order = ServeRequest {
@@ -281,6 +282,6 @@ pub(super) async fn give(context: Arc<Context>, donation: Donation, writer: Outf
         iops: backup.backup_iops_limits,
         throttle_mib_s,
     };
-    let result = copy::give(order, method, context.kit_places(), writer).await;
+    let result = copy::serve_copy(order, method, context.backup_tool_paths(), writer).await;
     context.report(Input::Given { to, result }).await;
 }

@@ -26,7 +26,7 @@ fn until(what: &str, mut is: impl FnMut() -> bool) {
 }
 
 #[test]
-fn events_are_there_after_a_restart_and_a_torn_line_is_not() {
+fn reloads_events_and_skips_torn_lines() {
     let folder = tempfile::tempdir().unwrap();
     let (event_store, earlier) = EventStore::open(folder.path());
     assert!(earlier.is_empty());
@@ -112,7 +112,7 @@ fn hung_disk_does_not_block_callers() {
     });
     let event_store = EventStore::start(folder.path(), open);
     // The disk hangs until `release` is dropped, so a blocking call would never return.
-    (1..=2 * QUEUE as u64).for_each(|seq| event_store.event(&event(seq)));
+    (1..=2 * QUEUE_CAPACITY as u64).for_each(|seq| event_store.event(&event(seq)));
     assert!(event_store.not_kept().is_some_and(|what| what.contains("too slowly")));
     drop(release);
     until("it goes on", || event_store.not_kept().is_none());
@@ -129,7 +129,7 @@ fn report_ids_cannot_traverse_paths() {
 }
 
 #[test]
-fn a_damaged_report_is_passed_over_and_named() {
+fn skips_and_names_damaged_reports() {
     let folder = tempfile::tempdir().unwrap();
     let reports = folder.path().join(REPORTS_DIR);
     std::fs::create_dir(&reports).unwrap();
@@ -140,7 +140,7 @@ fn a_damaged_report_is_passed_over_and_named() {
 }
 
 #[test]
-fn the_oldest_reports_go_when_there_are_too_many() {
+fn prunes_oldest_reports() {
     let folder = tempfile::tempdir().unwrap();
     let (event_store, _) = EventStore::open(folder.path());
     let mut report = report("one", ReportOutcome::Promoted);

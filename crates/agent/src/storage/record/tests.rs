@@ -76,7 +76,7 @@ async fn s2_any_one_damaged_slot_loses_nothing_and_is_mended() {
 
 /// Interrupts a save at every sector of either slot, in any order. Reading must return the old or the new record.
 #[tokio::test]
-async fn s1_a_save_cut_short_leaves_the_one_before_it() {
+async fn s1_interrupted_save_keeps_the_previous_record() {
     const SECTOR: usize = 32;
     for saved in 0..3_u64 {
         let seq = saved + 1;
@@ -144,7 +144,7 @@ async fn migrates_two_slot_file() {
     for (saved, torn) in [(1, None), (2, None), (7, Some(0)), (8, Some(1))] {
         let folder = tempfile::tempdir().unwrap();
         let mut bytes = encode(&record(saved), saved).unwrap();
-        bytes[8..12].copy_from_slice(&FORMAT_OF_ONE_PAIR.to_le_bytes());
+        bytes[8..12].copy_from_slice(&TWO_SLOT_FORMAT.to_le_bytes());
         let sum = checksum(&bytes[..24], &bytes[HEADER_BYTES..]);
         bytes[24..28].copy_from_slice(&sum.to_le_bytes());
         let file = File::create(folder.path().join(FILE)).unwrap();
@@ -160,7 +160,7 @@ async fn migrates_two_slot_file() {
         for number in 0..4 {
             let file = File::open(folder.path().join(FILE)).unwrap();
             let found = read_slot(&file, Path::new("record"), number).unwrap();
-            assert!(matches!(&found, Slot::Whole { record: found, .. } if **found == record(saved)));
+            assert!(matches!(&found, Slot::Intact { record: found, .. } if **found == record(saved)));
         }
         assert_eq!(save_and_reopen(folder.path(), &[9]).await, Some(record(9)));
     }

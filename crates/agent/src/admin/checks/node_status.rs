@@ -55,7 +55,7 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
 }
 
 /// Returns the hint for an unresponsive server. The hint never suggests an action that the agent takes itself.
-pub(in crate::admin) fn hint_of_server(status: &NodeStatus) -> &'static str {
+pub(in crate::admin) fn server_down_hint(status: &NodeStatus) -> &'static str {
     match (status.repair.is_some(), status.mysqld.monitor) {
         (true, _) => "nothing: its agent repairs its data and starts it (xenoncli status)",
         (false, true) => "its agent starts it; if it stays down, check its error log",

@@ -8,7 +8,11 @@ use xenon_mysql::ServerSettings;
 /// Limit on the accounts that one finding lists.
 const LISTED_ACCOUNTS_MAX: usize = 10;
 
-pub(in crate::admin) fn server(settings: &ServerSettings, beside: &CheckContext, found: &mut Findings) {
+pub(in crate::admin) fn server(
+    settings: &ServerSettings,
+    check_context: &CheckContext,
+    found: &mut Findings,
+) {
     let variables = &settings.variables;
     if !settings.plugins.contains_key("metadata_lock_info") {
         found.add(
@@ -19,8 +23,8 @@ pub(in crate::admin) fn server(settings: &ServerSettings, beside: &CheckContext,
         );
     }
     domains(variables.get("gtid_binlog_pos").map(String::as_str).unwrap_or_default(), found);
-    if beside.leads {
-        unbound(&settings.unbound, found);
+    if check_context.leads {
+        read_only_bypass(&settings.read_only_bypass, found);
     }
     rights::administrator(settings, found);
 }
@@ -47,7 +51,7 @@ fn domains(position: &str, found: &mut Findings) {
 }
 
 /// Reports accounts that bypass `read_only`. Only the leader does so, because all nodes have the same accounts.
-fn unbound(accounts: &[String], found: &mut Findings) {
+fn read_only_bypass(accounts: &[String], found: &mut Findings) {
     let check = "writes-on-replicas";
     if accounts.is_empty() {
         return found.ok(check, "no account but the agent's can write on a replica");
@@ -133,8 +137,8 @@ mod tests {
         }
     }
 
-    fn bad_of(settings: &ServerSettings, leads: bool) -> Vec<(String, Level)> {
-        let beside = CheckContext {
+    fn failed_checks(settings: &ServerSettings, leads: bool) -> Vec<(String, Level)> {
+        let check_context = CheckContext {
             leads,
             agent_purges: true,
             agent_starts: true,
@@ -142,7 +146,7 @@ mod tests {
             now_s: 0,
         };
         let mut found = Findings::default();
-        super::super::server(settings, None, &beside, &mut found);
+        super::super::server(settings, None, &check_context, &mut found);
         assert!(found.0.iter().all(|(_, level, _, hint)| (*level == Level::Ok) == hint.is_empty()));
         let bad = found.0.into_iter().filter(|(_, level, ..)| *level != Level::Ok);
         bad.map(|(check, level, ..)| (check, level)).collect()
@@ -150,9 +154,9 @@ mod tests {
 
     #[test]
     fn checks_mariadb_settings() {
-        assert_eq!(bad_of(&good(), true), []);
+        assert_eq!(failed_checks(&good(), true), []);
         let blind = ServerSettings { plugins: Default::default(), ..good() };
-        assert_eq!(bad_of(&blind, true), [("lock-holders".to_owned(), Level::Warn)]);
+        assert_eq!(failed_checks(&blind, true), [("lock-holders".to_owned(), Level::Warn)]);
         for (name, value, check, leads, level) in [
             ("gtid_strict_mode", "OFF", "gtid-strict-mode", false, Level::Error),
             ("gtid_binlog_pos", "0-1-250,3-1-4", "gtid-domain", false, Level::Warn),
@@ -172,21 +176,21 @@ mod tests {
         ] {
             let mut settings = good();
             settings.variables.insert(name.to_owned(), value.to_owned());
-            assert_eq!(bad_of(&settings, leads), [(check.to_owned(), level)], "{name}={value}");
+            assert_eq!(failed_checks(&settings, leads), [(check.to_owned(), level)], "{name}={value}");
         }
         let mut by_hand = good();
         by_hand.variables.insert("rpl_semi_sync_master_wait_point".to_owned(), "AFTER_COMMIT".to_owned());
-        assert_eq!(bad_of(&by_hand, false), [], "no restart is needed for what the agent sets");
+        assert_eq!(failed_checks(&by_hand, false), [], "no restart is needed for what the agent sets");
     }
 
     #[test]
     fn leader_reports_accounts_that_bypass_read_only() {
         let mut settings = good();
-        settings.unbound = vec!["'root'@'localhost'".to_owned(), "'dba'@'%'".to_owned()];
-        assert_eq!(bad_of(&settings, false), []);
-        assert_eq!(bad_of(&settings, true), [("writes-on-replicas".to_owned(), Level::Warn)]);
+        settings.read_only_bypass = vec!["'root'@'localhost'".to_owned(), "'dba'@'%'".to_owned()];
+        assert_eq!(failed_checks(&settings, false), []);
+        assert_eq!(failed_checks(&settings, true), [("writes-on-replicas".to_owned(), Level::Warn)]);
         let mut found = Findings::default();
-        unbound(&settings.unbound, &mut found);
+        read_only_bypass(&settings.read_only_bypass, &mut found);
         assert!(found.0[0].3.ends_with("FROM 'root'@'localhost', 'dba'@'%'"), "{found:?}");
     }
 
@@ -196,10 +200,10 @@ mod tests {
         let list = "SELECT, DROP, RELOAD, SHUTDOWN, PROCESS, SUPER, LOCK TABLES, REPLICATION SLAVE, CREATE USER, \
                     READ_ONLY ADMIN, INSERT, EVENT";
         settings.grants = vec![format!("GRANT {list} ON *.* TO `xenon`@`localhost` WITH GRANT OPTION")];
-        assert_eq!(bad_of(&settings, true), []);
+        assert_eq!(failed_checks(&settings, true), []);
         settings.variables.insert("version".to_owned(), "11.8.9-MariaDB".to_owned());
         assert_eq!(
-            bad_of(&settings, true),
+            failed_checks(&settings, true),
             [("admin-rights".to_owned(), Level::Error)],
             "SUPER has less in it there"
         );

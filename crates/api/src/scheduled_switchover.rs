@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_of_an_earlier_or_later_version_is_understood() {
+    fn tolerates_missing_and_unknown_fields() {
         let text = r#"{"at_unix_ms":5,"target":"b:1","of_tomorrow":true}"#;
         let planned: PlannedSwitchover = serde_json::from_str(text).expect("understood");
         assert_eq!(planned.target, Some(NodeId::from("b:1")));

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_side_by_side() {
+    fn reports_differences_between_nodes() {
         assert!(bad(&[node(1), node(2), node(3)]).is_empty());
         assert!(compare_nodes(&[node(1)]).is_empty());
         let mut twin = node(2);

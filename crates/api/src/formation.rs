@@ -102,7 +102,7 @@ mod tests {
     use super::DataSummary;
 
     #[test]
-    fn a_server_with_many_databases_is_described_in_a_line() {
+    fn truncates_long_database_lists() {
         let of = |names: &str, since: Option<&str>| DataSummary {
             databases: names.split_whitespace().map(str::to_owned).collect(),
             since: since.map(str::to_owned),

@@ -9,7 +9,7 @@ use xenon_plan::SqlError;
 const OFFLINE_MODE: u16 = 3032;
 
 /// Privileges that the agent's account must have on `*.*`.
-const NEEDED: [&str; 15] = [
+const REQUIRED: [&str; 15] = [
     "CREATE USER",
     "PROCESS",
     "RELOAD",
@@ -28,7 +28,7 @@ const NEEDED: [&str; 15] = [
 ];
 /// Optional privileges. Without them, operators must themselves grant the replication account's privileges, load
 /// plugins, and disconnect clients that have SYSTEM_USER.
-const WANTED: [&str; 3] = ["GRANT OPTION", "INSERT", "SYSTEM_USER"];
+const OPTIONAL: [&str; 3] = ["GRANT OPTION", "INSERT", "SYSTEM_USER"];
 /// Privileges that SUPER includes.
 const SUPER: [&str; 6] = [
     "REPLICATION CLIENT",
@@ -42,7 +42,7 @@ const SUPER: [&str; 6] = [
 const REPLICATION: [&str; 3] = ["REPLICATION SLAVE", "REPLICATION CLIENT", "BACKUP_ADMIN"];
 
 /// Privileges that the agent's account must have on MariaDB.
-const NEEDED_MARIADB: [&str; 17] = [
+const REQUIRED_MARIADB: [&str; 17] = [
     "CREATE USER",
     "DROP",
     "LOCK TABLES",
@@ -61,7 +61,7 @@ const NEEDED_MARIADB: [&str; 17] = [
     "REPLICATION SLAVE ADMIN",
     "SLAVE MONITOR",
 ];
-const WANTED_MARIADB: [&str; 4] = ["EVENT", "GRANT OPTION", "INSERT", "SET USER"];
+const OPTIONAL_MARIADB: [&str; 4] = ["EVENT", "GRANT OPTION", "INSERT", "SET USER"];
 /// Privileges that SUPER includes before MariaDB 11.
 const SUPER_MARIADB: [&str; 8] = [
     "BINLOG ADMIN",
@@ -76,9 +76,9 @@ const SUPER_MARIADB: [&str; 8] = [
 const REPLICATION_MARIADB: [&str; 3] = ["REPLICATION SLAVE", "BINLOG MONITOR", "SLAVE MONITOR"];
 
 /// Privileges that the agent's account must have on MySQL 5.7, which does not subdivide SUPER.
-const NEEDED_57: [&str; 7] =
+const REQUIRED_57: [&str; 7] =
     ["CREATE USER", "PROCESS", "RELOAD", "REPLICATION SLAVE", "SELECT", "SHUTDOWN", "SUPER"];
-const WANTED_57: [&str; 2] = ["GRANT OPTION", "INSERT"];
+const OPTIONAL_57: [&str; 2] = ["GRANT OPTION", "INSERT"];
 const REPLICATION_57: [&str; 2] = ["REPLICATION SLAVE", "REPLICATION CLIENT"];
 
 /// Checks the privileges of the agent's own account.
@@ -86,22 +86,22 @@ pub(super) fn administrator(settings: &ServerSettings, found: &mut Findings) {
     let whose = "the agent's account (mysql.admin)";
     if settings.dialect().is_mariadb() {
         let by_super = if settings.dialect().has_broad_super() { &SUPER_MARIADB[..] } else { &[] };
-        let is_lacking = !missing_privileges(&settings.grants, &NEEDED_MARIADB, by_super).is_empty();
+        let is_lacking = !missing_privileges(&settings.grants, &REQUIRED_MARIADB, by_super).is_empty();
         let level = if is_lacking { Level::Error } else { Level::Warn };
-        let all: Vec<&str> = NEEDED_MARIADB.into_iter().chain(WANTED_MARIADB).collect();
+        let all: Vec<&str> = REQUIRED_MARIADB.into_iter().chain(OPTIONAL_MARIADB).collect();
         return report_privileges("admin-rights", whose, &settings.grants, (&all, by_super), level, found);
     }
     if settings.dialect().is_mysql57() {
-        let is_lacking = !missing_privileges(&settings.grants, &NEEDED_57, &SUPER).is_empty();
+        let is_lacking = !missing_privileges(&settings.grants, &REQUIRED_57, &SUPER).is_empty();
         let level = if is_lacking { Level::Error } else { Level::Warn };
-        let all: Vec<&str> = NEEDED_57.into_iter().chain(WANTED_57).collect();
+        let all: Vec<&str> = REQUIRED_57.into_iter().chain(OPTIONAL_57).collect();
         return report_privileges("admin-rights", whose, &settings.grants, (&all, &SUPER), level, found);
     }
     let has_system_user = settings.dialect().has_system_user();
-    let wanted = WANTED.into_iter().filter(|name| has_system_user || *name != "SYSTEM_USER");
-    let lacks = missing_privileges(&settings.grants, &NEEDED, &SUPER);
+    let wanted = OPTIONAL.into_iter().filter(|name| has_system_user || *name != "SYSTEM_USER");
+    let lacks = missing_privileges(&settings.grants, &REQUIRED, &SUPER);
     let level = if lacks.is_empty() { Level::Warn } else { Level::Error };
-    let all: Vec<&str> = NEEDED.into_iter().chain(wanted).collect();
+    let all: Vec<&str> = REQUIRED.into_iter().chain(wanted).collect();
     report_privileges("admin-rights", whose, &settings.grants, (&all, &SUPER), level, found);
 }
 

@@ -1,11 +1,11 @@
 //! Tests each doctor check of server settings and host facts in isolation.
 
 use super::*;
-use crate::admin::host_facts::{Content, Place};
+use crate::admin::host_facts::{Content, DiskUsage};
 use std::path::PathBuf;
 use xenon_config::Config;
 
-fn beside(leads: bool) -> CheckContext {
+fn check_context(leads: bool) -> CheckContext {
     CheckContext { leads, agent_purges: true, agent_starts: true, has_applier_memory: true, now_s: 1_000_000 }
 }
 
@@ -47,9 +47,9 @@ fn good() -> ServerSettings {
     }
 }
 
-fn bad_of(settings: &ServerSettings, leads: bool) -> Vec<(String, Level)> {
+fn failed_checks(settings: &ServerSettings, leads: bool) -> Vec<(String, Level)> {
     let mut found = Findings::default();
-    server(settings, Some(&Host::default()), &beside(leads), &mut found);
+    server(settings, Some(&Host::default()), &check_context(leads), &mut found);
     assert!(
         found
             .0
@@ -65,21 +65,21 @@ fn bad_of(settings: &ServerSettings, leads: bool) -> Vec<(String, Level)> {
 }
 
 #[test]
-fn a_playground_is_not_blamed_for_its_one_machine() {
+fn playground_may_share_a_disk() {
     let mut found = Findings::default();
     for (check, level) in
         [("own-disk", Level::Warn), ("own-disk", Level::Error), ("sync-binlog", Level::Warn)]
     {
         found.add(check, level, "so it is", "change it");
     }
-    found.on_one_machine();
+    found.allow_shared_disk();
     let levels: Vec<Level> = found.0.iter().map(|(_, level, ..)| *level).collect();
     assert_eq!(levels, [Level::Ok, Level::Error, Level::Warn]);
 }
 
 #[test]
-fn every_setting_is_judged() {
-    assert!(bad_of(&good(), true).is_empty());
+fn checks_every_setting() {
+    assert!(failed_checks(&good(), true).is_empty());
     for (name, value, check, leads, level) in [
         ("gtid_mode", "ON_PERMISSIVE", "gtid-mode", false, Level::Error),
         ("enforce_gtid_consistency", "WARN", "gtid-consistency", false, Level::Error),
@@ -104,7 +104,7 @@ fn every_setting_is_judged() {
     ] {
         let mut settings = good();
         settings.variables.insert(name.to_owned(), value.to_owned());
-        assert_eq!(bad_of(&settings, leads), [(check.to_owned(), level)], "{name}={value}");
+        assert_eq!(failed_checks(&settings, leads), [(check.to_owned(), level)], "{name}={value}");
     }
     let mut settings = good();
     let changed =
@@ -112,7 +112,7 @@ fn every_setting_is_judged() {
     for (name, value) in changed {
         settings.variables.insert(name.to_owned(), value.to_owned());
     }
-    assert_eq!(bad_of(&settings, false), [], "an old server is left with one thread");
+    assert_eq!(failed_checks(&settings, false), [], "an old server is left with one thread");
     let mut settings = good();
     settings.plugins.clear();
     settings.variables.remove("gtid_mode");
@@ -121,7 +121,7 @@ fn every_setting_is_judged() {
         "GRANT SUPER ON `db`.* TO `x`@`%`".to_owned(),
     ];
     assert_eq!(
-        bad_of(&settings, true),
+        failed_checks(&settings, true),
         [
             ("gtid-mode".to_owned(), Level::Unknown),
             ("semi-sync".to_owned(), Level::Error),
@@ -130,17 +130,20 @@ fn every_setting_is_judged() {
         ]
     );
     settings.grants = vec!["GRANT ALL PRIVILEGES ON *.* TO `x`@`%`".to_owned()];
-    assert!(bad_of(&settings, true).contains(&("admin-rights".to_owned(), Level::Warn)), "it may not grant");
+    assert!(
+        failed_checks(&settings, true).contains(&("admin-rights".to_owned(), Level::Warn)),
+        "it may not grant"
+    );
     settings.grants.push("GRANT `dba`@`%` TO `x`@`%`".to_owned());
-    assert!(bad_of(&settings, true).contains(&("admin-rights".to_owned(), Level::Unknown)));
+    assert!(failed_checks(&settings, true).contains(&("admin-rights".to_owned(), Level::Unknown)));
 }
 
 #[test]
-fn a_host_is_judged() {
-    let place = |what, free| Place {
+fn checks_host_facts() {
+    let place = |what, free| DiskUsage {
         what,
         path: PathBuf::from("/data"),
-        room: Ok((free, 100 << 20)),
+        space: Ok((free, 100 << 20)),
         on_root: false,
     };
     let seen = Host {
@@ -151,7 +154,7 @@ fn a_host_is_judged() {
         ],
         open_files: Some(1024),
         config_mode: Some(0o644),
-        left_to_script: vec!["log-error".to_owned()],
+        ignored_wrapper_options: vec!["log-error".to_owned()],
         lost_socket: Some(PathBuf::from("/tmp/mysql.sock")),
         services: vec!["mysql.service".to_owned()],
         unresolved: vec![("db9".to_owned(), "unknown".to_owned())],
@@ -162,10 +165,10 @@ fn a_host_is_judged() {
         semi_sync_files: true,
         clone_file: true,
         denied: vec![PathBuf::from("/backup"), PathBuf::from("/srv/xenon")],
-        open_start: None,
+        writable_start: None,
     };
     let mut found = Findings::default();
-    host(&seen, &beside(true), &mut found);
+    host(&seen, &check_context(true), &mut found);
     let hint = found.0.iter().find(|(check, ..)| check == "apparmor").map(|(.., hint)| hint.as_str());
     assert!(hint.is_some_and(|hint| hint.contains("/backup/** rwk, /srv/xenon/** rwk,")), "{hint:?}");
     let levels: Vec<(&str, Level)> =
@@ -219,7 +222,7 @@ fn warns_about_unencrypted_traffic() {
 
 /// Without a leader, every server rejects clients, so a failed login does not indicate a broken account.
 #[test]
-fn an_account_is_not_blamed_for_a_server_that_is_closed() {
+fn offline_mode_is_not_an_account_error() {
     let found_of = |code| {
         let error = xenon_plan::SqlError::AccessDenied { what: String::new(), code, message: String::new() };
         let mut found = Findings::default();
@@ -243,7 +246,7 @@ fn an_account_gets_its_rights_from_the_agent() {
 
 /// A manual repair would interfere with the agent's.
 #[test]
-fn a_node_that_repairs_itself_is_left_to_its_agent() {
+fn suggests_no_action_during_a_repair() {
     let mut status = crate::metrics::tests::full().node.status;
     let told = |status: &xenon_api::NodeStatus| {
         let mut found = Findings::default();
@@ -256,7 +259,7 @@ fn a_node_that_repairs_itself_is_left_to_its_agent() {
     status.repair = Some("rebuilding itself: copy, 1 of 9 MiB, about 8 s left".to_owned());
     let (level, text) = told(&status);
     assert!(level == Level::Warn && text.contains("about 8 s left | nothing: "), "{text}");
-    assert!(node_status::hint_of_server(&status).starts_with("nothing: "));
+    assert!(node_status::server_down_hint(&status).starts_with("nothing: "));
 }
 
 #[test]

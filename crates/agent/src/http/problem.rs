@@ -77,7 +77,7 @@ impl Problem {
     }
 
     /// Reports a timeout while reading the request body.
-    pub(crate) fn too_slow() -> Problem {
+    pub(crate) fn request_timeout() -> Problem {
         Problem::new(
             408,
             "Too slow",
@@ -109,7 +109,7 @@ impl Problem {
         )
     }
 
-    pub(crate) fn too_many(detail: impl Into<String>, retry_after_s: u64) -> Problem {
+    pub(crate) fn too_many_requests(detail: impl Into<String>, retry_after_s: u64) -> Problem {
         let problem = Problem::new(429, "Too many requests", detail, "wait, and reduce the request rate");
         Problem { retry_after_s: Some(retry_after_s.max(1)), ..problem }
     }
@@ -131,7 +131,7 @@ impl Problem {
     }
 
     /// The agent did not answer in time.
-    pub(crate) fn no_answer(detail: impl Into<String>) -> Problem {
+    pub(crate) fn gateway_timeout(detail: impl Into<String>) -> Problem {
         Problem::new(504, "No answer in time", detail, "check the agent's log, and its disk")
     }
 }

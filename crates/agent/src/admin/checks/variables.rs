@@ -5,16 +5,18 @@ use xenon_api::Level;
 use xenon_mysql::ServerSettings;
 use xenon_options::{Condition, SETTINGS, Setting, Severity, Template};
 
-pub(super) fn check(server: &ServerSettings, beside: &CheckContext, found: &mut Findings) {
+pub(super) fn check(server: &ServerSettings, check_context: &CheckContext, found: &mut Findings) {
     let template = Template::of(&server.dialect());
     // The node reports some of these itself, such as skipped errors.
     let reported: Vec<String> = found.0.iter().map(|(check, ..)| check.clone()).collect();
     for setting in SETTINGS.iter().filter(|setting| setting.templates.contains(&template)) {
-        if holds(setting.condition, server, beside) && !reported.iter().any(|check| check == setting.check) {
-            check_one(setting, server, template, beside.leads, found);
+        if holds(setting.condition, server, check_context)
+            && !reported.iter().any(|check| check == setting.check)
+        {
+            check_one(setting, server, template, check_context.leads, found);
         }
     }
-    if beside.agent_purges {
+    if check_context.agent_purges {
         found.ok("binlog-expiry", "the agent purges binary logs that every member has executed");
     }
 }
@@ -69,17 +71,17 @@ fn check_one(
     found.add(setting.check, level, text, setting.hint(name, template));
 }
 
-fn holds(condition: Condition, server: &ServerSettings, beside: &CheckContext) -> bool {
+fn holds(condition: Condition, server: &ServerSettings, check_context: &CheckContext) -> bool {
     let variable = |name: &str| server.variables.get(name);
     match condition {
         Condition::Always => true,
-        Condition::Primary => beside.leads,
-        Condition::ServerPurges => !beside.agent_purges,
+        Condition::Primary => check_context.leads,
+        Condition::ServerPurges => !check_context.agent_purges,
         Condition::ParallelApplier => variable("replica_parallel_workers")
             .or_else(|| variable("slave_parallel_workers"))
             .is_some_and(|threads| threads.parse().is_ok_and(|threads: u32| threads > 1)),
         Condition::RoomForAppliers => {
-            beside.has_applier_memory
+            check_context.has_applier_memory
                 && (server.dialect().is_mariadb() || server.dialect().applies_in_parallel_by_default())
         }
     }

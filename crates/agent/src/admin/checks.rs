@@ -42,7 +42,7 @@ impl Findings {
     }
 
     /// Clears the shared-disk warning, which is unavoidable when all nodes run on one machine, as in the playground.
-    pub(super) fn on_one_machine(&mut self) {
+    pub(super) fn allow_shared_disk(&mut self) {
         for (check, level, _, hint) in &mut self.0 {
             if *level == Level::Warn && check == "own-disk" {
                 *level = Level::Ok;
@@ -79,7 +79,7 @@ fn is_on(value: &str) -> bool {
 pub(super) fn server(
     settings: &ServerSettings,
     host: Option<&Host>,
-    beside: &CheckContext,
+    check_context: &CheckContext,
     found: &mut Findings,
 ) {
     if settings.password_days > 0 {
@@ -94,9 +94,9 @@ pub(super) fn server(
         );
     }
     series::check(settings, found);
-    variables::check(settings, beside, found);
+    variables::check(settings, check_context, found);
     if settings.dialect().is_mariadb() {
-        return mariadb::server(settings, beside, found);
+        return mariadb::server(settings, check_context, found);
     }
     semi_sync(&settings.plugins, host.is_some_and(|host| host.semi_sync_files), found);
     let has_file = host.is_none_or(|host| host.clone_file);
@@ -112,7 +112,7 @@ pub(super) fn server(
         },
         "install the server's package that holds mysql_clone.so, or a backup tool: a rebuild needs one of them",
     );
-    if let Some(danger) = open_start(settings).filter(|_| !beside.agent_starts) {
+    if let Some(danger) = writable_start(settings).filter(|_| !check_context.agent_starts) {
         found.add(danger.check, Level::Error, danger.what, danger.hint);
     }
     if settings.dialect().is_mysql57() {
@@ -122,7 +122,7 @@ pub(super) fn server(
 }
 
 /// L5: returns why this MySQL server could come up writable unless its agent starts it.
-pub(super) fn open_start(settings: &ServerSettings) -> Option<Danger> {
+pub(super) fn writable_start(settings: &ServerSettings) -> Option<Danger> {
     let (why, hint) = if settings.dialect().is_mysql57() {
         (
             "MySQL 5.7 cannot persist variables",

@@ -8,7 +8,12 @@ use xenon_election::NodeId;
 use xenon_plan::SqlError;
 
 /// `me` got no answer from the agent of `peer`.
-pub(in crate::admin) fn no_agent(me: &NodeId, peer: &NodeId, error: &ChannelError, found: &mut Findings) {
+pub(in crate::admin) fn agent_unreachable(
+    me: &NodeId,
+    peer: &NodeId,
+    error: &ChannelError,
+    found: &mut Findings,
+) {
     let (why, hint) = match error {
         ChannelError::Unreachable { reason, .. } => (
             reason.clone(),
@@ -33,7 +38,7 @@ pub(in crate::admin) fn no_agent(me: &NodeId, peer: &NodeId, error: &ChannelErro
 }
 
 /// The replication account of `me` cannot log in to the server of `peer`, which answers its own agent.
-pub(in crate::admin) fn no_server(
+pub(in crate::admin) fn server_unreachable(
     me: &NodeId,
     peer: &NodeId,
     at: &Endpoint,
@@ -80,11 +85,11 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_that_is_not_reached() {
+    fn reports_unreachable_agent() {
         let (me, peer) = nodes();
         let told = |error: ChannelError| {
             let mut found = Findings::default();
-            no_agent(&me, &peer, &error, &mut found);
+            agent_unreachable(&me, &peer, &error, &mut found);
             let (_, _, text, hint) = found.0.swap_remove(0);
             format!("{text} | {hint}")
         };
@@ -109,14 +114,20 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_is_not_reached_or_lets_nobody_in() {
+    fn reports_connection_and_login_failures() {
         let (me, peer) = nodes();
         let at: Endpoint = "10.0.0.2:3306".parse().unwrap();
         let mut found = Findings::default();
-        no_server(&me, &peer, &at, &SqlError::Timeout { what: "x".to_owned(), after_ms: 4000 }, &mut found);
+        server_unreachable(
+            &me,
+            &peer,
+            &at,
+            &SqlError::Timeout { what: "x".to_owned(), after_ms: 4000 },
+            &mut found,
+        );
         let denied =
             SqlError::AccessDenied { what: "x".to_owned(), code: 1045, message: "no 'repl'".to_owned() };
-        no_server(&me, &peer, &at, &denied, &mut found);
+        server_unreachable(&me, &peer, &at, &denied, &mut found);
         let (_, _, text, hint) = &found.0[0];
         assert!(
             text.contains("10.0.0.1:8801 cannot log in to the server of 10.0.0.2:8802 at 10.0.0.2:3306,"),

@@ -60,17 +60,17 @@ mod tests {
         }
     }
 
-    fn bad_of(settings: &ServerSettings) -> Vec<(String, Level)> {
+    fn failed_checks(settings: &ServerSettings) -> Vec<(String, Level)> {
         let mut found = Findings::default();
         found.add("clone", Level::Warn, "the CLONE plugin is not installed", "install it");
-        let beside = CheckContext {
+        let check_context = CheckContext {
             leads: true,
             agent_purges: true,
             agent_starts: true,
             has_applier_memory: true,
             now_s: 0,
         };
-        variables::check(settings, &beside, &mut found);
+        variables::check(settings, &check_context, &mut found);
         server(settings, &mut found);
         assert!(found.0.iter().all(|(.., hint)| !hint.contains("PERSIST")));
         let bad = found.0.into_iter().filter(|(_, level, ..)| matches!(level, Level::Warn | Level::Error));
@@ -79,9 +79,9 @@ mod tests {
 
     #[test]
     fn an_old_release_and_positions_in_files_are_named() {
-        assert_eq!(bad_of(&settings("5.7.44-log", "TABLE")), []);
-        assert_eq!(bad_of(&settings("5.7.41", "TABLE")), [("mysql-release".to_owned(), Level::Warn)]);
-        let files = bad_of(&settings("5.7.44", "FILE"));
+        assert_eq!(failed_checks(&settings("5.7.44-log", "TABLE")), []);
+        assert_eq!(failed_checks(&settings("5.7.41", "TABLE")), [("mysql-release".to_owned(), Level::Warn)]);
+        let files = failed_checks(&settings("5.7.44", "FILE"));
         assert_eq!(files, [("replication-positions".to_owned(), Level::Error)]);
     }
 

@@ -2,7 +2,7 @@
 
 use super::{CheckContext, Findings};
 use crate::admin::apparmor::{LOCAL, PROFILE};
-use crate::admin::host_facts::{Content, Host, Place};
+use crate::admin::host_facts::{Content, DiskUsage, Host};
 use xenon_api::Level;
 use xenon_config::{ClusterSecretSource, Config};
 
@@ -10,11 +10,11 @@ use xenon_config::{ClusterSecretSource, Config};
 const FREE_PERCENT_WARN: u64 = 15;
 const FREE_PERCENT_ERROR: u64 = 5;
 /// Open files that the agent may need: connections to every node, and a copy that it serves.
-const FILES: u64 = 4096;
+const OPEN_FILES_MIN: u64 = 4096;
 /// Doctor warns this many days before a certificate expires.
-const CERTIFICATE_DAYS: i64 = 30;
+const CERTIFICATE_WARNING_DAYS: i64 = 30;
 
-pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Findings) {
+pub(in crate::admin) fn host(host: &Host, check_context: &CheckContext, found: &mut Findings) {
     match host.config_mode {
         Some(mode) if mode & 0o077 == 0 => found.ok("config-file", "only its owner can read xenon.json"),
         Some(mode) => found.add(
@@ -34,11 +34,13 @@ pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Fin
         free_space(place, found);
     }
     match host.open_files {
-        Some(limit) if limit < FILES => found.add(
+        Some(limit) if limit < OPEN_FILES_MIN => found.add(
             "open-files",
             Level::Warn,
             format!("the agent may open only {limit} files"),
-            format!("set LimitNOFILE={FILES} or more in the agent's systemd unit, or raise ulimit -n"),
+            format!(
+                "set LimitNOFILE={OPEN_FILES_MIN} or more in the agent's systemd unit, or raise ulimit -n"
+            ),
         ),
         _ => found.ok("open-files", "the agent may open enough files"),
     }
@@ -54,13 +56,13 @@ pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Fin
             "restart mysqld, and exclude the file from whatever cleans that folder, or put the socket elsewhere",
         );
     }
-    if !host.left_to_script.is_empty() {
+    if !host.ignored_wrapper_options.is_empty() {
         found.add(
             "mysqld-safe",
             Level::Warn,
             format!(
                 "the option file has {} in [mysqld_safe], without effect: the agent starts mysqld without that script",
-                host.left_to_script.join(", ")
+                host.ignored_wrapper_options.join(", ")
             ),
             "move server options such as log-error and pid-file to [mysqld], and give malloc-lib an absolute path",
         );
@@ -79,7 +81,7 @@ pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Fin
     }
     if host.services.is_empty() {
         found.ok("autostart", "no systemd service starts mysqld beside the agent");
-    } else if beside.agent_starts {
+    } else if check_context.agent_starts {
         let names = host.services.join(", ");
         found.add(
             "autostart",
@@ -107,7 +109,7 @@ pub(in crate::admin) fn host(host: &Host, beside: &CheckContext, found: &mut Fin
         );
     }
     for (key, ends) in &host.certificates {
-        certificate(key, ends, beside.now_s, found);
+        certificate(key, ends, check_context.now_s, found);
     }
 }
 
@@ -126,7 +128,7 @@ fn certificate(key: &str, ends: &Result<i64, String>, now_s: i64, found: &mut Fi
     };
     let level = if days < 0 { Level::Error } else { Level::Warn };
     let hint = "install a renewed certificate, and restart the agents one at a time";
-    found.is("certificate", days >= CERTIFICATE_DAYS, level, text, hint);
+    found.is("certificate", days >= CERTIFICATE_WARNING_DAYS, level, text, hint);
 }
 
 /// Checks the cluster secret and the HTTP API's encryption. The channel between agents always uses TLS.
@@ -184,10 +186,10 @@ fn cluster_secret(config: &Config, found: &mut Findings) {
     found.is("cluster-secret", level == Level::Ok, level, text.to_owned(), hint);
 }
 
-fn free_space(place: &Place, found: &mut Findings) {
+fn free_space(place: &DiskUsage, found: &mut Findings) {
     let (what, path) = (place.what.label(), place.path.display());
     let check = "disk-room";
-    match &place.room {
+    match &place.space {
         Err(why) => found.add(
             check,
             Level::Unknown,
