@@ -102,7 +102,7 @@ fn leadership_mutants() -> Vec<Run> {
     let timed = three().restarts(1).elections(Elections::Timed).only_candidates(&[1]).once();
     vec![
         mutant("L4 W falls at once", Rule::LargerW, four(), "I2"),
-        mutant("L4 W falls before strays have stopped", Rule::WaitForStrays, four(), "I2"),
+        mutant("L4 W falls before strays have stopped", Rule::WaitForNonVoters, four(), "I2"),
         mutant(
             "L4 a fourth votes, and W is 1",
             Rule::VotersWithinWait,
@@ -177,7 +177,7 @@ fn membership_mutants() -> Vec<Run> {
         mutant("C1 changes what has not settled", Rule::SettleFirst, four.terms(1), "C1 settled"),
         mutant("C1 carries nothing over", Rule::CarryOverFirst, five, "C1 carried over"),
         mutant("C5 waits for nobody among three", Rule::LowerOnlyAlone, three().writes(1), "I2"),
-        mutant("C5 a third voter comes in too soon", Rule::HardenBeforeThird, pair, "I2"),
+        mutant("C5 a third voter comes in too soon", Rule::StrictBeforeThirdVoter, pair, "I2"),
         mutant("C6 most that are left are enough", Rule::AskAllWhenForced, three_left_of_seven(), "I2"),
         mutant("C6 goes on in the next term", AgentRule::ForceLaterTerm, parted.may_lose(&[1, 2], 1), "I1"),
         mutant("C2 takes an older config", Rule::NewerConfigsOnly, remove().overtaking(), "I7"),

@@ -82,7 +82,7 @@ const RULES: [(&str, Rule); 24] = [
     ("compare-data", Rule::CompareData),
     ("only-voters-vote", Rule::OnlyVotersVote),
     ("larger-w", Rule::LargerW),
-    ("wait-for-strays", Rule::WaitForStrays),
+    ("wait-for-strays", Rule::WaitForNonVoters),
     ("only-voters-acknowledge", Rule::OnlyVotersAcknowledge),
     ("errant-do-not-follow", Rule::ErrantDoNotFollow),
     ("catch-up-first", Rule::CatchUpFirst),
@@ -95,7 +95,7 @@ const RULES: [(&str, Rule); 24] = [
     ("weigh-doubt", Rule::WeighPossibleLoss),
     ("chosen-node-leads", Rule::ChosenNodeLeads),
     ("lower-only-alone", Rule::LowerOnlyAlone),
-    ("harden-before-third", Rule::HardenBeforeThird),
+    ("harden-before-third", Rule::StrictBeforeThirdVoter),
 ];
 
 /// The schedule of a seed.

@@ -31,7 +31,7 @@ use xenon_election::{NodeId, Record, Rules};
 use xenon_host::boot_id;
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
 use xenon_mysqld::{Defaults, Mysqld, Rewind};
-use xenon_node::{LeftRebuild, Node, NoteFile, Start, is_primary_of};
+use xenon_node::{Node, SavedRebuild, Start, StateFile, is_primary_of};
 
 /// Inputs that may wait for the node.
 const INPUT_QUEUE_CAPACITY: usize = 1024;
@@ -139,7 +139,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let resumes = is_primary_of(server.as_ref(), &record);
     let (service_address, mut address) = ServiceAddress::open(&config, resumes, &inputs);
     // T3: the address's start command runs again unless it is known to have completed.
-    let noted = notes::read(folder, NoteFile::Address);
+    let noted = notes::read(folder, StateFile::Address);
     address.hooked = resumes && noted.is_some_and(|word| word.trim_ascii() == b"here");
 
     let options =
@@ -207,7 +207,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         supervisor: Supervisor::from_environment(),
         http,
         clients,
-        not_reached: port.warning(),
+        peer_port_closed: port.warning(),
         former_endpoint,
         inputs: inputs.clone(),
     };
@@ -238,7 +238,10 @@ fn check_endpoint(config: &Config, id: &NodeId, record: &Record) -> anyhow::Resu
 }
 
 /// Loads the state files and unfinished work of the previous agent.
-async fn load_previous_state(folder: &Path, events: &Events) -> (xenon_node::Notes, DeadServer, Rebuild) {
+async fn load_previous_state(
+    folder: &Path,
+    events: &Events,
+) -> (xenon_node::SavedState, DeadServer, Rebuild) {
     let mut startup_warnings = Vec::new();
     let rewind = Rewind::load(folder).unwrap_or_else(|error| {
         // Each step of a rewind is safe on its own, so it can be left unfinished.
@@ -249,24 +252,27 @@ async fn load_previous_state(folder: &Path, events: &Events) -> (xenon_node::Not
     let kept = rebuild::load(folder);
     let left = match &kept {
         None => None,
-        Some(kept) => Some(LeftRebuild {
+        Some(kept) => Some(SavedRebuild {
             journal: kept.journal.clone(),
             on_disk: copy::on_disk(&kept.places).await,
             old_data: kept.places.old_data().map(Path::to_owned),
         }),
     };
-    let planned = notes::read(folder, NoteFile::Planned).map(Ok);
-    let damaged =
-        || notes::path_of(folder, NoteFile::Planned).exists().then(|| Err("it is damaged".to_owned()));
-    let notes = xenon_node::Notes {
-        history: notes::read(folder, NoteFile::RunHistory),
-        logs: notes::read(folder, NoteFile::Logs),
-        duties: notes::read(folder, NoteFile::Duties),
-        throttle: notes::read(folder, NoteFile::Throttle),
+    let planned = notes::read(folder, StateFile::ScheduledSwitchover).map(Ok);
+    let damaged = || {
+        notes::path_of(folder, StateFile::ScheduledSwitchover)
+            .exists()
+            .then(|| Err("it is damaged".to_owned()))
+    };
+    let notes = xenon_node::SavedState {
+        history: notes::read(folder, StateFile::RunHistory),
+        logs: notes::read(folder, StateFile::Logs),
+        tasks: notes::read(folder, StateFile::PrimaryTasks),
+        throttle: notes::read(folder, StateFile::Throttle),
         planned: planned.or_else(damaged),
-        maintenance: notes::read(folder, NoteFile::Maintenance),
-        fencing: notes::read(folder, NoteFile::Fencing),
-        pause_end: notes::read(folder, NoteFile::PauseEnd),
+        maintenance: notes::read(folder, StateFile::Maintenance),
+        fencing: notes::read(folder, StateFile::Fencing),
+        pause_end: notes::read(folder, StateFile::PauseEnd),
         rewind: rewind.as_ref().map(|rewind| binlog::known(rewind, (0, 0))),
         rebuild: left,
         backup: backup::interrupted_backup(folder),

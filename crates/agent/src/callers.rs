@@ -46,7 +46,7 @@ impl Callers {
             tokio::select! {
                 biased;
                 Ok(answer) = answered => drop(reply.send(answer)),
-                () = reply.closed() => drop(inputs.send(xenon_node::Input::Left(caller).into()).await),
+                () = reply.closed() => drop(inputs.send(xenon_node::Input::Disconnected(caller).into()).await),
             }
         });
         self.calls.insert(caller, answer);

@@ -17,7 +17,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
 use xenon_api::{Call, EventKind, Reply, Request, Response};
-use xenon_node::{Action, Node, Outside};
+use xenon_node::{Action, AgentWarnings, Node};
 use xenon_plan::health::Probe;
 
 /// A slower save of the election record counts as failed.
@@ -41,7 +41,7 @@ pub(crate) struct Driver {
     pub(crate) http: Option<ApiHandle>,
     pub(crate) clients: Option<ClientPorts>,
     /// The reason why the agent's port is not listening, if it is not.
-    pub(crate) not_reached: watch::Receiver<Option<String>>,
+    pub(crate) peer_port_closed: watch::Receiver<Option<String>>,
     /// This node's endpoint in the record, if the configured one differs.
     pub(crate) former_endpoint: Option<xenon_election::NodeId>,
     pub(crate) inputs: mpsc::Sender<Input>,
@@ -85,9 +85,9 @@ impl Driver {
     async fn on_input(&mut self, input: Input) {
         use xenon_node::Input as NodeInput;
         match input {
-            Input::Node(NodeInput::Left(caller)) => {
+            Input::Node(NodeInput::Disconnected(caller)) => {
                 self.callers.on_left(caller);
-                self.step(NodeInput::Left(caller)).await;
+                self.step(NodeInput::Disconnected(caller)).await;
             }
             Input::Node(input) => self.step(input).await,
             Input::Call { call, reply } => {
@@ -153,11 +153,11 @@ impl Driver {
 
     /// Passes one input to the node, executes the resulting actions, and publishes the new state.
     async fn step(&mut self, input: xenon_node::Input) {
-        self.node.note_outside(Outside {
+        self.node.set_agent_warnings(AgentWarnings {
             state_not_saved: self.notes.warning(),
-            not_kept: self.events.event_store().not_kept(),
+            events_not_saved: self.events.event_store().not_kept(),
             http: self.http.as_ref().and_then(ApiHandle::warning),
-            not_reached: self.not_reached.borrow().clone(),
+            peer_port_closed: self.peer_port_closed.borrow().clone(),
             former_endpoint: self.former_endpoint.clone(),
         });
         // A call may start a rebuild, which a test may want to hold at its first phase.
@@ -193,7 +193,7 @@ impl Driver {
                     self.io.context.mysql_client.set_cluster(cluster);
                     self.node.handle(Instant::now(), unix_ms(), xenon_node::Input::Saved(saved));
                 }
-                Action::Note(note) => self.write_note(note).await,
+                Action::WriteState(note) => self.write_note(note).await,
                 Action::Answer { caller, reply } => self.callers.answer(caller, reply),
                 Action::Stream { caller, stream } => {
                     let answer = stream.map(|stream| self.io.serve(stream));
@@ -203,12 +203,12 @@ impl Driver {
                     self.events.log(kind, code, text, since_start_ms)
                 }
                 Action::Warn(text) => tracing::warn!("{text}"),
-                Action::TraceBegins { began_unix_ms } => self.events.trace_begins(began_unix_ms),
-                Action::KeepReport(report) => {
+                Action::BeginTrace { began_unix_ms } => self.events.trace_begins(began_unix_ms),
+                Action::StoreReport(report) => {
                     let report = self.events.keep_report(*report);
                     self.io.reporter.send(&self.io.context, report, self.node.core());
                 }
-                Action::Amend { node, follow_up, back } => {
+                Action::AmendReport { node, follow_up, back } => {
                     tokio::spawn(self.events.clone().amend(node, follow_up, back));
                 }
                 Action::AwaitDrain { caller, timeout } => {
@@ -220,7 +220,7 @@ impl Driver {
                 Action::ListPinned { caller } => {
                     tokio::spawn(drain::list_pinned(self.io.context.clone(), self.router(), caller));
                 }
-                Action::People { request, caller, snapshot } => {
+                Action::Admin { request, caller, snapshot } => {
                     self.admin.answer(self.io.context.clone(), request, caller, *snapshot);
                 }
                 action => self.io.carry_out(action),
@@ -228,7 +228,7 @@ impl Driver {
         }
     }
 
-    async fn write_note(&mut self, note: xenon_node::Note) {
+    async fn write_note(&mut self, note: xenon_node::StateWrite) {
         if note.answer.is_none() && !note.is_awaited {
             return self.notes.enqueue(note.file, note.text, None);
         }

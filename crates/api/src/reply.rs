@@ -17,7 +17,7 @@ use crate::status::NodeStatus;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use xenon_election::{NodeId, Refused};
-use xenon_plan::duties::Duties;
+use xenon_plan::primary_tasks::PrimaryTasks;
 
 /// The result of a request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -40,8 +40,8 @@ pub enum Response {
         /// The answering node.
         id: NodeId,
     },
-    /// To [`Request::Duties`].
-    Duties(Box<Duties>),
+    /// To [`Request::PrimaryTasks`].
+    Duties(Box<PrimaryTasks>),
     /// To every request that changes something.
     Done {
         /// A description of the change.

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 pub(crate) struct Candidate {
     pub(crate) stage: Stage,
     /// T1, T2, V7: another node requested this campaign.
-    pub(crate) told: bool,
+    pub(crate) nominated: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -93,7 +93,7 @@ impl Election {
         for other in &others {
             out.send(other, Message::PreVote { term, config });
         }
-        self.role = Role::Candidate(Candidate { stage: self.asking(), told: false });
+        self.role = Role::Candidate(Candidate { stage: self.asking(), nominated: false });
         out.arm(Timer::Election, Delay::Election { rank: self.rank });
     }
 
@@ -183,23 +183,23 @@ impl Election {
     }
 
     /// V2: saves the next term and this node's vote, stops the receiver, reads the position, then requests votes.
-    /// `told` means that a departing leader or a less recent candidate requested the campaign.
-    pub(crate) fn campaign(&mut self, why: String, told: bool, out: &mut Out) {
-        let unfit = if told { self.unfit_ignoring_priority() } else { self.unfit() };
+    /// `nominated` means that a departing leader or a less recent candidate requested the campaign.
+    pub(crate) fn campaign(&mut self, why: String, nominated: bool, out: &mut Out) {
+        let unfit = if nominated { self.unfit_ignoring_priority() } else { self.unfit() };
         if let Some(why) = unfit {
             return out.note(Note::MayNotCampaign { why });
         }
-        self.begin_campaign(why, told, out);
+        self.begin_campaign(why, nominated, out);
     }
 
     /// Starts the campaign of a node that is known to be eligible.
-    pub(crate) fn begin_campaign(&mut self, why: String, told: bool, out: &mut Out) {
+    pub(crate) fn begin_campaign(&mut self, why: String, nominated: bool, out: &mut Out) {
         let term = self.record.term + 1;
         self.adopt_term(term, &why, out);
         self.record.vote = Some(self.id.clone());
         out.note(Note::Standing { term, why });
         let ticket = self.ticket();
-        self.role = Role::Candidate(Candidate { stage: Stage::Freezing { ticket }, told });
+        self.role = Role::Candidate(Candidate { stage: Stage::Freezing { ticket }, nominated });
         if !self.rules.keep(Rule::FreezeBeforeCampaign) {
             return self.campaign_at(Ok(self.position_hint().unwrap_or_default()), None, out);
         }
@@ -235,20 +235,21 @@ impl Election {
         }
         let position = self.position_at(&set, &cluster);
         let stage = Stage::Freezing { ticket: Ticket::default() };
-        self.role = Role::Candidate(Candidate { stage, told: true });
+        self.role = Role::Candidate(Candidate { stage, nominated: true });
         out.arm(Timer::HandOver, Delay::Heartbeat);
         self.campaign_at(Ok(position), Some(OldPrimary { id: from, served }), out);
     }
 
     /// T1: falls back to an ordinary campaign when the old primary's vote does not arrive.
     pub(crate) fn fall_back_to_freeze(&mut self, out: &mut Out) {
-        let Role::Candidate(Candidate { stage: Stage::Voting { unfrozen: Some(_), .. }, told }) = &self.role
+        let Role::Candidate(Candidate { stage: Stage::Voting { unfrozen: Some(_), .. }, nominated }) =
+            &self.role
         else {
             return;
         };
-        let told = *told;
+        let nominated = *nominated;
         let ticket = self.ticket();
-        self.role = Role::Candidate(Candidate { stage: Stage::Freezing { ticket }, told });
+        self.role = Role::Candidate(Candidate { stage: Stage::Freezing { ticket }, nominated });
         out.0.push(Effect::Freeze { ticket, spare: None });
     }
 
@@ -286,10 +287,10 @@ impl Election {
             Some(old) => vec![old.id.clone()],
             None => self.other_voters(),
         };
-        let told = self.ask_votes(&voters, position.clone(), false, out);
+        let nominated = self.ask_votes(&voters, position.clone(), false, out);
         let rescue = Box::<Rescue>::default();
         let stage = Stage::Voting { position, granted, doubtful, unfrozen, rescue };
-        self.role = Role::Candidate(Candidate { stage, told });
+        self.role = Role::Candidate(Candidate { stage, nominated });
         self.count_votes(out);
     }
 
@@ -297,13 +298,13 @@ impl Election {
     fn ask_votes(&self, voters: &[NodeId], position: Position, only_freeze: bool, out: &mut Out) -> bool {
         let config = self.config().map(|config| config.id).unwrap_or_default();
         let term = self.record.term;
-        let told = matches!(&self.role, Role::Candidate(candidate) if candidate.told);
+        let nominated = matches!(&self.role, Role::Candidate(candidate) if candidate.nominated);
         let server_uuid = self.local.server.as_ref().map(|server| server.server_uuid);
         for other in voters {
             let position = position.clone();
-            out.send(other, Message::Vote { term, config, position, told, server_uuid, only_freeze });
+            out.send(other, Message::Vote { term, config, position, nominated, server_uuid, only_freeze });
         }
-        told
+        nominated
     }
 
     pub(crate) fn on_vote_reply(

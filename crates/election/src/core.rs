@@ -327,7 +327,7 @@ impl Election {
             },
             _ => {}
         }
-        if let Message::Vote { term, told: false, only_freeze, .. } = &message
+        if let Message::Vote { term, nominated: false, only_freeze, .. } = &message
             && *term > self.record.term
             && let Some(leader) = self.heard_leader().filter(|leader| **leader != from)
         {

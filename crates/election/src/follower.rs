@@ -121,7 +121,7 @@ impl Election {
                 ));
             }
             // Votes were asked for under the old config, and must not be counted under the new one (C1).
-            Role::Candidate(candidate) => Some(candidate.told),
+            Role::Candidate(candidate) => Some(candidate.nominated),
             Role::Follower => None,
         };
         if asked.is_some() {

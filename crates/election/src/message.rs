@@ -125,7 +125,8 @@ pub enum Message {
         position: Position,
         /// The campaign was requested (T1, T2, V7), so a live leader is no reason to refuse.
         #[serde(default)]
-        told: bool,
+        #[serde(rename = "told")]
+        nominated: bool,
         /// The sender's `server_uuid`: a receiver that replicates from it need not stop for the vote (V3).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         server_uuid: Option<Uuid>,

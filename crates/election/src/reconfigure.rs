@@ -262,7 +262,7 @@ impl Election {
             config.acknowledgements_before_demotion().is_some() && self.rules.keep(Rule::CarryOverFirst)
         });
         if leader.previous_acknowledgements.is_some() {
-            let strays = self.rules.keep(Rule::WaitForStrays) && self.non_voters_acknowledge(leader);
+            let strays = self.rules.keep(Rule::WaitForNonVoters) && self.non_voters_acknowledge(leader);
             let had = (votes_were_lost && !strays).then(|| self.collect_non_voter_acks(leader));
             if let Role::Leader(leader) = &mut self.role {
                 let before = leader.non_voter_acks.take().filter(|_| !strays);
@@ -465,19 +465,19 @@ impl Election {
 
     /// Returns a config with the names from the members' config files, if any has changed.
     fn renamed(&self, leader: &Leader, mut next: GroupConfig) -> Option<(GroupConfig, String, Vec<NodeId>)> {
-        let mut told = Vec::new();
+        let mut changes = Vec::new();
         for (id, member) in &mut next.members {
             if let Some(wish) = self.wish_of(leader, id)
                 && wish.name != member.name
             {
                 member.name.clone_from(&wish.name);
-                told.push(match &member.name {
+                changes.push(match &member.name {
                     Some(name) => format!("{id} is named {name}"),
                     None => format!("{id} no longer has a name"),
                 });
             }
         }
-        (!told.is_empty()).then(|| (next, told.join(", "), Vec::new()))
+        (!changes.is_empty()).then(|| (next, changes.join(", "), Vec::new()))
     }
 
     /// Returns whether a member reports being a witness. Without a report, the config decides.

@@ -80,7 +80,7 @@ impl Election {
         let Some(config) = self.record.config.as_ref() else { return };
         let Role::Candidate(Candidate {
             stage: Stage::Voting { position, granted, doubtful, rescue, unfrozen },
-            told,
+            nominated,
         }) = &mut self.role
         else {
             return;
@@ -119,11 +119,11 @@ impl Election {
                 data: position.data.union(&theirs.data),
                 ..position.clone()
             };
-            let told = *told;
+            let nominated = *nominated;
             self.adopt_term(self.record.term + 1, "mutant", out);
             self.record.vote = Some(self.id.clone());
             let ticket = self.ticket();
-            self.role = Role::Candidate(Candidate { stage: Stage::Freezing { ticket }, told });
+            self.role = Role::Candidate(Candidate { stage: Stage::Freezing { ticket }, nominated });
             return self.campaign_at(Ok(believed), None, out);
         }
         self.last_ticket += 1;
@@ -142,20 +142,20 @@ impl Election {
 
     /// Campaigns again or backs off. The next freeze reads the new position; it is never computed.
     pub(crate) fn on_rescued(&mut self, ticket: Ticket, result: Result<(), String>, out: &mut Out) {
-        let Role::Candidate(Candidate { stage: Stage::Voting { rescue, .. }, told }) = &self.role else {
+        let Role::Candidate(Candidate { stage: Stage::Voting { rescue, .. }, nominated }) = &self.role else {
             return self.on_fetched(ticket, result, out);
         };
         let Some(Donor { id: from, .. }) = rescue.donor.clone().filter(|_| rescue.ticket == Some(ticket))
         else {
             return;
         };
-        let told = *told;
+        let nominated = *nominated;
         self.role = Role::Follower;
         out.note(Note::Rescued { from: from.clone(), result: result.clone() });
         match result {
             Ok(()) => {
                 self.rescue_backoff = RescueBackoff::default();
-                self.campaign(format!("the transactions rescued from {from} are applied"), told, out);
+                self.campaign(format!("the transactions rescued from {from} are applied"), nominated, out);
             }
             Err(_) => {
                 let failed = self.rescue_backoff.failed.saturating_add(1);

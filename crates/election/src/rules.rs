@@ -31,7 +31,7 @@ pub enum Rule {
     /// L4: W is the larger of old and new while the config changes.
     LargerW,
     /// L4: W is not lowered until former voters have stopped acknowledging.
-    WaitForStrays,
+    WaitForNonVoters,
     /// L4: no more voters than the server's commits can wait for.
     VotersWithinWait,
     /// L4: only voters acknowledge.
@@ -79,7 +79,7 @@ pub enum Rule {
     /// W2: a rescued transaction counts when it is executed here.
     ApplyRescued,
     /// C5: before a third voter comes in, one of the others has all that was acknowledged to clients.
-    HardenBeforeThird,
+    StrictBeforeThirdVoter,
 }
 
 impl Rules {

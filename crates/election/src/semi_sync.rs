@@ -178,7 +178,7 @@ impl Election {
         let Some(config) = self.config() else { return false };
         if !config.needs_every_voter()
             || next.needs_every_voter()
-            || !self.rules.keep(Rule::HardenBeforeThird)
+            || !self.rules.keep(Rule::StrictBeforeThirdVoter)
         {
             return true;
         }

@@ -142,7 +142,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         undecided_xa: Default::default(),
         unchecked_xa: Default::default(),
         logs_statements: column(19) == "STATEMENT",
-        passes_over: passes_over(&column(17), &column(18)),
+        skipped_errors: skipped_errors(&column(17), &column(18)),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
         binlog_file,
         binlog_position,
@@ -265,7 +265,7 @@ pub(crate) fn leaves_out(value: impl Fn(&str) -> Option<String>, (only, not): &F
 }
 
 /// Describes the settings that make the applier skip errors, which loses rows while recording their GTIDs.
-pub(crate) fn passes_over(skip_errors: &str, exec_mode: &str) -> String {
+pub(crate) fn skipped_errors(skip_errors: &str, exec_mode: &str) -> String {
     let skips = !matches!(skip_errors.to_ascii_uppercase().as_str(), "" | "OFF" | "0");
     let skips = skips.then(|| format!("replica_skip_errors={skip_errors}"));
     let lenient =
@@ -378,13 +378,13 @@ mod tests {
 
     #[test]
     fn errors_that_are_passed_over() {
-        assert_eq!(passes_over("OFF", "STRICT"), "");
-        assert_eq!(passes_over("", ""), "");
+        assert_eq!(skipped_errors("OFF", "STRICT"), "");
+        assert_eq!(skipped_errors("", ""), "");
         assert_eq!(
-            passes_over("1062,1032", "IDEMPOTENT"),
+            skipped_errors("1062,1032", "IDEMPOTENT"),
             "replica_skip_errors=1062,1032, replica_exec_mode=IDEMPOTENT"
         );
-        assert_eq!(passes_over("ALL", "STRICT"), "replica_skip_errors=ALL");
+        assert_eq!(skipped_errors("ALL", "STRICT"), "replica_skip_errors=ALL");
     }
 
     #[test]

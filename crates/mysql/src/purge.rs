@@ -204,7 +204,7 @@ async fn search(
     while let Some(file) = search.wants().and_then(|number| files.get(number)) {
         let held = previous(link, file, until).await?.subtract(&before_all);
         let lacking = held.subtract(within);
-        search.tell(lacking.is_empty());
+        search.record(lacking.is_empty());
         if !lacking.is_empty() {
             blocked = Some(lacking);
         }

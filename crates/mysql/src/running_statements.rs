@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use mysql_async::Row;
 use xenon_dialect::Dialect;
-use xenon_plan::{SqlError, Work};
+use xenon_plan::{SessionActivity, SqlError};
 
 use crate::MysqlClient;
 use crate::link::text;
@@ -48,14 +48,15 @@ impl MysqlClient {
     ///
     /// # Errors
     /// A MySQL server has no performance_schema.
-    pub async fn work(&self, deadline: Duration) -> Result<Vec<Work>, SqlError> {
+    pub async fn work(&self, deadline: Duration) -> Result<Vec<SessionActivity>, SqlError> {
         let mut is_mariadb = false;
         let statement = |dialect: &Dialect| {
             is_mariadb = dialect.is_mariadb();
             if is_mariadb { ASK_MARIADB } else { ASK }.to_owned()
         };
         let sets = self.ask_in_dialect(WHAT, statement, deadline).await?;
-        let mut work: Vec<Work> = sets.iter().flatten().take(SESSIONS).filter_map(work_of).collect();
+        let mut work: Vec<SessionActivity> =
+            sets.iter().flatten().take(SESSIONS).filter_map(work_of).collect();
         if is_mariadb {
             work.iter_mut().for_each(|work| work.needs_soft_kill = true);
             for held in self.held_locks(deadline).await? {
@@ -68,12 +69,12 @@ impl MysqlClient {
     }
 }
 
-fn work_of(row: &Row) -> Option<Work> {
+fn work_of(row: &Row) -> Option<SessionActivity> {
     let number = |index: usize| text(row, index).and_then(|text| text.parse().ok()).unwrap_or(0);
     let lock = text(row, 4).unwrap_or_default();
     let state = text(row, 7).unwrap_or_default().to_ascii_lowercase();
     let waits_for_replica = state.starts_with("waiting for semi-sync ack");
-    Some(Work {
+    Some(SessionActivity {
         session: text(row, 0)?.parse().ok()?,
         user: text(row, 1).unwrap_or_default(),
         statement: text(row, 2).unwrap_or_default(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use mysql_async::Row;
 use xenon_dialect::Dialect;
 use xenon_plan::SqlError;
-use xenon_plan::duties::{Channel, EVENTS_MAX, EventState, ScheduledEvent, ServerActivity};
+use xenon_plan::primary_tasks::{Channel, EVENTS_MAX, EventState, ScheduledEvent, ServerActivity};
 use xenon_plan::readers::{LogSession, Reader};
 
 use crate::MysqlClient;

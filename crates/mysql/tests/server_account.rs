@@ -4,13 +4,13 @@
 use crate::support::*;
 use mysql_async::prelude::Queryable;
 use xenon_mysql::{Control, MysqlClient, MysqlClientOptions, Secret};
-use xenon_plan::Ensured;
+use xenon_plan::AccountCheck;
 use xenon_plan::account::{Privilege, Repair};
 
 /// Contains the characters that need quoting.
 const REPL: &str = r#"re'pl\"%;"#;
 
-async fn ensure(control: &mut Control, password: &str, members: &Members) -> Ensured {
+async fn ensure(control: &mut Control, password: &str, members: &Members) -> AccountCheck {
     control.ensure_replication_account("repl", &Secret::from(password), members, LONG).await.unwrap()
 }
 
@@ -46,7 +46,7 @@ async fn it_is_made_once_and_leaves_no_transaction() {
     let ensured = ensure(&mut control, REPL, &members).await;
     assert_eq!((ensured.repaired.len(), ensured.warnings), (5, Vec::<String>::new()));
     assert!(logs_in(&server, REPL).await);
-    assert_eq!(ensure(&mut control, REPL, &members).await, Ensured::default());
+    assert_eq!(ensure(&mut control, REPL, &members).await, AccountCheck::default());
     let now = server.mysql_client.observe(LONG).await.unwrap();
     assert!(now.super_read_only && now.read_only, "as it was");
     assert_eq!(now.executed, before.executed, "no transaction of its own");
@@ -91,7 +91,7 @@ async fn whatever_shuts_it_out_is_repaired() {
         for _ in 0..2 {
             assert!(logs_in(&server, REPL).await, "{harm}: {ensured:?}");
         }
-        assert_eq!(ensure(&mut control, REPL, &members).await, Ensured::default(), "{harm}");
+        assert_eq!(ensure(&mut control, REPL, &members).await, AccountCheck::default(), "{harm}");
     }
     // A lockout after failed logins appears in no table.
     by_hand(&server, "ALTER USER repl@'127.0.0.%' FAILED_LOGIN_ATTEMPTS 1 PASSWORD_LOCK_TIME 1").await;
@@ -100,11 +100,11 @@ async fn whatever_shuts_it_out_is_repaired() {
     assert!(logs_in(&server, REPL).await);
     // During a password rotation, both passwords are valid.
     by_hand(&server, "ALTER USER repl@'127.0.0.%' IDENTIFIED BY 'next' RETAIN CURRENT PASSWORD").await;
-    assert_eq!(ensure(&mut control, REPL, &members).await, Ensured::default());
+    assert_eq!(ensure(&mut control, REPL, &members).await, AccountCheck::default());
     assert!(logs_in(&server, REPL).await && logs_in(&server, "next").await);
     // An account for a host without members is left alone.
     by_hand(&server, "CREATE USER repl@'10.9.9.9' IDENTIFIED BY 'theirs' ACCOUNT LOCK").await;
-    assert_eq!(ensure(&mut control, REPL, &members).await, Ensured::default());
+    assert_eq!(ensure(&mut control, REPL, &members).await, AccountCheck::default());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -148,7 +148,7 @@ async fn an_administrator_who_may_not_grant_is_told_what_to_ask_for() {
     let mut control = mysql_client.control(LONG).await.unwrap();
     let ensured = ensure(&mut control, "simple", &members).await;
     // Its password is without an end, which needs no right to grant.
-    assert_eq!(ensured.repaired, [Repair::Keep { host: "%".to_owned() }]);
+    assert_eq!(ensured.repaired, [Repair::Unlock { host: "%".to_owned() }]);
     let [warning] = &ensured.warnings[..] else { panic!("{ensured:?}") };
     assert!(
         warning.contains("replicas follow, but")
@@ -160,7 +160,7 @@ async fn an_administrator_who_may_not_grant_is_told_what_to_ask_for() {
     // Run the suggested statements.
     let (_, statements) = warning.rsplit_once("GRANT OPTION: ").unwrap();
     by_hand(&server, statements).await;
-    assert_eq!(ensure(&mut control, "simple", &members).await, Ensured::default());
+    assert_eq!(ensure(&mut control, "simple", &members).await, AccountCheck::default());
     let mut client = server.client().await;
     let logged: Option<(u64,)> = client.query_first("SELECT @@global.super_read_only").await.unwrap();
     assert_eq!(logged, Some((1,)));

@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 use xenon_gtid::mariadb::{set_of, uuid_of};
 use xenon_mysql::{AccountError, AccountRights, GlobalTo, GlobalValue, PeerTls, rights_at, source_at};
 use xenon_plan::SqlError;
-use xenon_plan::duties::EventState;
+use xenon_plan::primary_tasks::EventState;
 
 /// Less than the agent gives a question.
 const SOON: Duration = Duration::from_secs(1);
@@ -203,7 +203,7 @@ async fn server_mariadb_answers_while_a_commit_waits() {
 }
 
 /// A server answers a statement first, and lists its session as idle a moment later.
-async fn once_idle(server: &Server, session: u32) -> xenon_plan::Work {
+async fn once_idle(server: &Server, session: u32) -> xenon_plan::SessionActivity {
     let asleep =
         format!("SELECT USER FROM information_schema.PROCESSLIST WHERE ID = {session} AND COMMAND = 'Sleep'");
     eventually("the session is idle", || async { !column(server, &asleep).await.is_empty() }).await;

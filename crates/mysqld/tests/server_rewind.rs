@@ -14,7 +14,7 @@ use xenon_mysqld::{
     binlog_tail_outside, keep_tail, kept_bytes, kind_in_words, quarantine_of,
 };
 use xenon_plan::LogPaths;
-use xenon_plan::rewind::{Decision, Facts, Named, RunHistory, Tail, decide};
+use xenon_plan::rewind::{Decision, Facts, RunHistory, Tail, TransactionLabel, decide};
 
 const LIMITS: DiskLimits = DiskLimits { bytes_max: 1 << 32, deadline: Duration::from_secs(20) };
 const MARKERS: Uuid = Uuid::from_bytes([9; 16]);
@@ -270,8 +270,10 @@ async fn tail_of(places: &LogPaths, set: &GtidSet) -> BinlogTail {
 }
 
 fn facts(places: &LogPaths, tail: &BinlogTail) -> Facts {
-    let named =
-        |first: &xenon_binlog::Transaction| Named { gtid: first.gtid, what: kind_in_words(first).to_owned() };
+    let named = |first: &xenon_binlog::Transaction| TransactionLabel {
+        gtid: first.gtid,
+        what: kind_in_words(first).to_owned(),
+    };
     Facts {
         tail: Ok(Tail {
             gtids: tail.gtids.clone(),

@@ -8,7 +8,7 @@ mod messages;
 mod node_report;
 
 use crate::rng::Rng;
-use crate::{Action, Caller, Context, CoreRequest, Entry, KnownCluster, Newcomers, Out, ReplyTo};
+use crate::{Action, Caller, Context, CoreRequest, JoinMode, KnownCluster, Newcomers, Out, ReplyTo};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::{NodeId, Request as Ask};
@@ -99,25 +99,25 @@ pub(crate) fn on_newcomers(
     out: &mut Out,
     rng: &mut Rng,
     newcomers: Newcomers,
-    entry: Entry,
+    entry: JoinMode,
 ) -> Option<CoreRequest> {
     let Newcomers { nodes, idle, reply, .. } = newcomers;
     let me = cx.core.id().clone();
     let others = nodes.iter().filter(|id| **id != me).cloned().collect();
     let (mut voters, mut joining, mut idle_nodes) = (Vec::new(), Vec::new(), Vec::new());
     let after = match &entry {
-        Entry::Join => {
+        JoinMode::Join => {
             let Some(refused) = cx.must_lead() else {
                 return Some((Ask::Add { nodes, idle }, ReplyTo::Caller(reply)));
             };
             out.answer(reply, refused);
             return None;
         }
-        Entry::Together => {
+        JoinMode::FormTogether => {
             if idle { &mut idle_nodes } else { &mut voters }.extend::<Vec<_>>(others);
             0
         }
-        Entry::Around { after, .. } => {
+        JoinMode::FormAlone { after, .. } => {
             if idle { &mut idle_nodes } else { &mut joining }.extend::<Vec<_>>(others);
             *after
         }
@@ -130,7 +130,7 @@ pub(crate) fn on_newcomers(
         joining.extend(voters.drain(SINGLE_ACK_VOTERS_MAX - 1..voters.len() - 1));
     }
     let form = Ask::Form { cluster: rng.uuid(), voters, joining, idle: idle_nodes, after };
-    let what = if let Entry::Around { what, .. } = entry { Some(what) } else { None };
+    let what = if let JoinMode::FormAlone { what, .. } = entry { Some(what) } else { None };
     Some((form, ReplyTo::Form { caller: reply, what }))
 }
 

@@ -10,7 +10,7 @@ use xenon_api::{DonorFacts, NodeStatus, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_plan::SqlError;
-use xenon_plan::rebuild::ToolSeen;
+use xenon_plan::rebuild::BackupToolInfo;
 
 /// Performs IO for a procedure, and decides nothing.
 pub trait Host: Sync {
@@ -41,7 +41,7 @@ pub trait Host: Sync {
     fn disk_space(&self) -> impl Future<Output = Result<DiskSpace, String>> + Send;
 
     /// Returns this host's backup tools, and the reason why its server cannot use CLONE.
-    fn copy_tools(&self) -> impl Future<Output = (Vec<ToolSeen>, Option<String>)> + Send;
+    fn copy_tools(&self) -> impl Future<Output = (Vec<BackupToolInfo>, Option<String>)> + Send;
 
     /// Logs in to the donor's server as the replication account, and returns `SHOW GRANTS`.
     fn grants_at(&self, donor: &DonorFacts) -> impl Future<Output = Result<Vec<String>, SqlError>> + Send;

@@ -6,7 +6,7 @@
 //! survive and the cluster can still elect a primary.
 
 use crate::out::done;
-use crate::{Action, Caller, Context, CoreRequest, Note, NoteFile, Out, ReplyTo};
+use crate::{Action, Caller, Context, CoreRequest, Out, ReplyTo, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -130,14 +130,14 @@ impl MaintenanceWatch {
         }
         let note = self.store(note);
         let if_not = "it will end if this agent restarts";
-        out.act(Action::Note(note.answering(caller, message, if_not)));
+        out.act(Action::WriteState(note.answering(caller, message, if_not)));
     }
 
     /// Stores the state and returns the file to write.
-    fn store(&mut self, note: SavedMaintenance) -> Note {
+    fn store(&mut self, note: SavedMaintenance) -> StateWrite {
         let text = serde_json::to_vec(&note).unwrap_or_default();
         self.note = Some(note);
-        Note::new(NoteFile::Maintenance, text)
+        StateWrite::new(StateFile::Maintenance, text)
     }
 
     /// Ends maintenance. Returns `None` if it was not active.
@@ -145,7 +145,7 @@ impl MaintenanceWatch {
     pub(crate) fn end(&mut self, cx: &Context, out: &mut Out, why: &str) -> Option<Change> {
         let note = self.note.take()?;
         out.set_in_maintenance(false);
-        out.act(Action::Note(Note::removed(NoteFile::Maintenance)));
+        out.act(Action::WriteState(StateWrite::removed(StateFile::Maintenance)));
         out.log(EventKind::Operator, format!("maintenance is over: {why}"));
         self.notify(cx, out, 0);
         self.next_handover = None;
@@ -164,7 +164,7 @@ impl MaintenanceWatch {
         let stays_down = is_left_down(cx);
         if note.stays_down != stays_down {
             let note = self.store(SavedMaintenance { stays_down, ..note.clone() });
-            out.act(Action::Note(note));
+            out.act(Action::WriteState(note));
         }
         if self.next_notification.is_none_or(|at| at <= cx.now) {
             self.notify(cx, out, note.until_unix_ms);
@@ -206,7 +206,7 @@ impl MaintenanceWatch {
         let members = cx.core.record().config.iter().flat_map(|config| config.members.keys());
         let others: Vec<NodeId> = members.filter(|id| *id != me).cloned().collect();
         for node in others {
-            out.act(Action::Tell { node, request: Request::InMaintenance(maintenance.clone()) });
+            out.act(Action::Notify { node, request: Request::InMaintenance(maintenance.clone()) });
         }
     }
 

@@ -115,7 +115,7 @@ impl Purge {
         };
         self.next = now + self.interval;
         self.running = true;
-        out.act(Action::AskForPurge(Box::new(config)));
+        out.act(Action::PollForPurge(Box::new(config)));
     }
 
     /// Decides what to purge from the members' answers. `own_hold` is this node's reason to keep all binlogs.
@@ -130,7 +130,7 @@ impl Purge {
             self.running = false;
             return;
         };
-        let standpoint = match (cx.core.state(), cx.core.leader()) {
+        let role = match (cx.core.state(), cx.core.leader()) {
             (State::Leader, _) if cx.core.is_open_leader() => PurgeRole::Leads,
             (State::Follower | State::Idle | State::Learner, Some(leader)) => {
                 PurgeRole::Follows(leader.to_string())
@@ -140,7 +140,7 @@ impl Purge {
         };
         let round = PurgeRound {
             now_ms: cx.now_ms(),
-            standpoint,
+            role,
             members: with_data(config, cx.core.id()).map(ToString::to_string).collect(),
             answers,
             own_hold,

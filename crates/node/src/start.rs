@@ -1,6 +1,6 @@
 //! The configuration and persisted state from which a node starts.
 
-use crate::rebuild::LeftRebuild;
+use crate::rebuild::SavedRebuild;
 use crate::{AddressFound, Mysqld, Rewind};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -37,38 +37,38 @@ pub struct Start {
     /// A mysqld executable is available.
     pub has_program: bool,
     /// The persisted state.
-    pub notes: Notes,
+    pub notes: SavedState,
     /// The initial state of the service address.
     pub address: AddressFound,
 }
 
 /// The state files from the agent's previous run.
 #[derive(Debug, Default)]
-pub struct Notes {
-    /// [`NoteFile::RunHistory`](crate::NoteFile::RunHistory).
+pub struct SavedState {
+    /// [`NoteFile::RunHistory`](crate::StateFile::RunHistory).
     pub history: Option<Vec<u8>>,
-    /// [`NoteFile::Logs`](crate::NoteFile::Logs).
+    /// [`NoteFile::Logs`](crate::StateFile::Logs).
     pub logs: Option<Vec<u8>>,
-    /// [`NoteFile::Duties`](crate::NoteFile::Duties).
-    pub duties: Option<Vec<u8>>,
-    /// [`NoteFile::Throttle`](crate::NoteFile::Throttle).
+    /// [`NoteFile::PrimaryTasks`](crate::StateFile::PrimaryTasks).
+    pub tasks: Option<Vec<u8>>,
+    /// [`NoteFile::Throttle`](crate::StateFile::Throttle).
     pub throttle: Option<Vec<u8>>,
-    /// [`NoteFile::Planned`](crate::NoteFile::Planned), or what is wrong with it.
+    /// [`NoteFile::ScheduledSwitchover`](crate::StateFile::ScheduledSwitchover), or what is wrong with it.
     pub planned: Option<Result<Vec<u8>, String>>,
-    /// [`NoteFile::Maintenance`](crate::NoteFile::Maintenance).
+    /// [`NoteFile::Maintenance`](crate::StateFile::Maintenance).
     pub maintenance: Option<Vec<u8>>,
-    /// [`NoteFile::PauseEnd`](crate::NoteFile::PauseEnd).
+    /// [`NoteFile::PauseEnd`](crate::StateFile::PauseEnd).
     pub pause_end: Option<Vec<u8>>,
-    /// [`NoteFile::Fencing`](crate::NoteFile::Fencing).
+    /// [`NoteFile::Fencing`](crate::StateFile::Fencing).
     pub fencing: Option<Vec<u8>>,
     /// A rewind that is under way.
     pub rewind: Option<Rewind>,
     /// The last rebuild.
-    pub rebuild: Option<LeftRebuild>,
+    pub rebuild: Option<SavedRebuild>,
     /// Where a backup was being made.
     pub backup: Option<PathBuf>,
     /// The last promotion here.
     pub last_promotion: Option<TimingStatus>,
     /// Messages to log as events at startup.
-    pub told: Vec<String>,
+    pub warnings: Vec<String>,
 }

@@ -34,7 +34,7 @@ impl Privilege {
     ];
 
     /// The name of the privilege and its scope, as GRANT has them.
-    pub fn words(self) -> (&'static str, &'static str) {
+    pub fn name_and_scope(self) -> (&'static str, &'static str) {
         match self {
             Privilege::ReplicationSlave => ("REPLICATION SLAVE", "*.*"),
             Privilege::ReplicationClient => ("REPLICATION CLIENT", "*.*"),
@@ -50,9 +50,9 @@ pub struct Account {
     /// The host part: the clients that the account is for.
     pub host: String,
     /// The account has the configured password; also `true` where that cannot be checked.
-    pub knows_password: bool,
+    pub password_matches: bool,
     /// The account is unlocked, its password never expires, and its logins are not limited.
-    pub lasts: bool,
+    pub is_unrestricted: bool,
     /// Privileges that the account lacks.
     pub lacks: Vec<Privilege>,
 }
@@ -75,7 +75,7 @@ pub enum Repair {
         host: String,
     },
     /// Unlock the account and remove its expiry and login limits, keeping the password.
-    Keep {
+    Unlock {
         /// The host part of the account.
         host: String,
     },
@@ -93,8 +93,10 @@ impl fmt::Display for Repair {
         match self {
             Repair::Create => write!(f, "created for {ANY_HOST}"),
             Repair::SetPassword { host } => write!(f, "password set for {host}"),
-            Repair::Keep { host } => write!(f, "unlocked, and its password kept from expiring, for {host}"),
-            Repair::Grant { host, privilege } => write!(f, "{} granted for {host}", privilege.words().0),
+            Repair::Unlock { host } => write!(f, "unlocked, and its password kept from expiring, for {host}"),
+            Repair::Grant { host, privilege } => {
+                write!(f, "{} granted for {host}", privilege.name_and_scope().0)
+            }
         }
     }
 }
@@ -104,7 +106,7 @@ impl Repair {
     pub fn host(&self) -> &str {
         match self {
             Repair::Create => ANY_HOST,
-            Repair::SetPassword { host } | Repair::Keep { host } | Repair::Grant { host, .. } => host,
+            Repair::SetPassword { host } | Repair::Unlock { host } | Repair::Grant { host, .. } => host,
         }
     }
 }
@@ -133,10 +135,10 @@ pub fn repairs(accounts: &[Account], members: &Members) -> Vec<Repair> {
     }
     for account in accounts.iter().filter(|account| account.is_for_any_of(members)) {
         let host = account.host.clone();
-        if !account.knows_password {
+        if !account.password_matches {
             repairs.push(Repair::SetPassword { host: host.clone() });
-        } else if !account.lasts || members.refused {
-            repairs.push(Repair::Keep { host: host.clone() });
+        } else if !account.is_unrestricted || members.refused {
+            repairs.push(Repair::Unlock { host: host.clone() });
         }
         let grant = |privilege: &Privilege| Repair::Grant { host: host.clone(), privilege: *privilege };
         repairs.extend(account.lacks.iter().map(grant));
@@ -311,7 +313,7 @@ fn account_warnings(account: &str, refused: &[&Refused]) -> Vec<String> {
     };
     let mut scopes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (privilege, _) in &lacks {
-        let (name, scope) = privilege.words();
+        let (name, scope) = privilege.name_and_scope();
         scopes.entry(scope).or_default().push(name);
     }
     let grants: Vec<String> = scopes
@@ -331,7 +333,7 @@ mod tests {
     use super::*;
 
     fn good(host: &str) -> Account {
-        Account { host: host.to_owned(), knows_password: true, lasts: true, lacks: Vec::new() }
+        Account { host: host.to_owned(), password_matches: true, is_unrestricted: true, lacks: Vec::new() }
     }
 
     fn members(refused: bool) -> Members {
@@ -369,8 +371,9 @@ mod tests {
 
     #[test]
     fn repairs_only_accounts_that_members_match() {
-        let closer = Account { knows_password: false, lacks: vec![Privilege::BackupAdmin], ..good("10.0.%") };
-        let elsewhere = Account { knows_password: false, ..good("192.168.1.1") };
+        let closer =
+            Account { password_matches: false, lacks: vec![Privilege::BackupAdmin], ..good("10.0.%") };
+        let elsewhere = Account { password_matches: false, ..good("192.168.1.1") };
         let host = "10.0.%".to_owned();
         assert_eq!(
             repairs(&[good("%"), closer, elsewhere], &members(false)),
@@ -383,8 +386,8 @@ mod tests {
 
     #[test]
     fn unlocks_account_that_refuses_members() {
-        let keep = [Repair::Keep { host: "%".to_owned() }];
-        assert_eq!(repairs(&[Account { lasts: false, ..good("%") }], &members(false)), keep);
+        let keep = [Repair::Unlock { host: "%".to_owned() }];
+        assert_eq!(repairs(&[Account { is_unrestricted: false, ..good("%") }], &members(false)), keep);
         assert_eq!(repairs(&[good("%")], &members(false)), []);
         // No table shows a lock caused by failed logins.
         assert_eq!(repairs(&[good("%")], &members(true)), keep);
@@ -423,21 +426,22 @@ mod tests {
     fn reports_rejected_repairs_once_with_remedy() {
         let refused = |repair: Repair, code: u16| Refused { repair, code, answer: format!("error {code}") };
         let grant = |privilege: Privilege| Repair::Grant { host: "%".to_owned(), privilege };
-        let told =
+        let messages =
             warnings("repl", &[refused(Repair::Create, 1819), refused(grant(Privilege::BackupAdmin), 1410)]);
-        assert_eq!(told.len(), 1);
+        assert_eq!(messages.len(), 1);
         assert!(
-            told[0].contains("cannot be created") && told[0].contains("error 1819; give replication.passwd"),
-            "{told:?}"
+            messages[0].contains("cannot be created")
+                && messages[0].contains("error 1819; give replication.passwd"),
+            "{messages:?}"
         );
-        let told = warnings("repl", &Privilege::ALL.map(|privilege| refused(grant(privilege), 1045)));
-        assert!(told[0].contains("replicas cannot follow"), "{told:?}");
+        let messages = warnings("repl", &Privilege::ALL.map(|privilege| refused(grant(privilege), 1045)));
+        assert!(messages[0].contains("replicas cannot follow"), "{messages:?}");
         assert!(
-            told[0].ends_with(
+            messages[0].ends_with(
                 "GRANT REPLICATION SLAVE, REPLICATION CLIENT, BACKUP_ADMIN ON *.* TO 'repl'@'%'; \
                  GRANT SELECT ON performance_schema.* TO 'repl'@'%'"
             ),
-            "{told:?}"
+            "{messages:?}"
         );
     }
 }

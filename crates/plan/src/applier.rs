@@ -30,7 +30,7 @@ const RELAY_LOG_ERRORS: [&str; 9] = [
 
 /// Returns whether the applier stopped on a damaged relay log, in which case a retry cannot help.
 pub fn relay_log_is_torn(applier_error: &str) -> bool {
-    RELAY_LOG_ERRORS.iter().any(|words| applier_error.contains(words))
+    RELAY_LOG_ERRORS.iter().any(|text| applier_error.contains(text))
 }
 
 /// An applier error that a forced repair resolves (C6).

@@ -14,7 +14,7 @@ const LISTED_MAX: usize = 5;
 
 /// The activity of a client session.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Work {
+pub struct SessionActivity {
     /// The session ID.
     pub session: u64,
     /// The account of the session.
@@ -51,7 +51,7 @@ pub struct Blocker {
 }
 
 /// All blockers of closing writes now, the worst first.
-pub fn blockers(work: &[Work]) -> Vec<Blocker> {
+pub fn blockers(work: &[SessionActivity]) -> Vec<Blocker> {
     let waits = waiting_commits(work);
     let others = work.iter().filter(|work| waits.is_none() || !work.commits);
     let mut found: Vec<Blocker> = others.filter_map(blocker).collect();
@@ -68,7 +68,7 @@ pub fn blockers(work: &[Work]) -> Vec<Blocker> {
 }
 
 /// Reports waiting commits as one blocker: they queue behind each other, and KILL ends none of them (D2).
-fn waiting_commits(work: &[Work]) -> Option<Blocker> {
+fn waiting_commits(work: &[SessionActivity]) -> Option<Blocker> {
     let longest = work.iter().filter(|work| work.waits_for_replica).map(|work| work.seconds).max()?;
     (longest >= LONG_RUNNING_S).then(|| Blocker {
         what: format!(
@@ -82,8 +82,8 @@ fn waiting_commits(work: &[Work]) -> Option<Blocker> {
     })
 }
 
-fn blocker(work: &Work) -> Option<Blocker> {
-    let Work { session, user, seconds, .. } = work;
+fn blocker(work: &SessionActivity) -> Option<Blocker> {
+    let SessionActivity { session, user, seconds, .. } = work;
     let whose = format!("session {session} of {user}");
     let soft = if work.needs_soft_kill { "SOFT " } else { "" };
     let kill = format!("or end it on the primary: KILL {soft}{session}");
@@ -166,10 +166,14 @@ mod tests {
         for read in
             ["WITH x AS (SELECT 1) SELECT * FROM x", "(SELECT 1) UNION (SELECT 2)", "/* report */ SELECT 1"]
         {
-            let work = Work { statement: read.to_owned(), seconds: 600, ..Work::default() };
+            let work =
+                SessionActivity { statement: read.to_owned(), seconds: 600, ..SessionActivity::default() };
             assert!(blockers(&[work]).is_empty(), "{read}");
         }
-        let work = Work { statement: "/* app */ ALTER TABLE t ADD c INT".to_owned(), ..Work::default() };
+        let work = SessionActivity {
+            statement: "/* app */ ALTER TABLE t ADD c INT".to_owned(),
+            ..SessionActivity::default()
+        };
         assert_eq!(blockers(&[work]).len(), 1);
     }
 }

@@ -61,7 +61,7 @@ pub(crate) fn released_warning(count: u64) -> Warning {
 }
 
 /// Takes the primary offline while its commits are stranded. Returns whether it must stay offline.
-pub(crate) fn keep_clients_away(server: &ServerState, seen: &Seen, plan: &mut Plan) -> bool {
+pub(crate) fn go_offline_if_stranded(server: &ServerState, seen: &Seen, plan: &mut Plan) -> bool {
     if !has_no_replica(server) || !seen.faults.commits_stranded {
         return false;
     }

@@ -12,9 +12,9 @@ pub const ACK_LOST_AFTER_MS: u64 = 3_000;
 /// If such commits still wait after this long, the server no longer receives acknowledgements.
 pub const NO_ACKS_TIMEOUT_MS: u64 = 15_000;
 /// The server counts as stuck if no pending commit finishes for this long on a responsive disk.
-pub const WEDGED_MS: u64 = 8_000;
+pub const STUCK_MS: u64 = 8_000;
 /// The same limit if the disk may be slow, where a huge transaction legitimately takes long.
-pub const WEDGED_UNSURE_MS: u64 = 30_000;
+pub const STUCK_ON_SLOW_DISK_MS: u64 = 30_000;
 /// Commits that wait this long for connected replicas are reported.
 const UNRECEIVED_MS: u64 = 5_000;
 /// Observations without progress before the sessions are read, and how often after that.
@@ -35,7 +35,7 @@ pub struct Commits {
     unreceived: Option<Stopwatch>,
     /// Sessions that were committing in every sample since the stall began.
     stuck: BTreeSet<u64>,
-    wedged: Stopwatch,
+    stuck_for: Stopwatch,
     binlog_bytes: Option<u64>,
 }
 
@@ -77,7 +77,7 @@ impl Commits {
         if waiting {
             // Commits that wait for replicas, or queue behind such commits, do not mean that the server is stuck.
             self.stuck.clear();
-            self.wedged.reset();
+            self.stuck_for.reset();
         }
     }
 
@@ -91,7 +91,7 @@ impl Commits {
         let same: BTreeSet<u64> = self.stuck.intersection(committing).copied().collect();
         if same.is_empty() {
             self.stuck.clone_from(committing);
-            self.wedged.reset();
+            self.stuck_for.reset();
         } else {
             self.stuck = same;
         }
@@ -100,7 +100,7 @@ impl Commits {
     /// Records the size of the current binlog. Growth counts as progress, because a huge transaction takes long.
     pub fn on_binlog(&mut self, bytes: u64) {
         if self.binlog_bytes.is_some_and(|before| before != bytes) {
-            self.wedged.reset();
+            self.stuck_for.reset();
         }
         self.binlog_bytes = Some(bytes);
     }
@@ -114,7 +114,7 @@ impl Commits {
             self.lost.tick(now_ms);
         }
         if !self.stuck.is_empty() {
-            self.wedged.tick(now_ms);
+            self.stuck_for.tick(now_ms);
         }
     }
 
@@ -136,13 +136,13 @@ impl Commits {
     }
 
     /// Returns the kind of stall, once it has exceeded its limit.
-    pub fn stand_still(&self, disk: &Disk) -> Option<Standstill> {
+    pub fn stall(&self, disk: &Disk) -> Option<CommitStall> {
         if self.lost.waited_ms() >= NO_ACKS_TIMEOUT_MS {
-            return Some(Standstill::Deaf { waited_ms: self.lost.waited_ms() });
+            return Some(CommitStall::NoAcknowledgements { waited_ms: self.lost.waited_ms() });
         }
-        let bound_ms = if disk.is_quick() { WEDGED_MS } else { WEDGED_UNSURE_MS };
-        let waited_ms = self.wedged.waited_ms();
-        (waited_ms >= bound_ms).then_some(Standstill::Wedged { sessions: self.stuck.len(), waited_ms })
+        let bound_ms = if disk.is_responsive() { STUCK_MS } else { STUCK_ON_SLOW_DISK_MS };
+        let waited_ms = self.stuck_for.waited_ms();
+        (waited_ms >= bound_ms).then_some(CommitStall::Stuck { sessions: self.stuck.len(), waited_ms })
     }
 }
 
@@ -154,14 +154,14 @@ fn last_own(server: &ServerState) -> Option<Gtid> {
 
 /// A commit stall that is not expected to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standstill {
+pub enum CommitStall {
     /// Enough voters have the waiting commits, but the server receives no acknowledgements.
-    Deaf {
+    NoAcknowledgements {
         /// How long they have waited, milliseconds.
         waited_ms: u64,
     },
     /// The server accepts statements but finishes no commit, and the disk is not the cause.
-    Wedged {
+    Stuck {
         /// How many sessions are stuck.
         sessions: usize,
         /// How long they have been stuck, milliseconds.

@@ -30,7 +30,7 @@ pub struct Connections {
 
 /// The agent's temporary adjustment of `max_connections`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Room {
+pub struct ConnectionLimit {
     /// The operator's value, which is restored later.
     pub usual: u32,
     /// The value to set now.
@@ -40,29 +40,34 @@ pub struct Room {
     pub was: u32,
 }
 
-impl Room {
-    /// Computes the next adjustment from the previous one. Of the `others` that replicate from this server, `kept_out`
+impl ConnectionLimit {
+    /// Computes the next adjustment from the previous one. Of the `others` that replicate from this server, `refused`
     /// find no free connection.
     ///
     /// Clients may take the added connections, so the increase doubles, up to a limit. Once a replica connects, commits
     /// finish and free their connections.
-    pub fn of(before: Option<Room>, now: Connections, kept_out: usize, others: usize) -> Room {
+    pub fn of(
+        before: Option<ConnectionLimit>,
+        now: Connections,
+        refused: usize,
+        others: usize,
+    ) -> ConnectionLimit {
         // A value that the agent did not set becomes the new usual limit.
-        let is_ours = |before: &Room| [before.limit, before.was].contains(&now.limit);
+        let is_ours = |before: &ConnectionLimit| [before.limit, before.was].contains(&now.limit);
         let usual = before.filter(is_ours).map_or(now.limit, |before| before.usual);
         let count = |members: usize| u32::try_from(members).unwrap_or(LIMIT_MAX);
         let needed = count(others).saturating_mul(EXTRA_PER_MEMBER);
-        let is_full = now.used.saturating_add(count(kept_out)) > now.limit;
-        let limit = if kept_out > 0 && is_full {
+        let is_full = now.used.saturating_add(count(refused)) > now.limit;
+        let limit = if refused > 0 && is_full {
             let more = now.limit.saturating_sub(usual).saturating_mul(2).max(needed);
             let bound = usual.saturating_mul(2).saturating_add(HEADROOM).min(LIMIT_MAX);
             usual.saturating_add(more).min(bound).max(now.limit)
-        } else if kept_out == 0 && now.used.saturating_add(needed) <= usual {
+        } else if refused == 0 && now.used.saturating_add(needed) <= usual {
             usual
         } else {
             now.limit
         };
-        Room { usual, limit, was: now.limit }
+        ConnectionLimit { usual, limit, was: now.limit }
     }
 
     /// Returns whether the usual limit is restored and no increase is needed.
@@ -76,7 +81,7 @@ impl Room {
 
     /// The warning for an operator while `max_connections` is raised.
     pub fn warning(&self) -> Option<String> {
-        let Room { usual, limit, .. } = self;
+        let ConnectionLimit { usual, limit, .. } = self;
         self.is_raised().then(|| {
             format!(
                 "clients held all {usual} connections, so replicas, for which commits wait, could not connect: \
@@ -97,49 +102,56 @@ mod tests {
 
     #[test]
     fn doubles_increase_while_replicas_are_refused() {
-        let mut room = Room::of(None, seen(20, 20), 2, 2);
-        assert_eq!(room, Room { usual: 20, limit: 24, was: 20 });
+        let mut adjusted = ConnectionLimit::of(None, seen(20, 20), 2, 2);
+        assert_eq!(adjusted, ConnectionLimit { usual: 20, limit: 24, was: 20 });
         for limit in [28, 36, 52, 84, 140, 140] {
-            room = Room::of(Some(room), seen(room.limit, room.limit), 2, 2);
-            assert_eq!((room.usual, room.limit), (20, limit));
+            adjusted = ConnectionLimit::of(Some(adjusted), seen(adjusted.limit, adjusted.limit), 2, 2);
+            assert_eq!((adjusted.usual, adjusted.limit), (20, limit));
         }
-        assert!(room.warning().is_some_and(|told| told.contains("all 20") && told.contains("is 140")));
+        assert!(
+            adjusted
+                .warning()
+                .is_some_and(|warning| warning.contains("all 20") && warning.contains("is 140"))
+        );
     }
 
     #[test]
     fn a_change_that_did_not_reach_the_server_is_made_again() {
-        let raised = Room::of(None, seen(40, 40), 2, 2);
-        let not_raised_again = Room::of(Some(raised), seen(44, 44), 2, 2);
-        assert_eq!(Room::of(Some(not_raised_again), seen(44, 44), 2, 2), not_raised_again);
-        let not_put_back = Room::of(Some(not_raised_again), seen(44, 5), 0, 2);
+        let raised = ConnectionLimit::of(None, seen(40, 40), 2, 2);
+        let not_raised_again = ConnectionLimit::of(Some(raised), seen(44, 44), 2, 2);
+        assert_eq!(ConnectionLimit::of(Some(not_raised_again), seen(44, 44), 2, 2), not_raised_again);
+        let not_put_back = ConnectionLimit::of(Some(not_raised_again), seen(44, 5), 0, 2);
         assert_eq!((not_put_back.limit, not_put_back.is_over()), (40, false));
-        assert_eq!(Room::of(Some(not_put_back), seen(44, 5), 0, 2), not_put_back);
-        assert!(Room::of(Some(not_put_back), seen(40, 5), 0, 2).is_over());
+        assert_eq!(ConnectionLimit::of(Some(not_put_back), seen(44, 5), 0, 2), not_put_back);
+        assert!(ConnectionLimit::of(Some(not_put_back), seen(40, 5), 0, 2).is_over());
     }
 
     #[test]
     fn restores_limit_when_connections_are_free() {
-        let raised = Some(Room { usual: 20, limit: 28, was: 28 });
-        let as_it_is = Room { usual: 20, limit: 28, was: 28 };
-        assert_eq!(Room::of(raised, seen(28, 10), 1, 2), as_it_is, "one is yet to connect");
-        assert_eq!(Room::of(raised, seen(28, 17), 0, 2), as_it_is, "they would be kept out again");
-        let back = Room::of(raised, seen(28, 16), 0, 2);
-        assert_eq!((back, back.warning()), (Room { usual: 20, limit: 20, was: 28 }, None));
+        let raised = Some(ConnectionLimit { usual: 20, limit: 28, was: 28 });
+        let as_it_is = ConnectionLimit { usual: 20, limit: 28, was: 28 };
+        assert_eq!(ConnectionLimit::of(raised, seen(28, 10), 1, 2), as_it_is, "one is yet to connect");
+        assert_eq!(ConnectionLimit::of(raised, seen(28, 17), 0, 2), as_it_is, "they would be kept out again");
+        let back = ConnectionLimit::of(raised, seen(28, 16), 0, 2);
+        assert_eq!((back, back.warning()), (ConnectionLimit { usual: 20, limit: 20, was: 28 }, None));
     }
 
     #[test]
     fn keeps_limit_set_by_operator() {
-        let raised = Some(Room { usual: 20, limit: 28, was: 28 });
-        assert_eq!(Room::of(raised, seen(500, 16), 0, 2), Room { usual: 500, limit: 500, was: 500 });
+        let raised = Some(ConnectionLimit { usual: 20, limit: 28, was: 28 });
         assert_eq!(
-            Room::of(None, seen(151, 151), 0, 2),
-            Room { usual: 151, limit: 151, was: 151 },
+            ConnectionLimit::of(raised, seen(500, 16), 0, 2),
+            ConnectionLimit { usual: 500, limit: 500, was: 500 }
+        );
+        assert_eq!(
+            ConnectionLimit::of(None, seen(151, 151), 0, 2),
+            ConnectionLimit { usual: 151, limit: 151, was: 151 },
             "nobody is kept out"
         );
         // Raised already to what the server can take, or beyond the bound by hand.
         assert_eq!(
-            Room::of(None, seen(LIMIT_MAX, LIMIT_MAX), 2, 2),
-            Room { usual: LIMIT_MAX, limit: LIMIT_MAX, was: LIMIT_MAX }
+            ConnectionLimit::of(None, seen(LIMIT_MAX, LIMIT_MAX), 2, 2),
+            ConnectionLimit { usual: LIMIT_MAX, limit: LIMIT_MAX, was: LIMIT_MAX }
         );
     }
 }

@@ -48,7 +48,7 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     if let Some(why) = lockout_reason(seen)
         && may_be_open(seen)
     {
-        if seen.term_stands {
+        if seen.may_be_primary {
             // A restarted agent that cannot observe its server does not know whether it leads. Until another node
             // campaigns, this may be the legitimate and only primary.
             plan.warnings.push(Code::NotFenced.warning(format!(
@@ -66,14 +66,14 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
         return None;
     }
     let server = server?;
-    let sent_away = close(reason, server, plan);
+    let went_offline = close(reason, server, plan);
     // A server that was always a replica keeps its read-only sessions.
     let may_wait = seen.sessions == OldSessions::InGracePeriod && server.super_read_only;
     if !may_wait && (seen.sessions != OldSessions::Gone || !server.super_read_only) {
         plan.push(Step::KillSessions, format!("clients must look for the new primary: {reason}"));
     }
     // T1: a server that a handover took offline stays so until clients can find the new primary.
-    if server.offline_mode && seen.offline_is_ours && !may_wait || sent_away {
+    if server.offline_mode && seen.offline_is_ours && !may_wait || went_offline {
         plan.push(Step::GoOnline, "the server is read-only, so clients may connect again");
     }
     Some(server)
@@ -147,12 +147,12 @@ pub(crate) fn plan_suspended(reason: &str, seen: &Seen, plan: &mut Plan) {
 /// Returns why the agent cannot run statements on the server.
 fn lockout_reason(seen: &Seen) -> Option<&'static str> {
     match &seen.faults.locked_out {
-        Some(LockedOut::Full) => Some("its clients have taken every connection"),
+        Some(LockedOut::NoConnections) => Some("its clients have taken every connection"),
         // With an observation at hand, closing is still tried, because an existing session may work.
         Some(LockedOut::Refused(_) | LockedOut::Unsupported(_)) if seen.server.is_none() => {
             Some("it denies this agent access")
         }
-        Some(LockedOut::NoWay(_)) if seen.server.is_none() => Some("this agent cannot connect to it"),
+        Some(LockedOut::Unreachable(_)) if seen.server.is_none() => Some("this agent cannot connect to it"),
         _ => None,
     }
 }

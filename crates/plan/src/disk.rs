@@ -24,7 +24,7 @@ pub const BUSY_STALLED_MS: u64 = 30_000;
 
 /// The result of a disk probe, which writes and syncs a small file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Written {
+pub enum WriteResult {
     /// The write is on the disk.
     Done,
     /// ENOSPC or EDQUOT.
@@ -41,7 +41,7 @@ pub enum Written {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskReport {
     /// How the attempt ended.
-    pub written: Written,
+    pub written: WriteResult,
     /// Bytes that mysqld may still use; `None` when the system does not say.
     pub free_bytes: Option<u64>,
     /// Size of the file system, bytes.
@@ -64,7 +64,7 @@ pub enum Disk {
     #[default]
     Unknown,
     /// The disk takes writes.
-    Well,
+    Healthy,
     /// The disk takes writes, and little is free.
     Low {
         /// Bytes that are free.
@@ -92,7 +92,7 @@ impl Disk {
     /// Returns why a server cannot serve from this disk, or `None` if it can.
     pub fn cannot_serve(&self) -> Option<String> {
         match self {
-            Disk::Unknown | Disk::Well | Disk::Low { .. } | Disk::Slow { .. } => None,
+            Disk::Unknown | Disk::Healthy | Disk::Low { .. } | Disk::Slow { .. } => None,
             Disk::Full => Some("is full".to_owned()),
             Disk::ReadOnly => Some("is read-only".to_owned()),
             Disk::Failing(error) => Some(format!("fails: {error}")),
@@ -105,7 +105,7 @@ impl Disk {
     /// Returns advice for the operator, or an empty string.
     pub fn hint(&self) -> &'static str {
         match self {
-            Disk::Unknown | Disk::Well | Disk::Slow { .. } => "",
+            Disk::Unknown | Disk::Healthy | Disk::Slow { .. } => "",
             Disk::Low { .. } | Disk::Full => {
                 "free disk space: delete files that do not belong to the server, or enlarge the disk. The agent \
                  purges binary logs that no member needs, unless purging is disabled"
@@ -118,14 +118,14 @@ impl Disk {
     }
 
     /// Returns whether the disk is responsive, and so not the cause of any wait.
-    pub fn is_quick(&self) -> bool {
-        matches!(self, Disk::Well | Disk::Low { .. })
+    pub fn is_responsive(&self) -> bool {
+        matches!(self, Disk::Healthy | Disk::Low { .. })
     }
 
     fn severity(&self) -> u8 {
         match self {
             Disk::Unknown => 0,
-            Disk::Well => 1,
+            Disk::Healthy => 1,
             Disk::Low { .. } => 2,
             Disk::Slow { .. } => 3,
             Disk::Full => 4,
@@ -230,16 +230,16 @@ fn has_free_space(report: &DiskReport) -> bool {
 
 fn classify(report: &DiskReport) -> Disk {
     match &report.written {
-        Written::NoSpace => return Disk::Full,
-        Written::ReadOnly => return Disk::ReadOnly,
-        Written::Failed(error) => return Disk::Failing(error.clone()),
-        Written::NotAllowed if report.read_only => return Disk::ReadOnly,
-        Written::Done | Written::NotAllowed => {}
+        WriteResult::NoSpace => return Disk::Full,
+        WriteResult::ReadOnly => return Disk::ReadOnly,
+        WriteResult::Failed(error) => return Disk::Failing(error.clone()),
+        WriteResult::NotAllowed if report.read_only => return Disk::ReadOnly,
+        WriteResult::Done | WriteResult::NotAllowed => {}
     }
-    let Some(free_bytes) = report.free_bytes else { return Disk::Well };
+    let Some(free_bytes) = report.free_bytes else { return Disk::Healthy };
     if free_bytes < FULL_BELOW_BYTES {
         return Disk::Full;
     }
     let little = free_bytes < LOW_SPACE_BYTES && free_bytes / LOW_SPACE_PERCENT < report.total_bytes / 100;
-    if little { Disk::Low { free_bytes } } else { Disk::Well }
+    if little { Disk::Low { free_bytes } } else { Disk::Healthy }
 }

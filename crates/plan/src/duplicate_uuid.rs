@@ -37,14 +37,14 @@ mod tests {
     #[test]
     fn duplicate_uuid_is_remembered_without_leader() {
         let uuid = |last: u8| format!("3e11fa47-71ca-11e1-9e33-c80aa942956{last}").parse().expect("a uuid");
-        let mut twin = DuplicateUuid::default();
-        twin.note(uuid(1), Some(("db1:8801", uuid(2))));
-        assert_eq!(twin.unfit(), None);
-        twin.note(uuid(1), Some(("db1:8801", uuid(1))));
-        twin.note(uuid(1), None);
-        twin.note(uuid(1), Some(("db2:8801", uuid(2))));
-        assert!(twin.unfit().is_some_and(|why| why.contains("db1:8801")));
-        twin.note(uuid(3), None);
-        assert_eq!(twin.unfit(), None);
+        let mut duplicate = DuplicateUuid::default();
+        duplicate.note(uuid(1), Some(("db1:8801", uuid(2))));
+        assert_eq!(duplicate.unfit(), None);
+        duplicate.note(uuid(1), Some(("db1:8801", uuid(1))));
+        duplicate.note(uuid(1), None);
+        duplicate.note(uuid(1), Some(("db2:8801", uuid(2))));
+        assert!(duplicate.unfit().is_some_and(|why| why.contains("db1:8801")));
+        duplicate.note(uuid(3), None);
+        assert_eq!(duplicate.unfit(), None);
     }
 }

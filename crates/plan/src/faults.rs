@@ -1,7 +1,7 @@
 //! L6: faults that health probes miss, such as a lost data directory, a bad disk or stalled commits.
 
 use crate::commit_groups::released_warning;
-use crate::commits::Standstill;
+use crate::commits::CommitStall;
 use crate::disk::Disk;
 use crate::step::brief;
 use crate::warning::{Code, Warning};
@@ -14,7 +14,7 @@ pub enum Folder {
     #[default]
     Unknown,
     /// The directory is in place.
-    Right,
+    InPlace,
     /// The directory was moved to this path while the server ran.
     Moved(String),
     /// The directory was deleted while the server ran.
@@ -34,11 +34,11 @@ impl Folder {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockedOut {
     /// The server has no connection left.
-    Full,
+    NoConnections,
     /// The server refuses the agent's account, with this error.
     Refused(String),
     /// The server has answered an agent before, and listens at no address that this agent knows.
-    NoWay(String),
+    Unreachable(String),
     /// The agent does not support this server, for this reason.
     Unsupported(String),
 }
@@ -55,7 +55,7 @@ pub struct Faults {
     /// The state of that disk.
     pub disk: Disk,
     /// Commits that do not end.
-    pub standstill: Option<Standstill>,
+    pub commit_stall: Option<CommitStall>,
     /// Transactions whose commits wait although enough voters have them.
     pub unreleased: Option<GtidSet>,
     /// See [`crate::Commits::wait_for_receivers`].
@@ -88,17 +88,17 @@ impl Faults {
                     self.data_folder
                 ));
             }
-            Folder::Unknown | Folder::Right => {}
+            Folder::Unknown | Folder::InPlace => {}
         }
         if let Some(why) = self.disk.cannot_serve() {
             return Some(format!("the disk of {} {why}", self.disk_folder));
         }
-        match self.standstill {
-            Some(Standstill::Deaf { waited_ms }) => Some(format!(
+        match self.commit_stall {
+            Some(CommitStall::NoAcknowledgements { waited_ms }) => Some(format!(
                 "its commits have waited for {} s for acknowledgements, though the voters have them",
                 waited_ms / 1000
             )),
-            Some(Standstill::Wedged { sessions, waited_ms }) => Some(format!(
+            Some(CommitStall::Stuck { sessions, waited_ms }) => Some(format!(
                 "mysqld answers, but no commit has ended for {} s, {sessions} of them under way",
                 waited_ms / 1000
             )),
@@ -125,7 +125,7 @@ impl Faults {
                  disk is not mounted. Bring it back, or rebuild this node",
                 self.data_folder
             ))),
-            Folder::Unknown | Folder::Right => {}
+            Folder::Unknown | Folder::InPlace => {}
         }
         if self.disk.cannot_serve().is_some() || matches!(self.disk, Disk::Low { .. } | Disk::Slow { .. }) {
             let code =
@@ -137,7 +137,7 @@ impl Faults {
                     .about(&self.disk_folder),
             );
         }
-        if let Some(Standstill::Wedged { .. }) = self.standstill
+        if let Some(CommitStall::Stuck { .. }) = self.commit_stall
             && let Some(why) = self.cannot_serve()
         {
             warnings.push(
@@ -159,7 +159,7 @@ impl Faults {
             )));
         }
         match &self.locked_out {
-            Some(LockedOut::Full) => warnings.push(Code::AgentLockedOut.warning("mysqld has no free connection, not even for this agent: raise max_connections, give it an \
+            Some(LockedOut::NoConnections) => warnings.push(Code::AgentLockedOut.warning("mysqld has no free connection, not even for this agent: raise max_connections, give it an \
                  admin_address, or revoke SUPER and CONNECTION_ADMIN from the clients' accounts").about("connections")),
             Some(LockedOut::Refused(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
                 "mysqld does not let this agent in, so the agent cannot monitor or manage it: {why}. Reset the \
@@ -169,7 +169,7 @@ impl Faults {
             Some(LockedOut::Unsupported(why)) => warnings.push(
                 Code::AgentLockedOut.warning(format!("this agent cannot manage mysqld: {why}")).about("version"),
             ),
-            Some(LockedOut::NoWay(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
+            Some(LockedOut::Unreachable(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
                 "mysqld runs, but this agent cannot connect to it to monitor or manage it: {why}. If its socket \
                  file was removed, restart mysqld; otherwise set mysql.socket, or mysql.host and mysql.port, to \
                  where it listens"

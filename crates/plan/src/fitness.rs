@@ -16,7 +16,7 @@ pub fn unfit(seen: &Seen) -> Option<String> {
         }
         return Some("its mysqld does not run".to_owned());
     }
-    if let Some(LockedOut::NoWay(_)) = &seen.faults.locked_out {
+    if let Some(LockedOut::Unreachable(_)) = &seen.faults.locked_out {
         return Some("its agent cannot connect to its mysqld".to_owned());
     }
     match seen.health {
@@ -89,7 +89,7 @@ pub fn never_follows(server: &ServerState) -> Option<String> {
 
 /// A setting that can lose acknowledged rows, and that only an operator can correct.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Danger {
+pub struct UnsafeSetting {
     /// Its name among the checks of `doctor`.
     pub check: &'static str,
     /// The problem.
@@ -98,21 +98,21 @@ pub struct Danger {
     pub hint: &'static str,
 }
 
-impl std::fmt::Display for Danger {
+impl std::fmt::Display for UnsafeSetting {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}: {}", self.what, self.hint)
     }
 }
 
 /// The settings of a server that would cost rows if it were the primary.
-pub fn dangers(server: &ServerState) -> impl Iterator<Item = Danger> {
+pub fn dangers(server: &ServerState) -> impl Iterator<Item = UnsafeSetting> {
     writes_unlogged(server).into_iter().chain(lacks_rows(server))
 }
 
 /// Detects binlog filters, which would hide a primary's writes from replicas. A current leader stays, because its
 /// clients would lose the unreplicated rows in a handover.
-fn writes_unlogged(server: &ServerState) -> Option<Danger> {
-    (!server.unlogged.is_empty()).then(|| Danger {
+fn writes_unlogged(server: &ServerState) -> Option<UnsafeSetting> {
+    (!server.unlogged.is_empty()).then(|| UnsafeSetting {
         check: "binlog-filters",
         what: format!("its binary log leaves out databases ({}), which no replica would get", server.unlogged),
         hint: "remove binlog-do-db and binlog-ignore-db from its option file, and restart mysqld (xenoncli mysql \
@@ -122,11 +122,11 @@ fn writes_unlogged(server: &ServerState) -> Option<Danger> {
 }
 
 /// Detects replication filters and skipped errors. GTIDs do not show the missing rows, so the node could be elected.
-pub fn lacks_rows(server: &ServerState) -> Option<Danger> {
+pub fn lacks_rows(server: &ServerState) -> Option<UnsafeSetting> {
     let filters =
         server.replication.as_ref().map(|replication| replication.left_out.as_str()).unwrap_or_default();
     if !filters.is_empty() {
-        return Some(Danger {
+        return Some(UnsafeSetting {
             check: "replication-filters",
             what: format!("its replication filters skip data ({filters})"),
             hint: match server.takes_in_order {
@@ -137,17 +137,17 @@ pub fn lacks_rows(server: &ServerState) -> Option<Danger> {
             },
         });
     }
-    (!server.passes_over.is_empty()).then(|| Danger {
+    (!server.skipped_errors.is_empty()).then(|| UnsafeSetting {
         check: "skipped-errors",
-        what: format!("its applier skips errors ({}), so it may lack rows", server.passes_over),
+        what: format!("its applier skips errors ({}), so it may lack rows", server.skipped_errors),
         hint: "remove that from its option file and restart mysqld; it needs a rebuild then",
     })
 }
 
 /// Returns the danger of statement-based logging. It keeps a server out of a cluster, but not from leading: members
 /// usually share the setting, and none could be elected.
-pub fn logs_statements(server: &ServerState) -> Option<Danger> {
-    server.logs_statements.then(|| Danger {
+pub fn logs_statements(server: &ServerState) -> Option<UnsafeSetting> {
+    server.logs_statements.then(|| UnsafeSetting {
         check: "binlog-format",
         what: "binlog_format is STATEMENT, so functions such as UUID() write different rows on each node"
             .to_owned(),

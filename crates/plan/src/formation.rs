@@ -36,7 +36,7 @@ pub struct Server {
 
 /// The procedure by which a cluster is formed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Beginning {
+pub enum FormationPlan {
     /// All nodes vote from the start, and elect one that has all transactions.
     Together {
         /// The endpoint of such a node.
@@ -57,7 +57,7 @@ pub enum Beginning {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Undecided {
     /// These nodes have data, and their histories have diverged.
-    Parted(Vec<String>),
+    Diverged(Vec<String>),
     /// The named node is unknown or idle.
     CannotBeKept(String),
 }
@@ -65,7 +65,7 @@ pub enum Undecided {
 impl fmt::Display for Undecided {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Undecided::Parted(nodes) => write!(
+            Undecided::Diverged(nodes) => write!(
                 f,
                 "{} hold databases, and each has transactions that another lacks: one of them must be chosen",
                 nodes.join(" and ")
@@ -81,11 +81,11 @@ impl fmt::Display for Undecided {
 ///
 /// # Errors
 /// An operator must choose a node, or has chosen an unsuitable one.
-pub fn begin(servers: &[Server], keep: Option<&str>) -> Result<Beginning, Undecided> {
+pub fn begin(servers: &[Server], keep: Option<&str>) -> Result<FormationPlan, Undecided> {
     if let Some((primary, accepted)) =
         existing_topology(servers).filter(|(primary, _)| keep.is_none_or(|keep| keep == primary.id))
     {
-        return Ok(Beginning::Around { keep: primary.id.clone(), accepted, rebuilt: Vec::new() });
+        return Ok(FormationPlan::Around { keep: primary.id.clone(), accepted, rebuilt: Vec::new() });
     }
     if let Some(named) = keep {
         let kept = servers.iter().find(|server| server.id == named && server.may_lead);
@@ -108,7 +108,7 @@ pub fn begin(servers: &[Server], keep: Option<&str>) -> Result<Beginning, Undeci
         return Ok(if begins_alone {
             around(best, servers)
         } else {
-            Beginning::Together { best: best.id.clone() }
+            FormationPlan::Together { best: best.id.clone() }
         });
     }
     // The histories have diverged. A server without databases loses only accounts and similar setup.
@@ -119,7 +119,7 @@ pub fn begin(servers: &[Server], keep: Option<&str>) -> Result<Beginning, Undeci
         None => {
             let mut nodes: Vec<String> = holders.iter().map(|server| server.id.clone()).collect();
             nodes.sort();
-            Err(Undecided::Parted(nodes))
+            Err(Undecided::Diverged(nodes))
         }
     }
 }
@@ -154,9 +154,9 @@ fn existing_topology(servers: &[Server]) -> Option<(&Server, GtidSet)> {
     (own.count() <= ACCEPTED_MAX).then_some((primary, own))
 }
 
-fn around(kept: &Server, servers: &[Server]) -> Beginning {
+fn around(kept: &Server, servers: &[Server]) -> FormationPlan {
     let has_diverged = |server: &&Server| !kept.lacks(server).is_empty();
-    Beginning::Around {
+    FormationPlan::Around {
         keep: kept.id.clone(),
         accepted: GtidSet::new(),
         rebuilt: servers.iter().filter(has_diverged).map(|server| server.id.clone()).collect(),

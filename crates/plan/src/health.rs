@@ -28,7 +28,7 @@ pub enum Probe {
     /// The server (or the kernel) refused the connection, or said that it shuts down.
     Refused,
     /// The server is alive, but has no free connection or refuses the login.
-    TurnedAway,
+    Rejected,
 }
 
 /// Derives a verdict from the probes of the current process.
@@ -85,7 +85,7 @@ impl Health {
         self.verdict = match (probe, self.verdict) {
             // Ignore late results for a process that has exited.
             (_, Verdict::Dead) => Verdict::Dead,
-            (Probe::Answered | Probe::TurnedAway, _) => Verdict::Serving,
+            (Probe::Answered | Probe::Rejected, _) => Verdict::Serving,
             (_, Verdict::Starting) if self.silences_to_hang.is_some_and(|bound| self.silences >= bound) => {
                 Verdict::Hung
             }

@@ -14,7 +14,6 @@ mod crash_loss;
 mod depose;
 pub mod disk;
 mod duplicate_uuid;
-pub mod duties;
 mod faults;
 mod fitness;
 pub mod flow;
@@ -26,6 +25,7 @@ mod locks;
 mod logins;
 mod non_members;
 pub mod observation;
+pub mod primary_tasks;
 mod promote;
 pub mod purge;
 mod query_results;
@@ -45,25 +45,29 @@ mod warning;
 pub mod xa;
 
 pub use applier::{ApplierWatch, Conflict, HistoryWatch, relay_log_is_torn};
-pub use blockers::{Blocker, Work, blockers};
+pub use blockers::{Blocker, SessionActivity, blockers};
 pub use commit_groups::CommitGroupWatch;
-pub use commits::{ACK_LOST_AFTER_MS, Commits, NO_ACKS_TIMEOUT_MS, Standstill, WEDGED_MS, WEDGED_UNSURE_MS};
-pub use connections::{Connections, Room, is_too_many_connections};
+pub use commits::{
+    ACK_LOST_AFTER_MS, CommitStall, Commits, NO_ACKS_TIMEOUT_MS, STUCK_MS, STUCK_ON_SLOW_DISK_MS,
+};
+pub use connections::{ConnectionLimit, Connections, is_too_many_connections};
 pub use crash_loss::{lost_rows, may_reuse_gtids, reused_gtids_reason};
 pub use depose::looks_like_primary;
 pub use duplicate_uuid::DuplicateUuid;
 pub use faults::{Faults, Folder, LockedOut};
-pub use fitness::{Danger, cannot_apply, dangers, lacks_rows, logs_statements, never_follows, unfit};
+pub use fitness::{UnsafeSetting, cannot_apply, dangers, lacks_rows, logs_statements, never_follows, unfit};
 pub use follow::{is_ahead_of_source, lacks_purged, relay_logs_block_following};
 pub use freeze::freezable;
-pub use locks::{BlockerWatch, BlockingSession, LockWait, holds_all_writes};
+pub use locks::{BlockerWatch, BlockingSession, LockWait, global_lock_warning};
 pub use logins::Logins;
 pub use non_members::{
     Acknowledgers, AcknowledgingList, AcknowledgingReplica, NON_MEMBER_TIMEOUT_MS, NonMembers,
 };
 pub use promote::{NO_TIMEOUT_MS, is_promoted};
-pub use query_results::{BinlogPosition, Committing, Ensured, Judged, LogPaths, Purged, Search, ServerPaths};
-pub use read_only_watch::ClosedWatch;
+pub use query_results::{
+    AccountCheck, BinlogPosition, Classification, Committing, LogPaths, Purged, Search, ServerPaths,
+};
+pub use read_only_watch::ReadOnlyWatch;
 pub use restart::{RestartDecision, RestartPolicy};
 pub use role::{
     Address, BinlogReset, DesiredRole, OldSessions, Opening, OtherLeader, Process, ReplicationTls, Seen,

@@ -89,14 +89,14 @@ pub struct BlockingSession {
     /// The session ID.
     pub session: u64,
     /// The sentence for the log; empty when it was reported before.
-    pub told: String,
+    pub notice: String,
 }
 
 /// Tracks the sessions that block one promotion.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct BlockerWatch {
     last: BTreeSet<u64>,
-    told: BTreeSet<u64>,
+    reported: BTreeSet<u64>,
 }
 
 impl BlockerWatch {
@@ -108,22 +108,22 @@ impl BlockerWatch {
         self.last = now;
         let blocker = |session: u64| {
             let wait =
-                found.iter().find(|wait| wait.session == session).filter(|_| self.told.insert(session));
-            let told = wait.map(|wait| {
+                found.iter().find(|wait| wait.session == session).filter(|_| self.reported.insert(session));
+            let notice = wait.map(|wait| {
                 format!(
                     "session {session} of {} holds {}, which the new primary's promotion waits for: session killed",
                     wait.client,
                     wait.what()
                 )
             });
-            BlockingSession { session, told: told.unwrap_or_default() }
+            BlockingSession { session, notice: notice.unwrap_or_default() }
         };
         stay.into_iter().map(blocker).collect()
     }
 }
 
 /// Returns a warning that names the session which blocks all writes on an open primary.
-pub fn holds_all_writes(waits: &[LockWait]) -> Option<Warning> {
+pub fn global_lock_warning(waits: &[LockWait]) -> Option<Warning> {
     let wait = waits.iter().find(|wait| wait.is_global() && wait.is_blocking())?;
     let LockWait { session, client, .. } = wait;
     let message = format!(
@@ -153,21 +153,21 @@ mod tests {
 
     #[test]
     fn kills_blocker_at_second_observation_and_logs_once() {
-        let mut held_up = BlockerWatch::default();
+        let mut blocked = BlockerWatch::default();
         let lock = wait("GLOBAL", "INTENTION_EXCLUSIVE", "SHARED");
-        assert_eq!(held_up.on_observation(std::slice::from_ref(&lock)), []);
+        assert_eq!(blocked.on_observation(std::slice::from_ref(&lock)), []);
         let other = LockWait { session: 8, ..lock.clone() };
-        let ended = held_up.on_observation(&[lock.clone(), other]);
+        let ended = blocked.on_observation(&[lock.clone(), other]);
         assert_eq!(ended.len(), 1, "{ended:?}");
         assert!(
-            ended[0].session == 7 && ended[0].told.contains("session 7 of backup@db1 holds FLUSH TABLES")
+            ended[0].session == 7 && ended[0].notice.contains("session 7 of backup@db1 holds FLUSH TABLES")
         );
-        let again = held_up.on_observation(std::slice::from_ref(&lock));
-        assert_eq!(again, [BlockingSession { session: 7, told: String::new() }], "KILL takes a moment");
+        let again = blocked.on_observation(std::slice::from_ref(&lock));
+        assert_eq!(again, [BlockingSession { session: 7, notice: String::new() }], "KILL takes a moment");
         // A wait between two clients does not affect the promotion.
         let theirs = LockWait { ours: false, ..lock };
         assert_eq!(
-            (held_up.on_observation(std::slice::from_ref(&theirs)), held_up.on_observation(&[theirs])),
+            (blocked.on_observation(std::slice::from_ref(&theirs)), blocked.on_observation(&[theirs])),
             (vec![], vec![])
         );
     }
@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn a_read_lock_on_the_primary_is_named() {
         let backup = LockWait { ours: false, ..wait("GLOBAL", "INTENTION_EXCLUSIVE", "SHARED") };
-        assert!(holds_all_writes(&[backup]).is_some_and(|told| told.message.contains("KILL 7")));
-        assert_eq!(holds_all_writes(&[wait("TABLE", "SHARED_WRITE", "SHARED_READ_ONLY")]), None);
+        assert!(global_lock_warning(&[backup]).is_some_and(|notice| notice.message.contains("KILL 7")));
+        assert_eq!(global_lock_warning(&[wait("TABLE", "SHARED_WRITE", "SHARED_READ_ONLY")]), None);
     }
 }

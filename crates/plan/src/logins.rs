@@ -19,7 +19,7 @@ impl Logins {
     }
 
     /// Returns the warning about slow logins.
-    pub fn told(&self, waited_ms: u64) -> String {
+    pub fn warning(&self, waited_ms: u64) -> String {
         let seconds = waited_ms / 1000;
         let what = format!(
             "replicas have been logging in to this server for {seconds} s, and it opens for writes once they are \
@@ -53,7 +53,7 @@ mod tests {
         assert!(from(&["10.0.0.9", "10.0.0.2"]).include_members(&members));
         assert!(!from(&["10.0.0.9"]).include_members(&members));
         assert!(!from(&[]).include_members(&members));
-        assert!(from(&[]).told(3_000).contains("skip_name_resolve"));
-        assert!(!Logins::default().told(3_000).contains("skip_name_resolve"));
+        assert!(from(&[]).warning(3_000).contains("skip_name_resolve"));
+        assert!(!Logins::default().warning(3_000).contains("skip_name_resolve"));
     }
 }

@@ -64,7 +64,7 @@ pub struct NonMembers {
     clients: u32,
     listed_ms: Option<u64>,
     /// The start of the delay, and the commits that have waited since although the voters have them.
-    held_up: Option<(u64, GtidSet)>,
+    blocked: Option<(u64, GtidSet)>,
 }
 
 impl NonMembers {
@@ -109,16 +109,16 @@ impl NonMembers {
             self.extra = count;
         }
         if count == 0 || list.under_way.is_empty() || !voters_have_all {
-            self.held_up = None;
+            self.blocked = None;
             return Vec::new();
         }
         // A busy server always has pending commits, so only those that stay pending count.
-        let before = self.held_up.take().map(|(since, waited)| (since, waited.intersect(&list.under_way)));
+        let before = self.blocked.take().map(|(since, waited)| (since, waited.intersect(&list.under_way)));
         let (since, waiting) = before
             .filter(|(_, waiting)| !waiting.is_empty())
             .unwrap_or_else(|| (list.now_ms, list.under_way.clone()));
         if list.now_ms.saturating_sub(since) < NON_MEMBER_TIMEOUT_MS {
-            self.held_up = Some((since, waiting));
+            self.blocked = Some((since, waiting));
             return Vec::new();
         }
         self.found.iter().map(|replica| replica.session).collect()
@@ -144,9 +144,9 @@ impl NonMembers {
     }
 
     /// Returns the warning for MariaDB, where any one acknowledgement releases a commit.
-    pub fn single_ack_danger(&self) -> Option<crate::Danger> {
+    pub fn single_ack_danger(&self) -> Option<crate::UnsafeSetting> {
         let found = self.named()?;
-        Some(crate::Danger {
+        Some(crate::UnsafeSetting {
             check: "outside-replicas",
             what: format!(
                 "{found} acknowledges commits and is not a voter of this cluster, so a failover loses a row that \

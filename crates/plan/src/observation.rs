@@ -6,15 +6,13 @@ use xenon_gtid::mariadb::applicable;
 use xenon_gtid::{GtidSet, Uuid};
 
 /// One observation of a responsive server.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerState {
     /// `@@server_uuid`.
     pub server_uuid: Uuid,
     /// MariaDB: the ID that the agent keeps in the data directory, which `server_uuid` does not identify.
-    #[serde(default)]
     pub folder: Option<Uuid>,
     /// `@@gtid_domain_id` (MariaDB).
-    #[serde(default)]
     pub gtid_domain: u32,
     /// `@@version`, as printed (`9.7.4-1`).
     pub version: String,
@@ -47,21 +45,16 @@ pub struct ServerState {
     /// `@@offline_mode`: the server refuses unprivileged clients.
     pub offline_mode: bool,
     /// MariaDB: relay logs are deleted when the source changes, or replication starts with both threads stopped.
-    #[serde(default)]
     pub relay_logs_end_with_source: bool,
     /// MariaDB: the binary log requires increasing sequence numbers, so a local write blocks replication.
-    #[serde(default)]
     pub takes_in_order: bool,
     /// Its commits wait for one acknowledgement, and cannot wait for more (MariaDB).
-    #[serde(default)]
     pub waits_for_one: bool,
     /// MariaDB: the number of commits that ended without an acknowledgement (`Rpl_semi_sync_master_no_tx`).
-    #[serde(default)]
     pub unacknowledged_commits: u64,
     /// MariaDB: no semi-sync replica is connected, and one cannot reconnect because its old dump thread never exits.
     pub dump_thread_stuck: bool,
     /// The term of a written marker that is not known to be acknowledged. MariaDB already shows it as executed.
-    #[serde(default)]
     pub unacknowledged_marker: Option<u64>,
     /// S3: the last start discarded unapplied relay logs, because of `@@relay_log_recovery` or, on MariaDB, because
     /// they were unreadable.
@@ -74,17 +67,14 @@ pub struct ServerState {
     /// The binlog filters from `SHOW BINARY LOG STATUS`; empty if they exclude no application database.
     pub unlogged: String,
     /// The settings that make the applier skip errors, as `name=value`; empty if none.
-    pub passes_over: String,
+    pub skipped_errors: String,
     /// `@@binlog_format` is STATEMENT.
-    #[serde(default)]
     pub logs_statements: bool,
     /// MariaDB: prepared XA branches that may or may not be logged one-phase commits, as SQL literals.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub undecided_xa: BTreeSet<String>,
     /// MariaDB: prepared branches that could not be compared with the binary log after the last start.
     pub unchecked_xa: BTreeSet<String>,
     /// `Threads_connected`, including the agent's sessions, if known.
-    #[serde(default)]
     pub connections: Option<u32>,
     /// The current binlog file, for the status tables.
     pub binlog_file: String,
@@ -98,7 +88,7 @@ const OUT_OF_ORDER: &str = "out-of-order sequence number";
 impl ServerState {
     /// MariaDB: removes permanently rejected transactions from the retrieved set. Clears the applier's error if nothing
     /// else is left to apply.
-    pub fn leave_out_refused(&mut self) {
+    pub fn drop_rejected_transactions(&mut self) {
         let Some(replication) = &mut self.replication else { return };
         replication.retrieved = applicable(&replication.retrieved, &self.executed);
         let refused = replication.applier_error.contains(OUT_OF_ORDER);
@@ -117,7 +107,7 @@ impl ServerState {
 
     /// Returns whether `replica_exec_mode` is `IDEMPOTENT`.
     pub fn is_idempotent(&self) -> bool {
-        self.passes_over.ends_with("IDEMPOTENT")
+        self.skipped_errors.ends_with("IDEMPOTENT")
     }
 
     /// Returns the received transactions that are not applied yet.
@@ -156,7 +146,7 @@ pub enum RedoSync {
 }
 
 /// Where a replica gets its transactions from.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct SourceAddress {
     /// Host name or address of the source's mysqld.
     pub host: String,
@@ -182,7 +172,7 @@ impl std::fmt::Display for SourceAddress {
 }
 
 /// `SHOW REPLICA STATUS` of the default channel.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Replication {
     /// The source it is configured for.
     pub source: SourceAddress,
@@ -193,7 +183,6 @@ pub struct Replication {
     /// TLS to the source is on.
     pub ssl: bool,
     /// The CA file against which the receiver verifies its source, if it does.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verified_ca: Option<String>,
     /// `SOURCE_CONNECT_RETRY`, seconds.
     pub connect_retry_s: u64,
@@ -208,7 +197,6 @@ pub struct Replication {
     /// `Last_IO_Error`, empty when none.
     pub receiver_error: String,
     /// `Last_IO_Errno`, 0 when none.
-    #[serde(default)]
     pub receiver_errno: u32,
     /// `Last_SQL_Error`, empty when none.
     pub applier_error: String,
@@ -230,7 +218,7 @@ pub struct Replication {
 }
 
 /// State of a receiver thread.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum ReceiverState {
     /// `Replica_IO_Running: Yes`.
     Running,
@@ -242,7 +230,7 @@ pub enum ReceiverState {
 }
 
 /// The source side of semi-synchronous replication.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SemiSyncSource {
     /// `rpl_semi_sync_source_enabled`.
     pub enabled: bool,
@@ -263,7 +251,7 @@ pub struct SemiSyncSource {
 }
 
 /// The replica side of semi-synchronous replication.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SemiSyncReplica {
     /// Semi-sync is enabled. The setting takes effect when the receiver starts.
     pub enabled: bool,

@@ -1,7 +1,7 @@
 //! L2: the order in which a server becomes the primary.
 
 use crate::Opening;
-use crate::commit_groups::keep_clients_away;
+use crate::commit_groups::go_offline_if_stranded;
 use crate::health::Verdict;
 use crate::observation::{ReceiverState, SemiSyncSource, ServerState};
 use crate::role::{Address, BinlogReset, Process, Seen, Variables};
@@ -110,7 +110,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         plan.push(Step::AllowOwnWrites, "the marker must be written before clients write");
     }
     // offline_mode also locks out replicas, and the marker waits for them.
-    if !keep_clients_away(server, seen, plan) && server.offline_mode {
+    if !go_offline_if_stranded(server, seen, plan) && server.offline_mode {
         let why = match seen.offline_is_ours {
             true => "this node is still the leader, and clients may come back",
             false => "offline_mode was set manually, and locks clients and replicas out of the primary",

@@ -45,7 +45,7 @@ pub struct PurgeRound {
     /// A monotonic clock, milliseconds.
     pub now_ms: u64,
     /// Whether this node leads or follows.
-    pub standpoint: PurgeRole,
+    pub role: PurgeRole,
     /// The other members that have data.
     pub members: BTreeSet<String>,
     /// The reports of the members that answered.
@@ -95,7 +95,7 @@ pub enum PurgeStage {
     /// Half the limit has passed.
     Warned,
     /// All of the limit has passed.
-    LetGo,
+    Expired,
     /// The member is back, and lacks what was purged.
     Lost,
 }
@@ -156,7 +156,7 @@ impl MemberProgress {
             self.disagrees_ms.filter(|ms| *ms > limit_ms / 2 && self.silent_ms == 0 && self.hold.is_none())
         {
             let (stage, so) = match ms > limit_ms {
-                true => (PurgeStage::LetGo, "binlogs are purged regardless".to_owned()),
+                true => (PurgeStage::Expired, "binlogs are purged regardless".to_owned()),
                 false => (
                     PurgeStage::Warned,
                     format!("no binlogs are purged for {} more", duration(limit_ms - ms)),
@@ -185,7 +185,7 @@ impl MemberProgress {
                 duration(waits),
                 duration(limit_ms)
             );
-            (PurgeStage::LetGo, text)
+            (PurgeStage::Expired, text)
         } else if waits > limit_ms / 2 && is_held {
             let text = format!(
                 "{what} for {}: for {} more, and then only what it has not executed is kept; find the cause of the \
@@ -201,7 +201,7 @@ impl MemberProgress {
                 duration(waits),
                 duration(limit_ms)
             );
-            (PurgeStage::LetGo, text)
+            (PurgeStage::Expired, text)
         } else if waits > limit_ms / 2 {
             let text = format!(
                 "{what} for {}: binlogs are kept for it for {} more, and then it will need a rebuild; bring it back, \
@@ -287,7 +287,7 @@ impl PurgeWatch {
         for id in &round.members {
             self.members.entry(id.clone()).or_default();
         }
-        match &round.standpoint {
+        match &round.role {
             PurgeRole::Leads => {}
             PurgeRole::Follows(leader)
                 if round.answers.get(leader).is_some_and(|answer| answer.executed.is_some()) => {}
@@ -314,7 +314,7 @@ impl PurgeWatch {
         }
         // The leader may know a member that this node does not. Any other node that disagrees is outdated itself, as
         // after being disabled, and gets the same time limit as an absent one.
-        if let PurgeRole::Follows(leader) = &round.standpoint
+        if let PurgeRole::Follows(leader) = &round.role
             && round.answers.get(leader).is_some_and(|answer| !answer.agrees)
         {
             return PurgeVerdict::Nothing(format!("{leader}, the leader, holds them: {OTHER_MEMBERS}"));
@@ -324,7 +324,7 @@ impl PurgeWatch {
             match known.holds(self.limit_ms) {
                 Holds::Everything(why) => return PurgeVerdict::Nothing(format!("{id} holds them: {why}")),
                 // Transactions that the leader lacks are kept for an operator to review (W3).
-                Holds::Nothing if round.standpoint == PurgeRole::Follows(id.clone()) => {
+                Holds::Nothing if round.role == PurgeRole::Follows(id.clone()) => {
                     return PurgeVerdict::Nothing(format!("{id}, the leader, lacks what is purged here"));
                 }
                 Holds::Nothing => {}
@@ -398,7 +398,7 @@ impl FileSearch {
     }
 
     /// Records whether everything before that file may be purged.
-    pub fn tell(&mut self, may_go: bool) {
+    pub fn record(&mut self, may_go: bool) {
         match self.wants() {
             Some(file) if may_go => self.good = file,
             Some(file) => self.bad = file,

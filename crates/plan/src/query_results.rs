@@ -78,7 +78,7 @@ pub enum Search {
 
 /// The classification of the requested transactions. Those in neither set were not found within the search limits.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Judged {
+pub struct Classification {
     /// Transactions that change no rows.
     pub harmless: GtidSet,
     /// Transactions that change rows, or of which that is not known.
@@ -99,7 +99,7 @@ pub struct Committing {
 
 /// The outcome of a check of the replication account.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Ensured {
+pub struct AccountCheck {
     /// The repairs that were made.
     pub repaired: Vec<Repair>,
     /// The failed repairs, with advice for the operator.

@@ -5,11 +5,11 @@ use crate::role::DesiredRole;
 
 /// Watches one server in one role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct ClosedWatch {
+pub struct ReadOnlyWatch {
     seen_closed: bool,
 }
 
-impl ClosedWatch {
+impl ReadOnlyWatch {
     /// Resets the watch after a role change, because the previous role may have allowed writes.
     pub fn on_role(&mut self) {
         self.seen_closed = false;

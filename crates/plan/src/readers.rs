@@ -190,12 +190,12 @@ mod tests {
         readers.take_over(&[reader("cdc", "x"), reader("cdc", "y"), reader("far", "z")], 1_000);
         let at = |ms: u64| 1_000 + ms;
         assert_eq!(readers.warning(at(RECONNECT_GRACE_MS - 1)), None, "they have yet to notice");
-        let told = readers.warning(at(RECONNECT_GRACE_MS)).expect("a trouble");
-        assert!(told.starts_with("cdc@x, cdc@y, far@z read"), "{told}");
+        let messages = readers.warning(at(RECONNECT_GRACE_MS)).expect("a trouble");
+        assert!(messages.starts_with("cdc@x, cdc@y, far@z read"), "{messages}");
         // A container that was started elsewhere.
         readers.on_observation(&[session("cdc", "new", None), session("far", "z", Some(9))], &members(0));
-        let told = readers.warning(at(RECONNECT_GRACE_MS)).expect("a trouble");
-        assert!(told.starts_with("cdc@y read"), "{told}");
+        let messages = readers.warning(at(RECONNECT_GRACE_MS)).expect("a trouble");
+        assert!(messages.starts_with("cdc@y read"), "{messages}");
         assert_eq!(readers.warning(at(WARNING_EXPIRY_MS)), None);
     }
 
@@ -206,6 +206,8 @@ mod tests {
         let all_there = switchover_warning(&readers, "b:1", &GtidSet::new()).expect("a note");
         assert!(all_there.contains("cdc@x") && !all_there.contains("1236"), "{all_there}");
         let lacks = "00000000-0000-0000-0000-00000000000a:1-5".parse().expect("a set");
-        assert!(switchover_warning(&readers, "b:1", &lacks).is_some_and(|told| told.contains("1236")));
+        assert!(
+            switchover_warning(&readers, "b:1", &lacks).is_some_and(|messages| messages.contains("1236"))
+        );
     }
 }

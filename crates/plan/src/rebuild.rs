@@ -10,8 +10,8 @@ mod policy;
 mod stuck;
 
 pub use donor::{Candidate, NoDonor, Recipient, choose};
-pub use method::{CopyMethod, Side, ToolSeen, choose_way};
-pub use policy::{ClusterSeen, Denial, Need, Permit, pause_before_try_s, permit, space_needed};
+pub use method::{BackupToolInfo, CopyEndpoint, CopyMethod, choose_copy_method};
+pub use policy::{ClusterHealth, Denial, Permit, RebuildReason, permit, retry_delay_s, space_needed};
 pub use stuck::Stuck;
 pub use xenon_dialect::server_name;
 
@@ -117,7 +117,7 @@ pub struct Journal {
     pub by: String,
     /// Why the node is rebuilt.
     pub reason: String,
-    /// The agent started the rebuild by itself ([`Need`]).
+    /// The agent started the rebuild by itself ([`RebuildReason`]).
     pub automatic: bool,
     /// The donor that the operator wants.
     pub from: Option<String>,
@@ -128,8 +128,8 @@ pub struct Journal {
     #[serde(default)]
     pub wanted: Option<CopyMethod>,
     /// The chosen copy method.
-    #[serde(default)]
-    pub way: CopyMethod,
+    #[serde(default, rename = "way")]
+    pub method: CopyMethod,
     /// The rate limit, in MiB per second.
     pub throttle_mib_s: Option<u32>,
     /// Rebuild even if the node is healthy.
@@ -167,7 +167,7 @@ impl Journal {
 
 /// The state of the directory swap, as found on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum OnDisk {
+pub enum SwapProgress {
     /// No swap is known, or its directories are gone.
     #[default]
     Unknown,
@@ -191,23 +191,23 @@ pub enum Resume {
 }
 
 /// Decides how to resume. The disk takes precedence, because the journal records only intentions.
-pub fn resume(journal: &Journal, disk: OnDisk) -> Resume {
+pub fn resume(journal: &Journal, disk: SwapProgress) -> Resume {
     if journal.ended.is_some() {
         return Resume::Nothing;
     }
     match (journal.phase, disk) {
         (Phase::Check | Phase::Copy | Phase::Verify, _) => Resume::Restart,
         // The copy is verified and nothing was swapped. The possible loss (S3) may be unsaved, so repeat that phase.
-        (Phase::Stop | Phase::Swap, OnDisk::Before) if journal.copied => Resume::At(Phase::Stop),
-        (Phase::Swap, OnDisk::Between) => Resume::At(Phase::Swap),
-        (Phase::Swap, OnDisk::After) => Resume::At(Phase::Start),
-        (Phase::PutBack, OnDisk::Between | OnDisk::After) => Resume::At(Phase::PutBack),
+        (Phase::Stop | Phase::Swap, SwapProgress::Before) if journal.copied => Resume::At(Phase::Stop),
+        (Phase::Swap, SwapProgress::Between) => Resume::At(Phase::Swap),
+        (Phase::Swap, SwapProgress::After) => Resume::At(Phase::Start),
+        (Phase::PutBack, SwapProgress::Between | SwapProgress::After) => Resume::At(Phase::PutBack),
         (Phase::Stop | Phase::Swap | Phase::PutBack, _) => Resume::Restart,
         // The crash may have damaged the copy too, so keep the old data until the node follows again.
-        (Phase::Clean, OnDisk::After) => Resume::At(Phase::Follow),
-        (phase, OnDisk::After) => Resume::At(phase),
-        (_, OnDisk::Between) => Resume::At(Phase::PutBack),
+        (Phase::Clean, SwapProgress::After) => Resume::At(Phase::Follow),
+        (phase, SwapProgress::After) => Resume::At(phase),
+        (_, SwapProgress::Between) => Resume::At(Phase::PutBack),
         // The old data was restored by hand, so a new copy is needed.
-        (_, OnDisk::Before | OnDisk::Unknown) => Resume::Restart,
+        (_, SwapProgress::Before | SwapProgress::Unknown) => Resume::Restart,
     }
 }

@@ -160,23 +160,23 @@ pub struct Tail {
     /// The log's last file was open when the server ended.
     pub in_use: bool,
     /// A data change in a file before the last. It is committed, because the server rotates only after all commits.
-    pub in_earlier_file: Option<Named>,
+    pub in_earlier_file: Option<TransactionLabel>,
     /// The first transaction that crash recovery would not roll back.
-    pub not_undone: Option<Named>,
+    pub not_undone: Option<TransactionLabel>,
     /// The server's version, if that version cannot show what recovery has rolled back.
     pub unverified: Option<String>,
 }
 
 /// A transaction's description for messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Named {
+pub struct TransactionLabel {
     /// The GTID, if any.
     pub gtid: Option<Gtid>,
     /// The kind of transaction, such as "a statement such as DDL".
     pub what: String,
 }
 
-impl fmt::Display for Named {
+impl fmt::Display for TransactionLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.gtid {
             Some(gtid) => write!(f, "{gtid} ({})", self.what),

@@ -87,7 +87,7 @@ pub struct Seen {
     pub kept_closed: bool,
     /// The server may be the legitimate primary: it was so in the newest known term, or the cluster has had no leader
     /// yet.
-    pub term_stands: bool,
+    pub may_be_primary: bool,
     /// The leader, if it is another node.
     pub other_leader: OtherLeader,
     /// A primary has just opened, here or by a handover from here. Steps that are not urgent wait for its first

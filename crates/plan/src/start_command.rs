@@ -23,27 +23,27 @@ pub struct StartCommand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum End {
     AddressHere,
-    GivenUp,
+    Exhausted,
 }
 
 /// The response to a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AfterFailure {
     /// The command runs again.
-    Again {
+    Retry {
         /// The pause before that, milliseconds.
         pause_ms: u64,
     },
     /// The output shows that the address is already assigned, so a retry cannot help.
     AddressHere,
     /// No retries are left.
-    GivenUp,
+    Exhausted,
 }
 
 impl StartCommand {
     /// Records a failure. `why` has the command's exit status and output.
     pub fn on_failure(&mut self, why: &str) -> AfterFailure {
-        if ADDRESS_EXISTS_ERRORS.iter().any(|words| why.contains(words)) {
+        if ADDRESS_EXISTS_ERRORS.iter().any(|text| why.contains(text)) {
             self.end = Some(End::AddressHere);
             return AfterFailure::AddressHere;
         }
@@ -52,17 +52,17 @@ impl StartCommand {
         }
         self.failures += 1;
         match RETRY_DELAYS_MS.get(self.failures - 1) {
-            Some(pause_ms) => AfterFailure::Again { pause_ms: *pause_ms },
+            Some(pause_ms) => AfterFailure::Retry { pause_ms: *pause_ms },
             None => {
-                self.end = Some(End::GivenUp);
-                AfterFailure::GivenUp
+                self.end = Some(End::Exhausted);
+                AfterFailure::Exhausted
             }
         }
     }
 
     /// Returns whether the retries are exhausted, which leaves the command's effect unknown.
-    pub fn is_given_up(&self) -> bool {
-        self.end == Some(End::GivenUp)
+    pub fn is_exhausted(&self) -> bool {
+        self.end == Some(End::Exhausted)
     }
 
     /// The warning for an operator, for as long as this node leads.
@@ -73,7 +73,7 @@ impl StartCommand {
                 "leader-start-command failed ({first}); the address is here, and what follows it in the command was \
                  not run: run that by hand, and repair the command"
             ),
-            End::GivenUp => format!(
+            End::Exhausted => format!(
                 "leader-start-command failed {} times and does not run again; first error: {first}. Perform its \
                  steps manually, and repair the command",
                 self.failures

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use xenon_gtid::GtidSet;
 use xenon_plan::disk::Disk;
 use xenon_plan::observation::ServerState;
-use xenon_plan::{ACK_LOST_AFTER_MS, Commits, NO_ACKS_TIMEOUT_MS, Standstill, WEDGED_MS, WEDGED_UNSURE_MS};
+use xenon_plan::{
+    ACK_LOST_AFTER_MS, CommitStall, Commits, NO_ACKS_TIMEOUT_MS, STUCK_MS, STUCK_ON_SLOW_DISK_MS,
+};
 
 /// A primary with so many sessions that wait for an acknowledgement.
 fn primary_with_waiting(waiting_sessions: u32) -> ServerState {
@@ -83,11 +85,11 @@ fn acknowledgement_stall_ends_only_with_progress() {
     watch(&mut commits, 1_000, 1_000 + NO_ACKS_TIMEOUT_MS, |commits| {
         commits.on_observation(&server, &held, &uuid(MARKERS))
     });
-    assert!(matches!(commits.stand_still(&Disk::Well), Some(Standstill::Deaf { .. })));
+    assert!(matches!(commits.stall(&Disk::Healthy), Some(CommitStall::NoAcknowledgements { .. })));
     server.executed = set("a:1-11,a:1010,m:1-5");
     commits.on_observation(&server, &held, &uuid(MARKERS));
     assert_eq!(commits.unreleased(), None);
-    assert_eq!(commits.stand_still(&Disk::Well), None);
+    assert_eq!(commits.stall(&Disk::Healthy), None);
 }
 
 #[test]
@@ -100,28 +102,35 @@ fn a_wedge_is_the_same_commits_for_long_on_a_quick_disk() {
         committing: fn(u64) -> Vec<u64>,
         /// The size of the binlog then.
         binlog_bytes: fn(u64) -> u64,
-        wedged: bool,
+        stuck_for: bool,
     }
-    let case = |what, disk, lasts_ms, committing, binlog_bytes, wedged| Case {
+    let case = |what, disk, lasts_ms, committing, binlog_bytes, stuck_for| Case {
         what,
         disk,
         lasts_ms,
         committing,
         binlog_bytes,
-        wedged,
+        stuck_for,
     };
     let slow = Disk::Slow { waited_ms: 5_000 };
     let table = [
-        case("stuck", Disk::Well, WEDGED_MS, |_| vec![7, 8], |_| 100, true),
-        case("not for long enough", Disk::Well, WEDGED_MS - 1_000, |_| vec![7, 8], |_| 100, false),
-        case("nobody commits", Disk::Well, 120_000, |_| vec![], |_| 100, false),
-        case("others every time", Disk::Well, 120_000, |second| vec![second], |_| 100, false),
-        case("a huge transaction is being written", Disk::Well, 120_000, |_| vec![7], |second| second, false),
+        case("stuck", Disk::Healthy, STUCK_MS, |_| vec![7, 8], |_| 100, true),
+        case("not for long enough", Disk::Healthy, STUCK_MS - 1_000, |_| vec![7, 8], |_| 100, false),
+        case("nobody commits", Disk::Healthy, 120_000, |_| vec![], |_| 100, false),
+        case("others every time", Disk::Healthy, 120_000, |second| vec![second], |_| 100, false),
+        case(
+            "a huge transaction is being written",
+            Disk::Healthy,
+            120_000,
+            |_| vec![7],
+            |second| second,
+            false,
+        ),
         case("a huge transaction is being made durable", slow.clone(), 20_000, |_| vec![7], |_| 100, false),
-        case("too long for that", slow, WEDGED_UNSURE_MS, |_| vec![7], |_| 100, true),
-        case("nobody knows the disk", Disk::Unknown, WEDGED_UNSURE_MS, |_| vec![7], |_| 100, true),
+        case("too long for that", slow, STUCK_ON_SLOW_DISK_MS, |_| vec![7], |_| 100, true),
+        case("nobody knows the disk", Disk::Unknown, STUCK_ON_SLOW_DISK_MS, |_| vec![7], |_| 100, true),
     ];
-    for Case { what, disk, lasts_ms, committing, binlog_bytes, wedged } in table {
+    for Case { what, disk, lasts_ms, committing, binlog_bytes, stuck_for } in table {
         let mut commits = Commits::default();
         let mut second = 0;
         let server = primary_with_waiting(0);
@@ -132,8 +141,8 @@ fn a_wedge_is_the_same_commits_for_long_on_a_quick_disk() {
             commits.on_binlog(binlog_bytes(second));
             commits.on_sessions(&sessions(&committing(second)));
         });
-        let found = matches!(commits.stand_still(&disk), Some(Standstill::Wedged { .. }));
-        assert_eq!(found, wedged, "{what}");
+        let found = matches!(commits.stall(&disk), Some(CommitStall::Stuck { .. }));
+        assert_eq!(found, stuck_for, "{what}");
     }
 }
 
@@ -147,7 +156,7 @@ fn those_that_wait_for_a_replica_are_no_wedge() {
         // Those behind the one that waits.
         commits.on_sessions(&sessions(&[7, 8]));
     });
-    assert_eq!(commits.stand_still(&Disk::Well), None);
+    assert_eq!(commits.stall(&Disk::Healthy), None);
 }
 
 #[test]

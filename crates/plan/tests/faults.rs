@@ -5,7 +5,7 @@ use xenon_gtid::Gtid;
 use xenon_plan::disk::Disk;
 use xenon_plan::health::Verdict;
 use xenon_plan::{
-    Address, DesiredRole, Faults, Folder, LockedOut, OldSessions, Process, Seen, Standstill, Step, plan,
+    Address, CommitStall, DesiredRole, Faults, Folder, LockedOut, OldSessions, Process, Seen, Step, plan,
     unfit,
 };
 
@@ -37,12 +37,12 @@ fn fatal_faults_make_node_unfit_and_warn() {
         ),
         (|faults| faults.folder = Folder::Deleted, "its data folder /data was deleted", "rebuild this node"),
         (
-            |faults| faults.standstill = Some(Standstill::Wedged { sessions: 3, waited_ms: 8_000 }),
+            |faults| faults.commit_stall = Some(CommitStall::Stuck { sessions: 3, waited_ms: 8_000 }),
             "no commit has ended for 8 s, 3 of them under way",
             "SHOW ENGINE INNODB STATUS",
         ),
         (
-            |faults| faults.standstill = Some(Standstill::Deaf { waited_ms: 15_000 }),
+            |faults| faults.commit_stall = Some(CommitStall::NoAcknowledgements { waited_ms: 15_000 }),
             "have waited for 15 s",
             "",
         ),
@@ -147,7 +147,7 @@ fn nobody_but_an_open_primary_releases_anything() {
 #[test]
 fn d3_clients_that_have_taken_every_connection_do_not_keep_a_deposed_server_open() {
     let mut seen = open_primary();
-    seen.faults.locked_out = Some(LockedOut::Full);
+    seen.faults.locked_out = Some(LockedOut::NoConnections);
     assert!(plan(&primary(), &seen).is_empty(), "by itself it is no reason to depose it");
     assert!(warnings(&primary(), &seen).contains("max_connections"));
     assert!(names(&fenced(), &seen).contains(&"kill-mysqld"));
@@ -159,7 +159,7 @@ fn d3_clients_that_have_taken_every_connection_do_not_keep_a_deposed_server_open
     seen.kept_closed = true;
     assert!(!names(&follow("new"), &seen).contains(&"kill-mysqld"));
     let mut seen = replica_of("old");
-    seen.faults.locked_out = Some(LockedOut::Full);
+    seen.faults.locked_out = Some(LockedOut::NoConnections);
     assert!(!names(&follow("old"), &seen).contains(&"kill-mysqld"));
 }
 
@@ -176,15 +176,15 @@ fn d3_a_deposed_primary_that_lets_its_agent_in_no_more_is_not_left_open() {
     seen.server = None;
     assert_eq!(unfit(&seen).as_deref(), Some("its mysqld denies its agent access"));
     for role in [fenced(), follow("new")] {
-        seen.term_stands = false;
+        seen.may_be_primary = false;
         assert_eq!(names(&role, &seen), ["kill-mysqld"], "{role:?}");
         // The agent was restarted, and nobody else has campaigned since.
-        seen.term_stands = true;
+        seen.may_be_primary = true;
         assert!(plan(&role, &seen).is_empty(), "{role:?}");
         assert!(warnings(&role, &seen).contains("until another node campaigns"));
     }
     // Killed, and started again read-only: once is enough.
-    (seen.term_stands, seen.sessions, seen.kept_closed) = (false, OldSessions::Gone, true);
+    (seen.may_be_primary, seen.sessions, seen.kept_closed) = (false, OldSessions::Gone, true);
     assert!(plan(&fenced(), &seen).is_empty());
 }
 
@@ -193,11 +193,11 @@ fn d3_unreachable_deposed_primary_does_not_count_as_starting() {
     let mut seen = open_primary();
     (seen.server, seen.health, seen.address) = (None, Verdict::Starting, Address::Away);
     assert!(plan(&follow("new"), &seen).is_empty(), "it may be recovering");
-    seen.faults.locked_out = Some(LockedOut::NoWay("No such file or directory".to_owned()));
+    seen.faults.locked_out = Some(LockedOut::Unreachable("No such file or directory".to_owned()));
     assert_eq!(names(&follow("new"), &seen), ["kill-mysqld"]);
     assert!(warnings(&fenced(), &seen).contains("mysql.socket"));
     assert_eq!(unfit(&seen).as_deref(), Some("its agent cannot connect to its mysqld"));
-    seen.term_stands = true;
+    seen.may_be_primary = true;
     assert!(plan(&follow("new"), &seen).is_empty(), "its clients may be served by right");
 }
 

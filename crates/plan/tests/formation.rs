@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use xenon_gtid::Uuid;
-use xenon_plan::formation::{Beginning, DataNames, Server, Undecided, begin, lacked};
+use xenon_plan::formation::{DataNames, FormationPlan, Server, Undecided, begin, lacked};
 
 fn uuid(id: &str) -> Uuid {
     format!("00000000-0000-0000-0000-0000000000{id}1").parse().expect("a UUID")
@@ -34,13 +34,13 @@ fn server(id: &str, received: &str, databases: &str, how: &str) -> Server {
 
 fn told(servers: &[Server], keep: Option<&str>) -> String {
     match begin(servers, keep) {
-        Ok(Beginning::Together { .. }) => "together".to_owned(),
-        Ok(Beginning::Around { keep, accepted, rebuilt }) => {
+        Ok(FormationPlan::Together { .. }) => "together".to_owned(),
+        Ok(FormationPlan::Around { keep, accepted, rebuilt }) => {
             let accepted =
                 if accepted.is_empty() { String::new() } else { format!("+{} ", accepted.count()) };
             format!("{keep} {accepted}< {}", rebuilt.join(" ")).trim().to_owned()
         }
-        Err(Undecided::Parted(nodes)) => format!("ask: {}", nodes.join(" ")),
+        Err(Undecided::Diverged(nodes)) => format!("ask: {}", nodes.join(" ")),
         Err(Undecided::CannotBeKept(node)) => format!("not {node}"),
     }
 }

@@ -26,7 +26,7 @@ fn has(last: u64) -> PurgeAnswer {
 struct Group {
     watch: PurgeWatch,
     now_ms: u64,
-    standpoint: PurgeRole,
+    role: PurgeRole,
     purged: GtidSet,
 }
 
@@ -35,7 +35,7 @@ impl Group {
         Group {
             watch: PurgeWatch::new(INTERVAL, LIMIT),
             now_ms: 5_000_000,
-            standpoint: PurgeRole::Leads,
+            role: PurgeRole::Leads,
             purged: GtidSet::new(),
         }
     }
@@ -44,7 +44,7 @@ impl Group {
         self.now_ms += INTERVAL;
         self.watch.round(PurgeRound {
             now_ms: self.now_ms,
-            standpoint: self.standpoint.clone(),
+            role: self.role.clone(),
             members: BTreeSet::from(["b".to_owned(), "c".to_owned()]),
             answers: answers.iter().map(|(id, answer)| ((*id).to_owned(), answer.clone())).collect(),
             own_hold: None,
@@ -184,7 +184,7 @@ fn a_rebuild_without_an_end_holds_until_the_limit() {
 #[test]
 fn a_follower_purges_nothing_without_its_leader() {
     let mut group = Group::new();
-    group.standpoint = PurgeRole::Follows("b".to_owned());
+    group.role = PurgeRole::Follows("b".to_owned());
     for _ in 0..2 {
         group.round(&[("b", has(50)), ("c", has(50))]);
     }
@@ -196,7 +196,7 @@ fn a_follower_purges_nothing_without_its_leader() {
     // This node was let go of by b, or has purged what b never had.
     group.purged = set(95);
     assert!(why(group.round(&[("b", has(90)), ("c", has(97))])).contains("lacks what is purged here"));
-    group.standpoint = PurgeRole::Neither;
+    group.role = PurgeRole::Neither;
     assert!(why(group.round(&[("b", has(99)), ("c", has(99))])).contains("no leader"));
 }
 
@@ -223,7 +223,7 @@ fn purges_nothing_during_membership_change() {
     );
 
     // If it is the leader, it is this node that is behind.
-    group.standpoint = PurgeRole::Follows("c".to_owned());
+    group.role = PurgeRole::Follows("c".to_owned());
     assert!(why(group.round(&[("b", has(63)), ("c", other)])).contains("c, the leader, holds them"));
 }
 
@@ -278,7 +278,7 @@ fn search(mut files: FileSearch, may_go: usize) -> (usize, u32) {
     let mut asked = 0;
     while let Some(file) = files.wants() {
         asked += 1;
-        files.tell(file <= may_go);
+        files.record(file <= may_go);
     }
     (files.found(), asked)
 }

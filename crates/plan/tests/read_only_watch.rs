@@ -1,7 +1,7 @@
 //! F3: detection of a replica that was made writable.
 
 use crate::support::*;
-use xenon_plan::{ClosedWatch, DesiredRole};
+use xenon_plan::{DesiredRole, ReadOnlyWatch};
 
 #[test]
 fn f3_detects_opening_only_after_read_only_observation() {
@@ -15,14 +15,14 @@ fn f3_detects_opening_only_after_read_only_observation() {
         ("not ours to close", DesiredRole::Unmanaged, &[true, false], false),
     ];
     for (what, role, observations, expected) in table {
-        let mut watch = ClosedWatch::default();
+        let mut watch = ReadOnlyWatch::default();
         let last = observations
             .iter()
             .map(|is_closed| watch.on_observation(&role, if *is_closed { &closed } else { &open }))
             .last();
         assert_eq!(last, Some(expected), "{what}");
     }
-    let mut watch = ClosedWatch::default();
+    let mut watch = ReadOnlyWatch::default();
     watch.on_observation(&follow("n2"), &closed);
     watch.on_role();
     assert!(!watch.on_observation(&fenced(), &open), "opened by a promotion in between");

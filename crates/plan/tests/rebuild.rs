@@ -72,7 +72,7 @@ fn another_copy_is_made_only_where_it_may_do_better() {
         (Stuck::CrashLoop("mysqld has ended 5 times".to_owned()), 0, true),
         (Stuck::Applier("1062: duplicate".to_owned()), 60, false),
         (Stuck::Receiver("Message: Access denied for user 'xenon'".to_owned()), 60, false),
-        (Stuck::Out, 5, false),
+        (Stuck::Disabled, 5, false),
     ];
     for (stuck, grace_period_s, may_repeat) in table {
         assert_eq!((stuck.grace_period_s(), stuck.may_repeat()), (grace_period_s, may_repeat), "{stuck}");
@@ -162,29 +162,29 @@ fn detects_reasons_for_rebuild() {
     let mut seen = replica_of("old");
     let server = server_of(&mut seen);
     let need = |folder: Folder, server: Option<&_>, errant: &GtidSet| Need::of(&folder, server, errant, None);
-    assert_eq!(need(Folder::Right, Some(server), &none), None);
-    assert_eq!(need(Folder::Right, Some(server), &errant), Some(Need::Invalid { errant: errant.clone() }));
+    assert_eq!(need(Folder::InPlace, Some(server), &none), None);
+    assert_eq!(need(Folder::InPlace, Some(server), &errant), Some(Need::Invalid { errant: errant.clone() }));
     assert!(matches!(need(Folder::Missing, None, &errant), Some(Need::DataLost { .. })));
     assert!(matches!(need(Folder::Deleted, Some(server), &none), Some(Need::DataLost { .. })));
     assert_eq!(need(Folder::Moved("/elsewhere".to_owned()), Some(server), &errant), None, "it may come back");
-    let lost = Need::of(&Folder::Right, Some(server), &none, Some("the host lost power"));
+    let lost = Need::of(&Folder::InPlace, Some(server), &none, Some("the host lost power"));
     assert_eq!(
         lost.map(|need| need.to_string()).as_deref(),
         Some("its tables may lack rows: the host lost power")
     );
     let replication = server.replication.as_mut().expect("a replica");
     replication.receiver_error = "Got fatal error 1236: cannot connect".to_owned();
-    assert_eq!(need(Folder::Right, Some(server), &none), None);
+    assert_eq!(need(Folder::InPlace, Some(server), &none), None);
     let replication = server.replication.as_mut().expect("a replica");
     replication.receiver_error = "Got fatal error 1236: the source purged required binary logs".to_owned();
-    assert!(matches!(need(Folder::Right, Some(server), &none), Some(Need::CannotFollow { .. })));
+    assert!(matches!(need(Folder::InPlace, Some(server), &none), Some(Need::CannotFollow { .. })));
     // As MariaDB 10.11 says it.
     let replication = server.replication.as_mut().expect("a replica");
     replication.receiver_error = "Got fatal error 1236: 'Error: connecting slave requested to start from GTID 0-2-7, \
          which is not in the master's binlog. Since the master's binlog contains GTIDs with higher sequence numbers, it \
          probably means that the slave has diverged due to executing extra erroneous transactions'"
         .to_owned();
-    assert!(matches!(need(Folder::Right, Some(server), &none), Some(Need::CannotFollow { .. })));
+    assert!(matches!(need(Folder::InPlace, Some(server), &none), Some(Need::CannotFollow { .. })));
 }
 
 #[test]
@@ -237,12 +237,12 @@ fn a_voter_that_cannot_receive_needs_only_the_leader_and_a_complete_copy() {
 
 #[test]
 fn tries_are_bounded_with_growing_pauses() {
-    let pauses = |automatic| (1..).map_while(|n| pause_before_try_s(n, automatic)).collect::<Vec<_>>();
+    let pauses = |automatic| (1..).map_while(|n| retry_delay_s(n, automatic)).collect::<Vec<_>>();
     assert_eq!(pauses(false), [0, 5, 20]);
     let by_itself = pauses(true);
     assert_eq!(by_itself.len(), 6);
     assert!(by_itself.is_sorted());
-    assert_eq!(pause_before_try_s(0, true), None);
+    assert_eq!(retry_delay_s(0, true), None);
     assert_eq!(space_needed(0), 128 << 20);
     assert_eq!(space_needed(100 << 30), 105 << 30);
 }

@@ -3,8 +3,8 @@
 
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rewind::{
-    Compared, Decision, Facts, LEADER_OPEN_TIMEOUT_MS, NEEDED_START_DELAY_MS, Named, NewLeader, Next,
-    RunHistory, Tail, Waiting, decide, next,
+    Compared, Decision, Facts, LEADER_OPEN_TIMEOUT_MS, NEEDED_START_DELAY_MS, NewLeader, Next, RunHistory,
+    Tail, TransactionLabel, Waiting, decide, next,
 };
 
 const OWN: Uuid = Uuid::from_bytes([1; 16]);
@@ -157,7 +157,7 @@ fn f2_what_the_leader_has_written_itself_is_no_tail() {
 
 #[test]
 fn w1_each_condition_is_named_when_it_fails() {
-    let named = |what: &str| Some(Named { gtid: None, what: what.to_owned() });
+    let named = |what: &str| Some(TransactionLabel { gtid: None, what: what.to_owned() });
     let history = |change: fn(&mut RunHistory)| {
         let mut facts = facts();
         change(facts.history.as_mut().unwrap());

@@ -10,13 +10,13 @@ fn one_that_always_fails_is_given_up_with_its_first_failure() {
     let mut pauses = Vec::new();
     loop {
         match command.on_failure(if pauses.is_empty() { MISSING } else { "exit status: 1: something else" }) {
-            AfterFailure::Again { pause_ms } => pauses.push(pause_ms),
-            after => break assert_eq!(after, AfterFailure::GivenUp),
+            AfterFailure::Retry { pause_ms } => pauses.push(pause_ms),
+            after => break assert_eq!(after, AfterFailure::Exhausted),
         }
         assert_eq!(command.warning(), None, "it may still be done");
     }
     assert_eq!(pauses, [5_000, 10_000, 20_000, 40_000, 80_000]);
-    assert!(command.is_given_up());
+    assert!(command.is_exhausted());
     let warning = command.warning().expect("a trouble");
     assert!(warning.contains("failed 6 times") && warning.contains(MISSING), "{warning}");
 }
@@ -28,9 +28,9 @@ fn an_address_that_is_here_is_not_added_for_ever() {
         "exit status: 2: Error: ipv4: Address already assigned.",
     ] {
         let mut command = StartCommand::default();
-        assert_eq!(command.on_failure(MISSING), AfterFailure::Again { pause_ms: 5_000 });
+        assert_eq!(command.on_failure(MISSING), AfterFailure::Retry { pause_ms: 5_000 });
         assert_eq!(command.on_failure(words), AfterFailure::AddressHere);
-        assert!(!command.is_given_up());
+        assert!(!command.is_exhausted());
         let warning = command.warning().expect("what stands behind it was not run");
         assert!(warning.contains(MISSING) && warning.contains("the address is here"), "{warning}");
 

@@ -8,7 +8,7 @@ use crate::world::queue::{Event, MS};
 use std::net::{IpAddr, Ipv4Addr};
 use xenon_api::{Envelope, Reply, Request};
 use xenon_election::NodeId;
-use xenon_node::{Action, FollowUp, Input, Note, SurvivorAnswer, purge_answer};
+use xenon_node::{Action, FollowUp, Input, StateWrite, SurvivorAnswer, purge_answer};
 
 impl World {
     pub(super) fn execute(&mut self, at: usize, action: Action) {
@@ -19,10 +19,10 @@ impl World {
                 }
                 self.save(at);
             }
-            Action::Note(note) => self.write_note(at, note),
+            Action::WriteState(note) => self.write_note(at, note),
             Action::Send { to, envelope } => self.send(at, &to, *envelope),
-            Action::Tell { node, request } => self.call(at, &node, request, ReplyTo::Nobody),
-            Action::TellLeader { leader, follow_up } => {
+            Action::Notify { node, request } => self.call(at, &node, request, ReplyTo::Nobody),
+            Action::SendFollowUps { leader, follow_up } => {
                 for FollowUp { what, quarantined, decide } in follow_up {
                     let node = self.nodes[at].id.clone();
                     let request = Request::FollowUp { node, what, quarantined, decide };
@@ -34,8 +34,8 @@ impl World {
             Action::Throttle(step) => self.throttle(at, step),
             Action::Observe => self.request_observation(at),
             Action::Operate { id, op, clear } => self.operate(at, id, *op, clear),
-            Action::Abandon => self.abandon(at),
-            Action::Ask(question) => self.ask(at, question),
+            Action::AbortOperation => self.abandon(at),
+            Action::Query(question) => self.ask(at, question),
             Action::StartMysqld { .. } => self.start_mysqld(at),
             Action::FindMysqld { .. } => self.find_mysqld(at),
             Action::KillMysqld { pid } if self.runs_as(at, pid) => {
@@ -43,21 +43,23 @@ impl World {
             }
             Action::TerminateMysqld { pid } if self.runs_as(at, pid) => self.shut_server_down(at),
             Action::WatchDisk(target) => self.watch_disk(at, target),
-            Action::EndSessions { sessions, .. } => {
+            Action::KillSessions { sessions, .. } => {
                 sessions.into_iter().for_each(|session| self.close_at_source(session));
             }
-            Action::Judge { reading, wanted, search, .. } => self.classify(at, reading, &wanted, &search),
+            Action::ClassifyTransactions { reading, wanted, search, .. } => {
+                self.classify(at, reading, &wanted, &search)
+            }
             Action::FindTail { set, .. } => self.find_tail(at, &set),
-            Action::KeepTail { new, .. } => self.keep_tail(at, new),
-            Action::CutTail => self.cut_tail(at),
+            Action::QuarantineTail { new, .. } => self.keep_tail(at, new),
+            Action::TruncateBinlog => self.cut_tail(at),
             Action::ForgetRewind => self.nodes[at].rewind_state.rewind = None,
-            Action::AskEnd(_) => self.ask_end(at),
-            Action::RenameServer { server_uuid, .. } => self.rename_server(at, server_uuid),
+            Action::CheckLastShutdown(_) => self.ask_end(at),
+            Action::ChangeServerUuid { server_uuid, .. } => self.rename_server(at, server_uuid),
             Action::CompareTables { .. } => {
                 // Simulated servers have no tables that could differ.
                 self.send_input(at, 5 * MS, Input::Compared(Ok(Default::default())));
             }
-            Action::Rebuild { id, work, order } => self.work_on_rebuild(at, id, work, &order),
+            Action::Rebuild { id, work, request } => self.work_on_rebuild(at, id, work, &request),
             Action::ListBlockers { pause, .. } => {
                 let server = &self.nodes[at].mysqld;
                 let work =
@@ -84,8 +86,8 @@ impl World {
                 let servers = answers.collect();
                 self.send_input(at, 3 * MS, Input::Sources { own, servers });
             }
-            Action::ObserveDuties { .. } => {
-                self.send_input(at, 2 * MS, Input::Duties(Box::default()));
+            Action::ObservePrimaryTasks { .. } => {
+                self.send_input(at, 2 * MS, Input::PrimaryTasks(Box::default()));
             }
             Action::AskSurvivors { others, question } => {
                 let answers = others.into_iter().map(|id| {
@@ -93,14 +95,14 @@ impl World {
                     let agent = to.and_then(|to| self.nodes[to].agent.as_ref());
                     let answer = match agent {
                         Some(agent) => SurvivorAnswer::Facts(Box::new(agent.node.survivor_facts())),
-                        None => SurvivorAnswer::Silent("does not answer".to_owned()),
+                        None => SurvivorAnswer::Unreachable("does not answer".to_owned()),
                     };
                     (id, answer)
                 });
                 let answers = answers.collect();
                 self.send_input(at, 5 * MS, Input::Survivors(question, answers));
             }
-            Action::AskForPurge(config) => {
+            Action::PollForPurge(config) => {
                 let others =
                     config.members.iter().filter(|(id, it)| **id != self.nodes[at].id && !it.witness);
                 let answers = others.filter_map(|(id, _)| {
@@ -119,25 +121,29 @@ impl World {
             Action::CompareData { leader } => {
                 let me = self.nodes[at].id.clone();
                 self.start_procedure(at, |host| async move {
-                    Input::Lacked(xenon_node::compare_data(&host, &me, &leader).await)
+                    Input::MissingData(xenon_node::compare_data(&host, &me, &leader).await)
                 });
             }
-            Action::People { request: Request::FormationFacts, caller, snapshot } => {
+            Action::Admin { request: Request::FormationFacts, caller, snapshot } => {
                 self.send_input(
                     at,
                     2 * MS,
                     Input::Answered(caller, self.formation_facts(at, snapshot.never_led)),
                 );
             }
-            Action::DescribeDonor { order, caller } => {
-                self.send_input(at, 2 * MS, Input::Answered(caller, super::facts::donor_facts(order.facts)));
+            Action::DescribeDonor { request, caller } => {
+                self.send_input(
+                    at,
+                    2 * MS,
+                    Input::Answered(caller, super::facts::donor_facts(request.facts)),
+                );
             }
-            Action::Address(order) => self.on_address_request(at, order),
+            Action::Address(request) => self.on_address_request(at, request),
             Action::RunHook { up, .. } => self.run_hook(at, up),
             Action::Fence(action) => self.on_fence_action(at, action),
-            Action::EndHook => self.end_hook(at),
+            Action::KillHook => self.end_hook(at),
             Action::Stream { caller, stream } => self.stream(at, caller, stream),
-            Action::People { caller, .. } | Action::DryRun { caller, .. } => {
+            Action::Admin { caller, .. } | Action::DryRun { caller, .. } => {
                 self.on_answer(
                     caller,
                     Some(Reply::refused("nothing is known of that here", "ask a real one")),
@@ -146,14 +152,14 @@ impl World {
             // These actions have no effect in the simulation.
             Action::KillMysqld { .. }
             | Action::TerminateMysqld { .. }
-            | Action::TraceBegins { .. }
-            | Action::KeepReport(_)
-            | Action::Amend { .. }
+            | Action::BeginTrace { .. }
+            | Action::StoreReport(_)
+            | Action::AmendReport { .. }
             | Action::WatchMysqld { .. }
             | Action::CloseIdle
-            | Action::LeaveDisk(_)
+            | Action::UnwatchDisk(_)
             | Action::SetMaxConnections(_)
-            | Action::AbandonRebuild
+            | Action::AbortRebuild
             | Action::Backup(_)
             | Action::CancelBackup
             | Action::RemoveBackup { .. } => {}
@@ -203,7 +209,7 @@ impl World {
     }
 
     /// Writes a state file to the disk that holds the election record.
-    fn write_note(&mut self, at: usize, note: Note) {
+    fn write_note(&mut self, at: usize, note: StateWrite) {
         if let Some(agent) = &mut self.nodes[at].agent {
             agent.unwritten.insert(note.file, note.text);
         }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use xenon_config::{Config, Hook};
 use xenon_election::State;
-use xenon_node::{AddressFound, Input, Node, NoteFile, Notes, Start, is_primary_of};
+use xenon_node::{AddressFound, Input, Node, SavedState, Start, StateFile, is_primary_of};
 
 /// These times are short, so that a run includes both purging and the timeout for an absent member.
 const PURGE_INTERVAL_MS: u64 = 4_000;
@@ -43,7 +43,8 @@ impl World {
     pub(crate) fn drop_agent(&mut self, at: usize) {
         self.abandon(at);
         if let Some(agent) = self.nodes[at].agent.take() {
-            let is_noted = !agent.unwritten.contains_key(&NoteFile::Planned) && agent.saving.is_none();
+            let is_noted =
+                !agent.unwritten.contains_key(&StateFile::ScheduledSwitchover) && agent.saving.is_none();
             self.nodes[at].scheduled = agent.node.status().planned_switchover.filter(|_| is_noted);
         }
     }
@@ -87,20 +88,20 @@ impl World {
             seed: self.setup.seed ^ (at as u64) << 32 ^ number << 48,
             calendar: |unix_ms| unix_ms.to_string(),
             has_program: true,
-            notes: Notes {
-                history: note(NoteFile::RunHistory),
-                logs: note(NoteFile::Logs),
-                duties: note(NoteFile::Duties),
-                throttle: note(NoteFile::Throttle),
-                planned: note(NoteFile::Planned)
+            notes: SavedState {
+                history: note(StateFile::RunHistory),
+                logs: note(StateFile::Logs),
+                tasks: note(StateFile::PrimaryTasks),
+                throttle: note(StateFile::Throttle),
+                planned: note(StateFile::ScheduledSwitchover)
                     .filter(|_| self.setup.mutant != Some(crate::mutants::Mutant::ForgetSchedule))
                     .map(Ok),
-                maintenance: note(NoteFile::Maintenance),
-                fencing: note(NoteFile::Fencing),
-                pause_end: note(NoteFile::PauseEnd),
+                maintenance: note(StateFile::Maintenance),
+                fencing: note(StateFile::Fencing),
+                pause_end: note(StateFile::PauseEnd),
                 rewind: node.rewind_state.rewind.clone(),
                 rebuild: node.rebuild_files.saved_rebuild(),
-                ..Notes::default()
+                ..SavedState::default()
             },
             address,
         };
@@ -158,7 +159,7 @@ impl World {
 
     /// T3: returns the initial state of the service address and its start command.
     fn address_found(&mut self, at: usize, resumes: bool) -> AddressFound {
-        let noted = self.nodes[at].notes.get(&NoteFile::Address);
+        let noted = self.nodes[at].notes.get(&StateFile::Address);
         let hooked = resumes && noted.is_some_and(|text| text == b"here\n");
         if !self.native {
             return AddressFound { hooked, ..AddressFound::default() };
@@ -167,7 +168,7 @@ impl World {
             self.nodes[at].address_held = false;
         }
         let services = vec!["192.0.2.1/32".to_owned()];
-        AddressFound { services, away: !self.nodes[at].address_held, hooked, told: Vec::new() }
+        AddressFound { services, away: !self.nodes[at].address_held, hooked, warnings: Vec::new() }
     }
 
     /// SIGSTOP and SIGCONT.

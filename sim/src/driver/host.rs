@@ -16,7 +16,7 @@ use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_node::{CallError, CallResult, DiskSpace, Host, Input};
 use xenon_plan::SqlError;
-use xenon_plan::rebuild::{CopyMethod, ToolSeen};
+use xenon_plan::rebuild::{BackupToolInfo, CopyMethod};
 
 enum Io {
     Call(NodeId, Box<Request>),
@@ -131,8 +131,8 @@ impl Host for SimHost {
         Ok(DiskSpace { data: DATA_DIR.into(), free_bytes: u64::MAX, kept: 0 })
     }
 
-    async fn copy_tools(&self) -> (Vec<ToolSeen>, Option<String>) {
-        (vec![ToolSeen { way: CopyMethod::Mariabackup, found: Ok(String::new()) }], None)
+    async fn copy_tools(&self) -> (Vec<BackupToolInfo>, Option<String>) {
+        (vec![BackupToolInfo { method: CopyMethod::Mariabackup, found: Ok(String::new()) }], None)
     }
 
     async fn grants_at(&self, _: &DonorFacts) -> Result<Vec<String>, SqlError> {

@@ -8,11 +8,11 @@ use crate::world::queue::{Event, MS};
 use std::path::PathBuf;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_node::{
-    Caller, Input, NotCut, NumbersOutcome, Reading, Rewind, RewindOutcome, ServedStream, TailFound,
-    TailSource,
+    Caller, GtidReuseOutcome, Input, Rewind, RewindOutcome, ScanScope, ServedStream, TailFound, TailSource,
+    TruncateError,
 };
-use xenon_plan::rewind::{Named, Tail};
-use xenon_plan::{Judged, Search};
+use xenon_plan::rewind::{Tail, TransactionLabel};
+use xenon_plan::{Classification, Search};
 
 /// An agent's progress in rewinding a dead server.
 #[derive(Default)]
@@ -25,13 +25,13 @@ pub(crate) struct RewindState {
     kept_after: u64,
 }
 
-fn named(tx: &Tx) -> Named {
-    Named { gtid: Some(tx.gtid), what: "changes of rows".to_owned() }
+fn named(tx: &Tx) -> TransactionLabel {
+    TransactionLabel { gtid: Some(tx.gtid), what: "changes of rows".to_owned() }
 }
 
 impl World {
     /// F2: classifies transactions by whether they change rows.
-    pub(super) fn classify(&mut self, at: usize, reading: Reading, wanted: &GtidSet, search: &Search) {
+    pub(super) fn classify(&mut self, at: usize, reading: ScanScope, wanted: &GtidSet, search: &Search) {
         let server = &self.nodes[at].mysqld;
         let from = match search {
             Search::Since(place) => usize::try_from(place.position).unwrap_or(0),
@@ -42,10 +42,10 @@ impl World {
         let harmless = found.intersect(&server.harmless);
         let judged = match server.is_mariadb {
             true => mariadb::classify(server, wanted),
-            false => Judged { others: found.subtract(&harmless), harmless, set_up: GtidSet::new() },
+            false => Classification { others: found.subtract(&harmless), harmless, set_up: GtidSet::new() },
         };
-        let delay = self.rng.skewed(MS, if reading == Reading::Soon { 20 * MS } else { 300 * MS });
-        self.send_input(at, delay, Input::Judged { reading, judged: Ok(judged) });
+        let delay = self.rng.skewed(MS, if reading == ScanScope::Recent { 20 * MS } else { 300 * MS });
+        self.send_input(at, delay, Input::Classified { reading, judged: Ok(judged) });
     }
 
     /// Returns the index of the first transaction in a dead server's binlog that `set` lacks.
@@ -108,7 +108,7 @@ impl World {
         };
         self.nodes[at].rewind_state.kept_after = self.nodes[at].mysqld.number;
         self.nodes[at].rewind_state.rewind = kept.as_ref().ok().map(|rewind| Rewind::clone(rewind));
-        self.send_input(at, 5 * MS, Input::Rewind(RewindOutcome::Kept(kept)));
+        self.send_input(at, 5 * MS, Input::Rewind(RewindOutcome::Quarantined(kept)));
     }
 
     /// W1: truncates the binlog.
@@ -146,15 +146,15 @@ impl World {
                 Ok(())
             }
         };
-        let cut = cut.map_err(|why| NotCut { why: why.to_owned(), may_repeat: false });
+        let cut = cut.map_err(|why| TruncateError { why: why.to_owned(), may_repeat: false });
         let delay = self.rng.skewed(MS, 20 * MS);
-        self.send_input(at, delay, Input::Rewind(RewindOutcome::Cut(cut)));
+        self.send_input(at, delay, Input::Rewind(RewindOutcome::Truncated(cut)));
     }
 
     /// I4: reports whether the server was shut down cleanly.
     pub(super) fn ask_end(&mut self, at: usize) {
         let in_order = self.nodes[at].mysqld.ended_cleanly;
-        self.send_input(at, 5 * MS, Input::Numbers(NumbersOutcome::Ended { in_order }));
+        self.send_input(at, 5 * MS, Input::GtidReuse(GtidReuseOutcome::Ended { in_order }));
     }
 
     pub(super) fn rename_server(&mut self, at: usize, server_uuid: Uuid) {
@@ -166,8 +166,8 @@ impl World {
                 Ok(())
             }
         };
-        let event = NumbersOutcome::Renamed { server_uuid, result };
-        self.send_input(at, 2 * MS, Input::Numbers(event));
+        let event = GtidReuseOutcome::Renamed { server_uuid, result };
+        self.send_input(at, 2 * MS, Input::GtidReuse(event));
     }
 
     /// W2: sends the requested log tail, or the reason for a refusal.
@@ -182,7 +182,7 @@ impl World {
         };
         let delay = self.rng.skewed(2 * MS, 400 * MS);
         let served = tail.as_ref().map(|tail| (tail.len() as u64, 100)).map_err(Clone::clone);
-        self.send_input(at, delay, Input::Served(served));
+        self.send_input(at, delay, Input::TailServed(served));
         if let Some(ReplyTo::Tail { at, op }) = self.callers.remove(&caller) {
             self.enqueue(delay, Event::Tail { at, op, tail: Box::new(tail) });
         }

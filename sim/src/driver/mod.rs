@@ -30,7 +30,7 @@ use observer::Observer;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 use xenon_election::{Election, Record, Term};
-use xenon_node::{Input, Node, NoteFile, Target};
+use xenon_node::{DiskTarget, Input, Node, StateFile};
 
 /// The most inputs queued for a hung agent. A real sender would block on further ones until they are outdated.
 const INBOX_MAX: usize = 200;
@@ -53,11 +53,11 @@ pub(crate) struct Agent {
     observer: Observer,
     procedures: Vec<host::Procedure>,
     /// The state files that are not on disk yet.
-    unwritten: BTreeMap<NoteFile, Option<Vec<u8>>>,
+    unwritten: BTreeMap<StateFile, Option<Vec<u8>>>,
     /// The server process that is watched.
     process: Option<u64>,
     /// The target of disk probes.
-    disk: Option<Target>,
+    disk: Option<DiskTarget>,
     /// The number of the last hook and, while it runs, whether it is the start command.
     hook: (u64, Option<bool>),
     fence: Option<fencing::FenceCommand>,

@@ -3,8 +3,8 @@
 use crate::mysqld::{Mysqld, Process};
 use crate::world::World;
 use crate::world::queue::{Event, MS, SECOND, Us};
-use xenon_node::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskAttempt, Input, Target};
-use xenon_plan::disk::{DiskReport, Written};
+use xenon_node::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskProbe, DiskTarget, Input};
+use xenon_plan::disk::{DiskReport, WriteResult};
 use xenon_plan::health::Probe;
 use xenon_plan::{Folder, SqlError};
 
@@ -109,7 +109,7 @@ impl World {
         let server = &self.nodes[at].mysqld;
         let probe = match server.process {
             Process::Running | Process::Ending if server.hung => Probe::TimedOut,
-            Process::Running if server.denies_agent => Probe::TurnedAway,
+            Process::Running if server.denies_agent => Probe::Rejected,
             Process::Running => Probe::Answered,
             _ => Probe::Refused,
         };
@@ -122,7 +122,7 @@ impl World {
     }
 
     /// Sets the target of disk probes, and probes it at once.
-    pub(super) fn watch_disk(&mut self, at: usize, target: Target) {
+    pub(super) fn watch_disk(&mut self, at: usize, target: DiskTarget) {
         let Some(agent) = self.nodes[at].agent.as_mut() else { return };
         let (number, is_first) = (agent.number, agent.disk.replace(target).is_none());
         if is_first {
@@ -148,16 +148,16 @@ impl World {
         };
         let full = server.disk_full;
         let report = DiskReport {
-            written: if full { Written::NoSpace } else { Written::Done },
+            written: if full { WriteResult::NoSpace } else { WriteResult::Done },
             free_bytes: Some(if full { 0 } else { DISK_BYTES / 2 }),
             total_bytes: DISK_BYTES,
             read_only: false,
         };
         let runs = server.process != Process::Down && target.worker.is_some();
-        let event = DiskAttempt {
+        let event = DiskProbe {
             folder: target.folder.clone(),
             report,
-            place: if runs { Folder::Right } else { Folder::Unknown },
+            place: if runs { Folder::InPlace } else { Folder::Unknown },
             binlog_bytes: target.binlog.as_ref().map(|_| server.binlog.len() as u64 * 100),
         };
         self.send_input(at, MS, Input::Disk(Box::new(event)));

@@ -15,7 +15,8 @@ use std::time::Duration;
 use xenon_election::Ticket;
 use xenon_gtid::{Gtid, GtidSet};
 use xenon_node::{
-    Done, Freeze, FreezeError, FreezeStep, Input, Op, OperationOutcome, Rescue, StepOutcome, StepReport,
+    Freeze, FreezeError, FreezeStep, Input, Op, OperationDone, OperationOutcome, Rescue, StepOutcome,
+    StepReport,
 };
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Planned, Step};
@@ -245,7 +246,7 @@ impl World {
             Step::StartMysqld | Step::KillMysqld | Step::AddressUp | Step::AddressDown
         );
         if for_the_loop {
-            self.report(at, Ok(StepOutcome::ForTheLoop));
+            self.report(at, Ok(StepOutcome::HandledByNode));
             return true;
         }
         if operation.control.is_none() {
@@ -547,7 +548,8 @@ impl World {
     fn done(&mut self, at: usize, state: Option<ServerState>) -> bool {
         let Some(operation) = self.nodes[at].operation.take() else { return false };
         let what = operation.outcome.unwrap_or(OperationOutcome::Steps);
-        let done = Done { op: operation.id, what, state: state.map(Box::new), cleared: operation.clear };
+        let done =
+            OperationDone { op: operation.id, what, state: state.map(Box::new), cleared: operation.clear };
         let input = Box::new(Input::Done(Box::new(done)));
         self.enqueue(MS / 10, Event::Input { at, agent: operation.agent, input });
         false

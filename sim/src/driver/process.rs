@@ -59,7 +59,7 @@ impl World {
     fn report_exit(&mut self, at: usize, pid: i32, seen: Us) {
         let gone = seen + self.rng.between(10 * MS, 100 * MS);
         self.send_input(at, seen, Input::Exiting { pid });
-        self.send_input(at, gone, Input::Gone { pid, words: "it is gone".to_owned() });
+        self.send_input(at, gone, Input::Exited { pid, detail: "it is gone".to_owned() });
     }
 
     /// Reports an exit to the agent, if it watches that process.

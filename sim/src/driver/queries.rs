@@ -6,47 +6,47 @@ use crate::world::World;
 use crate::world::queue::MS;
 use std::path::PathBuf;
 use xenon_gtid::GtidSet;
-use xenon_node::{Input, Question};
+use xenon_node::{Input, Query};
 use xenon_plan::{AcknowledgingList, AcknowledgingReplica, Committing, LogPaths, Purged, ServerPaths};
 
 /// The data directory of every server.
 pub(crate) const DATA_DIR: &str = "/data";
 
 impl World {
-    pub(super) fn ask(&mut self, at: usize, question: Question) {
+    pub(super) fn ask(&mut self, at: usize, question: Query) {
         let (server, began) = (&self.nodes[at].mysqld, self.host_clock(at, self.now));
         if !server.accepts_agent() {
             let error = connection_error(server);
             let answer = match question {
                 // The node repeats these queries.
-                Question::ServerPaths | Question::Logs => return,
-                Question::Committing => Input::Committing { began, found: Committing::default() },
-                Question::SpaceWaiters => Input::Woken(Err(error)),
-                Question::ClosedStart => Input::ClosedStart(Err(error)),
-                Question::Acknowledging => Input::WhoAcknowledges { began, result: Err(error) },
-                Question::Connections => Input::Connections(Err(error)),
-                Question::ApplierTables => Input::ApplierTables(Vec::new()),
-                Question::Locks => Input::Locks(Err(error)),
-                Question::HowItEnded { start, .. } => {
-                    Input::HowItEnded { start, has_shut_down: server.ended_cleanly }
+                Query::ServerPaths | Query::Logs => return,
+                Query::Committing => Input::Committing { began, found: Committing::default() },
+                Query::SpaceWaiters => Input::Woken(Err(error)),
+                Query::PersistStartup => Input::StartupPersisted(Err(error)),
+                Query::SemiSyncReplicas => Input::SemiSyncReplicas { began, result: Err(error) },
+                Query::Connections => Input::Connections(Err(error)),
+                Query::ApplierTables => Input::ApplierTables(Vec::new()),
+                Query::Locks => Input::Locks(Err(error)),
+                Query::LastShutdown { start, .. } => {
+                    Input::LastShutdown { start, has_shut_down: server.ended_cleanly }
                 }
             };
             return self.send_input(at, 2 * MS, answer);
         }
         let answer = match question {
-            Question::ServerPaths => {
-                let places = ServerPaths {
+            Query::ServerPaths => {
+                let paths = ServerPaths {
                     data: PathBuf::from(DATA_DIR),
                     binlog: Some(PathBuf::from(DATA_DIR)),
                     redo: None,
                 };
                 Input::ServerPaths {
-                    places: Box::new(places),
+                    paths: Box::new(paths),
                     disks: vec![PathBuf::from(DATA_DIR)],
                     as_root: false,
                 }
             }
-            Question::Logs => Input::Logs(Box::new(LogPaths {
+            Query::Logs => Input::Logs(Box::new(LogPaths {
                 data_dir: PathBuf::from(DATA_DIR),
                 binlog_index: Some(PathBuf::from("/data/binlog.index")),
                 relay_log_index: PathBuf::from("/data/relay.index"),
@@ -55,13 +55,13 @@ impl World {
                 purged: if server.is_mariadb { GtidSet::new() } else { server.purged.clone() },
                 server_uuid: Some(server.uuid),
             })),
-            Question::Committing => {
+            Query::Committing => {
                 let sessions = server.waiting.iter().map(|waiting| waiting.index as u64).collect();
                 Input::Committing { began, found: Committing { sessions, locked_out: false } }
             }
-            Question::SpaceWaiters => Input::Woken(Ok(0)),
-            Question::ClosedStart => Input::ClosedStart(Ok(Vec::new())),
-            Question::Acknowledging => {
+            Query::SpaceWaiters => Input::Woken(Ok(0)),
+            Query::PersistStartup => Input::StartupPersisted(Ok(Vec::new())),
+            Query::SemiSyncReplicas => {
                 let under_way = server.binlog[server.committed..].iter().map(|tx| tx.gtid).collect();
                 let replicas = self.acknowledging(at);
                 let replicas = replicas.into_iter().map(|(session, replica)| AcknowledgingReplica {
@@ -70,13 +70,13 @@ impl World {
                     host: crate::schedule::text::name(replica),
                 });
                 let list = AcknowledgingList { now_ms: 0, replicas: replicas.collect(), under_way };
-                Input::WhoAcknowledges { began, result: Ok(list) }
+                Input::SemiSyncReplicas { began, result: Ok(list) }
             }
-            Question::Connections => Input::Connections(Err(connection_error(server))),
-            Question::ApplierTables => Input::ApplierTables(Vec::new()),
-            Question::Locks => Input::Locks(Ok(Vec::new())),
-            Question::HowItEnded { start, .. } => {
-                Input::HowItEnded { start, has_shut_down: server.ended_cleanly }
+            Query::Connections => Input::Connections(Err(connection_error(server))),
+            Query::ApplierTables => Input::ApplierTables(Vec::new()),
+            Query::Locks => Input::Locks(Ok(Vec::new())),
+            Query::LastShutdown { start, .. } => {
+                Input::LastShutdown { start, has_shut_down: server.ended_cleanly }
             }
         };
         let delay = self.rng.skewed(MS / 2, 5 * MS);

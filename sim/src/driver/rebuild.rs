@@ -7,9 +7,9 @@ use crate::world::World;
 use crate::world::queue::{Event, MS, SECOND, Us};
 use std::path::PathBuf;
 use xenon_api::{BlockCause, BlockedRepair};
-use xenon_node::{Input, LeftRebuild, PhaseEvent, PhaseOutcome, PhaseRequest, Work, admission};
+use xenon_node::{Input, PhaseEvent, PhaseOutcome, PhaseRequest, RebuildWork, SavedRebuild, admission};
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::rebuild::{Journal, OnDisk};
+use xenon_plan::rebuild::{Journal, SwapProgress};
 
 /// The on-disk state of a rebuild: its journal, the copy and the old data directory.
 #[derive(Default)]
@@ -33,58 +33,58 @@ pub(crate) struct Copying {
 }
 
 impl RebuildFiles {
-    pub(super) fn saved_rebuild(&self) -> Option<LeftRebuild> {
+    pub(super) fn saved_rebuild(&self) -> Option<SavedRebuild> {
         let on_disk = match (&self.copy, &self.old) {
-            (_, Some(_)) => OnDisk::After,
-            (Some(_), None) => OnDisk::Before,
-            (None, None) => OnDisk::Unknown,
+            (_, Some(_)) => SwapProgress::After,
+            (Some(_), None) => SwapProgress::Before,
+            (None, None) => SwapProgress::Unknown,
         };
         let journal = self.journal.clone()?;
-        Some(LeftRebuild { journal, on_disk, old_data: self.old.as_ref().map(|_| PathBuf::from("/old")) })
+        Some(SavedRebuild { journal, on_disk, old_data: self.old.as_ref().map(|_| PathBuf::from("/old")) })
     }
 }
 
 impl World {
-    pub(super) fn work_on_rebuild(&mut self, at: usize, id: u64, work: Work, order: &PhaseRequest) {
+    pub(super) fn work_on_rebuild(&mut self, at: usize, id: u64, work: RebuildWork, order: &PhaseRequest) {
         let can_save = !self.nodes[at].state_disk.fail && !self.nodes[at].state_disk.stall;
         let rebuild_files = &mut self.nodes[at].rebuild_files;
         let report = move |what| Input::Rebuild(Box::new(PhaseEvent { work: id, what }));
         let what = match work {
-            Work::Note | Work::GiveUp => {
-                if matches!(work, Work::GiveUp) {
+            RebuildWork::SaveJournal | RebuildWork::Abort => {
+                if matches!(work, RebuildWork::Abort) {
                     rebuild_files.copy = None;
                 }
                 if can_save {
                     rebuild_files.journal = Some(order.journal.clone());
                 }
-                PhaseOutcome::Noted(
+                PhaseOutcome::JournalSaved(
                     can_save.then_some(()).ok_or_else(|| "the disk does not answer".to_owned()),
                 )
             }
-            Work::Check(request) => {
+            RebuildWork::Check(request) => {
                 return self.start_procedure(at, |host| async move {
                     report(PhaseOutcome::Checked(Box::new(admission::admit(&host, *request).await)))
                 });
             }
-            Work::CheckBackup { .. } => PhaseOutcome::Checked(Box::new(Err(BlockedRepair::new(
+            RebuildWork::CheckBackup { .. } => PhaseOutcome::Checked(Box::new(Err(BlockedRepair::new(
                 BlockCause::Other,
                 "there is no backup",
                 "make one",
             )))),
-            Work::Copy { .. } => return self.begin_copy(at, id, order),
-            Work::Verify => PhaseOutcome::Verified(match rebuild_files.copy {
+            RebuildWork::Copy { .. } => return self.begin_copy(at, id, order),
+            RebuildWork::Verify => PhaseOutcome::Verified(match rebuild_files.copy {
                 Some(_) => Ok(Some(PathBuf::from("/old"))),
                 None => Err("there is no copy".to_owned()),
             }),
-            Work::MayStop(request) => {
+            RebuildWork::CheckSwap(request) => {
                 return self.start_procedure(at, |host| async move {
-                    report(PhaseOutcome::MayStop(admission::admit_swap(&host, *request).await))
+                    report(PhaseOutcome::SwapChecked(admission::admit_swap(&host, *request).await))
                 });
             }
-            Work::Swap => PhaseOutcome::Swapped(self.swap(at)),
-            Work::Settle => PhaseOutcome::Settled(self.settle(at, order)),
-            Work::PutBack => PhaseOutcome::PutBack(self.put_back(at)),
-            Work::Clean => {
+            RebuildWork::Swap => PhaseOutcome::Swapped(self.swap(at)),
+            RebuildWork::VerifyServer => PhaseOutcome::ServerVerified(self.settle(at, order)),
+            RebuildWork::RollBack => PhaseOutcome::RolledBack(self.put_back(at)),
+            RebuildWork::Clean => {
                 rebuild_files.old = None;
                 PhaseOutcome::Cleaned(Ok(None))
             }
@@ -163,8 +163,8 @@ impl World {
         if !server.accepts_agent() {
             return Err("mysqld does not answer".to_owned());
         }
-        let stands_still = server.receiver == ReceiverState::Stopped && !server.applier;
-        if stands_still && server.retrieved.subtract(&server.executed).is_empty() {
+        let is_stalled = server.receiver == ReceiverState::Stopped && !server.applier;
+        if is_stalled && server.retrieved.subtract(&server.executed).is_empty() {
             server.forget_source();
         }
         let wanted = order.journal.donor.as_ref().map(|donor| donor.executed.clone()).unwrap_or_default();

@@ -89,7 +89,7 @@ impl World {
         if self.nodes[at].address_until == until && self.nodes[at].address_wanted {
             self.nodes[at].address_wanted = false;
             self.hold_address(at, false);
-            self.send_input(at, MS / 10, Input::Address(Box::new(AddressEvent::Lapsed)));
+            self.send_input(at, MS / 10, Input::Address(Box::new(AddressEvent::Expired)));
         }
     }
 }

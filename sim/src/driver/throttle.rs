@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use crate::world::queue::{MS, Us};
-use xenon_node::{Input, NoteFile, ThrottleStep};
+use xenon_node::{Input, StateFile, ThrottleStep};
 
 impl World {
     pub(super) fn throttle(&mut self, at: usize, step: ThrottleStep) {
@@ -15,7 +15,7 @@ impl World {
                 Err("the disk does not answer".to_owned())
             }
             ThrottleStep::Forget => {
-                node.notes.remove(&NoteFile::Throttle);
+                node.notes.remove(&StateFile::Throttle);
                 Ok(None)
             }
             _ if !server.accepts_agent() => Err("mysqld does not answer".to_owned()),
@@ -27,7 +27,7 @@ impl World {
             ThrottleStep::Read => Ok(Some(server.group_commit)),
             ThrottleStep::Change(change) | ThrottleStep::Restore(change) => {
                 if matches!(step, ThrottleStep::Change(_)) {
-                    node.notes.insert(NoteFile::Throttle, ThrottleStep::note(&change));
+                    node.notes.insert(StateFile::Throttle, ThrottleStep::note(&change));
                 }
                 server.group_commit = change.applied_to(server.group_commit);
                 Ok(Some(server.group_commit))

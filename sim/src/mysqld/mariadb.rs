@@ -12,7 +12,7 @@ use xenon_election::Term;
 use xenon_gtid::mariadb::{Position, first_number, insert, server_of, term_of, uuid_of, with_terms};
 use xenon_gtid::{Gtid, GtidSet, Uuid};
 use xenon_node::StepOutcome;
-use xenon_plan::Judged;
+use xenon_plan::Classification;
 use xenon_plan::observation::{ReceiverState, ServerState};
 
 /// All data is in this domain.
@@ -196,7 +196,7 @@ impl World {
             binlog_position: 0,
             ..state
         };
-        state.leave_out_refused();
+        state.drop_rejected_transactions();
         state
     }
 
@@ -297,8 +297,8 @@ impl World {
 }
 
 /// F2: classifies transactions. Each also stands for the unused numbers since its server's previous one.
-pub(crate) fn classify(server: &Mysqld, wanted: &GtidSet) -> Judged {
-    let (mut judged, mut before) = (Judged::default(), BTreeMap::new());
+pub(crate) fn classify(server: &Mysqld, wanted: &GtidSet) -> Classification {
+    let (mut judged, mut before) = (Classification::default(), BTreeMap::new());
     for (index, tx) in server.binlog.iter().enumerate() {
         let last = before.insert(tx.gtid.uuid, tx.gtid.number).unwrap_or(0);
         if index >= server.purged_until && wanted.contains(&tx.gtid) {

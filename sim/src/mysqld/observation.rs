@@ -55,7 +55,7 @@ impl World {
             },
             undecided_xa: Default::default(),
             unchecked_xa: Default::default(),
-            passes_over: if self.nodes[at].skips_errors { "replica_exec_mode=IDEMPOTENT" } else { "" }
+            skipped_errors: if self.nodes[at].skips_errors { "replica_exec_mode=IDEMPOTENT" } else { "" }
                 .to_owned(),
             binlog_file: "binlog.000001".to_owned(),
             binlog_position: server.binlog.len() as u64,

@@ -3,7 +3,7 @@
 
 use super::Mysqld;
 use crate::world::World;
-use xenon_plan::Work;
+use xenon_plan::SessionActivity;
 
 /// The state of the pooled session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,8 +66,12 @@ impl Mysqld {
     }
 
     /// T1: returns the process list.
-    pub(crate) fn work(&self) -> Vec<Work> {
-        let work = Work { statement: "UPDATE all of it".to_owned(), seconds: 60, ..Work::default() };
+    pub(crate) fn work(&self) -> Vec<SessionActivity> {
+        let work = SessionActivity {
+            statement: "UPDATE all of it".to_owned(),
+            seconds: 60,
+            ..SessionActivity::default()
+        };
         self.has_long_write().then_some(work).into_iter().collect()
     }
 }

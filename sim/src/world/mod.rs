@@ -26,7 +26,7 @@ use std::time::Instant;
 use xenon_api::Reply;
 use xenon_election::{NodeId, Record, Rules};
 use xenon_gtid::Uuid;
-use xenon_node::{Caller, NoteFile};
+use xenon_node::{Caller, StateFile};
 use xenon_plan::Step;
 
 /// A run's settings other than its schedule.
@@ -95,7 +95,7 @@ pub(crate) struct Node {
     /// The agent is killed at its next save: whether after the record reached the disk, and for how long.
     pub(crate) kill_at_save: Option<(bool, u64)>,
     /// The agent's state files.
-    pub(crate) notes: BTreeMap<NoteFile, Vec<u8>>,
+    pub(crate) notes: BTreeMap<StateFile, Vec<u8>>,
     /// The scheduled switchover that the previous agent had saved.
     pub(crate) scheduled: Option<xenon_api::PlannedSwitchover>,
     pub(crate) address_held: bool,

@@ -5,7 +5,6 @@
 mod broken_applier;
 mod denied;
 mod disabling;
-mod duties;
 mod fencing;
 mod flow_control;
 mod history;
@@ -13,6 +12,7 @@ mod idle;
 mod leading;
 mod maintenance;
 mod majority;
+mod primary_tasks;
 mod stopping;
 mod switching;
 mod yielding;

@@ -20,7 +20,7 @@ use super::host_facts::Host;
 use std::collections::BTreeMap;
 use xenon_api::Level;
 use xenon_mysql::ServerSettings;
-use xenon_plan::Danger;
+use xenon_plan::UnsafeSetting;
 
 /// One node's findings in order, each as (check, level, text, hint).
 #[derive(Debug, Default)]
@@ -122,7 +122,7 @@ pub(super) fn server(
 }
 
 /// L5: returns why this MySQL server could come up writable unless its agent starts it.
-pub(super) fn writable_start(settings: &ServerSettings) -> Option<Danger> {
+pub(super) fn writable_start(settings: &ServerSettings) -> Option<UnsafeSetting> {
     let (why, hint) = if settings.dialect().is_mysql57() {
         (
             "MySQL 5.7 cannot persist variables",
@@ -135,7 +135,7 @@ pub(super) fn writable_start(settings: &ServerSettings) -> Option<Danger> {
     };
     let what =
         format!("its agent does not start mysqld, and {why}, so it could start as a second writable server");
-    Some(Danger { check: "closed-start", what, hint })
+    Some(UnsafeSetting { check: "closed-start", what, hint })
 }
 
 fn semi_sync(plugins: &BTreeMap<String, String>, files: bool, found: &mut Findings) {

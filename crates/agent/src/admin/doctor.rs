@@ -52,7 +52,7 @@ struct DoctorRun {
     mysqld: Option<MysqldOptions>,
     leads: bool,
     status: NodeStatus,
-    dangers: Vec<xenon_plan::Danger>,
+    dangers: Vec<xenon_plan::UnsafeSetting>,
 }
 
 pub(super) async fn check_up(

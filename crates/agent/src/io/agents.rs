@@ -11,7 +11,7 @@ use xenon_election::{GroupConfig, NodeId};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysql::{rights_at, source_at};
 use xenon_node::{
-    ClientActivity, FollowUp, Input, Preflight, SurvivorAnswer, SurvivorQuestion, purge_answer,
+    ClientActivity, FollowUp, ForceMajorityRequest, Input, Preflight, SurvivorAnswer, purge_answer,
 };
 
 /// How long an agent may take to accept a notification.
@@ -103,19 +103,23 @@ pub(super) async fn ask_sources(context: Arc<Context>, own: Uuid, servers: Vec<(
 }
 
 /// C6: asks the other members for their state. A peer that fails to authenticate cannot vote, so it counts as silent.
-pub(super) async fn ask_survivors(context: Arc<Context>, others: Vec<NodeId>, question: SurvivorQuestion) {
+pub(super) async fn ask_survivors(
+    context: Arc<Context>,
+    others: Vec<NodeId>,
+    question: ForceMajorityRequest,
+) {
     let asked = &context;
     let answers = futures_util::stream::iter(others).map(|id| async move {
         let answer = match asked.ask(&id, Request::SurvivorFacts, STATUS_TIMEOUT).await {
             Ok(Reply::Ok(Response::Survivor(facts))) => SurvivorAnswer::Facts(facts),
-            Ok(_) | Err(ChannelError::Refused { status: 400, .. }) => SurvivorAnswer::Older,
+            Ok(_) | Err(ChannelError::Refused { status: 400, .. }) => SurvivorAnswer::Unsupported,
             Err(ChannelError::Unreachable { reason, .. }) => {
-                SurvivorAnswer::Silent(format!("cannot be reached: {reason}"))
+                SurvivorAnswer::Unreachable(format!("cannot be reached: {reason}"))
             }
             Err(ChannelError::Timeout { after, .. }) => {
-                SurvivorAnswer::Silent(format!("did not answer within {} ms", after.as_millis()))
+                SurvivorAnswer::Unreachable(format!("did not answer within {} ms", after.as_millis()))
             }
-            Err(error) => SurvivorAnswer::Silent(error.to_string()),
+            Err(error) => SurvivorAnswer::Unreachable(error.to_string()),
         };
         (id, answer)
     });

@@ -74,7 +74,7 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
         tokio::select! {
             end = &mut taking => break end,
             Some(BackupProgressReport { phase, done, total }) = progress_rx.recv() => {
-                report(BackupOutcome::At { phase, done, total }).await;
+                report(BackupOutcome::Progress { phase, done, total }).await;
             }
         }
     };

@@ -12,8 +12,8 @@ use xenon_mysqld::{
     judge_transactions, kept_bytes, kind_in_words, position_on_disk, quarantine_tail, rename_server,
     shutdown_had_begun,
 };
-use xenon_node::{Input, NotCut, NumbersOutcome, Reading, RewindOutcome, TailFound};
-use xenon_plan::rewind::{Named, Tail};
+use xenon_node::{GtidReuseOutcome, Input, RewindOutcome, ScanScope, TailFound, TruncateError};
+use xenon_plan::rewind::{Tail, TransactionLabel};
 use xenon_plan::{LogPaths, Search};
 
 /// Limits for reading a position. A voter that misses the current election answers in the next one.
@@ -86,7 +86,7 @@ impl DeadServer {
         };
         tokio::spawn(async move {
             let done = tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(error.to_string()));
-            context.report(Input::Rewind(RewindOutcome::Kept(done))).await;
+            context.report(Input::Rewind(RewindOutcome::Quarantined(done))).await;
         });
     }
 
@@ -94,21 +94,23 @@ impl DeadServer {
         let rewind = self.rewind.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let meta = context.meta_dir().to_owned();
         let work = move || {
-            let rewind = rewind.ok_or(NotCut { why: "no rewind was begun".to_owned(), may_repeat: false })?;
+            let rewind =
+                rewind.ok_or(TruncateError { why: "no rewind was begun".to_owned(), may_repeat: false })?;
             let cut = || {
                 rewind.save(&meta)?;
                 rewind.carry_out()?;
                 rewind.done().save(&meta)
             };
-            cut().map_err(|error: RewindError| NotCut {
+            cut().map_err(|error: RewindError| TruncateError {
                 may_repeat: matches!(error, RewindError::Io { .. }),
                 why: error.to_string(),
             })
         };
         tokio::spawn(async move {
             let cut = tokio::task::spawn_blocking(work).await;
-            let cut = cut.unwrap_or_else(|error| Err(NotCut { why: error.to_string(), may_repeat: true }));
-            context.report(Input::Rewind(RewindOutcome::Cut(cut))).await;
+            let cut =
+                cut.unwrap_or_else(|error| Err(TruncateError { why: error.to_string(), may_repeat: true }));
+            context.report(Input::Rewind(RewindOutcome::Truncated(cut))).await;
         });
     }
 
@@ -153,7 +155,10 @@ async fn read_after_exit<T, F: Future<Output = Result<T, DiskError>>>(
 }
 
 fn tail_summary(tail: &BinlogTail) -> Tail {
-    let named = |first: &TailTransaction| Named { gtid: first.gtid, what: kind_in_words(first).to_owned() };
+    let named = |first: &TailTransaction| TransactionLabel {
+        gtid: first.gtid,
+        what: kind_in_words(first).to_owned(),
+    };
     Tail {
         gtids: tail.gtids.clone(),
         empty: tail.empty.clone(),
@@ -175,18 +180,18 @@ pub(super) async fn position(places: &LogPaths, context: &Context) -> Result<Gti
 /// F2: finds the `wanted` transactions in the binlog and reports what they change.
 pub(super) async fn judge(
     context: Arc<Context>,
-    reading: Reading,
+    reading: ScanScope,
     places: Box<LogPaths>,
     wanted: GtidSet,
     search: Search,
 ) {
     let limits = match reading {
-        Reading::Soon => RECENT_LIMITS,
-        Reading::Thorough => FULL_SCAN_LIMITS,
+        ScanScope::Recent => RECENT_LIMITS,
+        ScanScope::Full => FULL_SCAN_LIMITS,
     };
     let judged =
         judge_transactions(&places, &wanted, search, limits, Some(context.mysql_client.event_lister())).await;
-    context.report(Input::Judged { reading, judged: judged.map_err(error_text) }).await;
+    context.report(Input::Classified { reading, judged: judged.map_err(error_text) }).await;
 }
 
 /// I4: reports whether mysqld shut down cleanly. An unclear result counts as a crash, because a new `server_uuid` is
@@ -194,7 +199,7 @@ pub(super) async fn judge(
 pub(super) async fn check_clean_shutdown(context: Arc<Context>, places: Box<LogPaths>) {
     let ended = tokio::task::spawn_blocking(move || ended_cleanly(&places)).await;
     let in_order = matches!(ended, Ok(Ok(true)));
-    context.report(Input::Numbers(NumbersOutcome::Ended { in_order })).await;
+    context.report(Input::GtidReuse(GtidReuseOutcome::Ended { in_order })).await;
 }
 
 /// I4: gives the stopped server a new `server_uuid`.
@@ -204,5 +209,5 @@ pub(super) async fn rename(context: Arc<Context>, data_dir: PathBuf, server_uuid
         Ok(result) => result.map_err(error_text),
         Err(error) => Err(error.to_string()),
     };
-    context.report(Input::Numbers(NumbersOutcome::Renamed { server_uuid, result })).await;
+    context.report(Input::GtidReuse(GtidReuseOutcome::Renamed { server_uuid, result })).await;
 }

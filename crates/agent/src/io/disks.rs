@@ -16,9 +16,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::AbortHandle;
 use xenon_mysqld::folder_of;
-use xenon_node::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskAttempt, Input, Target};
+use xenon_node::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskProbe, DiskTarget, Input};
 use xenon_plan::Folder;
-use xenon_plan::disk::{DiskReport, Written};
+use xenon_plan::disk::{DiskReport, WriteResult};
 
 /// Once a probe has taken this long, the device's IO counters are polled.
 const SLOW_PROBE_THRESHOLD: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ pub(super) struct Disks(BTreeMap<PathBuf, Watched>);
 
 struct Watched {
     /// Dropping this sender stops the thread.
-    orders: Sender<Target>,
+    orders: Sender<DiskTarget>,
     checks: AbortHandle,
 }
 
@@ -49,7 +49,7 @@ impl Drop for Watched {
 
 impl Disks {
     /// Starts probing a directory, or updates its target for the next probe.
-    pub(super) fn watch(&mut self, target: Target, context: &Arc<Context>) {
+    pub(super) fn watch(&mut self, target: DiskTarget, context: &Arc<Context>) {
         if let Some(watched) = self.0.get(&target.folder) {
             // The thread exits only when the event loop does.
             let _ = watched.orders.send(target);
@@ -95,9 +95,9 @@ async fn watch_device(
             Some(began) if began.elapsed() >= SLOW_PROBE_THRESHOLD => {
                 let finished = counters.as_deref().and_then(finished_writes);
                 // The first reading has nothing to compare with, so it shows no progress.
-                let stands_still = finished.is_some() && (before.is_none() || finished == before);
+                let is_stalled = finished.is_some() && (before.is_none() || finished == before);
                 before = finished;
-                context.report(Input::DiskWaits { folder: folder.clone(), stands_still }).await;
+                context.report(Input::DiskProbePending { folder: folder.clone(), is_stalled }).await;
             }
             Some(_) => {}
         }
@@ -117,8 +117,8 @@ fn finished_writes(counters: &Path) -> Option<u64> {
 }
 
 fn probe_loop(
-    mut target: Target,
-    orders: &Receiver<Target>,
+    mut target: DiskTarget,
+    orders: &Receiver<DiskTarget>,
     inputs: &tokio::sync::mpsc::Sender<crate::input::Input>,
     probe_start: &ProbeStart,
 ) {
@@ -128,8 +128,8 @@ fn probe_loop(
         note(Some(Instant::now()));
         let report = attempt(&target);
         note(None);
-        let is_bad = !matches!(report.written, Written::Done | Written::NotAllowed);
-        let probe_result = DiskAttempt {
+        let is_bad = !matches!(report.written, WriteResult::Done | WriteResult::NotAllowed);
+        let probe_result = DiskProbe {
             place: target.worker.map_or(Folder::Unknown, |pid| folder_of(pid, &target.folder)),
             binlog_bytes: target.binlog.as_ref().and_then(|path| Some(std::fs::metadata(path).ok()?.len())),
             folder: target.folder.clone(),
@@ -149,9 +149,9 @@ fn probe_loop(
     }
 }
 
-fn attempt(target: &Target) -> DiskReport {
+fn attempt(target: &DiskTarget) -> DiskReport {
     let written = match write_block(&target.folder) {
-        Ok(()) => Written::Done,
+        Ok(()) => WriteResult::Done,
         Err(error) => classify_error(&error),
     };
     let Ok(space) = rustix::fs::statvfs(&target.folder) else {
@@ -168,14 +168,14 @@ fn attempt(target: &Target) -> DiskReport {
 }
 
 /// Classifies a write error. Most errors concern only the agent (permissions, descriptors, mounts), not the disk.
-fn classify_error(error: &std::io::Error) -> Written {
+fn classify_error(error: &std::io::Error) -> WriteResult {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
-        Some(Errno::NOSPC | Errno::DQUOT) => Written::NoSpace,
-        Some(Errno::ROFS) => Written::ReadOnly,
+        Some(Errno::NOSPC | Errno::DQUOT) => WriteResult::NoSpace,
+        Some(Errno::ROFS) => WriteResult::ReadOnly,
         Some(Errno::IO | Errno::STALE | Errno::NXIO | Errno::UCLEAN | Errno::REMOTEIO) => {
-            Written::Failed(error.to_string())
+            WriteResult::Failed(error.to_string())
         }
-        _ => Written::NotAllowed,
+        _ => WriteResult::NotAllowed,
     }
 }
 
@@ -204,15 +204,15 @@ mod tests {
     use super::*;
     use xenon_plan::disk::{Disk, DiskWatch};
 
-    fn target(folder: &Path) -> Target {
-        Target { folder: folder.to_owned(), worker: None, as_root: true, binlog: None }
+    fn target(folder: &Path) -> DiskTarget {
+        DiskTarget { folder: folder.to_owned(), worker: None, as_root: true, binlog: None }
     }
 
     #[test]
     fn an_attempt_leaves_nothing_behind() {
         let folder = tempfile::tempdir().expect("folder");
         let report = attempt(&target(folder.path()));
-        assert_eq!(report.written, Written::Done);
+        assert_eq!(report.written, WriteResult::Done);
         assert!(report.total_bytes > 0 && report.free_bytes.is_some());
         assert_eq!(std::fs::read_dir(folder.path()).expect("list").count(), 0);
     }
@@ -221,16 +221,16 @@ mod tests {
     fn permission_errors_are_not_disk_faults() {
         let folder = tempfile::tempdir().expect("folder");
         let report = attempt(&target(&folder.path().join("nowhere")));
-        assert_eq!(report.written, Written::NotAllowed);
+        assert_eq!(report.written, WriteResult::NotAllowed);
         let mut watch = DiskWatch::default();
         watch.on_report(report.clone());
         watch.on_report(report);
-        assert_eq!(watch.verdict(), Disk::Well);
+        assert_eq!(watch.verdict(), Disk::Healthy);
         for errno in [Errno::ACCESS, Errno::MFILE, Errno::NOENT] {
-            assert_eq!(classify_error(&errno.into()), Written::NotAllowed);
+            assert_eq!(classify_error(&errno.into()), WriteResult::NotAllowed);
         }
-        assert_eq!(classify_error(&Errno::NOSPC.into()), Written::NoSpace);
-        assert_eq!(classify_error(&Errno::ROFS.into()), Written::ReadOnly);
-        assert!(matches!(classify_error(&Errno::IO.into()), Written::Failed(_)));
+        assert_eq!(classify_error(&Errno::NOSPC.into()), WriteResult::NoSpace);
+        assert_eq!(classify_error(&Errno::ROFS.into()), WriteResult::ReadOnly);
+        assert!(matches!(classify_error(&Errno::IO.into()), WriteResult::Failed(_)));
     }
 }

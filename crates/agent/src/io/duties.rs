@@ -1,13 +1,13 @@
 //! Tracks the primary's scheduled events and external replication channels, and takes them over after a promotion.
-//! `xenon_plan::duties` decides what is taken over.
+//! `xenon_plan::primary_tasks` decides what is taken over.
 
 use super::Context;
 use std::sync::Arc;
 use std::time::Duration;
 use xenon_api::{Reply, Request, Response};
 use xenon_election::NodeId;
-use xenon_node::{DutiesOutcome, Input, Known};
-use xenon_plan::duties::{Duties, take_over};
+use xenon_node::{Input, KnownTasks, TasksOutcome};
+use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
 
 /// How long an agent may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -15,38 +15,38 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Fetches the list from `leader`, or from the local server if this node is the primary (`None`).
-pub(super) async fn observe(context: Arc<Context>, leader: Option<NodeId>, known: Option<Known>) {
+pub(super) async fn observe(context: Arc<Context>, leader: Option<NodeId>, known: Option<KnownTasks>) {
     let outcome = match leader {
         Some(leader) => {
-            let duties = ask(&context, &leader).await;
-            DutiesOutcome {
-                known: duties.map(|duties| Known { of: leader, duties }),
-                ..DutiesOutcome::default()
+            let tasks = ask(&context, &leader).await;
+            TasksOutcome {
+                known: tasks.map(|tasks| KnownTasks { of: leader, tasks }),
+                ..TasksOutcome::default()
             }
         }
         None => observe_as_primary(&context, known).await,
     };
-    context.report(Input::Duties(Box::new(outcome))).await;
+    context.report(Input::PrimaryTasks(Box::new(outcome))).await;
 }
 
 /// Returns `None` if the agent does not reply or is too old to know the request.
-async fn ask(context: &Context, node: &NodeId) -> Option<Duties> {
+async fn ask(context: &Context, node: &NodeId) -> Option<PrimaryTasks> {
     match context.ask(node, Request::Duties, ANSWER_TIMEOUT).await {
-        Ok(Reply::Ok(Response::Duties(duties))) => Some(*duties),
+        Ok(Reply::Ok(Response::Duties(tasks))) => Some(*tasks),
         _ => None,
     }
 }
 
 /// Takes over the former primary's events once, then reads those of the local server.
-async fn observe_as_primary(context: &Context, known: Option<Known>) -> DutiesOutcome {
+async fn observe_as_primary(context: &Context, known: Option<KnownTasks>) -> TasksOutcome {
     let (mysql_client, me) = (&context.mysql_client, context.me.clone());
-    let mut outcome = DutiesOutcome::default();
+    let mut outcome = TasksOutcome::default();
     let former = known.filter(|known| known.of != me);
     let mut here = match mysql_client.doings(STATEMENT_TIMEOUT).await {
         Ok(here) => here,
         Err(error) => {
             // `known` stays unset, so the next observation retries.
-            outcome.taken_up = former;
+            outcome.inherited = former;
             outcome.failed.push(format!(
                 "scheduled events and channels of the former primary are not taken over yet: those of this server \
                  cannot be read: {error}"
@@ -56,15 +56,15 @@ async fn observe_as_primary(context: &Context, known: Option<Known>) -> DutiesOu
     };
     if let Some(former) = former {
         // After a switchover, the former primary is still up and knows the latest changes.
-        let duties = match context.ask(&former.of, Request::Duties, ANSWER_TIMEOUT).await {
-            Ok(Reply::Ok(Response::Duties(duties))) => *duties,
+        let tasks = match context.ask(&former.of, Request::Duties, ANSWER_TIMEOUT).await {
+            Ok(Reply::Ok(Response::Duties(tasks))) => *tasks,
             // Asked again at the next observation.
             Ok(Reply::Refused(refusal)) if refusal.is_transient() => return outcome,
-            _ => former.duties,
+            _ => former.tasks,
         };
-        let succession = take_over(&duties, &here);
-        outcome.by_hand = succession.by_hand;
-        outcome.taken_up = Some(Known { of: former.of, duties });
+        let succession = take_over(&tasks, &here);
+        outcome.manual_steps = succession.manual_steps;
+        outcome.inherited = Some(KnownTasks { of: former.of, tasks });
         if let Some(on) = succession.scheduler {
             let word = if on { "ON" } else { "OFF" };
             match mysql_client.set_event_scheduler(on, STATEMENT_TIMEOUT).await {
@@ -100,7 +100,7 @@ async fn observe_as_primary(context: &Context, known: Option<Known>) -> DutiesOu
             }
         }
     }
-    outcome.known = Some(Known { of: me, duties: here.duties() });
+    outcome.known = Some(KnownTasks { of: me, tasks: here.tasks() });
     outcome.prepared_xa = mysql_client.prepared_xa(STATEMENT_TIMEOUT).await.unwrap_or_default();
     outcome.here = Some(here);
     outcome

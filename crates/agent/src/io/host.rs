@@ -15,7 +15,7 @@ use xenon_mysql::rights_at;
 use xenon_mysqld::MysqldOptions;
 use xenon_node::{CallError, CallResult, DiskSpace, Host, KnownCluster, Newcomers};
 use xenon_plan::SqlError;
-use xenon_plan::rebuild::ToolSeen;
+use xenon_plan::rebuild::BackupToolInfo;
 
 const SQL_TIMEOUT: Duration = Duration::from_secs(2);
 const CONCURRENT_CALLS: usize = 16;
@@ -27,7 +27,7 @@ pub(super) async fn inspect(context: Arc<Context>, newcomers: Newcomers, known: 
 
 pub(super) async fn compare_data(context: Arc<Context>, leader: NodeId) {
     let lacked = xenon_node::compare_data(&RealHost::new(&context, None), &context.me, &leader).await;
-    context.report(xenon_node::Input::Lacked(lacked)).await;
+    context.report(xenon_node::Input::MissingData(lacked)).await;
 }
 
 pub(crate) struct RealHost<'a> {
@@ -80,7 +80,7 @@ impl Host for RealHost<'_> {
         copy::room(&self.mysqld).await
     }
 
-    async fn copy_tools(&self) -> (Vec<ToolSeen>, Option<String>) {
+    async fn copy_tools(&self) -> (Vec<BackupToolInfo>, Option<String>) {
         let places = self.context.backup_tool_paths();
         tokio::join!(copy::tools(&places), copy::local_clone_obstacle(&self.mysqld))
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use xenon_gtid::Uuid;
 use xenon_mysql::{Control, MarkerWritten};
-use xenon_node::{Input, Surroundings};
+use xenon_node::{Input, StepContext};
 use xenon_plan::SqlError;
 use xenon_plan::observation::SourceAddress;
 
@@ -35,7 +35,7 @@ pub(super) async fn reachable(source: &SourceAddress, known: &[String], context:
 pub(super) async fn write(
     control: &mut Control,
     (markers, term): (&Uuid, u64),
-    around: &Surroundings,
+    around: &StepContext,
     context: &Context,
 ) -> Result<MarkerWritten, SqlError> {
     let began = Instant::now();
@@ -51,7 +51,7 @@ pub(super) async fn write(
             logins = read => logins,
         };
         if logins.include_members(&around.members) && began.elapsed() < LOGINS_TIMEOUT {
-            context.report(Input::Awaited(logins.told(waited_ms()))).await;
+            context.report(Input::PromotionWaiting(logins.warning(waited_ms()))).await;
         } else if began.elapsed() >= context.marker_timeout {
             return Err(SqlError::Unsupported {
                 what: "writing the term's marker".to_owned(),

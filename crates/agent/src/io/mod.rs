@@ -99,8 +99,8 @@ impl Io {
         let context = Arc::clone(&self.context);
         match action {
             Action::Send { to, envelope } => self.send(&to, &envelope),
-            Action::Tell { node, request } => drop(tokio::spawn(agents::tell(context, node, request))),
-            Action::TellLeader { leader, follow_up } => {
+            Action::Notify { node, request } => drop(tokio::spawn(agents::tell(context, node, request))),
+            Action::SendFollowUps { leader, follow_up } => {
                 tokio::spawn(agents::tell_leader(context, leader, follow_up));
             }
             Action::Throttle(step) => drop(tokio::spawn(throttle::run(context, step))),
@@ -109,12 +109,12 @@ impl Io {
                 let task = tokio::spawn(operation::run(id, *op, clear, context));
                 self.operation = Some(task.abort_handle());
             }
-            Action::Abandon => {
+            Action::AbortOperation => {
                 if let Some(operation) = self.operation.take() {
                     operation.abort();
                 }
             }
-            Action::Ask(question) => {
+            Action::Query(question) => {
                 tokio::spawn(questions::ask(context, question, self.process.pid()));
             }
             Action::StartMysqld { data_dir, agent_purges } => {
@@ -126,8 +126,8 @@ impl Io {
             Action::TerminateMysqld { pid } => self.process.end(pid, &context, false),
             Action::CloseIdle => context.mysql_client.close_idle(),
             Action::WatchDisk(target) => self.disks.watch(target, &context),
-            Action::LeaveDisk(folder) => self.disks.leave(&folder),
-            Action::EndSessions { sessions, for_promotion } => {
+            Action::UnwatchDisk(folder) => self.disks.leave(&folder),
+            Action::KillSessions { sessions, for_promotion } => {
                 tokio::spawn(questions::end_sessions(context, sessions, for_promotion));
             }
             Action::SetMaxConnections(limit) => {
@@ -139,34 +139,38 @@ impl Io {
                     }
                 });
             }
-            Action::Judge { reading, places, wanted, search } => {
-                tokio::spawn(binlog::judge(context, reading, places, wanted, search));
+            Action::ClassifyTransactions { reading, paths, wanted, search } => {
+                tokio::spawn(binlog::judge(context, reading, paths, wanted, search));
             }
-            Action::FindTail { places, set } => self.dead.find_tail(context, places, set),
-            Action::KeepTail { places, why, old, new } => {
-                self.dead.quarantine_tail(context, places, why, old, new)
+            Action::FindTail { paths, set } => self.dead.find_tail(context, paths, set),
+            Action::QuarantineTail { paths, why, old, new } => {
+                self.dead.quarantine_tail(context, paths, why, old, new)
             }
-            Action::CutTail => self.dead.cut_tail(context),
+            Action::TruncateBinlog => self.dead.cut_tail(context),
             Action::ForgetRewind => self.dead.forget(&context),
-            Action::AskEnd(places) => drop(tokio::spawn(binlog::check_clean_shutdown(context, places))),
-            Action::RenameServer { data_dir, server_uuid } => {
+            Action::CheckLastShutdown(paths) => {
+                drop(tokio::spawn(binlog::check_clean_shutdown(context, paths)))
+            }
+            Action::ChangeServerUuid { data_dir, server_uuid } => {
                 tokio::spawn(binlog::rename(context, data_dir, server_uuid));
             }
             Action::CompareTables { leader, cluster, quarantine } => {
-                let order = copy::CompareRequest { leader, cluster, quarantine };
+                let request = copy::CompareRequest { leader, cluster, quarantine };
                 tokio::spawn(async move {
-                    let compared = copy::compare(&context, order).await;
+                    let compared = copy::compare(&context, request).await;
                     context.report(xenon_node::Input::Compared(compared)).await;
                 });
             }
-            Action::Rebuild { id, work, order } => self.rebuild.begin(context, id, work, *order),
-            Action::AbandonRebuild => self.rebuild.abandon(),
-            Action::DryRun { order, caller } => drop(tokio::spawn(rebuild::dry_run(context, order, caller))),
-            Action::Backup(order) => self.backup.begin(context, order),
+            Action::Rebuild { id, work, request } => self.rebuild.begin(context, id, work, *request),
+            Action::AbortRebuild => self.rebuild.abandon(),
+            Action::DryRun { request, caller } => {
+                drop(tokio::spawn(rebuild::dry_run(context, request, caller)))
+            }
+            Action::Backup(request) => self.backup.begin(context, request),
             Action::CancelBackup => self.backup.cancel(),
             Action::RemoveBackup { number, to } => drop(tokio::spawn(backup::remove(context, number, to))),
-            Action::DescribeDonor { order, caller } => {
-                tokio::spawn(rebuild::describe_donor(context, *order, caller));
+            Action::DescribeDonor { request, caller } => {
+                tokio::spawn(rebuild::describe_donor(context, *request, caller));
             }
             Action::ListBlockers { pause, target, history, dry_run_ports } => {
                 tokio::spawn(agents::list_blockers(context, pause, target, history, dry_run_ports));
@@ -177,13 +181,13 @@ impl Io {
             Action::AskSources { own, servers } => {
                 tokio::spawn(agents::ask_sources(context, own, servers));
             }
-            Action::ObserveDuties { leader, known } => {
+            Action::ObservePrimaryTasks { leader, known } => {
                 tokio::spawn(duties::observe(context, leader, known));
             }
             Action::AskSurvivors { others, question } => {
                 tokio::spawn(agents::ask_survivors(context, others, question));
             }
-            Action::AskForPurge(config) => drop(tokio::spawn(agents::ask_for_purge(context, config))),
+            Action::PollForPurge(config) => drop(tokio::spawn(agents::ask_for_purge(context, config))),
             Action::Purge { within } => drop(tokio::spawn(questions::purge(context, within))),
             Action::InspectNewcomers { newcomers, known } => {
                 tokio::spawn(host::inspect(context, newcomers, known));
@@ -191,7 +195,7 @@ impl Io {
             Action::CompareData { leader } => {
                 tokio::spawn(host::compare_data(context, leader));
             }
-            Action::Address(order) => self.address.on_request(order),
+            Action::Address(request) => self.address.on_request(request),
             Action::RunHook { command, environment, up, bound } => {
                 let hook = hooks::Hook { command, environment, up, bound };
                 self.hook = Some(hooks::spawn(
@@ -202,21 +206,21 @@ impl Io {
                 ));
             }
             Action::Fence(action) => self.fencer.carry_out(context, action),
-            Action::EndHook => {
+            Action::KillHook => {
                 if let Some(hook) = self.hook.take() {
                     tokio::spawn(hook.supersede());
                 }
             }
             // Carried out by the driver.
             Action::Save(_)
-            | Action::Note(_)
+            | Action::WriteState(_)
             | Action::Answer { .. }
             | Action::Log { .. }
             | Action::Warn(_)
-            | Action::People { .. }
-            | Action::TraceBegins { .. }
-            | Action::KeepReport(_)
-            | Action::Amend { .. }
+            | Action::Admin { .. }
+            | Action::BeginTrace { .. }
+            | Action::StoreReport(_)
+            | Action::AmendReport { .. }
             | Action::AwaitDrain { .. }
             | Action::ListPinned { .. }
             | Action::DescribeSession { .. }
@@ -242,8 +246,8 @@ impl Io {
         let context = Arc::clone(&self.context);
         let (writer, answer) = xenon_channel::stream();
         match stream {
-            ServedStream::Tail(order) => {
-                tokio::spawn(rescue_server::serve(context, order, writer));
+            ServedStream::Tail(request) => {
+                tokio::spawn(rescue_server::serve(context, request, writer));
             }
             ServedStream::Checksums { tables } => {
                 tokio::spawn(async move {
@@ -252,8 +256,8 @@ impl Io {
                 });
             }
             ServedStream::Copy { to, method, throttle_mib_s, data_dir } => {
-                let order = rebuild::Donation { to, method, throttle_mib_s, data_dir };
-                tokio::spawn(rebuild::serve_copy(context, order, writer));
+                let request = rebuild::Donation { to, method, throttle_mib_s, data_dir };
+                tokio::spawn(rebuild::serve_copy(context, request, writer));
             }
         }
         answer

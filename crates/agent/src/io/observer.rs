@@ -93,7 +93,7 @@ fn classify_probe(result: &Result<(), SqlError>, deadline: Duration) -> Option<P
         Err(SqlError::Lost { .. }) => Probe::TimedOut,
         // Local failures (no descriptor, no address, unresolved name) say nothing about the server.
         Err(SqlError::Unreachable { .. }) => return None,
-        Err(_) => Probe::TurnedAway,
+        Err(_) => Probe::Rejected,
     })
 }
 

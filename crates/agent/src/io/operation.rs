@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 use xenon_gtid::GtidSet;
 use xenon_mysql::{Applied, Control, Ended, ReadOnlyOutcome, RepairProgress, Stopped};
 use xenon_node::{
-    Done, Freeze, FreezeError, FreezeStep, Input, Op, OperationOutcome, StepOutcome, StepReport, Surroundings,
+    Freeze, FreezeError, FreezeStep, Input, Op, OperationDone, OperationOutcome, StepContext, StepOutcome,
+    StepReport,
 };
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Ensured, Planned, SqlError, Step, Variables};
+use xenon_plan::{AccountCheck, Planned, SqlError, Step, Variables};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Waits for the applier are split into slices of this length, with an observation between them.
@@ -42,7 +43,7 @@ pub(super) async fn run(id: u64, op: Op, clear: bool, context: Arc<Context>) {
     };
     let carried_out = AssertUnwindSafe(all).catch_unwind().await;
     let (what, state, cleared) = carried_out.unwrap_or((OperationOutcome::Panicked, None, false));
-    let done = Done { op: id, what, state: state.map(Box::new), cleared };
+    let done = OperationDone { op: id, what, state: state.map(Box::new), cleared };
     context.report(Input::Done(Box::new(done))).await;
 }
 
@@ -102,7 +103,7 @@ async fn carry_out(id: u64, op: Op, context: &Context) -> (OperationOutcome, Opt
 async fn run_steps(
     id: u64,
     steps: Vec<Planned>,
-    around: &Surroundings,
+    around: &StepContext,
     context: &Context,
 ) -> Option<ServerState> {
     let mut control: Option<Control> = None;
@@ -114,7 +115,7 @@ async fn run_steps(
         let opens_next = opens_next(later, !context.primary_variables.is_empty());
         let result = run_step(&planned.step, opens_next, around, &mut control, context).await;
         let goes_on = !matches!(result, Err(_) | Ok(StepOutcome::DrainTimedOut | StepOutcome::NotYet));
-        changed |= !matches!(result, Ok(StepOutcome::ForTheLoop));
+        changed |= !matches!(result, Ok(StepOutcome::HandledByNode));
         opened |= planned.step == Step::Open && result.is_ok();
         let report = StepReport {
             op: id,
@@ -144,12 +145,12 @@ fn opens_next<'a>(mut later: impl Iterator<Item = &'a Step>, has_variables: bool
 async fn run_step(
     step: &Step,
     opens_next: bool,
-    around: &Surroundings,
+    around: &StepContext,
     held: &mut Option<Control>,
     context: &Context,
 ) -> Result<StepOutcome, SqlError> {
     if matches!(step, Step::StartMysqld | Step::KillMysqld | Step::AddressUp | Step::AddressDown) {
-        return Ok(StepOutcome::ForTheLoop);
+        return Ok(StepOutcome::HandledByNode);
     }
     let control = match held {
         Some(control) if control.is_usable() => control,
@@ -178,7 +179,7 @@ async fn run_step(
             let ensured =
                 control.ensure_replication_account(user, password, members, STATEMENT_TIMEOUT).await;
             // A failure is only a warning, because the marker will show whether replicas can log in.
-            return Ok(StepOutcome::Account(ensured.unwrap_or_else(|error| Ensured {
+            return Ok(StepOutcome::Account(ensured.unwrap_or_else(|error| AccountCheck {
                 repaired: Vec::new(),
                 warnings: vec![format!("the replication account could not be checked: {error}")],
             })));

@@ -71,7 +71,7 @@ impl Process {
         if let Err(error) = ended {
             let context = Arc::clone(context);
             tokio::spawn(async move {
-                context.report(NodeInput::NotKilled { pid, why: error.to_string() }).await;
+                context.report(NodeInput::KillFailed { pid, why: error.to_string() }).await;
             });
         }
     }
@@ -126,7 +126,7 @@ async fn report_end(mysqld: Arc<Mysqld>, context: Arc<Context>) {
         tracing::warn!(%error, "the dead mysqld process has not exited yet, which delays its restart");
     }
     let description = describe_exit(&mysqld.exit_record().await);
-    context.report(NodeInput::Gone { pid, description }).await;
+    context.report(NodeInput::Exited { pid, description }).await;
 }
 
 /// Log entries that never explain an exit: ended agent or replica sessions, and replication errors, which occur at

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::has_shut_down;
-use xenon_node::{Input, Question};
+use xenon_node::{Input, Query};
 use xenon_plan::ServerPaths;
 
 /// How long a small query may take.
@@ -20,70 +20,72 @@ const PERSIST_TIMEOUT: Duration = Duration::from_secs(5);
 const PURGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Answers one of the node's questions. `pid` is mysqld's, if known.
-pub(super) async fn ask(context: Arc<Context>, question: Question, pid: Option<i32>) {
+pub(super) async fn ask(context: Arc<Context>, question: Query, pid: Option<i32>) {
     let (mysql_client, began) = (&context.mysql_client, Instant::now());
     let answer = match question {
-        Question::ServerPaths => match mysql_client.places(ASK_TIMEOUT).await {
-            Ok(places) => locate_disks(&context, places, pid).await,
+        Query::ServerPaths => match mysql_client.places(ASK_TIMEOUT).await {
+            Ok(paths) => locate_disks(&context, paths, pid).await,
             Err(error) => {
                 return tracing::debug!(%error, "the server's file paths are not known yet; retrying");
             }
         },
-        Question::Logs => match mysql_client.log_paths(ASK_TIMEOUT).await {
-            Ok(places) => Input::Logs(Box::new(places)),
+        Query::Logs => match mysql_client.log_paths(ASK_TIMEOUT).await {
+            Ok(paths) => Input::Logs(Box::new(paths)),
             Err(error) => {
                 return tracing::debug!(%error, "the server's log paths are not known yet; retrying");
             }
         },
-        Question::Committing => {
+        Query::Committing => {
             let found = mysql_client.committing_sessions(ASK_TIMEOUT).await.unwrap_or_default();
             Input::Committing { began, found }
         }
-        Question::SpaceWaiters => Input::Woken(mysql_client.wake_space_waiters(ASK_TIMEOUT).await),
-        Question::ClosedStart => Input::ClosedStart(mysql_client.persist_closed_start(PERSIST_TIMEOUT).await),
-        Question::Acknowledging => {
-            let result = mysql_client.acknowledging_replicas(ASK_TIMEOUT).await;
-            Input::WhoAcknowledges { began, result }
+        Query::SpaceWaiters => Input::Woken(mysql_client.wake_space_waiters(ASK_TIMEOUT).await),
+        Query::PersistStartup => {
+            Input::StartupPersisted(mysql_client.persist_closed_start(PERSIST_TIMEOUT).await)
         }
-        Question::Connections => Input::Connections(mysql_client.connections(ASK_TIMEOUT).await),
-        Question::ApplierTables => {
+        Query::SemiSyncReplicas => {
+            let result = mysql_client.acknowledging_replicas(ASK_TIMEOUT).await;
+            Input::SemiSyncReplicas { began, result }
+        }
+        Query::Connections => Input::Connections(mysql_client.connections(ASK_TIMEOUT).await),
+        Query::ApplierTables => {
             Input::ApplierTables(mysql_client.applier_tables(ASK_TIMEOUT).await.unwrap_or_default())
         }
-        Question::Locks => Input::Locks(mysql_client.lock_waits(ASK_TIMEOUT).await),
-        Question::HowItEnded { start, binlog, places } => {
+        Query::Locks => Input::Locks(mysql_client.lock_waits(ASK_TIMEOUT).await),
+        Query::LastShutdown { start, binlog, paths } => {
             let read = tokio::task::spawn_blocking(move || {
-                let places = places.ok_or("the paths of its logs are unknown".to_owned())?;
-                has_shut_down(&places, &binlog).map_err(|error| error.to_string())
+                let paths = paths.ok_or("the paths of its logs are unknown".to_owned())?;
+                has_shut_down(&paths, &binlog).map_err(|error| error.to_string())
             });
             let result = read.await.unwrap_or_else(|error| Err(error.to_string()));
             if let Err(why) = &result {
                 tracing::warn!(why, "cannot determine how mysqld last exited; assuming a crash");
             }
-            Input::HowItEnded { start, has_shut_down: result.unwrap_or(false) }
+            Input::LastShutdown { start, has_shut_down: result.unwrap_or(false) }
         }
     };
     context.report(answer).await;
 }
 
 /// Finds one directory per disk and whether mysqld runs as root. Also records which disk holds the data.
-async fn locate_disks(context: &Context, places: ServerPaths, pid: Option<i32>) -> Input {
-    let options = context.mysqld_options(Some(places.data.clone()).filter(|data| data.is_absolute()));
+async fn locate_disks(context: &Context, paths: ServerPaths, pid: Option<i32>) -> Input {
+    let options = context.mysqld_options(Some(paths.data.clone()).filter(|data| data.is_absolute()));
     tokio::spawn(note_disk(options));
-    let asked = places.clone();
+    let asked = paths.clone();
     let found = tokio::task::spawn_blocking(move || (disks(&asked), pid.is_some_and(runs_as_root)));
     let (disks, as_root) = found.await.unwrap_or_default();
-    Input::ServerPaths { places: Box::new(places), disks, as_root }
+    Input::ServerPaths { paths: Box::new(paths), disks, as_root }
 }
 
 /// Returns one directory for each disk that the agent can see. Always includes the data directory, even if it has been
 /// deleted.
-fn disks(places: &ServerPaths) -> Vec<PathBuf> {
-    let folders = [Some(&places.data), places.binlog.as_ref(), places.redo.as_ref()];
+fn disks(paths: &ServerPaths) -> Vec<PathBuf> {
+    let folders = [Some(&paths.data), paths.binlog.as_ref(), paths.redo.as_ref()];
     let mut devices = BTreeSet::new();
     let mut disks = Vec::new();
     for folder in folders.into_iter().flatten() {
         let device = std::fs::metadata(folder).ok().map(|meta| meta.dev());
-        let device = device.or((*folder == places.data).then_some(0));
+        let device = device.or((*folder == paths.data).then_some(0));
         if device.is_some_and(|device| devices.insert(device)) {
             disks.push(folder.clone());
         }
@@ -109,7 +111,7 @@ pub(super) async fn purge(context: Arc<Context>, within: Option<GtidSet>) {
 
 pub(super) async fn end_sessions(context: Arc<Context>, sessions: Vec<u64>, for_promotion: bool) {
     match context.mysql_client.end_sessions(&sessions, ASK_TIMEOUT).await.map(|ended| ended.refused) {
-        Ok(Some(why)) if for_promotion => context.report(Input::NotEnded(why)).await,
+        Ok(Some(why)) if for_promotion => context.report(Input::SessionKillFailed(why)).await,
         Ok(_) => {}
         Err(error) => tracing::warn!(%error, "sessions that block others could not be killed yet"),
     }

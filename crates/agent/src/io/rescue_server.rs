@@ -10,12 +10,12 @@ use xenon_api::BinlogTailHead;
 use xenon_channel::{Bytes, Outflow};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::{FileRange, binlog_tail_outside, relay_ranges, replica_tail};
-use xenon_node::{Input, TAIL_SERVE_TIMEOUT, TailOrder, TailSource};
+use xenon_node::{Input, TAIL_SERVE_TIMEOUT, TailRequest, TailSource};
 
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// Sends the tail, or the reason why there is none. Whole transactions only.
-pub(super) async fn serve(context: Arc<Context>, order: Box<TailOrder>, mut writer: Outflow) {
+pub(super) async fn serve(context: Arc<Context>, order: Box<TailRequest>, mut writer: Outflow) {
     let writing = write(&order, &mut writer);
     let written = match tokio::time::timeout(TAIL_SERVE_TIMEOUT, writing).await {
         Ok(written) => written,
@@ -28,22 +28,22 @@ pub(super) async fn serve(context: Arc<Context>, order: Box<TailOrder>, mut writ
             Err(why)
         }
     };
-    context.report(Input::Served(result)).await;
+    context.report(Input::TailServed(result)).await;
 }
 
 /// Sends the tail, and returns its transaction count and size in bytes.
-async fn write(order: &TailOrder, writer: &mut Outflow) -> Result<(u64, u64), String> {
+async fn write(order: &TailRequest, writer: &mut Outflow) -> Result<(u64, u64), String> {
     let TailSource::Replica { required } = &order.source else {
         return write_of_dead_server(order, writer).await;
     };
-    let tail = replica_tail(&order.places, &order.skipped, required, POSITION_LIMITS).await;
+    let tail = replica_tail(&order.paths, &order.skipped, required, POSITION_LIMITS).await;
     let tail = tail.map_err(error_text)?;
     send_files(order, tail.gtids, tail.count, &tail.files, writer).await
 }
 
-async fn write_of_dead_server(order: &TailOrder, writer: &mut Outflow) -> Result<(u64, u64), String> {
-    let (places, received, limits) = (&order.places, &order.skipped, POSITION_LIMITS);
-    let tail = binlog_tail_outside(places, received, limits).await.map_err(error_text)?;
+async fn write_of_dead_server(order: &TailRequest, writer: &mut Outflow) -> Result<(u64, u64), String> {
+    let (paths, received, limits) = (&order.paths, &order.skipped, POSITION_LIMITS);
+    let tail = binlog_tail_outside(paths, received, limits).await.map_err(error_text)?;
     let Some(tail) = tail else {
         return Err("this node's binary log has none of the transactions that the candidate lacks".to_owned());
     };
@@ -57,10 +57,10 @@ async fn write_of_dead_server(order: &TailOrder, writer: &mut Outflow) -> Result
     if tail.gtids.count() != tail.count {
         return Err("some of the missing transactions have no GTID; rebuild one of the two nodes".to_owned());
     }
-    let files = relay_ranges(places, &tail, limits).await.map_err(error_text)?;
+    let files = relay_ranges(paths, &tail, limits).await.map_err(error_text)?;
     let sent = send_files(order, tail.gtids.clone(), tail.count, &files, writer).await?;
     // If mysqld started meanwhile, it may have truncated the data that was sent.
-    let again = relay_ranges(places, &tail, limits).await.map_err(error_text)?;
+    let again = relay_ranges(paths, &tail, limits).await.map_err(error_text)?;
     if again != files {
         return Err("the binary log here has changed while it was read".to_owned());
     }
@@ -68,7 +68,7 @@ async fn write_of_dead_server(order: &TailOrder, writer: &mut Outflow) -> Result
 }
 
 async fn send_files(
-    order: &TailOrder,
+    order: &TailRequest,
     gtids: GtidSet,
     transactions: u64,
     files: &[Vec<FileRange>],

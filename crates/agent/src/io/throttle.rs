@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
-use xenon_node::{Input, NoteFile, ThrottleOutcome, ThrottleStep};
+use xenon_node::{Input, StateFile, ThrottleOutcome, ThrottleStep};
 use xenon_plan::flow::Override;
 
 /// The fixed size of the note, which lets one write replace it.
@@ -43,7 +43,7 @@ async fn execute(context: &Context, step: ThrottleStep) -> ThrottleOutcome {
 }
 
 async fn save(context: &Context, change: Option<Override>) -> Result<(), String> {
-    let path = path_of(context.meta_dir(), NoteFile::Throttle);
+    let path = path_of(context.meta_dir(), StateFile::Throttle);
     let saving = async {
         let (permit, path) = (WRITER.acquire().await, path.clone());
         let work = move || {

@@ -17,13 +17,13 @@ use xenon_api::{
 use xenon_diagnosis::{Failover, Health};
 use xenon_election::{Refusal, Standing};
 use xenon_gtid::GtidSet;
-use xenon_node::{By, Measures, MetricCounters};
+use xenon_node::{CountsByLabel, MetricCounters, MetricsSnapshot};
 use xenon_router::Counts;
 
 /// A consistent snapshot of the values, taken by the event loop.
 #[derive(Debug, Clone)]
 pub(crate) struct MetricsSnapshot {
-    pub(crate) node: Measures,
+    pub(crate) node: MetricsSnapshot,
     /// Event counts by kind.
     pub(crate) events: BTreeMap<&'static str, u64>,
     pub(crate) started_unix_ms: u64,
@@ -239,7 +239,7 @@ fn put_semi_sync(page: &mut Page, measured: &MetricsSnapshot) {
 }
 
 fn put_elections(page: &mut Page, metric_counters: &MetricCounters) {
-    let by_reason = |page: &mut Page, family, by: &By| {
+    let by_reason = |page: &mut Page, family, by: &CountsByLabel| {
         for reason in Refusal::WORDS {
             page.put(family, &[reason], by.get(reason).copied().unwrap_or(0));
         }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use xenon_host::{AtomicWrite, remove_if_exists, replace_file};
-use xenon_node::NoteFile;
+use xenon_node::StateFile;
 
 /// Size of a note that is written in place, bytes.
 const NOTE_BYTES: usize = 4096;
@@ -26,10 +26,10 @@ struct Waiting {
     done: Vec<oneshot::Sender<()>>,
 }
 
-type Queue = Arc<Mutex<BTreeMap<NoteFile, Waiting>>>;
+type Queue = Arc<Mutex<BTreeMap<StateFile, Waiting>>>;
 
 /// The error of each file whose last write failed.
-type Failures = BTreeMap<NoteFile, io::Error>;
+type Failures = BTreeMap<StateFile, io::Error>;
 
 pub(crate) struct Notes {
     queue: Queue,
@@ -60,7 +60,7 @@ impl Notes {
     }
 
     /// Queues a write. The returned channel completes once the file is written, and closes if the write fails.
-    pub(crate) fn write(&self, file: NoteFile, text: Option<Vec<u8>>) -> oneshot::Receiver<()> {
+    pub(crate) fn write(&self, file: StateFile, text: Option<Vec<u8>>) -> oneshot::Receiver<()> {
         let (done, written) = oneshot::channel();
         self.enqueue(file, text, Some(done));
         written
@@ -68,7 +68,7 @@ impl Notes {
 
     /// Queues a write, replacing any pending content of that file. `None` deletes the file. If no caller waits, the
     /// sync is deferred.
-    pub(crate) fn enqueue(&self, file: NoteFile, text: Option<Vec<u8>>, done: Option<oneshot::Sender<()>>) {
+    pub(crate) fn enqueue(&self, file: StateFile, text: Option<Vec<u8>>, done: Option<oneshot::Sender<()>>) {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let waiting = queue.entry(file).or_insert(Waiting { text: None, done: Vec::new() });
         waiting.text = text;
@@ -118,7 +118,7 @@ fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>, failed: &watch:
     }
 }
 
-fn write(path: &Path, file: NoteFile, text: Option<&[u8]>, later: Option<&mut Unsynced>) -> io::Result<()> {
+fn write(path: &Path, file: StateFile, text: Option<&[u8]>, later: Option<&mut Unsynced>) -> io::Result<()> {
     match text {
         None => remove_if_exists(path),
         Some(text) if is_in_place(file) => write_in_place(path, text, later).inspect_err(|_| {
@@ -145,46 +145,49 @@ fn discard(path: &Path) {
 }
 
 /// Reads a note, or returns `None` if it is missing or damaged. Blocks, so call it only at startup.
-pub(crate) fn read(folder: &Path, file: NoteFile) -> Option<Vec<u8>> {
+pub(crate) fn read(folder: &Path, file: StateFile) -> Option<Vec<u8>> {
     let path = path_of(folder, file);
     if is_in_place(file) { read_in_place(&path) } else { std::fs::read(path).ok() }
 }
 
-pub(crate) fn path_of(folder: &Path, file: NoteFile) -> PathBuf {
+pub(crate) fn path_of(folder: &Path, file: StateFile) -> PathBuf {
     folder.join(match file {
-        NoteFile::RunHistory => "mysqld.life",
-        NoteFile::Planned => "switchover.planned",
-        NoteFile::Maintenance => "maintenance",
-        NoteFile::PauseEnd => "pause.end",
-        NoteFile::Logs => "mysqld.logs",
-        NoteFile::Duties => "duties.json",
-        NoteFile::Throttle => "throttle.json",
-        NoteFile::Members => xenon_api::MEMBERS_FILE,
-        NoteFile::Address => "address",
-        NoteFile::Fencing => "fencing.json",
+        StateFile::RunHistory => "mysqld.life",
+        StateFile::ScheduledSwitchover => "switchover.planned",
+        StateFile::Maintenance => "maintenance",
+        StateFile::PauseEnd => "pause.end",
+        StateFile::Logs => "mysqld.logs",
+        StateFile::PrimaryTasks => "duties.json",
+        StateFile::Throttle => "throttle.json",
+        StateFile::Members => xenon_api::MEMBERS_FILE,
+        StateFile::Address => "address",
+        StateFile::Fencing => "fencing.json",
     })
 }
 
 /// These notes are overwritten in place, so that they do not delay mysqld's commits on the same disk.
-fn is_in_place(file: NoteFile) -> bool {
-    matches!(file, NoteFile::RunHistory | NoteFile::Planned | NoteFile::Maintenance | NoteFile::PauseEnd)
+fn is_in_place(file: StateFile) -> bool {
+    matches!(
+        file,
+        StateFile::RunHistory | StateFile::ScheduledSwitchover | StateFile::Maintenance | StateFile::PauseEnd
+    )
 }
 
 /// Returns the warning for a failed write.
-pub(crate) fn failure_message(file: NoteFile) -> &'static str {
+pub(crate) fn failure_message(file: StateFile) -> &'static str {
     match file {
-        NoteFile::RunHistory => {
+        StateFile::RunHistory => {
             "mysqld's history could not be saved: without it, a crashed primary is not rewound"
         }
-        NoteFile::Planned => "the scheduled switchover could not be saved",
-        NoteFile::Maintenance => "the end of this node's maintenance could not be saved",
-        NoteFile::PauseEnd => "the end of the pause could not be saved",
-        NoteFile::Logs => "the paths of mysqld's logs could not be saved",
-        NoteFile::Duties => "the primary's events and channels could not be saved",
-        NoteFile::Fencing => "the list of former leaders could not be saved",
-        NoteFile::Throttle => "the group commit settings could not be saved",
-        NoteFile::Members => "the list of members could not be saved",
-        NoteFile::Address => {
+        StateFile::ScheduledSwitchover => "the scheduled switchover could not be saved",
+        StateFile::Maintenance => "the end of this node's maintenance could not be saved",
+        StateFile::PauseEnd => "the end of the pause could not be saved",
+        StateFile::Logs => "the paths of mysqld's logs could not be saved",
+        StateFile::PrimaryTasks => "the primary's events and channels could not be saved",
+        StateFile::Fencing => "the list of former leaders could not be saved",
+        StateFile::Throttle => "the group commit settings could not be saved",
+        StateFile::Members => "the list of members could not be saved",
+        StateFile::Address => {
             "the place of the service address could not be saved: after a restart, the start command runs once more"
         }
     }
@@ -260,22 +263,22 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let notes = Notes::start(folder.path()).expect("a thread");
         for number in 0..100 {
-            notes.enqueue(NoteFile::Duties, Some(format!("{number}").into_bytes()), None);
+            notes.enqueue(StateFile::PrimaryTasks, Some(format!("{number}").into_bytes()), None);
         }
-        notes.write(NoteFile::Duties, Some(b"last".to_vec())).await.expect("written");
-        assert_eq!(read(folder.path(), NoteFile::Duties).as_deref(), Some(&b"last"[..]));
-        notes.write(NoteFile::Duties, None).await.expect("removed");
-        assert_eq!(read(folder.path(), NoteFile::Duties), None);
-        notes.write(NoteFile::Duties, None).await.expect("not there is as good");
+        notes.write(StateFile::PrimaryTasks, Some(b"last".to_vec())).await.expect("written");
+        assert_eq!(read(folder.path(), StateFile::PrimaryTasks).as_deref(), Some(&b"last"[..]));
+        notes.write(StateFile::PrimaryTasks, None).await.expect("removed");
+        assert_eq!(read(folder.path(), StateFile::PrimaryTasks), None);
+        notes.write(StateFile::PrimaryTasks, None).await.expect("not there is as good");
         // A directory at the file's path makes the write fail.
-        std::fs::create_dir(path_of(folder.path(), NoteFile::RunHistory)).expect("made");
-        assert!(notes.write(NoteFile::RunHistory, Some(b"{}".to_vec())).await.is_err());
+        std::fs::create_dir(path_of(folder.path(), StateFile::RunHistory)).expect("made");
+        assert!(notes.write(StateFile::RunHistory, Some(b"{}".to_vec())).await.is_err());
         assert!(notes.warning().is_some());
         // The write is retried until it succeeds.
-        std::fs::remove_dir(path_of(folder.path(), NoteFile::RunHistory)).expect("removed");
+        std::fs::remove_dir(path_of(folder.path(), StateFile::RunHistory)).expect("removed");
         let deadline = std::time::Instant::now() + RETRY_INTERVAL * 20;
         while notes.warning().is_some()
-            || read(folder.path(), NoteFile::RunHistory).as_deref() != Some(&b"{}"[..])
+            || read(folder.path(), StateFile::RunHistory).as_deref() != Some(&b"{}"[..])
         {
             assert!(std::time::Instant::now() < deadline, "not written again");
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -80,11 +80,11 @@ fn v6_an_invalid_node_votes_and_its_errant_transactions_veto_nobody() {
 fn f2_an_operator_lets_an_errant_node_lead_when_no_leader_is_heard() {
     let mut node = hears_n2("n3:1-2");
     observation_of_leader(&mut node, 11, "n3:1,n2:1");
-    node.step(Event::Request(Request::LeadWithErrant)).told("refused: n2 leads");
-    node.fire(Timer::LeaderFresh).fire(Timer::Election).told("may not campaign: it has errant");
+    node.step(Event::Request(Request::LeadWithErrant)).nominated("refused: n2 leads");
+    node.fire(Timer::LeaderFresh).fire(Timer::Election).nominated("may not campaign: it has errant");
     node.step(Event::Request(Request::LeadWithErrant)).did("arm Election Now");
     // As any other: what it lacks is not lost by it.
-    node.fire(Timer::Election).told("→ n3 PreVote 3");
+    node.fire(Timer::Election).nominated("→ n3 PreVote 3");
     assert_eq!(node.core.unfit(), None);
     // A leader is there after all.
     node.heartbeat("n2", 2, "n3:1,n2:1");

@@ -121,7 +121,7 @@ fn c6_returning_member_is_notified_and_fenced() {
     assert_eq!(returned.core.state(), State::Leader);
     returned.hear("n1", Message::Offer { config });
     returned.did("mysqld: removed");
-    returned.told("this node was given up as lost for good");
+    returned.nominated("this node was given up as lost for good");
     assert_eq!(returned.core.state(), State::Stopped);
 }
 

@@ -164,7 +164,7 @@ fn c4_messages_of_another_cluster_are_ignored() {
         term: 9,
         config: three().id,
         position: at(""),
-        told: true,
+        nominated: true,
         server_uuid: None,
         only_freeze: false,
     };

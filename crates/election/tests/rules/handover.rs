@@ -99,7 +99,7 @@ fn t1_the_vote_for_the_target_is_on_disk_before_writes_are_closed() {
 fn t1_the_others_hang_below_the_target_before_writes_are_closed() {
     let mut node = leader_that_hears("n1");
     hand_over(&mut node, Some("n2"));
-    let told = |to: &str, node: &Node| {
+    let nominated = |to: &str, node: &Node| {
         node.after_the_save().iter().find_map(|effect| match effect {
             Effect::Send { to: id, message: Message::Heartbeat { info, .. } } if id.as_str() == to => {
                 Some(info.source_host.clone())
@@ -107,8 +107,8 @@ fn t1_the_others_hang_below_the_target_before_writes_are_closed() {
             _ => None,
         })
     };
-    assert_eq!(told("n2", &node).as_deref(), Some("n1"));
-    assert_eq!(told("n3", &node).as_deref(), Some("n2"));
+    assert_eq!(nominated("n2", &node).as_deref(), Some("n1"));
+    assert_eq!(nominated("n3", &node).as_deref(), Some("n2"));
     assert!(!node.seen().contains(&"close writes".to_owned()));
     hear_of_both(&mut node, "n1");
     assert!(!node.seen().contains(&"close writes".to_owned()), "n3 is still below n1");
@@ -117,7 +117,7 @@ fn t1_the_others_hang_below_the_target_before_writes_are_closed() {
     // Given up: n3 goes back.
     let ticket = node.ticket();
     node.step(Event::Quiesced { ticket, result: Err("a long transaction".to_owned()) });
-    assert_eq!(told("n3", &node).as_deref(), Some("n1"));
+    assert_eq!(nominated("n3", &node).as_deref(), Some("n1"));
 }
 
 #[test]
@@ -271,8 +271,8 @@ fn t1_the_target_is_told_whether_voters_acknowledge_to_it() {
         let (ticket, set) = (node.ticket(), gtids("n1:1-2,M:2"));
         node.step(Event::Quiesced { ticket, result: Ok(set.clone()) });
         let after = Some(FinalSet { set, attempt: ticket.0, served });
-        let told = Effect::Send { to: id("n2"), message: Message::TimeoutNow { term: 2, after } };
-        assert!(node.effects.contains(&told), "{:?}", node.effects);
+        let nominated = Effect::Send { to: id("n2"), message: Message::TimeoutNow { term: 2, after } };
+        assert!(node.effects.contains(&nominated), "{:?}", node.effects);
     }
 }
 
@@ -442,17 +442,17 @@ fn t1_a_target_that_was_being_frozen_may_stand_later() {
 #[test]
 fn t1_target_ignores_late_copy_of_refused_request() {
     let mut node = Node::follower("n2:1");
-    let told = |attempt| {
+    let nominated = |attempt| {
         let after = Some(FinalSet { set: gtids("n2:1-2"), attempt, served: false });
         Message::TimeoutNow { term: 1, after }
     };
-    node.hear("n2", told(3));
+    node.hear("n2", nominated(3));
     let ticket = node.ticket();
     node.step(Event::CaughtUp { ticket, result: Err("too slow".to_owned()) });
     // The old primary may be open again by now.
-    node.hear("n2", told(3)).did_exactly(&["→ n2 TimeoutNowRefused 1: too slow"]);
+    node.hear("n2", nominated(3)).did_exactly(&["→ n2 TimeoutNowRefused 1: too slow"]);
     // Closed again, at the same set.
-    node.hear("n2", told(4)).did_exactly(&["catch up to n2:1-2"]);
+    node.hear("n2", nominated(4)).did_exactly(&["catch up to n2:1-2"]);
 }
 
 #[test]

@@ -235,7 +235,7 @@ impl Node {
                 term,
                 config: config.id,
                 position: at(position),
-                told: true,
+                nominated: true,
                 server_uuid: None,
                 only_freeze: false,
             },
@@ -324,7 +324,7 @@ impl Node {
 
     /// The last step reported this, somewhere in its notes.
     #[track_caller]
-    pub(crate) fn told(&self, words: &str) {
+    pub(crate) fn nominated(&self, words: &str) {
         let seen = show::effects(&self.effects, Detail::Notes);
         assert!(seen.iter().any(|line| line.contains(words)), "nothing of `{words}` in {seen:#?}");
     }

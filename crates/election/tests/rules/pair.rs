@@ -87,7 +87,7 @@ fn c5_a_leader_of_two_goes_on_after_a_restart_without_its_partner() {
     assert_eq!(record.settled, Some(ConfigId { term: 2, version: 1 }));
     let node = Node::start_as("n1", record.clone(), M2, true);
     assert_eq!(node.core.state(), State::Leader);
-    node.told("leading in term 2, resumed");
+    node.nominated("leading in term 2, resumed");
     assert_eq!(node.waits(), (1, true));
     // Not known to be settled: an older config of more voters may be in force elsewhere.
     let unsettled = Record { settled: None, ..record };

@@ -78,7 +78,7 @@ fn s3_lost_rows_prevent_leading_even_after_catching_up() {
         node.core.record().possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.rows),
         "its GTID set tells nothing"
     );
-    node.fire(Timer::Election).told("may not campaign: its tables may lack rows until it is rebuilt");
+    node.fire(Timer::Election).nominated("may not campaign: its tables may lack rows until it is rebuilt");
 
     replaced(&mut node, Replaced::Copied);
     assert!(
@@ -190,11 +190,11 @@ fn s3_where_commits_wait_for_two_replicas_a_node_that_may_have_lost_some_waits_u
 #[test]
 fn s3_a_leader_says_whether_commits_wait() {
     let says = |node: &Node| {
-        let told = node.effects.iter().find_map(|effect| match effect {
+        let nominated = node.effects.iter().find_map(|effect| match effect {
             Effect::Send { message: Message::Heartbeat { info, .. }, .. } => Some(info.commits_wait),
             _ => None,
         });
-        told.unwrap()
+        nominated.unwrap()
     };
     let mut node = Node::leader(2, three(), "n1:1");
     node.observe("n1:1,M:2").fire(Timer::Heartbeat);
@@ -215,7 +215,7 @@ fn s3_a_doubtful_vote_makes_no_majority_but_completes_all() {
     node.hear("n2", Message::TimeoutNow { term: 1, after: None }).frozen("n2:1");
     node.hear("n2", doubtful(2));
     assert_eq!(node.core.state(), State::Candidate, "n3 may have what n2 has lost");
-    node.told("n3 must come back, too");
+    node.nominated("n3 must come back, too");
     node.hear("n3", doubtful(2));
     assert_eq!(node.core.state(), State::Leader, "everybody who can have it was asked");
 }
@@ -249,7 +249,7 @@ fn s3_a_server_with_another_uuid_has_another_data_folder_and_must_not_stand() {
     let mut node = Node::start("n1", known, "");
     assert!(may_have_lost_some(&node));
     node.fire(Timer::Election)
-        .told("may not campaign: it may lack transactions that it had (mysqld has another server_uuid");
+        .nominated("may not campaign: it may lack transactions that it had (mysqld has another server_uuid");
     // A fresh member has none yet.
     let mut node = Node::start("n1", record(1, None, Some(three())), "");
     node.observe("");
@@ -332,7 +332,7 @@ fn w4_the_data_of_a_leader_is_not_replaced() {
     assert_eq!(node.core.state(), State::Leader);
     replaced(&mut node, Replaced::Copied);
     assert!(!may_have_lost_some(&node));
-    node.told("the data of a leader is not replaced");
+    node.nominated("the data of a leader is not replaced");
 }
 
 #[test]

@@ -100,11 +100,11 @@ fn v1_an_agent_that_has_just_started_may_have_answered_a_leader_a_moment_ago() {
 fn v3_voter_with_leader_refuses_unnominated_candidate() {
     // n3 got its pre-votes a moment before n2 took its leadership up again (T3).
     let mut node = Node::follower("n2:1");
-    let vote = |told| Message::Vote {
+    let vote = |nominated| Message::Vote {
         term: 2,
         config: three().id,
         position: at("n2:1"),
-        told,
+        nominated,
         server_uuid: None,
         only_freeze: false,
     };

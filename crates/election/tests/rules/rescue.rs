@@ -53,7 +53,7 @@ fn w2_a_dead_voter_says_so() {
     let config = ConfigId { term: 1, version: 1 };
     node.hear(
         "n2",
-        Message::Vote { term: 2, config, position, told: false, server_uuid: None, only_freeze: false },
+        Message::Vote { term: 2, config, position, nominated: false, server_uuid: None, only_freeze: false },
     );
     node.frozen("n1:1-3,M:1").did("→ n2 VoteReply 2: no: behind (marker 1 data n1:1-3), which is dead");
 }

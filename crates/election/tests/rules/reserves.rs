@@ -19,7 +19,7 @@ fn elected_beside(n2: Report, n3: Report) -> Node {
     node
 }
 
-fn told(node: &mut Node) -> Option<Reserves> {
+fn nominated(node: &mut Node) -> Option<Reserves> {
     node.fire(Timer::Heartbeat);
     node.effects.iter().find_map(|effect| match effect {
         Effect::Send { message: Message::Heartbeat { info, .. }, .. } => Some(info.reserves),
@@ -39,18 +39,18 @@ fn l4_leader_uses_reserves_only_when_needed() {
     ];
     for (n2, n3, wanted) in table {
         let mut node = elected_beside(n2.clone(), n3.clone());
-        assert_eq!(told(&mut node), Some(wanted), "{n2:?} {n3:?}");
+        assert_eq!(nominated(&mut node), Some(wanted), "{n2:?} {n3:?}");
     }
 }
 
 #[test]
 fn l4_reserves_are_notified_at_once() {
     let node = elected_beside(reports("", false), reports("n3:1", true));
-    let told = node.effects.iter().any(|effect| {
+    let nominated = node.effects.iter().any(|effect| {
         matches!(effect, Effect::Send { message: Message::Heartbeat { info, .. }, .. }
             if info.reserves == Reserves::Invalid)
     });
-    assert!(told, "clients wait for the marker: {:?}", node.effects);
+    assert!(nominated, "clients wait for the marker: {:?}", node.effects);
 }
 
 fn beat(node: &mut Node, reserves: Reserves) {

@@ -20,9 +20,9 @@ fn s1_nothing_but_a_fence_stands_before_a_save_and_a_lead_whose_vote_is_saved() 
     let mut asked = Node::leader(2, three(), "");
     asked.vote("n2", 3, &three(), "M:2");
     steps.push(asked);
-    let mut told = Node::follower("");
-    told.hear("n2", Message::TimeoutNow { term: 1, after: None });
-    steps.push(told);
+    let mut nominated = Node::follower("");
+    nominated.hear("n2", Message::TimeoutNow { term: 1, after: None });
+    steps.push(nominated);
     steps.push(Node::elected(2, three(), ""));
     for node in steps {
         let outside = node.effects.iter().filter(|effect| !matches!(effect, Effect::Save { .. }));
@@ -51,7 +51,7 @@ fn s1_a_leader_that_cannot_save_is_fenced_and_silent() {
             term: 9,
             config: three().id,
             position: at("M:9"),
-            told: true,
+            nominated: true,
             server_uuid: None,
             only_freeze: false,
         },

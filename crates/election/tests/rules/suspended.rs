@@ -7,11 +7,11 @@ use xenon_election::*;
 fn d4_a_leader_that_loses_its_lease_serves_nobody_and_goes_on_when_a_majority_answers() {
     let mut node = Node::leader(2, three(), "");
     node.fire(Timer::Lease).did_exactly(&["mysqld: suspend"]);
-    node.told("suspended in term 2: no majority heard within the lease");
+    node.nominated("suspended in term 2: no majority heard within the lease");
     assert_eq!(node.core.state(), State::Follower);
     assert_eq!(node.core.leader(), None);
     node.fire(Timer::Heartbeat).did("→ n2 Heartbeat 2.2 config 2.1 has M:2 suspended rank 0");
-    node.reply("n2", 2, "M:2").told("leading in term 2, resumed");
+    node.reply("n2", 2, "M:2").nominated("leading in term 2, resumed");
     node.did("mysqld: lead term 2 W=1");
     node.did("arm Lease from round 2");
     assert_eq!(node.core.state(), State::Leader);

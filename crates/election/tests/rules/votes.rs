@@ -42,7 +42,7 @@ fn v2_a_voter_stops_its_receiver_while_the_candidate_does() {
         term,
         config: three().id,
         position: at(""),
-        told: false,
+        nominated: false,
         server_uuid: None,
         only_freeze: true,
     };
@@ -205,7 +205,7 @@ fn a_term_without_a_successor_is_not_taken_up() {
             term: u64::MAX,
             config: three().id,
             position: at("n1:1,M:1"),
-            told: true,
+            nominated: true,
             server_uuid: None,
             only_freeze: false,
         },

@@ -9,7 +9,7 @@ use mysql_async::Row;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use xenon_plan::account::{ANY_HOST, Account, Members, Privilege, Refused, Repair, repairs, warnings};
-use xenon_plan::{Ensured, SqlError};
+use xenon_plan::{AccountCheck, SqlError};
 
 use super::{Control, password};
 use crate::Secret;
@@ -75,7 +75,7 @@ impl KnownPasswords {
 impl Control {
     /// Creates or repairs the replication account, its password and its privileges. Idempotent.
     ///
-    /// Rejected statements are reported in [`Ensured::warnings`], and independent repairs continue.
+    /// Rejected statements are reported in [`AccountCheck::warnings`], and independent repairs continue.
     ///
     /// The changes are not logged, so they create no errant transactions. `super_read_only` is lifted for each
     /// statement and restored in the same batch, while `read_only` stays on. If the batch is killed, the next plan
@@ -86,7 +86,7 @@ impl Control {
         password: &Secret,
         members: &Members,
         deadline: Duration,
-    ) -> Result<Ensured, SqlError> {
+    ) -> Result<AccountCheck, SqlError> {
         let what = format!("preparing the replication account '{user}'");
         let until = until(deadline);
         let found = self.find_accounts(user, password, until).await?;
@@ -116,7 +116,7 @@ impl Control {
             repairs.retain(|repair| !is_for_clone(repair));
         }
         let mut ensured =
-            Ensured { repaired: Vec::new(), warnings: certificate_warnings(user, &found, &members) };
+            AccountCheck { repaired: Vec::new(), warnings: certificate_warnings(user, &found, &members) };
         if repairs.is_empty() {
             return Ok(ensured);
         }
@@ -195,10 +195,10 @@ impl Control {
                 plugin: named(row, &["plugin"]).unwrap_or_default(),
                 hash: named(row, &["authentication_string"]).unwrap_or_default(),
             };
-            let knows_password = known.fits(&kept, password)
+            let password_matches = known.fits(&kept, password)
                 || second(row, &kept).is_some_and(|old| known.fits(&old, password));
-            let knows_password = knows_password && !(lacks_native && is_native(row));
-            (Account { knows_password, lasts: lasts(row), lacks, host }, kept)
+            let password_matches = password_matches && !(lacks_native && is_native(row));
+            (Account { password_matches, is_unrestricted: lasts(row), lacks, host }, kept)
         });
         let accounts = accounts.collect();
         let is_on = |index: usize| {
@@ -301,7 +301,7 @@ fn statement(
                 quoted_line(what, password.reveal())?
             )
         }
-        Repair::Keep { host } => {
+        Repair::Unlock { host } => {
             // Setting the same hash again clears the expired flag.
             let kept = found.accounts.iter().find(|(account, _)| account.host == *host);
             let same = kept.map_or(String::new(), |(_, Kept { plugin, hash })| {
@@ -315,7 +315,7 @@ fn statement(
                 Privilege::ReplicationClient if found.is_mariadb => {
                     ("REPLICATION CLIENT, SLAVE MONITOR", "*.*")
                 }
-                privilege => privilege.words(),
+                privilege => privilege.name_and_scope(),
             };
             format!("GRANT {privilege} ON {scope} TO {account}")
         }

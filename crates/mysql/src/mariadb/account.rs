@@ -46,8 +46,8 @@ impl Control {
             }
             let account = Account {
                 host: text(row, 0).unwrap_or_default(),
-                knows_password: known.fits(&password_kept, password),
-                lasts: lasts(&kept),
+                password_matches: known.fits(&password_kept, password),
+                is_unrestricted: lasts(&kept),
                 lacks,
             };
             (account, password_kept)

@@ -218,7 +218,7 @@ fn found(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use xenon_plan::{BlockerWatch, holds_all_writes};
+    use xenon_plan::{BlockerWatch, global_lock_warning};
 
     fn session(id: u64, user: &str, command: &str, state: &str, statement: &str) -> Session {
         Session {
@@ -279,7 +279,7 @@ mod tests {
         ];
         let waits = found(&sessions, &BTreeSet::new(), &[lock(7, "BACKUP_FTWRL2", None)], &|_| false);
         assert!(
-            holds_all_writes(&waits)
+            global_lock_warning(&waits)
                 .is_some_and(|told| told.message.contains("session 7 of backup@localhost"))
         );
     }

@@ -19,8 +19,8 @@ use crate::control::XaRecovery;
 use crate::lag;
 use crate::link::{Link, Rows, named, text};
 use crate::observe::{
-    UNLOGGED, WHAT, commit_sync, is_on, leaves_out, pairs, parse, passes_over, replication_of,
-    semi_sync_replica, semi_sync_source,
+    UNLOGGED, WHAT, commit_sync, is_on, leaves_out, pairs, parse, replication_of, semi_sync_replica,
+    semi_sync_source, skipped_errors,
 };
 
 /// The retrieved position is read before the executed one, so that a transaction applied in between is not missed.
@@ -107,7 +107,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         undecided_xa: Default::default(),
         unchecked_xa: Default::default(),
         logs_statements: column(19) == "STATEMENT",
-        passes_over: passes_over(&column(14), &column(15)),
+        skipped_errors: skipped_errors(&column(14), &column(15)),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
         binlog_file: status.get("binlog_snapshot_file").cloned().unwrap_or_default(),
         binlog_position: status.get("binlog_snapshot_position").and_then(|at| at.parse().ok()).unwrap_or(0),
@@ -143,7 +143,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         let retrieved = link.notes.retrieved(std::mem::take(&mut replication.retrieved));
         replication.retrieved = link.notes.with_terms(retrieved);
     }
-    state.leave_out_refused();
+    state.drop_rejected_transactions();
     state.undecided_xa = XaRecovery::undecided(link, until).await?;
     state.unchecked_xa = XaRecovery::unchecked(link, until).await?;
     if !short {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use xenon_binlog::{LogKind, Transaction, TransactionKind, add_received};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
-use xenon_plan::{Judged, LogPaths, Search};
+use xenon_plan::{Classification, LogPaths, Search};
 
 use super::encrypted::EventLister;
 use super::files::listed;
@@ -20,13 +20,13 @@ pub async fn judge_transactions(
     search: Search,
     limits: DiskLimits,
     server: Option<EventLister>,
-) -> Result<Judged, DiskError> {
+) -> Result<Classification, DiskError> {
     let (places, wanted) = (places.clone(), wanted.clone());
     within(limits, move |mut budget| {
         budget.server = server;
         // Stop before the outer timeout, so that partial results are returned.
         budget.until = budget.until.checked_sub(limits.deadline / 8).unwrap_or(budget.until);
-        let mut judged = Judged::default();
+        let mut judged = Classification::default();
         match judge(&places, &wanted, &search, &mut judged, &mut budget) {
             Ok(()) | Err(DiskError::TooBig { .. } | DiskError::TooSlow { .. }) => Ok(judged),
             Err(error) => Err(error),
@@ -39,7 +39,7 @@ fn judge(
     places: &LogPaths,
     wanted: &GtidSet,
     search: &Search,
-    judged: &mut Judged,
+    judged: &mut Classification,
     budget: &mut Budget,
 ) -> Result<(), DiskError> {
     let Some(index) = &places.binlog_index else {
@@ -115,7 +115,13 @@ fn read_on(
 }
 
 /// Classifies one transaction, which covers `gtids`. `is_alone` means that the server had not yet replicated anything.
-fn see(judged: &mut Judged, transaction: &Transaction, gtids: &GtidSet, own: Option<Uuid>, is_alone: bool) {
+fn see(
+    judged: &mut Classification,
+    transaction: &Transaction,
+    gtids: &GtidSet,
+    own: Option<Uuid>,
+    is_alone: bool,
+) {
     let is_own = transaction.gtid.map(|gtid| gtid.uuid) == own;
     // Filters and skipped transactions leave empty foreign GTIDs, which may have changed rows at their origin.
     let stands_for_rows = transaction.kind == TransactionKind::Empty && !is_own;

@@ -22,7 +22,7 @@ pub fn folder_of(pid: i32, data: &Path) -> Folder {
         Ok(named) if (named.dev(), named.ino()) == (works_in.dev(), works_in.ino()) => {
             // After `rm -rf data/*` the directory is the same, and the server works on files without a name.
             let is_emptied = !super::start::holds_data(&inside) && inside.exists();
-            return if is_emptied { Folder::Deleted } else { Folder::Right };
+            return if is_emptied { Folder::Deleted } else { Folder::InPlace };
         }
         Ok(_) => {}
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
@@ -61,7 +61,7 @@ mod tests {
         let elsewhere = Folder::Moved(elsewhere.to_string_lossy().into_owned());
         assert_eq!(
             [right, emptied, moved, replaced, deleted],
-            [Folder::Right, Folder::Deleted, elsewhere.clone(), elsewhere, Folder::Deleted]
+            [Folder::InPlace, Folder::Deleted, elsewhere.clone(), elsewhere, Folder::Deleted]
         );
         assert_eq!(now(), Folder::Unknown, "the process is gone");
     }

@@ -44,7 +44,7 @@ impl ServiceAddress {
                 self.save_state(out);
             }
             if before.is_some() {
-                out.act(Action::EndHook);
+                out.act(Action::KillHook);
             }
             return;
         };
@@ -114,7 +114,7 @@ impl ServiceAddress {
             }
             Err(failure) => {
                 let failure = failure.to_string();
-                if let AfterFailure::Again { pause_ms } = self.start_command.on_failure(&failure) {
+                if let AfterFailure::Retry { pause_ms } = self.start_command.on_failure(&failure) {
                     self.place = Address::Unknown;
                     self.retry = Some(cx.now + Duration::from_millis(pause_ms));
                     self.hooked = false;

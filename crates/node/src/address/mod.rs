@@ -3,7 +3,9 @@
 
 mod hooks;
 
-use crate::{Action, AddressEvent, AddressFound, AddressRequest, Context, MemberServer, Note, NoteFile, Out};
+use crate::{
+    Action, AddressEvent, AddressFound, AddressRequest, Context, MemberServer, Out, StateFile, StateWrite,
+};
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, EventKind, ServiceAddressStatus};
 use xenon_config::Config;
@@ -169,7 +171,7 @@ impl ServiceAddress {
         if !self.is_native() {
             return self.run_hook(cx, out, up, why);
         }
-        let order = match (up, until(cx)) {
+        let request = match (up, until(cx)) {
             (true, Some(until)) => AddressRequest::Take { until },
             (true, None) => {
                 return self.on_not_moved(cx, out, "this node does not know yet whether it still leads");
@@ -181,7 +183,7 @@ impl ServiceAddress {
         self.wanted |= up;
         self.asked = Some(cx.now);
         self.state = AddressState::Moving;
-        out.act(Action::Address(order));
+        out.act(Action::Address(request));
     }
 
     /// D1: drops the address after losing leadership, without waiting for server operations.
@@ -243,7 +245,7 @@ impl ServiceAddress {
                 }
                 self.run_hook(cx, out, false, "the service address is no longer on this host");
             }
-            AddressEvent::Lapsed => {
+            AddressEvent::Expired => {
                 if self.wanted {
                     self.record_removal(None);
                     let text = "service address dropped: this agent had not extended it in time";
@@ -251,7 +253,7 @@ impl ServiceAddress {
                     self.on_lost(cx, out);
                 }
             }
-            AddressEvent::PutBack { address, link } => {
+            AddressEvent::Restored { address, link } => {
                 let text = format!(
                     "service address {address} put back on {link} and announced: somebody had removed it"
                 );
@@ -263,16 +265,16 @@ impl ServiceAddress {
                 self.record_interface(&address, &link);
                 out.log(EventKind::Hook, text);
             }
-            AddressEvent::Uninvited(ip) => out.log(
+            AddressEvent::StrayRemoved(ip) => out.log(
                 EventKind::Warning,
                 format!("service address {ip} removed: somebody had added it, and this node does not lead"),
             ),
             // The `Dropped` event will update the state.
-            AddressEvent::TakenAway if self.leaving => out.log(
+            AddressEvent::RemovedByGuard if self.leaving => out.log(
                 EventKind::Warning,
                 "the guard took the service address away: this agent had not done so in time",
             ),
-            AddressEvent::TakenAway => {
+            AddressEvent::RemovedByGuard => {
                 let wanted = self.wanted;
                 self.record_removal(None);
                 if wanted {
@@ -353,9 +355,9 @@ impl ServiceAddress {
     /// the start hook.
     fn save_state(&self, out: &mut Out) {
         // An agent restart retries a start command that had exhausted its attempts.
-        let here = self.place == Address::Here && !self.start_command.is_given_up();
+        let here = self.place == Address::Here && !self.start_command.is_exhausted();
         let text = if here { "here\n" } else { "away\n" };
-        out.act(Action::Note(Note::new(NoteFile::Address, text.into())));
+        out.act(Action::WriteState(StateWrite::new(StateFile::Address, text.into())));
     }
 
     /// Whether the address is here, for metrics.
@@ -364,7 +366,7 @@ impl ServiceAddress {
             // The result of the start hook does not affect a natively managed address.
             return self.is_here();
         }
-        self.place == Address::Here && !self.start_command.is_given_up()
+        self.place == Address::Here && !self.start_command.is_exhausted()
     }
 
     /// Drops or prepares the address after a role change.

@@ -1,6 +1,6 @@
 //! The leaderships that may still need fencing. They are saved and exchanged, so that they survive elections and restarts.
 
-use crate::{Action, Context, Note, NoteFile, Out};
+use crate::{Action, Context, Out, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use xenon_api::{Envelope, Leadership, Leaderships};
 use xenon_election::{Election, Message, NodeId, State, Term};
@@ -88,7 +88,7 @@ impl LeaderHistory {
         if std::mem::take(&mut self.is_unsaved)
             && let Ok(text) = serde_json::to_vec(self)
         {
-            out.act(Action::Note(Note::new(NoteFile::Fencing, text)));
+            out.act(Action::WriteState(StateWrite::new(StateFile::Fencing, text)));
         }
     }
 

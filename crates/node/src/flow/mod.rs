@@ -10,7 +10,7 @@ use throttle::Throttle;
 use voters::Voters;
 use xenon_api::{Envelope, EventKind, FlowStatus};
 use xenon_election::{Message, NodeId};
-use xenon_plan::flow::{Backlog, Controller, Goal, Lever, Meter, Pace, Pacemaker, Replica, bottleneck};
+use xenon_plan::flow::{Backlog, Controller, Goal, Mechanism, Meter, Pace, Pacemaker, Replica, bottleneck};
 use xenon_plan::observation::ServerState;
 
 /// The longest time between two updates of the controller, given a turn of the node.
@@ -213,9 +213,9 @@ fn acknowledger_applies(cx: &Context) -> bool {
     cx.server.observed().is_some_and(|server| server.relay_logs_end_with_source)
 }
 
-fn lever(cx: &Context) -> Lever {
+fn lever(cx: &Context) -> Mechanism {
     let is_mariadb = cx.server.observed().is_some_and(|server| server.takes_in_order);
-    if is_mariadb { Lever::Hold } else { Lever::GroupDelay }
+    if is_mariadb { Mechanism::Hold } else { Mechanism::GroupDelay }
 }
 
 fn is_delayed(state: &ServerState) -> bool {

@@ -2,7 +2,7 @@
 
 use crate::{Action, Out, ThrottleOutcome, ThrottleStep};
 use std::time::{Duration, Instant};
-use xenon_plan::flow::{GroupCommit, Lever, Override, hold_cycle};
+use xenon_plan::flow::{GroupCommit, Mechanism, Override, hold_cycle};
 
 /// The shortest time between two changes of the group commit delay.
 const CHANGE_INTERVAL: Duration = Duration::from_millis(150);
@@ -41,7 +41,7 @@ impl Throttle {
     }
 
     /// Starts the next step towards `delay`, if one is due.
-    pub(super) fn drive(&mut self, now: Instant, out: &mut Out, lever: Lever, delay: Duration) {
+    pub(super) fn drive(&mut self, now: Instant, out: &mut Out, lever: Mechanism, delay: Duration) {
         self.paused_until.take_if(|until| *until <= now || delay.is_zero() && self.error.is_none());
         if self.running.is_some() || self.paused_until.is_some() {
             return;
@@ -51,13 +51,13 @@ impl Throttle {
                 self.error = None;
                 return;
             }
-            (Lever::Hold, _) if self.change.take().is_some() => (ThrottleStep::Forget, Duration::ZERO),
-            (Lever::Hold, _) => {
+            (Mechanism::Hold, _) if self.change.take().is_some() => (ThrottleStep::Forget, Duration::ZERO),
+            (Mechanism::Hold, _) => {
                 let (hold, open) = hold_cycle(delay);
                 (ThrottleStep::Hold(hold), open)
             }
-            (Lever::GroupDelay, None) => (ThrottleStep::Read, Duration::ZERO),
-            (Lever::GroupDelay, Some(current)) => (self.plan_change(current, delay), CHANGE_INTERVAL),
+            (Mechanism::GroupDelay, None) => (ThrottleStep::Read, Duration::ZERO),
+            (Mechanism::GroupDelay, Some(current)) => (self.plan_change(current, delay), CHANGE_INTERVAL),
         };
         self.running = Some(pause);
         out.act(Action::Throttle(step));

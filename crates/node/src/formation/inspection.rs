@@ -4,14 +4,14 @@ use super::messages::{around, choose};
 use super::node_report::{NodeReport, incompatibility};
 use crate::host::{CallError, Host};
 use crate::out::done;
-use crate::{Entry, Input, KnownCluster, Newcomers};
+use crate::{Input, JoinMode, KnownCluster, Newcomers};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use xenon_api::{Refusal, Reply, Request, Response};
 use xenon_config::Endpoint;
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_plan::formation::{Beginning, Server, begin};
+use xenon_plan::formation::{FormationPlan, Server, begin};
 
 /// A node that does not answer in this time counts as new, and gets the config when it starts.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(900);
@@ -30,7 +30,7 @@ pub async fn inspect(host: &impl Host, newcomers: Newcomers, known: KnownCluster
     let Newcomers { nodes, idle, keep, reply } = newcomers;
     let inspection = Inspection { host, known };
     match inspection.entry(nodes, idle, keep.as_ref()).await {
-        Ok((nodes, entry)) => Input::Enter(Newcomers { nodes, idle, keep, reply }, entry),
+        Ok((nodes, entry)) => Input::Inspected(Newcomers { nodes, idle, keep, reply }, entry),
         Err(answer) => Input::Answered(reply, answer),
     }
 }
@@ -59,14 +59,14 @@ impl<H: Host> Inspection<'_, H> {
         mut named: Vec<NodeId>,
         idle: bool,
         keep: Option<&NodeId>,
-    ) -> Result<(Vec<NodeId>, Entry), Reply> {
+    ) -> Result<(Vec<NodeId>, JoinMode), Reply> {
         if self.known.joins.is_some() {
             if let Some(keep) = keep {
                 self.check_keep(keep).map_err(Reply::Refused)?;
             }
             let asked = self.ask_all(named).await.map_err(Reply::Refused)?;
             self.may_join(asked.seen, idle).await.map_err(Reply::Refused)?;
-            return Ok((asked.nodes, Entry::Join));
+            return Ok((asked.nodes, JoinMode::Join));
         }
         named.extend(self.known.members.iter().chain([&self.known.me]).cloned());
         named.extend(keep.cloned());
@@ -105,7 +105,7 @@ impl<H: Host> Inspection<'_, H> {
         asked: &Replies,
         idle: bool,
         keep: Option<&NodeId>,
-    ) -> Result<Entry, Reply> {
+    ) -> Result<JoinMode, Reply> {
         let Replies { nodes, seen, .. } = asked;
         let old: BTreeSet<Uuid> =
             seen.iter().filter(|node| node.is_member()).filter_map(|node| node.status.cluster).collect();
@@ -120,7 +120,7 @@ impl<H: Host> Inspection<'_, H> {
             // An election preserves the majority's transactions, but a majority of replicas may lack the writes of a
             // primary in use (C4).
             if !servers.iter().any(Server::is_in_use) {
-                return Ok(Entry::Together);
+                return Ok(JoinMode::FormTogether);
             }
         }
         let decide = |keep: Option<&str>| {
@@ -130,20 +130,22 @@ impl<H: Host> Inspection<'_, H> {
         let is_misnamed =
             asked.names.iter().any(|(name, own)| name != own && self.known.members.contains(name));
         let (keep, accepted, rebuilt) = match decide(keep.map(NodeId::as_str))? {
-            Beginning::Together { .. } if old.is_empty() && after == 0 => return Ok(Entry::Together),
-            Beginning::Together { .. } if !old.is_empty() && !is_misnamed => {
+            FormationPlan::Together { .. } if old.is_empty() && after == 0 => {
+                return Ok(JoinMode::FormTogether);
+            }
+            FormationPlan::Together { .. } if !old.is_empty() && !is_misnamed => {
                 return Err(wait_for_leader(asked));
             }
             // Nodes with a term from an earlier cluster would reject the new cluster's offers as outdated.
-            Beginning::Together { best } => (best, GtidSet::new(), Vec::new()),
-            Beginning::Around { keep, accepted, rebuilt } => (keep, accepted, rebuilt),
+            FormationPlan::Together { best } => (best, GtidSet::new(), Vec::new()),
+            FormationPlan::Around { keep, accepted, rebuilt } => (keep, accepted, rebuilt),
         };
         if !old.is_empty() {
             self.disband(asked).await.map_err(Reply::Refused)?;
         }
         if keep == self.known.me.as_str() {
             self.accept(&accepted).await.map_err(Reply::Refused)?;
-            return Ok(Entry::Around { what: around(&keep, &accepted, &rebuilt, seen), after });
+            return Ok(JoinMode::FormAlone { what: around(&keep, &accepted, &rebuilt, seen), after });
         }
         let keep = NodeId::new(keep);
         let others = nodes.iter().filter(|id| **id != keep).cloned().collect();

@@ -60,7 +60,7 @@ pub(super) fn choose(undecided: &Undecided, me: &NodeId, seen: &[NodeReport]) ->
         ),
     };
     let (nodes, detail) = match undecided {
-        Undecided::Parted(nodes) => {
+        Undecided::Diverged(nodes) => {
             let of = |node: &&NodeReport| nodes.iter().any(|id| node.status.id.as_str() == id);
             let theirs: Vec<String> = seen.iter().filter(of).map(holds).collect();
             (nodes.join(" or "), format!(": {}", theirs.join("; ")))

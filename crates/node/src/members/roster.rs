@@ -1,6 +1,6 @@
 //! The list of members in a file, for operators, and for xenoncli while this agent does not run.
 
-use crate::{Action, Context, Note, NoteFile, Out};
+use crate::{Action, Context, Out, StateFile, StateWrite};
 use xenon_election::ConfigId;
 
 /// The members file.
@@ -24,7 +24,7 @@ impl Roster {
         // during the failover.
         if text != self.text {
             self.text.clone_from(&text);
-            out.act(Action::Note(Note::new(NoteFile::Members, text.into_bytes())));
+            out.act(Action::WriteState(StateWrite::new(StateFile::Members, text.into_bytes())));
         }
     }
 }

@@ -13,7 +13,7 @@ impl Node {
             return self.out.answer(caller, refused);
         }
         let snapshot = Box::new(self.snapshot());
-        self.out.act(Action::People { request, caller, snapshot });
+        self.out.act(Action::Admin { request, caller, snapshot });
     }
 
     fn refuse_admin_call(&self, request: &Request) -> Option<Reply> {
@@ -87,7 +87,7 @@ impl Node {
             version: server.version.clone(),
             ..DonorFacts::default()
         };
-        let order = Box::new(DonorRequest { facts, data_dir: PathBuf::from(&server.data_dir), streams });
-        self.out.act(Action::DescribeDonor { order, caller });
+        let request = Box::new(DonorRequest { facts, data_dir: PathBuf::from(&server.data_dir), streams });
+        self.out.act(Action::DescribeDonor { request, caller });
     }
 }

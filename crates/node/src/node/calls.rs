@@ -26,7 +26,7 @@ impl Node {
             Request::Explain => Reply::Ok(Response::Explanation(self.explanation())),
             Request::History => Reply::Ok(Response::History(self.reports.history_of_server(cx))),
             Request::Status => Reply::Ok(Response::Status(Box::new(self.status()))),
-            Request::Duties => self.duties.reply(self.core.id()),
+            Request::Duties => self.tasks.reply(self.core.id()),
             Request::Ping => Reply::Ok(Response::Pong { id: self.core.id().clone() }),
             Request::ClusterAdd { nodes, idle } => match cannot_add(cx, &nodes) {
                 Some(answer) => answer,
@@ -70,7 +70,7 @@ impl Node {
             }
             Request::Switchover { target, dry_run, wait_ms } => {
                 let wanted = SwitchoverRequest::new(cx, target, dry_run, wait_ms, reply);
-                return self.switchover.begin(cx, out, self.duties.known(), wanted);
+                return self.switchover.begin(cx, out, self.tasks.known(), wanted);
             }
             Request::PlanSwitchover { target, at_unix_ms, wait_ms } => {
                 let at = (self.agent.calendar)(at_unix_ms);

@@ -8,7 +8,7 @@ use crate::out::done;
 use crate::rebuild::RebuildEffect;
 use crate::recovery::RecoveryEffect;
 use crate::switchover::stop::StopAction;
-use crate::{NumbersOutcome, Op, SurvivorAnswer, SurvivorQuestion};
+use crate::{ForceMajorityRequest, GtidReuseOutcome, Op, SurvivorAnswer};
 use std::collections::BTreeMap;
 use xenon_api::Reply;
 use xenon_election::{Event, Message, NodeId, State};
@@ -40,7 +40,7 @@ impl Node {
 
     pub(super) fn on_survivors(
         &mut self,
-        question: SurvivorQuestion,
+        question: ForceMajorityRequest,
         answers: BTreeMap<NodeId, SurvivorAnswer>,
     ) {
         // C2: while no node campaigns, nothing else tells this node of a newer config.
@@ -64,7 +64,7 @@ impl Node {
     }
 
     pub(super) fn advance_stop(&mut self) {
-        match self.switchover.advance_stop(&context!(self), &mut self.out, self.duties.known()) {
+        match self.switchover.advance_stop(&context!(self), &mut self.out, self.tasks.known()) {
             Some(StopAction::HandOver((ask, reply_to))) => self.ask_core(ask, reply_to),
             Some(StopAction::KillSessions(steps)) => {
                 self.server.start_steps(&server_context!(self), &mut self.out, steps)
@@ -94,8 +94,8 @@ impl Node {
         self.apply_recovery_effect(effect);
     }
 
-    pub(super) fn on_gtid_reuse_outcome(&mut self, outcome: NumbersOutcome) {
-        if let NumbersOutcome::Renamed { server_uuid, result: Ok(()) } = outcome {
+    pub(super) fn on_gtid_reuse_outcome(&mut self, outcome: GtidReuseOutcome) {
+        if let GtidReuseOutcome::Renamed { server_uuid, result: Ok(()) } = outcome {
             self.server.on_uuid_changed(&mut self.out, server_uuid);
         }
         let effect = self.recovery.on_gtid_reuse_outcome(&mut self.out, &mut self.rng, outcome);

@@ -104,7 +104,7 @@ impl Node {
                 Effect::Rescue { ticket, from, lacks } => {
                     self.out.trace(|trace| trace.on_rescue(&lacks));
                     match Rescue::new(&context!(self), from, lacks) {
-                        Ok(order) => self.operate(Op::Rescue(ticket, Box::new(order))),
+                        Ok(request) => self.operate(Op::Rescue(ticket, Box::new(request))),
                         Err(reason) => {
                             self.then(rest, Event::Rescued { ticket, result: Err(reason) });
                         }

@@ -13,13 +13,13 @@ pub(crate) mod view;
 use crate::address::ServiceAddress;
 use crate::clock::Clock;
 use crate::context::{Agent, context, server_context};
-use crate::duties::DutiesWatch;
 use crate::fencing::Fencing;
 use crate::flow::Flow;
 use crate::formation::{Formation, on_newcomers};
 use crate::maintenance::MaintenanceWatch;
 use crate::members::Members;
 use crate::members::peers::Peers;
+use crate::primary_tasks::PrimaryTaskWatch;
 use crate::purge::Purge;
 use crate::rebuild::Rebuild;
 use crate::recovery::Recovery;
@@ -28,7 +28,7 @@ use crate::rng::Rng;
 use crate::server::Server;
 use crate::server::locks::kill_failed_warning;
 use crate::server::observation::{configured_unfit, server_view, wish};
-use crate::server::process::on_not_killed;
+use crate::server::process::on_kill_failed;
 use crate::start::Start;
 use crate::switchover::Switchover;
 use crate::switchover::drain::Drain;
@@ -44,15 +44,15 @@ use xenon_plan::observation::ServerState;
 
 /// Warnings about the agent itself, shown in the node's status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Outside {
+pub struct AgentWarnings {
     /// The reason why a state file, such as the run history, is not persisted.
     pub state_not_saved: Option<String>,
     /// The reason why events are not persisted.
-    pub not_kept: Option<String>,
+    pub events_not_saved: Option<String>,
     /// The reason why the HTTP API is unavailable.
     pub http: Option<String>,
     /// The reason why peers cannot connect.
-    pub not_reached: Option<String>,
+    pub peer_port_closed: Option<String>,
     /// This node's endpoint in the record at startup, if the configured one differs.
     pub former_endpoint: Option<xenon_election::NodeId>,
 }
@@ -64,7 +64,7 @@ pub struct Node {
     unix_ms: u64,
     agent: Agent,
     config: Arc<Config>,
-    outside: Outside,
+    outside: AgentWarnings,
     rng: Rng,
     out: Out,
     /// The next of the checks that end a turn.
@@ -87,7 +87,7 @@ pub struct Node {
     address: ServiceAddress,
     fencing: Fencing,
     purge: Purge,
-    duties: DutiesWatch,
+    tasks: PrimaryTaskWatch,
     flow: Flow,
     reports: Reports,
 }
@@ -102,7 +102,7 @@ const CHECKS: &[fn(&mut Node)] = &[
         }
     },
     // Before the checks that may begin another handover.
-    |node| node.switchover.watch_preparation(&context!(node), &mut node.out, node.duties.known()),
+    |node| node.switchover.watch_preparation(&context!(node), &mut node.out, node.tasks.known()),
     Node::check_maintenance,
     // Runs before a mysqld exit is handled, because a caller may stop mysqld as soon as the pause is confirmed.
     |node| node.switchover.answer_pause(&context!(node), &mut node.out),
@@ -127,10 +127,10 @@ const CHECKS: &[fn(&mut Node)] = &[
     },
     |node| node.recovery.comparisons.check(&context!(node), &mut node.out),
     |node| node.purge.check(&context!(node), &mut node.out),
-    |node| node.duties.check(&context!(node), &mut node.out),
+    |node| node.tasks.check(&context!(node), &mut node.out),
     |node| node.server.run_due_queries(&server_context!(node), &mut node.out),
     |node| node.address.hold(&context!(node), &mut node.out),
-    |node| node.switchover.check_schedule(&context!(node), &mut node.out, node.duties.known()),
+    |node| node.switchover.check_schedule(&context!(node), &mut node.out, node.tasks.known()),
     |node| {
         let request = node.switchover.check_pause_end(&context!(node), &mut node.out);
         node.ask_core_if(request);
@@ -176,7 +176,7 @@ impl Node {
             now,
             unix_ms,
             agent: Agent { began: now, calendar, boot, pid, has_program, config_path },
-            outside: Outside::default(),
+            outside: AgentWarnings::default(),
             rng: Rng::new(start.seed),
             out: Out::new(now, unix_ms),
             next_check: CHECKS.len(),
@@ -196,12 +196,12 @@ impl Node {
             address: ServiceAddress::new(&address, primary_of_term),
             fencing: Fencing::new(&config, notes.fencing),
             purge: Purge::new(now, &config),
-            duties: DutiesWatch::new(now, notes.duties),
+            tasks: PrimaryTaskWatch::new(now, notes.tasks),
             flow: Flow::new(notes.throttle),
             reports: Reports::new(now, notes.last_promotion),
             config,
         };
-        for text in address.told.into_iter().chain(notes.told) {
+        for text in address.warnings.into_iter().chain(notes.warnings) {
             node.out.log(EventKind::Warning, text);
         }
         if let Some(mysqld) = mysqld.filter(|_| !witness) {
@@ -256,7 +256,7 @@ impl Node {
             self.server.wake_at(self.now),
             self.recovery.wake_at(self.now),
             self.purge.wake_at(),
-            self.duties.wake_at(),
+            self.tasks.wake_at(),
             self.flow.wake_at(),
             self.fencing.wake_at(),
             self.address.wake_at(self.now),
@@ -270,7 +270,7 @@ impl Node {
     }
 
     /// Sets the warnings about the agent itself.
-    pub fn note_outside(&mut self, outside: Outside) {
+    pub fn set_agent_warnings(&mut self, outside: AgentWarnings) {
         self.outside = outside;
     }
 
@@ -310,7 +310,7 @@ impl Node {
             Input::Saved(_) => {}
             Input::Peer(envelope, from) => self.on_peer(*envelope, from),
             Input::Call(call, caller) => self.on_call(*call, caller),
-            Input::Left(caller) => self.out.on_disconnected(caller),
+            Input::Disconnected(caller) => self.out.on_disconnected(caller),
             Input::Answered(caller, reply) => self.out.answer(caller, reply),
             Input::Stream(request, caller) => self.on_stream_request(*request, caller),
             Input::Observed { began, result } => self.on_observed(began, *result),
@@ -324,29 +324,29 @@ impl Node {
             Input::StartFailed(why) => self.on_start_failed(&why),
             Input::NoData(folder) => self.on_no_data(folder),
             Input::Exiting { pid } => self.server.on_exiting(server_cx, out, pid),
-            Input::Gone { pid, words } => self.on_gone(pid, words),
-            Input::NotKilled { pid, why } => on_not_killed(out, pid, &why),
-            Input::HowItEnded { start, has_shut_down } => {
+            Input::Exited { pid, detail } => self.on_exited(pid, detail),
+            Input::KillFailed { pid, why } => on_kill_failed(out, pid, &why),
+            Input::LastShutdown { start, has_shut_down } => {
                 if self.server.on_last_shutdown(&start, has_shut_down) {
                     self.publish_view();
                 }
             }
-            Input::ServerPaths { places, disks, as_root } => {
-                self.server.on_paths(server_cx, out, *places, disks, as_root)
+            Input::ServerPaths { paths, disks, as_root } => {
+                self.server.on_paths(server_cx, out, *paths, disks, as_root)
             }
             Input::Disk(outcome) => self.server.on_disk(server_cx, *outcome),
-            Input::DiskWaits { folder, stands_still } => self.server.on_disk_waits(&folder, stands_still),
+            Input::DiskProbePending { folder, is_stalled } => self.server.on_disk_waits(&folder, is_stalled),
             Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),
             Input::ApplierTables(tables) => self.server.on_applier_tables(self.now, tables),
             Input::Locks(result) => self.server.on_locks(out, result),
-            Input::NotEnded(why) => self.out.log(EventKind::Warning, kill_failed_warning(&why)),
+            Input::SessionKillFailed(why) => self.out.log(EventKind::Warning, kill_failed_warning(&why)),
             Input::Connections(result) => self.server.on_connections(server_cx, out, result),
             Input::Woken(result) => self.server.on_woken(out, result),
-            Input::Enter(newcomers, entry) => {
+            Input::Inspected(newcomers, entry) => {
                 let request = on_newcomers(cx, out, &mut self.rng, newcomers, entry);
                 self.ask_core_if(request);
             }
-            Input::Lacked(found) => self.rebuild.missing_data.on_compared(self.now, out, found),
+            Input::MissingData(found) => self.rebuild.missing_data.on_compared(self.now, out, found),
             Input::PortsDrained { drain, late } => {
                 if let Some(ticket) = self.drain.on_drained(cx, out, drain, &late) {
                     self.operate(Op::Quiesce(ticket));
@@ -354,35 +354,35 @@ impl Node {
             }
             Input::Preflight(preflight) => {
                 let request =
-                    self.switchover.on_preflight(cx, out, self.duties.known(), &self.flow, *preflight);
+                    self.switchover.on_preflight(cx, out, self.tasks.known(), &self.flow, *preflight);
                 self.ask_core_if(request);
             }
-            Input::Logs(places) => self.server.on_logs(out, *places),
-            Input::Judged { reading, judged } => self.on_classified(reading, judged),
+            Input::Logs(paths) => self.server.on_logs(out, *paths),
+            Input::Classified { reading, judged } => self.on_classified(reading, judged),
             Input::Rewind(outcome) => {
                 let effect = self.recovery.on_rewind_outcome(cx, out, outcome);
                 self.apply_recovery_effect(effect);
             }
             Input::Tail(found) => self.recovery.on_tail_found(found),
-            Input::Numbers(outcome) => self.on_gtid_reuse_outcome(outcome),
+            Input::GtidReuse(outcome) => self.on_gtid_reuse_outcome(outcome),
             Input::Compared(result) => self.recovery.comparisons.on_compared(cx, out, result),
             Input::PurgeAnswers(answers) => {
                 let own_hold = self.rebuild.holds_binlogs();
                 self.purge.on_answers(cx, out, answers, own_hold);
             }
             Input::Purged(result) => self.purge.on_purged(cx.now_ms(), out, *result),
-            Input::ClosedStart(result) => self.server.on_startup_persisted(out, result),
-            Input::WhoAcknowledges { began, result } => {
+            Input::StartupPersisted(result) => self.server.on_startup_persisted(out, result),
+            Input::SemiSyncReplicas { began, result } => {
                 if self.server.on_acknowledging(server_cx, out, began, result) {
                     // The next plan changes the required acknowledgement count.
                     self.publish_view();
                 }
             }
-            Input::Awaited(what) => self.server.on_awaited(what),
+            Input::PromotionWaiting(what) => self.server.on_promotion_waiting(what),
             Input::Step(report) => self.on_step_report(*report),
             Input::Done(done) => self.on_done(*done),
-            Input::Served(result) => self.server.on_served(server_cx, out, result),
-            Input::Given { to, result } => self.rebuild.on_copy_served(out, &to, result),
+            Input::TailServed(result) => self.server.on_served(server_cx, out, result),
+            Input::CopyServed { to, result } => self.rebuild.on_copy_served(out, &to, result),
             Input::ChecksumsServed => self.recovery.comparisons.on_served(),
             Input::Rebuild(outcome) => {
                 let effect = self.rebuild.on_phase_event(cx, out, *outcome);
@@ -392,7 +392,7 @@ impl Node {
             Input::Fence(attempt, event) => self.fencing.on_event(cx, out, attempt, event),
             Input::Hook { up, result } => self.address.on_hook(cx, out, up, result),
             Input::Address(outcome) => self.address.on_event(cx, out, *outcome),
-            Input::Duties(outcome) => self.duties.on_outcome(cx, out, self.reports.away(), *outcome),
+            Input::PrimaryTasks(outcome) => self.tasks.on_outcome(cx, out, self.reports.away(), *outcome),
             Input::Throttled(outcome) => self.flow.on_throttled(self.now, outcome),
             Input::Sources { own, servers } => self.members.absent.on_sources(cx, own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),

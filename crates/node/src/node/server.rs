@@ -3,13 +3,13 @@
 use super::Node;
 use crate::context::{context, server_context};
 use crate::server::steps::StepEffect;
-use crate::{Done, Mysqld, Op, OperationOutcome, Reading, StepReport};
+use crate::{Mysqld, Op, OperationDone, OperationOutcome, ScanScope, StepReport};
 use std::path::PathBuf;
 use std::time::Instant;
 use xenon_api::Code;
 use xenon_election::{Event, LocalView, State};
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Judged, SqlError};
+use xenon_plan::{Classification, SqlError};
 
 impl Node {
     pub(super) fn on_observed(&mut self, began: Instant, result: Result<ServerState, SqlError>) {
@@ -66,7 +66,7 @@ impl Node {
         LocalView { unfit: unfit.or_else(|| self.maintenance.unfit_reason(&context!(self))), ..view }
     }
 
-    pub(super) fn on_classified(&mut self, reading: Reading, judged: Result<Judged, String>) {
+    pub(super) fn on_classified(&mut self, reading: ScanScope, judged: Result<Classification, String>) {
         if self.server.on_classified(&server_context!(self), &mut self.out, reading, judged) {
             let position = self.server.take_position();
             self.publish_view();
@@ -78,8 +78,8 @@ impl Node {
         if self.server.may_plan_now(&server_context!(self)) && !self.recovery.discards_relay_logs() {
             let others = [
                 self.recovery.not_rewound(&context!(self)).map(|text| Code::RewindRefused.warning(text)),
-                self.outside.not_kept.as_ref().map(|text| Code::EventsNotSaved.warning(text)),
-                self.outside.state_not_saved.as_ref().map(|text| Code::StateNotSaved.warning(text)),
+                self.agent_warnings.events_not_saved.as_ref().map(|text| Code::EventsNotSaved.warning(text)),
+                self.agent_warnings.state_not_saved.as_ref().map(|text| Code::StateNotSaved.warning(text)),
                 self.rebuild.missing_data.warning().map(|text| Code::UnloggedData.warning(text)),
             ];
             self.server.replan(&server_context!(self), &mut self.out, others.into_iter().flatten());
@@ -126,11 +126,11 @@ impl Node {
         }
     }
 
-    pub(super) fn on_done(&mut self, done: Done) {
+    pub(super) fn on_done(&mut self, done: OperationDone) {
         if !self.server.end_op(&server_context!(self), &done) {
             return;
         }
-        let Done { what, state, .. } = done;
+        let OperationDone { what, state, .. } = done;
         // No observation is needed after a catch-up or a successful quiesce, whose effects are known.
         let known = state.is_some()
             || matches!(
@@ -174,9 +174,9 @@ impl Node {
         self.rebuild.copy_did_not_start(self.server.mysqld_error());
     }
 
-    pub(super) fn on_gone(&mut self, pid: i32, words: String) {
+    pub(super) fn on_exited(&mut self, pid: i32, detail: String) {
         self.recovery.reset();
-        self.rebuild.copy_did_not_start(&words);
-        self.server.on_gone(&server_context!(self), &mut self.out, pid, words);
+        self.rebuild.copy_did_not_start(&detail);
+        self.server.on_exited(&server_context!(self), &mut self.out, pid, detail);
     }
 }

@@ -153,14 +153,14 @@ impl Node {
         let cx = context!(self);
         let mut all = Vec::new();
         all.extend(self.endpoint_changed());
-        all.extend(coded(Code::PeerPortClosed, self.outside.not_reached.clone()));
+        all.extend(coded(Code::PeerPortClosed, self.agent_warnings.peer_port_closed.clone()));
         all.extend(coded(Code::FormationRefused, self.formation.warning().cloned()));
         all.extend(coded(Code::Degraded, degraded));
         all.extend(coded(Code::PossibleLoss, possible_loss));
         all.extend(coded(Code::Paused, paused).map(|it| it.with_command(Command::Resume)));
         // A blocked rebuild stays visible while the repair is pending.
         all.extend(self.rebuild.warning().filter(|it| !repaired || it.code == Code::RebuildBlocked));
-        all.extend(coded(Code::HttpUnavailable, self.outside.http.clone()));
+        all.extend(coded(Code::HttpUnavailable, self.agent_warnings.http.clone()));
         let missed = coded(Code::SwitchoverFailed, self.switchover.scheduled().warning(self.now));
         all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));
         all.extend(coded(Code::TablesDiffer, self.recovery.comparisons.warning(self.core.id())));
@@ -172,14 +172,14 @@ impl Node {
         if !repaired || self.rebuild.phase() == Some(Phase::Follow) {
             all.extend_from_slice(self.server.warnings());
         }
-        all.extend(self.duties.warnings(cx.now_ms()));
+        all.extend(self.tasks.warnings(cx.now_ms()));
         all.extend(self.purge.warnings());
         all.extend(coded(Code::ServiceAddress, self.address.warnings()));
         all
     }
 
     fn endpoint_changed(&self) -> Option<Warning> {
-        let (former, id) = (self.outside.former_endpoint.as_ref()?, self.core.id());
+        let (former, id) = (self.agent_warnings.former_endpoint.as_ref()?, self.core.id());
         let members = &self.core.config()?.members;
         let message = format!(
             "server.endpoint is {id}, but the record lists this node as {former}. If that is a mistake, correct it and \
@@ -256,7 +256,7 @@ impl Node {
             binlog_position: server.binlog_position,
             replication: server.replication.as_ref().map(|replication| ReplicationStatus {
                 source: self.server.name_of_source(&server_context!(self), &replication.source),
-                left_out: [replication.left_out.as_str(), server.passes_over.as_str()]
+                left_out: [replication.left_out.as_str(), server.skipped_errors.as_str()]
                     .into_iter()
                     .filter(|setting| !setting.is_empty())
                     .collect::<Vec<_>>()
@@ -273,8 +273,8 @@ impl Node {
 
     /// Returns this node's position and its knowledge of members that may be lost.
     pub fn survivor_facts(&self) -> SurvivorFacts {
-        // The saved duties survive an agent restart, but provide only the primary's name.
-        let primary = self.reports.primary().or_else(|| self.duties.primary());
+        // The saved tasks survive an agent restart, but provide only the primary's name.
+        let primary = self.reports.primary().or_else(|| self.tasks.primary());
         let repair = self
             .server
             .needed_repair(&server_context!(self))

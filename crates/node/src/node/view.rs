@@ -38,7 +38,7 @@ pub struct Checks {
 
 /// The inputs for metrics.
 #[derive(Debug, Clone)]
-pub struct Measures {
+pub struct MetricsSnapshot {
     /// The node's status.
     pub status: NodeStatus,
     /// Counts since the start.
@@ -81,10 +81,10 @@ impl Node {
     }
 
     /// Returns the metrics snapshot, without querying the server or peers.
-    pub fn measures(&self) -> Measures {
+    pub fn measures(&self) -> MetricsSnapshot {
         let heard = self.peers.heard().iter().filter(|(id, _)| self.core.has_member(id));
         let lease = self.clock.lease_until().filter(|_| self.core.state() == State::Leader);
-        Measures {
+        MetricsSnapshot {
             status: self.status(),
             metric_counters: self.reports.metric_counters().clone(),
             lease: lease.map(|until| until.saturating_duration_since(self.now)),
@@ -110,7 +110,7 @@ impl Node {
             (_, None) => format!("{}; no leader is heard, term {term}", state.word()),
         };
         let paused = if self.core.is_paused() { "; paused" } else { "" };
-        let not_reached = match &self.outside.not_reached {
+        let peer_port_closed = match &self.agent_warnings.peer_port_closed {
             Some(_) => "; no other agent reaches it, see its log",
             None => "",
         };
@@ -118,7 +118,7 @@ impl Node {
             0 => String::new(),
             count => format!("; {count} warning(s): xenoncli status"),
         };
-        format!("{what}{not_reached}{paused}{warnings}")
+        format!("{what}{peer_port_closed}{paused}{warnings}")
     }
 
     fn server_check(&self) -> Check {

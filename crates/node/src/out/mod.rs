@@ -85,7 +85,7 @@ impl Out {
             if let Some(before) = self.trace.replace(begun) {
                 self.expired_trace = Some(before);
             }
-            self.act(Action::TraceBegins { began_unix_ms: self.unix_ms });
+            self.act(Action::BeginTrace { began_unix_ms: self.unix_ms });
         }
     }
 
@@ -132,7 +132,7 @@ impl Out {
     pub(crate) fn send_follow_ups(&mut self, leader: &NodeId) {
         if !self.follow_ups.is_empty() {
             let follow_up = std::mem::take(&mut self.follow_ups);
-            self.act(Action::TellLeader { leader: leader.clone(), follow_up });
+            self.act(Action::SendFollowUps { leader: leader.clone(), follow_up });
         }
     }
 }

@@ -2,8 +2,8 @@
 //! reports each result as an [`Input`](crate::Input).
 
 use crate::{
-    AddressRequest, BackupRequest, Caller, CheckRequest, DonorRequest, FollowUp, KnownCluster, Newcomers, Op,
-    PhaseRequest, Reading, Snapshot, SurvivorQuestion, Target, Work,
+    AddressRequest, BackupRequest, Caller, CheckRequest, DiskTarget, DonorRequest, FollowUp,
+    ForceMajorityRequest, KnownCluster, Newcomers, Op, PhaseRequest, RebuildWork, ScanScope, Snapshot,
 };
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub enum Action {
     /// and no other input is given.
     Save(Box<Record>),
     /// Write a file in the agent's state directory.
-    Note(Note),
+    WriteState(StateWrite),
     /// Send a message to another agent.
     Send {
         /// The receiver.
@@ -28,14 +28,14 @@ pub enum Action {
         envelope: Box<Envelope>,
     },
     /// Call another agent without waiting for its answer.
-    Tell {
+    Notify {
         /// The node that is called.
         node: NodeId,
         /// The request.
         request: Request,
     },
     /// Send the leader follow-ups about a former primary.
-    TellLeader {
+    SendFollowUps {
         /// The leader.
         leader: NodeId,
         /// The additions to the failover report.
@@ -62,14 +62,14 @@ pub enum Action {
     /// Write a warning to the agent's own log only.
     Warn(String),
     /// A failover or handover begins with the next event.
-    TraceBegins {
+    BeginTrace {
         /// When it began, milliseconds since 1970, as in its report.
         began_unix_ms: u64,
     },
     /// Add the events of the finished failover or handover to its report, and store the report.
-    KeepReport(Box<Report>),
+    StoreReport(Box<Report>),
     /// Add something to the newest report about an old primary.
-    Amend {
+    AmendReport {
         /// The old primary.
         node: NodeId,
         /// The addition to the report.
@@ -91,9 +91,9 @@ pub enum Action {
         clear: bool,
     },
     /// Abandon the operation under way: nothing of it may take effect later.
-    Abandon,
+    AbortOperation,
     /// Query the server outside the regular observations.
-    Ask(Question),
+    Query(Query),
     /// Start mysqld, read-only.
     StartMysqld {
         /// The data directory that the server reported.
@@ -124,11 +124,11 @@ pub enum Action {
     /// Close idle sessions to speed up the server's shutdown.
     CloseIdle,
     /// Start test writes to a disk, or update their target.
-    WatchDisk(Target),
+    WatchDisk(DiskTarget),
     /// Stop test writes in this directory.
-    LeaveDisk(PathBuf),
+    UnwatchDisk(PathBuf),
     /// Kill these sessions.
-    EndSessions {
+    KillSessions {
         /// Their connection IDs.
         sessions: Vec<u64>,
         /// The sessions block a promotion, so a failure to kill one must be reported.
@@ -137,11 +137,11 @@ pub enum Action {
     /// Set `max_connections`.
     SetMaxConnections(u32),
     /// F2: scan the binary log to find out whether these transactions change rows.
-    Judge {
+    ClassifyTransactions {
         /// How much of the log may be read.
-        reading: Reading,
+        reading: ScanScope,
         /// Where the binary log is.
-        places: Box<LogPaths>,
+        paths: Box<LogPaths>,
         /// The transactions.
         wanted: GtidSet,
         /// Where to search in the log.
@@ -150,14 +150,14 @@ pub enum Action {
     /// W1: find what the dead server's binary log has that is not in `set`.
     FindTail {
         /// Where the binary log is.
-        places: Box<LogPaths>,
+        paths: Box<LogPaths>,
         /// The leader's GTID set.
         set: GtidSet,
     },
     /// W3: quarantine the tail that was found.
-    KeepTail {
+    QuarantineTail {
         /// Where the binary log is.
-        places: Box<LogPaths>,
+        paths: Box<LogPaths>,
         /// The reason, for whoever finds the quarantine.
         why: String,
         /// The server's `server_uuid`.
@@ -166,13 +166,13 @@ pub enum Action {
         new: Uuid,
     },
     /// W1: cut the quarantined tail off the binary log.
-    CutTail,
+    TruncateBinlog,
     /// Remove the rewind's journal.
     ForgetRewind,
     /// I4: find out whether the dead server had shut down.
-    AskEnd(Box<LogPaths>),
+    CheckLastShutdown(Box<LogPaths>),
     /// I4: give a dead server another `server_uuid`.
-    RenameServer {
+    ChangeServerUuid {
         /// Its data directory.
         data_dir: PathBuf,
         /// The new `server_uuid`.
@@ -192,16 +192,16 @@ pub enum Action {
         /// The number of the work.
         id: u64,
         /// The work.
-        work: Work,
+        work: RebuildWork,
         /// The parameters of the work.
-        order: Box<PhaseRequest>,
+        request: Box<PhaseRequest>,
     },
     /// Abandon the work for a rebuild or restore.
-    AbandonRebuild,
+    AbortRebuild,
     /// Find out what a rebuild would do, for an operator.
     DryRun {
         /// The input for the admission check.
-        order: Box<CheckRequest>,
+        request: Box<CheckRequest>,
         /// The caller.
         caller: Caller,
     },
@@ -219,7 +219,7 @@ pub enum Action {
     /// Describe this node as a donor to another agent that wants to copy its data.
     DescribeDonor {
         /// The node state that the answer needs.
-        order: Box<DonorRequest>,
+        request: Box<DonorRequest>,
         /// The caller.
         caller: Caller,
     },
@@ -270,21 +270,21 @@ pub enum Action {
         servers: Vec<(NodeId, String, u16)>,
     },
     /// Find out what the primary does besides taking writes.
-    ObserveDuties {
+    ObservePrimaryTasks {
         /// The leader to ask; `None`: this node is the primary.
         leader: Option<NodeId>,
-        /// The last known duties.
-        known: Option<crate::Known>,
+        /// The last known tasks.
+        known: Option<crate::KnownTasks>,
     },
     /// C6: ask the other members what they have, and what they know of those that may be lost.
     AskSurvivors {
         /// The other members.
         others: Vec<NodeId>,
         /// The operator's question; it goes back with the answers.
-        question: SurvivorQuestion,
+        question: ForceMajorityRequest,
     },
     /// Ask the other members what they have executed.
-    AskForPurge(Box<GroupConfig>),
+    PollForPurge(Box<GroupConfig>),
     /// Purge binlogs that nobody needs.
     Purge {
         /// The GTIDs that may be purged. With `None`, only the server's own expiry is disabled.
@@ -303,7 +303,7 @@ pub enum Action {
         leader: NodeId,
     },
     /// Answer an operator's query about the server or its host.
-    People {
+    Admin {
         /// The request.
         request: Request,
         /// The caller.
@@ -325,7 +325,7 @@ pub enum Action {
         bound: Duration,
     },
     /// Kill the running start command.
-    EndHook,
+    KillHook,
     /// Probe or fence a former leader.
     Fence(crate::FenceAction),
     /// Give a member the stream that it has asked for, or the reason why not.
@@ -341,7 +341,7 @@ pub enum Action {
 #[derive(Debug, Clone)]
 pub enum ServedStream {
     /// W2: the transactions that a candidate lacks.
-    Tail(Box<crate::TailOrder>),
+    Tail(Box<crate::TailRequest>),
     /// W1: checksums of these tables.
     Checksums {
         /// Schema and name of each.
@@ -362,7 +362,7 @@ pub enum ServedStream {
 
 /// A question to the server, or to its files.
 #[derive(Debug, Clone)]
-pub enum Question {
+pub enum Query {
     /// Read the paths of the server's files.
     ServerPaths,
     /// V4: read the paths of the server's logs.
@@ -372,9 +372,9 @@ pub enum Question {
     /// Kill and count the replication threads that wait for disk space, so that they can be restarted.
     SpaceWaiters,
     /// L5: persist the settings that make the server start read-only.
-    ClosedStart,
+    PersistStartup,
     /// L4: list the semi-sync replicas.
-    Acknowledging,
+    SemiSyncReplicas,
     /// How many connections are free?
     Connections,
     /// Which tables is the applier working on?
@@ -382,23 +382,23 @@ pub enum Question {
     /// List the lock waits.
     Locks,
     /// S3: did its last run end by a shutdown?
-    HowItEnded {
+    LastShutdown {
         /// Identifies the start after that run.
         start: String,
         /// The binary log that it wrote last.
         binlog: String,
         /// Where the logs are.
-        places: Option<Box<LogPaths>>,
+        paths: Option<Box<LogPaths>>,
     },
 }
 
 /// The files that the node keeps in the agent's state directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NoteFile {
+pub enum StateFile {
     /// The run history of mysqld.
     RunHistory,
     /// The scheduled switchover.
-    Planned,
+    ScheduledSwitchover,
     /// The end of this node's maintenance.
     Maintenance,
     /// The end of a pause.
@@ -408,7 +408,7 @@ pub enum NoteFile {
     /// Where the server keeps its logs.
     Logs,
     /// The primary's scheduled events, replication channels and binlog readers.
-    Duties,
+    PrimaryTasks,
     /// The list of members, for operators.
     Members,
     /// Where the service address was left.
@@ -419,9 +419,9 @@ pub enum NoteFile {
 
 /// A state file to write. A newer version may supersede it before it is written.
 #[derive(Debug, Clone)]
-pub struct Note {
+pub struct StateWrite {
     /// The file.
-    pub file: NoteFile,
+    pub file: StateFile,
     /// The text; `None` removes the file.
     pub text: Option<Vec<u8>>,
     /// Later actions wait for the write, with a timeout in case the disk hangs.
@@ -430,20 +430,20 @@ pub struct Note {
     pub answer: Option<(Caller, String, &'static str)>,
 }
 
-impl Note {
-    pub(crate) fn new(file: NoteFile, text: Vec<u8>) -> Note {
-        Note { file, text: Some(text), is_awaited: false, answer: None }
+impl StateWrite {
+    pub(crate) fn new(file: StateFile, text: Vec<u8>) -> StateWrite {
+        StateWrite { file, text: Some(text), is_awaited: false, answer: None }
     }
 
-    pub(crate) fn removed(file: NoteFile) -> Note {
-        Note { file, text: None, is_awaited: false, answer: None }
+    pub(crate) fn removed(file: StateFile) -> StateWrite {
+        StateWrite { file, text: None, is_awaited: false, answer: None }
     }
 
-    pub(crate) fn awaited(self) -> Note {
-        Note { is_awaited: true, ..self }
+    pub(crate) fn awaited(self) -> StateWrite {
+        StateWrite { is_awaited: true, ..self }
     }
 
-    pub(crate) fn answering(self, caller: Caller, message: String, if_not: &'static str) -> Note {
-        Note { answer: Some((caller, message, if_not)), ..self }
+    pub(crate) fn answering(self, caller: Caller, message: String, if_not: &'static str) -> StateWrite {
+        StateWrite { answer: Some((caller, message, if_not)), ..self }
     }
 }

@@ -45,9 +45,9 @@ pub enum AddressEvent {
         ms: f64,
     },
     /// The address was dropped, since the node had not extended it in time.
-    Lapsed,
+    Expired,
     /// An externally removed address was restored.
-    PutBack {
+    Restored {
         /// The address.
         address: String,
         /// Its interface.
@@ -61,9 +61,9 @@ pub enum AddressEvent {
         link: String,
     },
     /// An address that was added externally on a non-leader was removed.
-    Uninvited(String),
+    StrayRemoved(String),
     /// The guard has removed the address.
-    TakenAway,
+    RemovedByGuard,
     /// A warning to log once.
     Warning(String),
     /// The current warnings for the status.
@@ -80,7 +80,7 @@ pub struct AddressFound {
     /// The start hook is known to be done.
     pub hooked: bool,
     /// Messages to log as events.
-    pub told: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The program that serves as a start or stop hook.

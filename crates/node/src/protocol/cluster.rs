@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use xenon_api::{PinnedSession, SurvivorFacts};
 use xenon_election::{NodeId, Term};
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_plan::duties::{Duties, ServerActivity};
-use xenon_plan::{SqlError, Work};
+use xenon_plan::primary_tasks::{PrimaryTasks, ServerActivity};
+use xenon_plan::{SessionActivity, SqlError};
 
 /// This node's view of the cluster, as input for an inspection.
 #[derive(Debug, Clone)]
@@ -38,13 +38,13 @@ pub struct Newcomers {
 
 /// The procedure by which nodes become members.
 #[derive(Debug, Clone)]
-pub enum Entry {
+pub enum JoinMode {
     /// The nodes join the cluster that this node leads.
     Join,
     /// The nodes form a cluster with this node, and all vote from the start.
-    Together,
+    FormTogether,
     /// This node forms a cluster alone, and the others join it.
-    Around {
+    FormAlone {
         /// A description of the cluster's initial data.
         what: String,
         /// The highest term of any of the nodes.
@@ -54,7 +54,7 @@ pub enum Entry {
 
 /// An operator's `force-majority` request.
 #[derive(Debug, Clone)]
-pub struct SurvivorQuestion {
+pub struct ForceMajorityRequest {
     /// The members to remove.
     pub(crate) lost: Vec<NodeId>,
     /// Return the plan without executing it.
@@ -70,9 +70,9 @@ pub enum SurvivorAnswer {
     /// The member has survived, and reports these facts.
     Facts(Box<SurvivorFacts>),
     /// The agent is unreachable, with this error.
-    Silent(String),
+    Unreachable(String),
     /// The agent is too old to understand the request.
-    Older,
+    Unsupported,
 }
 
 /// A member's database server, as external commands are told of it.
@@ -129,7 +129,7 @@ pub enum FenceEvent {
 #[derive(Debug)]
 pub struct Preflight {
     /// The sessions at the primary.
-    pub work: Result<Vec<Work>, SqlError>,
+    pub work: Result<Vec<SessionActivity>, SqlError>,
     /// The error with which the target's server refuses the replication account.
     pub login: Option<SqlError>,
     /// The GTIDs that the target has purged, if outside readers may need them.
@@ -149,31 +149,32 @@ pub struct ClientActivity {
     pub schema_changes: Vec<String>,
 }
 
-/// The duties of one primary.
+/// The tasks of one primary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
+pub struct KnownTasks {
     /// The primary.
     pub of: NodeId,
-    /// Its duties.
-    pub duties: Duties,
+    /// Its tasks.
+    #[serde(rename = "duties")]
+    pub tasks: PrimaryTasks,
 }
 
-/// The result of polling or taking over duties.
+/// The result of polling or taking over tasks.
 #[derive(Debug, Clone, Default)]
-pub struct DutiesOutcome {
-    /// The primary's duties.
-    pub known: Option<Known>,
-    /// The former primary whose duties this node has taken over.
-    pub taken_up: Option<Known>,
+pub struct TasksOutcome {
+    /// The primary's tasks.
+    pub known: Option<KnownTasks>,
+    /// The former primary whose tasks this node has taken over.
+    pub inherited: Option<KnownTasks>,
     /// The local server's current activities.
     pub here: Option<ServerActivity>,
     /// The XA transactions that are prepared on this server, if it is the primary.
     pub prepared_xa: BTreeSet<String>,
-    /// Descriptions of the duties that were taken over.
+    /// Descriptions of the tasks that were taken over.
     pub done: Vec<String>,
     /// The steps that an operator must perform.
-    pub by_hand: Vec<String>,
-    /// The errors from taking over duties.
+    pub manual_steps: Vec<String>,
+    /// The errors from taking over tasks.
     pub failed: Vec<String>,
 }
 

@@ -1,9 +1,9 @@
 //! The events that the driver delivers to a node.
 
 use crate::{
-    AddressEvent, BackupEvent, Comparison, DiskAttempt, Done, DutiesOutcome, Entry, HookFailure, Lacked,
-    Mysqld, Newcomers, NumbersOutcome, PhaseEvent, Preflight, Reading, RewindOutcome, StepReport,
-    SurvivorAnswer, SurvivorQuestion, TailFound,
+    AddressEvent, BackupEvent, Comparison, DiskProbe, ForceMajorityRequest, GtidReuseOutcome, HookFailure,
+    JoinMode, MissingData, Mysqld, Newcomers, OperationDone, PhaseEvent, Preflight, RewindOutcome, ScanScope,
+    StepReport, SurvivorAnswer, TailFound, TasksOutcome,
 };
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,8 +16,8 @@ use xenon_plan::health::Probe;
 use xenon_plan::observation::ServerState;
 use xenon_plan::purge::PurgeAnswer;
 use xenon_plan::{
-    AcknowledgingList, Committing, Connections, Judged, LockWait, LogPaths, Purged, ServerPaths, SqlError,
-    ToPersist,
+    AcknowledgingList, Classification, Committing, Connections, LockWait, LogPaths, Purged, ServerPaths,
+    SqlError, ToPersist,
 };
 
 /// An event for the node to handle.
@@ -32,7 +32,7 @@ pub enum Input {
     /// A call of the command line, or of another agent.
     Call(Box<Call>, Caller),
     /// The caller does not wait for an answer any more.
-    Left(Caller),
+    Disconnected(Caller),
     /// The answer to a call that the agent has looked up.
     Answered(Caller, Reply),
     /// A member, whose identity is verified, asks for a stream.
@@ -69,21 +69,21 @@ pub enum Input {
         pid: i32,
     },
     /// The process has fully exited.
-    Gone {
+    Exited {
         /// Its process ID.
         pid: i32,
         /// How it ended, and the errors that it logged last.
-        words: String,
+        detail: String,
     },
     /// The process could not be killed.
-    NotKilled {
+    KillFailed {
         /// Its process ID.
         pid: i32,
         /// The reason.
         why: String,
     },
     /// S3: whether the run of mysqld before the current one ended by a shutdown.
-    HowItEnded {
+    LastShutdown {
         /// Identifies the start after that run.
         start: String,
         /// It ended by a shutdown.
@@ -92,20 +92,20 @@ pub enum Input {
     /// The server has reported its file paths.
     ServerPaths {
         /// Their paths.
-        places: Box<ServerPaths>,
+        paths: Box<ServerPaths>,
         /// One directory on each disk that the agent can see.
         disks: Vec<PathBuf>,
         /// The server runs as root.
         as_root: bool,
     },
     /// A test write to a disk has ended.
-    Disk(Box<DiskAttempt>),
+    Disk(Box<DiskProbe>),
     /// A test write takes long.
-    DiskWaits {
+    DiskProbePending {
         /// The tested directory.
         folder: PathBuf,
         /// The device shows no activity.
-        stands_still: bool,
+        is_stalled: bool,
     },
     /// The sessions that are committing.
     Committing {
@@ -119,15 +119,15 @@ pub enum Input {
     /// The current lock waits.
     Locks(Result<Vec<LockWait>, SqlError>),
     /// The agent could not kill a session that blocks a promotion, for this reason.
-    NotEnded(String),
+    SessionKillFailed(String),
     /// The server's connection limit and usage.
     Connections(Result<Connections, SqlError>),
     /// The number of replication threads that slept because the disk was full, and were killed.
     Woken(Result<usize, SqlError>),
     /// Nodes have passed the inspection for joining or forming a cluster.
-    Enter(Newcomers, Entry),
+    Inspected(Newcomers, JoinMode),
     /// W5: the leader's databases and tables that this server lacks. `None` if either server did not answer.
-    Lacked(Option<Lacked>),
+    MissingData(Option<MissingData>),
     /// What clients are doing at the primary (T1).
     Preflight(Box<Preflight>),
     /// The client ports have drained, or the time for that has passed (T1).
@@ -140,18 +140,18 @@ pub enum Input {
     /// Where the server keeps its logs (V4).
     Logs(Box<LogPaths>),
     /// F2: a binlog scan has classified local transactions.
-    Judged {
+    Classified {
         /// How much was read.
-        reading: Reading,
+        reading: ScanScope,
         /// The classification, or the error.
-        judged: Result<Judged, String>,
+        judged: Result<Classification, String>,
     },
     /// W1: a step of a rewind has ended.
     Rewind(RewindOutcome),
     /// W1: the transactions in the dead server's binary log that the leader lacks.
     Tail(TailFound),
     /// I4: a step of the check against GTID reuse has ended.
-    Numbers(NumbersOutcome),
+    GtidReuse(GtidReuseOutcome),
     /// W1: the result of comparing the tables affected by a rewind with the leader's.
     Compared(Result<Comparison, String>),
     /// What the other members have executed; those that did not answer are left out.
@@ -159,24 +159,24 @@ pub enum Input {
     /// A round of purging binlogs has ended.
     Purged(Box<Result<Purged, SqlError>>),
     /// L5: the result of persisting the settings for a read-only start.
-    ClosedStart(Result<Vec<ToPersist>, SqlError>),
+    StartupPersisted(Result<Vec<ToPersist>, SqlError>),
     /// Which replicas acknowledge commits (L4).
-    WhoAcknowledges {
+    SemiSyncReplicas {
         /// The query's start time, used to discard results from an earlier process.
         began: Instant,
         /// The replicas.
         result: Result<AcknowledgingList, SqlError>,
     },
     /// A promotion waits for something that an operator may want to know.
-    Awaited(String),
+    PromotionWaiting(String),
     /// One step of a plan has ended.
     Step(Box<StepReport>),
     /// The operation has ended.
-    Done(Box<Done>),
+    Done(Box<OperationDone>),
     /// W2: transactions and bytes of the dead server's log that were sent to another node, or why not.
-    Served(Result<(u64, u64), String>),
+    TailServed(Result<(u64, u64), String>),
     /// W4: sending a copy of the data here to another node has ended.
-    Given {
+    CopyServed {
         /// The node that gets it.
         to: NodeId,
         /// The number of bytes sent, or why it failed.
@@ -199,8 +199,8 @@ pub enum Input {
     },
     /// A report from the address worker.
     Address(Box<AddressEvent>),
-    /// The result of polling or taking over the primary's duties.
-    Duties(Box<DutiesOutcome>),
+    /// The result of polling or taking over the primary's tasks.
+    PrimaryTasks(Box<TasksOutcome>),
     /// A step of flow control has ended.
     Throttled(crate::ThrottleOutcome),
     /// The replication sources of members whose agents are unreachable.
@@ -211,7 +211,7 @@ pub enum Input {
         servers: Vec<(NodeId, Option<Uuid>)>,
     },
     /// C6: the other members' answers after a loss of quorum.
-    Survivors(SurvivorQuestion, BTreeMap<NodeId, SurvivorAnswer>),
+    Survivors(ForceMajorityRequest, BTreeMap<NodeId, SurvivorAnswer>),
     /// SIGTERM or SIGINT.
     Stop,
 }

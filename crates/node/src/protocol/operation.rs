@@ -6,14 +6,14 @@ use xenon_election::Ticket;
 use xenon_gtid::GtidSet;
 use xenon_plan::account::Members;
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Ensured, LogPaths, Planned, Step};
+use xenon_plan::{AccountCheck, LogPaths, Planned, Step};
 
 /// D1: how long writes may take to drain at a deposition, before D3.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// The context that plan steps need in addition to their arguments.
 #[derive(Debug, Clone)]
-pub struct Surroundings {
+pub struct StepContext {
     /// The remaining time for draining writes (D1).
     pub drain: Duration,
     /// The members that replicate from this server when it leads.
@@ -26,7 +26,7 @@ pub struct Surroundings {
 #[derive(Debug, Clone)]
 pub enum Op {
     /// The steps of a plan, until one fails.
-    Steps(Vec<Planned>, Surroundings),
+    Steps(Vec<Planned>, StepContext),
     /// V2, V3: stops the server from accepting transactions and reads its position.
     Freeze(Ticket, Freeze),
     /// V4: the server is dead, and its position is read from its files.
@@ -86,16 +86,16 @@ pub enum StepOutcome {
     /// Not done yet: the server is observed again.
     NotYet,
     /// The step is not SQL. The node handles process and address steps itself.
-    ForTheLoop,
+    HandledByNode,
     /// Variables that could not be set.
     SomeFailed(Vec<String>),
     /// The state of the replication account.
-    Account(Ensured),
+    Account(AccountCheck),
 }
 
 /// An operation has ended.
 #[derive(Debug, Clone)]
-pub struct Done {
+pub struct OperationDone {
     /// The operation's number.
     pub op: u64,
     /// The result.

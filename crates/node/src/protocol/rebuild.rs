@@ -17,12 +17,12 @@ pub struct PhaseRequest {
     /// This node's cluster.
     pub cluster: Option<Uuid>,
     /// W3: how to quarantine what only the old data has; `None`: all of the old data is kept.
-    pub dropped: Option<Dropped>,
+    pub dropped: Option<DiscardedTransactions>,
 }
 
 /// W3: describes the transactions that are discarded with the old data.
 #[derive(Debug, Clone)]
-pub struct Dropped {
+pub struct DiscardedTransactions {
     /// Errant transactions.
     pub errant: GtidSet,
     /// Transactions that are known to exist elsewhere.
@@ -68,9 +68,9 @@ pub struct CheckRequest {
 
 /// A unit of work that the agent runs for a rebuild.
 #[derive(Debug, Clone)]
-pub enum Work {
+pub enum RebuildWork {
     /// Write the journal.
-    Note,
+    SaveJournal,
     /// Check whether a rebuild may begin.
     Check(Box<CheckRequest>),
     /// Check whether a restore from this backup may begin.
@@ -90,33 +90,33 @@ pub enum Work {
     /// Verify the copy and prepare it for the swap.
     Verify,
     /// Check again whether the others can do without this node's data.
-    MayStop(Box<CheckRequest>),
+    CheckSwap(Box<CheckRequest>),
     /// Move the old data aside, and the copy into its place.
     Swap,
     /// Ensure that the server on the copy has all of the donor's transactions and no replication source.
-    Settle,
+    VerifyServer,
     /// Remove the copy, and put the old data back.
-    PutBack,
+    RollBack,
     /// Remove the old data, and quarantine what only it had.
     Clean,
     /// Write the journal, then remove the copy.
-    GiveUp,
+    Abort,
 }
 
 /// A check that allows the rebuild.
 #[derive(Debug, Clone)]
-pub struct Checked {
+pub struct Admission {
     /// The donor.
     pub donor: Donor,
     /// The copy method.
-    pub way: CopyMethod,
+    pub method: CopyMethod,
     /// The findings to show to the operator.
     pub lines: Vec<String>,
 }
 
 /// Progress of a piece of work.
 #[derive(Debug, Clone)]
-pub enum Told {
+pub enum WorkProgress {
     /// How many bytes are copied.
     Bytes {
         /// Bytes done.
@@ -132,28 +132,28 @@ pub enum Told {
 #[derive(Debug, Clone)]
 pub enum PhaseOutcome {
     /// Progress: the work goes on.
-    Told(Told),
+    Progress(WorkProgress),
     /// The journal is on disk, or why not.
-    Noted(Result<(), String>),
+    JournalSaved(Result<(), String>),
     /// The result of either check.
-    Checked(Box<Result<Checked, BlockedRepair>>),
+    Checked(Box<Result<Admission, BlockedRepair>>),
     /// The copy is complete, or why not.
     Copied(Result<(), String>),
     /// The result of the verification, with the path that the old data will be moved to.
     Verified(Result<Option<PathBuf>, String>),
     /// The permission to discard this node's data, or the reason to wait.
-    MayStop(Result<Permit, BlockedRepair>),
+    SwapChecked(Result<Permit, BlockedRepair>),
     /// The result of the swap.
     Swapped(Result<(), String>),
-    /// The result of [`Work::Settle`].
-    Settled(Result<(), String>),
+    /// The result of [`RebuildWork::VerifyServer`].
+    ServerVerified(Result<(), String>),
     /// The result of the rollback.
-    PutBack(Result<(), String>),
+    RolledBack(Result<(), String>),
     /// The result of the cleanup, with a description of any data that was kept.
     Cleaned(Result<Option<String>, String>),
 }
 
-/// A report about one [`Work`].
+/// A report about one [`RebuildWork`].
 #[derive(Debug, Clone)]
 pub struct PhaseEvent {
     /// The number of the work.
@@ -205,7 +205,7 @@ pub enum BackupOutcome {
     /// The estimated size in bytes, or the reason why the backup cannot start.
     Checked(Result<u64, String>),
     /// The phase, and how far it is.
-    At {
+    Progress {
         /// The phase's name.
         phase: JobPhase,
         /// Bytes done.
@@ -230,7 +230,7 @@ pub enum BackupOutcome {
 
 /// The leader's data that a server lacks and cannot get by replication.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Lacked {
+pub struct MissingData {
     /// Databases, and tables as `database.table`.
     pub names: BTreeSet<String>,
     /// Why tables were not compared; `None` when they were.

@@ -35,7 +35,7 @@ pub struct Rewind {
 
 /// Why a tail could not be cut off.
 #[derive(Debug, Clone)]
-pub struct NotCut {
+pub struct TruncateError {
     /// The reason.
     pub why: String,
     /// The cause was a disk error, so a retry may succeed.
@@ -46,14 +46,14 @@ pub struct NotCut {
 #[derive(Debug, Clone)]
 pub enum RewindOutcome {
     /// The tail is quarantined, or why not.
-    Kept(Result<Box<Rewind>, String>),
+    Quarantined(Result<Box<Rewind>, String>),
     /// The tail is cut off, or why not.
-    Cut(Result<(), NotCut>),
+    Truncated(Result<(), TruncateError>),
 }
 
 /// The result of a step that prevents GTID reuse.
 #[derive(Debug, Clone)]
-pub enum NumbersOutcome {
+pub enum GtidReuseOutcome {
     /// How mysqld ended last.
     Ended {
         /// It ended by a shutdown.
@@ -78,7 +78,7 @@ pub struct Comparison {
     /// Tables that could not be compared, and why.
     pub left_out: Vec<String>,
     /// The leader was in the middle of a commit.
-    pub vague: bool,
+    pub inexact: bool,
 }
 
 /// W2: an order to fetch transactions from a voter that cannot lead, and to execute them here.
@@ -96,9 +96,9 @@ pub struct Rescue {
 
 /// An order to send a candidate the transactions that it lacks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TailOrder {
+pub struct TailRequest {
     /// The paths of the logs.
-    pub places: LogPaths,
+    pub paths: LogPaths,
     /// The transactions that are not sent.
     pub skipped: GtidSet,
     /// The size limit in bytes.

@@ -34,7 +34,7 @@ pub struct Snapshot {
     /// The planner's input.
     pub seen: Seen,
     /// The settings and conditions that risk data loss on this node.
-    pub dangers: Vec<xenon_plan::Danger>,
+    pub dangers: Vec<xenon_plan::UnsafeSetting>,
     /// Its cluster has never had a leader.
     pub never_led: bool,
     /// The error of the last observation, if the server rejected the agent's account.
@@ -45,7 +45,7 @@ pub struct Snapshot {
 
 /// The target of test writes. It changes when mysqld restarts or the binlog rotates.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct DiskTarget {
     /// The directory to write to.
     pub folder: PathBuf,
     /// The process ID of mysqld, if this is its working directory.
@@ -58,7 +58,7 @@ pub struct Target {
 
 /// The result of a test write.
 #[derive(Debug, Clone)]
-pub struct DiskAttempt {
+pub struct DiskProbe {
     /// The tested directory.
     pub folder: PathBuf,
     /// The state of the disk.
@@ -71,11 +71,11 @@ pub struct DiskAttempt {
 
 /// How much of the binary log is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reading {
+pub enum ScanScope {
     /// The part written since the last observation. A vote may wait for this scan.
-    Soon,
+    Recent,
     /// Every file that may contain the transactions.
-    Thorough,
+    Full,
 }
 
 /// One step of throttling. Only one runs at a time.
@@ -83,7 +83,7 @@ pub enum Reading {
 pub enum ThrottleStep {
     /// Reads the group commit variables.
     Read,
-    /// Saves the change as [`NoteFile::Throttle`](crate::NoteFile::Throttle), executes it, and reads the variables.
+    /// Saves the change as [`NoteFile::Throttle`](crate::StateFile::Throttle), executes it, and reads the variables.
     Change(Override),
     /// Executes a change back to the operator's values, and reads the variables. This works on a full disk.
     Restore(Override),

@@ -3,13 +3,13 @@
 use super::bytes;
 use super::member_status::{Polled, being_rebuilt, candidates, cluster_seen, leader_of};
 use crate::host::{DiskSpace, Host, status_of};
-use crate::{CheckRequest, Checked};
+use crate::{Admission, CheckRequest};
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, DonorFacts, Refusal, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_plan::rebuild::{
-    Candidate, CopyMethod, Denial, Donor, Permit, Recipient, Side, ToolSeen, choose, choose_way, permit,
-    space_needed,
+    BackupToolInfo, Candidate, CopyEndpoint, CopyMethod, Denial, Donor, Permit, Recipient, choose,
+    choose_copy_method, permit, space_needed,
 };
 
 /// How long the leader may take to grant the rebuild lock.
@@ -30,12 +30,12 @@ pub const LAYOUT_HINT: &str =
 ///
 /// # Errors
 /// The first obstacle.
-pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Checked, BlockedRepair> {
+pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Admission, BlockedRepair> {
     let (best, answering) = find_donor(host, &mut request).await?;
     // A refused check is repeated every few seconds, so this comes before the donor measures its data.
     let space = check_disk(host, &request).await?;
     let facts = donor_facts(host, &NodeId::new(best.id.clone())).await?;
-    let way = choose_method(host, &request.recipient, request.wanted, &best.id, &facts).await?;
+    let method = choose_method(host, &request.recipient, request.wanted, &best.id, &facts).await?;
     let needed = check_space(&space, &best.id, &facts)?;
     if !request.dry_run {
         take_lock(host, &request).await?;
@@ -48,11 +48,15 @@ pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Checke
             best.lag_s.map(|lag| format!(" {lag} s behind")).unwrap_or_default(),
             bytes(facts.data_bytes),
         ),
-        format!("S3  by {}", describe_method(way, &facts)),
+        format!("S3  by {}", describe_method(method, &facts)),
         format!("S3  disk space: {} free, {} needed", bytes(space.free_bytes), bytes(needed)),
     ];
     let DonorFacts { data_bytes, host, port, .. } = facts;
-    Ok(Checked { way, donor: Donor { id: best.id, host, port, data_bytes, executed: best.executed }, lines })
+    Ok(Admission {
+        method,
+        donor: Donor { id: best.id, host, port, data_bytes, executed: best.executed },
+        lines,
+    })
 }
 
 /// Runs the checks of [`admit`] that do not depend on the cluster's current health, against the first of `donors` that
@@ -258,9 +262,10 @@ async fn choose_method(
     }
     let (tools, no_clone_here) = host.copy_tools().await;
     let version = recipient.version.clone();
-    let here = Side { id: recipient.id.clone(), version, no_clone: no_clone_here, no_logical: None, tools };
-    let tools = facts.tools.iter().map(|tool| ToolSeen {
-        way: tool.method,
+    let here =
+        CopyEndpoint { id: recipient.id.clone(), version, no_clone: no_clone_here, no_logical: None, tools };
+    let tools = facts.tools.iter().map(|tool| BackupToolInfo {
+        method: tool.method,
         found: tool.version.clone().ok_or_else(|| tool.lacks.clone()),
     });
     let no_logical = match &facts.logical {
@@ -271,14 +276,14 @@ async fn choose_method(
         }
         Some(support) => support.clone().err(),
     };
-    let donor = Side {
+    let donor = CopyEndpoint {
         id: donor.to_owned(),
         version: facts.version.clone(),
         no_clone,
         no_logical,
         tools: tools.collect(),
     };
-    choose_way(wanted, &donor, &here).map_err(|why| BlockedRepair::new(cause, why, hint))
+    choose_copy_method(wanted, &donor, &here).map_err(|why| BlockedRepair::new(cause, why, hint))
 }
 
 /// CLONE logs in from this host as the replication account, and the donor may have several accounts of that name.
@@ -301,13 +306,13 @@ async fn clone_login_error(host: &impl Host, recipient: &Recipient, facts: &Dono
     })
 }
 
-fn describe_method(way: CopyMethod, facts: &DonorFacts) -> String {
-    let tool = facts.tools.iter().find(|tool| tool.method == way);
-    match (way, tool.and_then(|tool| tool.version.as_deref())) {
+fn describe_method(method: CopyMethod, facts: &DonorFacts) -> String {
+    let tool = facts.tools.iter().find(|tool| tool.method == method);
+    match (method, tool.and_then(|tool| tool.version.as_deref())) {
         (CopyMethod::Clone, _) => "the servers' own CLONE".to_owned(),
         (CopyMethod::Logical, _) => "a logical copy through the agents".to_owned(),
-        (way, version) => {
-            format!("a stream of {} {} through the agents", way.word(), version.unwrap_or_default())
+        (method, version) => {
+            format!("a stream of {} {} through the agents", method.word(), version.unwrap_or_default())
         }
     }
 }

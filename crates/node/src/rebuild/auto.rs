@@ -7,7 +7,7 @@ use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance};
 use xenon_election::{Rejoin, State};
-use xenon_plan::rebuild::{Ended, Need, Phase};
+use xenon_plan::rebuild::{Ended, Phase, RebuildReason};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after the cluster has refused a rebuild.
@@ -17,7 +17,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(crate) struct Auto {
     /// The reason, with the times when it was first and last seen.
-    need: Option<(Need, Instant, Instant)>,
+    need: Option<(RebuildReason, Instant, Instant)>,
     next_check: Option<Instant>,
     /// The reason why the rebuild does not start.
     pub(super) obstacle: Obstacle,
@@ -76,7 +76,7 @@ impl Rebuild {
         let Some(need) = self.need_of_rebuild(cx).filter(|_| takes_part) else {
             // A restarted receiver briefly shows no error.
             let flickers = self.auto.need.as_ref().is_some_and(|(need, _, seen)| {
-                matches!(need, Need::CannotFollow { .. }) && now - *seen < FLICKER_GRACE
+                matches!(need, RebuildReason::CannotFollow { .. }) && now - *seen < FLICKER_GRACE
             });
             if flickers && takes_part {
                 return;
@@ -86,7 +86,7 @@ impl Rebuild {
         };
         let auto = &mut self.auto;
         // Compare only the kind, because the details may change.
-        let same = |before: &Need| std::mem::discriminant(before) == std::mem::discriminant(&need);
+        let same = |before: &RebuildReason| std::mem::discriminant(before) == std::mem::discriminant(&need);
         let since =
             auto.need.as_ref().filter(|(before, ..)| same(before)).map_or(now, |(_, since, _)| *since);
         auto.need = Some((need.clone(), since, now));
@@ -114,7 +114,7 @@ impl Rebuild {
     }
 
     /// Returns why this node cannot rejoin with its current data.
-    pub(super) fn need_of_rebuild(&self, cx: &Context) -> Option<Need> {
+    pub(super) fn need_of_rebuild(&self, cx: &Context) -> Option<RebuildReason> {
         let record = cx.core.record();
         let lost_rows =
             record.possible_loss.as_ref().filter(|loss| loss.rows).map(|loss| loss.reason.as_str());
@@ -122,7 +122,8 @@ impl Rebuild {
             .server
             .is_data_corrupt()
             .then_some("InnoDB finds its files corrupt, and mysqld does not start"));
-        let need = Need::of(&cx.server.faults().folder, cx.server.observed(), &record.errant, lost_rows);
+        let need =
+            RebuildReason::of(&cx.server.faults().folder, cx.server.observed(), &record.errant, lost_rows);
         need.or_else(|| self.missing_data.need()).or_else(|| self.missing_data.unlogged.need())
     }
 

@@ -174,7 +174,7 @@ impl Rebuild {
         let mut answer = None;
         let Some(job) = self.backups.job.as_mut().filter(|job| job.number == event.number) else { return };
         let (kind, text) = match event.what {
-            BackupOutcome::At { phase, done, total } => return job.at(now, phase, done, total),
+            BackupOutcome::Progress { phase, done, total } => return job.at(now, phase, done, total),
             BackupOutcome::Checked(Ok(data_bytes)) => {
                 job.status.bytes_total = data_bytes;
                 let text = format!("a backup to {} begins: about {}", job.to, bytes(data_bytes));

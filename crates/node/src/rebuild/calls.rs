@@ -5,7 +5,7 @@ use super::{FLICKER_GRACE, Job, Rebuild, new_journal};
 use crate::out::done;
 use crate::rebuild::follow::replicates_cleanly;
 use crate::rebuild::restore::cluster_needs_data;
-use crate::{Action, Caller, CheckRequest, Context, Dropped, Out, PhaseRequest, Work};
+use crate::{Action, Caller, CheckRequest, Context, DiscardedTransactions, Out, PhaseRequest, RebuildWork};
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance, RebuildOptions, Reply};
 use xenon_election::{LeaderInfo, State};
@@ -38,11 +38,11 @@ impl Rebuild {
             return out.answer(reply, refusal);
         }
         if options.dry_run {
-            let order = CheckRequest {
+            let request = CheckRequest {
                 wanted: options.method,
                 ..self.check_request(cx, options.from.as_ref().map(ToString::to_string), options.force, true)
             };
-            out.act(Action::DryRun { order: Box::new(order), caller: reply });
+            out.act(Action::DryRun { request: Box::new(request), caller: reply });
             return;
         }
         if let Some(job) = self.job.as_mut().filter(|_| replaces) {
@@ -121,7 +121,7 @@ impl Rebuild {
             return Reply::refused(what, "wait for it to finish; the old data is kept until then");
         }
         if job.work.take().is_some() {
-            out.act(Action::AbandonRebuild);
+            out.act(Action::AbortRebuild);
         }
         job.journal.ended = Some(Ended::Cancelled);
         let word = job.journal.word();
@@ -148,7 +148,7 @@ impl Rebuild {
     /// Cancels the copy in the server, and removes its files.
     pub(super) fn end_copy(&mut self, cx: &Context, out: &mut Out) {
         if self.job.is_some() {
-            self.work(cx, out, Work::GiveUp);
+            self.work(cx, out, RebuildWork::Abort);
         }
     }
 
@@ -172,10 +172,10 @@ impl Rebuild {
             let force = job.journal.force;
             let counts = cluster_needs_data(cx, &job.journal);
             let cluster = counts.then(|| Box::new(self.check_request(cx, None, false, true)));
-            return self.work(cx, out, Work::CheckBackup { backup: backup.into(), force, cluster });
+            return self.work(cx, out, RebuildWork::CheckBackup { backup: backup.into(), force, cluster });
         }
-        let order = Box::new(self.check_request(cx, job.journal.from.clone(), job.journal.force, false));
-        self.work(cx, out, Work::Check(order));
+        let request = Box::new(self.check_request(cx, job.journal.from.clone(), job.journal.force, false));
+        self.work(cx, out, RebuildWork::Check(request));
     }
 
     /// Whether an automatic rebuild still has a reason: an operator may have repaired the data while the agent was
@@ -378,7 +378,7 @@ impl Rebuild {
 
     /// W3: describes the transactions to quarantine. Returns `None` for a forced restore and for data from outside this
     /// cluster, where all old data is kept for the operator.
-    fn dropped_by(&self, cx: &Context, journal: &Journal) -> Option<Dropped> {
+    fn dropped_by(&self, cx: &Context, journal: &Journal) -> Option<DiscardedTransactions> {
         if journal.foreign || journal.backup.is_some() && journal.force {
             return None;
         }
@@ -399,7 +399,12 @@ impl Rebuild {
                 format!("This node was rebuilt from {}, and the leader had none of them", self.donor_name())
             }
         };
-        Some(Dropped { errant: journal.errant.clone(), known, reason: journal.word().to_owned(), why })
+        Some(DiscardedTransactions {
+            errant: journal.errant.clone(),
+            known,
+            reason: journal.word().to_owned(),
+            why,
+        })
     }
 }
 

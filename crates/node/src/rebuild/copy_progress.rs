@@ -40,10 +40,10 @@ impl Rebuild {
         };
         let Some(donor) = job.journal.donor.as_ref().filter(|_| !waits) else { return };
         job.reported_at = (!over).then_some(now);
-        let logical = job.journal.way == CopyMethod::Logical;
+        let logical = job.journal.method == CopyMethod::Logical;
         let copy = GivenCopy {
             to: me.clone(),
-            method: if logical { CopyMethod::Clone } else { job.journal.way },
+            method: if logical { CopyMethod::Clone } else { job.journal.method },
             logical,
             bytes_done: job.progress.done,
             bytes_total: job.progress.total,
@@ -51,7 +51,7 @@ impl Rebuild {
         };
         // A lost report does not affect the copy.
         let (node, request) = (NodeId::new(donor.id.clone()), Request::Copies { copy, over });
-        out.act(Action::Tell { node, request });
+        out.act(Action::Notify { node, request });
     }
 
     /// Takes the progress of a copy, as its donor.

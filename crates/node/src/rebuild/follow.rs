@@ -5,7 +5,7 @@ use crate::{Context, Out};
 use std::time::Duration;
 use xenon_election::State;
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::rebuild::{Need, Phase, Stuck};
+use xenon_plan::rebuild::{Phase, RebuildReason, Stuck};
 
 impl Rebuild {
     pub(super) fn check_replication(&mut self, cx: &Context, out: &mut Out) {
@@ -56,7 +56,7 @@ impl Rebuild {
         }
         job.stuck = None;
         // A failure while the node is disabled must not block an automatic rebuild after it rejoins.
-        job.journal.outlived = stuck == Stuck::Out;
+        job.journal.outlived = stuck == Stuck::Disabled;
         let why = format!("{stuck}; {}", self.describe_old_data());
         self.attempt_failed(cx, out, &why, stuck.may_repeat());
     }
@@ -90,7 +90,7 @@ pub(super) fn replicates_cleanly(cx: &Context) -> bool {
 
 fn stuck(cx: &Context) -> Option<Stuck> {
     if cx.core.state() == State::Stopped {
-        return Some(Stuck::Out);
+        return Some(Stuck::Disabled);
     }
     if let Some(warning) = cx.server.crash_loop(cx.now, cx.core) {
         return Some(Stuck::CrashLoop(warning));
@@ -102,7 +102,7 @@ fn stuck(cx: &Context) -> Option<Stuck> {
     // The host may have lost power since the copy was verified.
     let loss = cx.core.record().possible_loss.as_ref().filter(|loss| loss.rows);
     if let Some(need) =
-        Need::of(&cx.server.faults().folder, server, &errant, loss.map(|loss| loss.reason.as_str()))
+        RebuildReason::of(&cx.server.faults().folder, server, &errant, loss.map(|loss| loss.reason.as_str()))
     {
         return Some(Stuck::Needs(need));
     }

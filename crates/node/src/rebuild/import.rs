@@ -1,6 +1,6 @@
 //! W5: checks for data that was, or is being, imported into the primary without the binary log.
 
-use crate::Lacked;
+use crate::MissingData;
 use crate::host::{Host, status_of};
 use std::time::Duration;
 use xenon_api::{DataSummary, Reply, Request, Response};
@@ -13,15 +13,15 @@ use xenon_plan::formation::{DataNames, lacked};
 const DATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the leader's data that this node lacks and cannot replicate; `None` if either does not answer.
-pub async fn compare_data(host: &impl Host, me: &NodeId, leader: &NodeId) -> Option<Lacked> {
+pub async fn compare_data(host: &impl Host, me: &NodeId, leader: &NodeId) -> Option<MissingData> {
     let purged = lacked_purged(host, me, leader).await.unwrap_or_default();
     if !purged.is_empty() {
-        return Some(Lacked { purged, ..Lacked::default() });
+        return Some(MissingData { purged, ..MissingData::default() });
     }
     // The leader is asked first, so that its newest tables have time to replicate.
     let (theirs, their_limit) = data_of(host, leader).await?;
     let (own, own_limit) = data_of(host, me).await?;
-    Some(Lacked { names: lacked(&own, &theirs), not_compared: their_limit.or(own_limit), purged })
+    Some(MissingData { names: lacked(&own, &theirs), not_compared: their_limit.or(own_limit), purged })
 }
 
 async fn lacked_purged(host: &impl Host, me: &NodeId, leader: &NodeId) -> Option<GtidSet> {

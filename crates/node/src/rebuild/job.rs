@@ -2,14 +2,14 @@
 
 use super::blocked::Obstacle;
 use crate::clock::millis;
-use crate::{Caller, Told};
+use crate::{Caller, WorkProgress};
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::{JobKind, JobState, JobStatus};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
-use xenon_plan::rebuild::{Ended, Journal, Phase, Stuck, pause_before_try_s};
+use xenon_plan::rebuild::{Ended, Journal, Phase, Stuck, retry_delay_s};
 
 /// The time limit for starting mysqld on the copy. It is generous because the redo of a long copy is applied then.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(1800);
@@ -163,7 +163,7 @@ impl Job {
         let number = self.journal.tries + 1;
         // A backup that is damaged or does not start will not be better the next time.
         let may_repeat = may_repeat && self.journal.backup.is_none();
-        let pause = pause_before_try_s(number, self.journal.automatic).filter(|_| may_repeat);
+        let pause = retry_delay_s(number, self.journal.automatic).filter(|_| may_repeat);
         let (word, at) = (self.journal.word(), self.journal.phase);
         match pause {
             Some(seconds) => {
@@ -187,13 +187,13 @@ impl Job {
     }
 
     /// Records progress. Returns a line to log, if there is one.
-    pub(super) fn on_progress(&mut self, now: Instant, told: Told) -> Option<String> {
+    pub(super) fn on_progress(&mut self, now: Instant, told: WorkProgress) -> Option<String> {
         match told {
-            Told::Bytes { done, total } => {
+            WorkProgress::Bytes { done, total } => {
                 self.progress.on_bytes(now, done, total);
                 None
             }
-            Told::Line(line) => {
+            WorkProgress::Line(line) => {
                 self.line(line.clone());
                 Some(line)
             }

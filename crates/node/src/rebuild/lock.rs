@@ -55,5 +55,5 @@ pub(super) fn report_lock(cx: &Context, out: &mut Out, over: bool) {
     let Some(leader) = cx.core.leader().cloned() else { return };
     // If this request is lost, the lock expires.
     let request = Request::MayRebuild { node: cx.core.id().clone(), over };
-    out.act(Action::Tell { node: leader, request });
+    out.act(Action::Notify { node: leader, request });
 }

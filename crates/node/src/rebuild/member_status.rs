@@ -4,7 +4,7 @@ use crate::CheckRequest;
 use xenon_api::{JobKind, JobPhase, JobStatus, NodeState, NodeStatus};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
-use xenon_plan::rebuild::{Candidate, ClusterSeen};
+use xenon_plan::rebuild::{Candidate, ClusterHealth};
 
 /// A member, and its status, or why there is none.
 pub(super) type Polled = (NodeId, Result<Box<NodeStatus>, String>);
@@ -55,7 +55,7 @@ fn lacked_purged(request: &CheckRequest, statuses: &[Polled], member: &NodeStatu
 
 /// Summarizes the cluster's health. With `waited`, a read-only leader counts as healthy, because it may be waiting for
 /// this node's acknowledgement.
-pub(super) fn cluster_seen(request: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterSeen {
+pub(super) fn cluster_seen(request: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterHealth {
     let is_healthy = |status: &NodeStatus| {
         let follows = status.mysql.replication.as_ref().is_some_and(|r| r.io_running && r.sql_running);
         let role = match status.state {
@@ -75,7 +75,7 @@ pub(super) fn cluster_seen(request: &CheckRequest, statuses: &[Polled], waited: 
     let healthy =
         statuses.iter().filter(|(id, status)| is_voter(id) && status.as_ref().is_ok_and(|s| counts(s)));
     let leader = statuses.iter().find(|(id, _)| request.leader.as_ref() == Some(id));
-    ClusterSeen {
+    ClusterHealth {
         leader_serves: leader
             .is_some_and(|(_, status)| status.as_ref().is_ok_and(|s| s.leads() && is_healthy(s))),
         paused: request.paused,

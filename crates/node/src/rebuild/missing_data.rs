@@ -4,14 +4,14 @@
 //! compared periodically and only warn, because the difference may be intended.
 
 use super::unlogged::Unlogged;
-use crate::{Action, Context, Lacked, Out};
+use crate::{Action, Context, MissingData, Out};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::State;
 use xenon_gtid::Uuid;
 use xenon_plan::brief_list;
-use xenon_plan::rebuild::Need;
+use xenon_plan::rebuild::RebuildReason;
 
 /// The interval between comparisons. A table created during one comparison has replicated by the next.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -68,8 +68,8 @@ impl MissingDataWatch {
     }
 
     /// W5: returns the reason to rebuild a new member that lacks data.
-    pub(crate) fn need(&self) -> Option<Need> {
-        Some(Need::Unlogged { names: self.names()? }).filter(|_| self.is_newcomer)
+    pub(crate) fn need(&self) -> Option<RebuildReason> {
+        Some(RebuildReason::Unlogged { names: self.names()? }).filter(|_| self.is_newcomer)
     }
 
     /// Returns the warning for an existing member that lacks data.
@@ -134,7 +134,7 @@ impl MissingDataWatch {
     }
 
     /// Handles a comparison result. `None` means that one of the servers did not answer.
-    pub(crate) fn on_compared(&mut self, now: Instant, out: &mut Out, found: Option<Lacked>) {
+    pub(crate) fn on_compared(&mut self, now: Instant, out: &mut Out, found: Option<MissingData>) {
         self.query_pending = false;
         if let Some(found) = found.as_ref().filter(|found| !found.purged.is_empty()) {
             self.next = Some(now + CHECK_INTERVAL);
@@ -168,7 +168,7 @@ impl MissingDataWatch {
     }
 
     /// Records a result. Returns `Some` if the audit is over, with a reason if it was incomplete.
-    fn note(&mut self, found: Lacked) -> Option<Option<String>> {
+    fn note(&mut self, found: MissingData) -> Option<Option<String>> {
         let before = std::mem::take(&mut self.missing);
         let times = |name: &String| before.get(name).map_or(1, |times| times.saturating_add(1));
         self.missing = found.names.into_iter().map(|name| (name.clone(), times(&name))).collect();
@@ -192,8 +192,8 @@ mod tests {
         text.split_whitespace().map(str::to_owned).collect()
     }
 
-    fn lacks(text: &str) -> Lacked {
-        Lacked { names: names(text), ..Lacked::default() }
+    fn lacks(text: &str) -> MissingData {
+        MissingData { names: names(text), ..MissingData::default() }
     }
 
     fn need(missing_data: &MissingDataWatch) -> String {
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn reports_incomplete_comparison() {
         let mut missing_data = MissingDataWatch::default();
-        let databases = Lacked { not_compared: Some("too many".to_owned()), ..Lacked::default() };
+        let databases = MissingData { not_compared: Some("too many".to_owned()), ..MissingData::default() };
         for _ in 1..INCOMPLETE_MAX {
             assert_eq!(missing_data.note(databases.clone()), None);
         }

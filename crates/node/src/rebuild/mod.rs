@@ -25,7 +25,7 @@ pub use job::bytes;
 pub(crate) use job::{Job, Progress};
 
 use crate::rebuild::restore::cluster_needs_data;
-use crate::{Action, Context, Out, Work};
+use crate::{Action, Context, Out, RebuildWork};
 use backup::Backups;
 use job::{Attempt, START_TIMEOUT};
 use missing_data::MissingDataWatch;
@@ -33,7 +33,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, GivenCopy, Maintenance};
 use xenon_election::{Event, NodeId, Replaced, State};
-use xenon_plan::rebuild::{Ended, Journal, OnDisk, Phase, Resume};
+use xenon_plan::rebuild::{Ended, Journal, Phase, Resume, SwapProgress};
 
 /// A failing receiver is restarted every five seconds, which briefly clears its error.
 const FLICKER_GRACE: Duration = Duration::from_secs(8);
@@ -82,11 +82,11 @@ pub(crate) enum RebuildEffect {
 
 /// The rebuild state found on disk when the agent starts.
 #[derive(Debug, Clone)]
-pub struct LeftRebuild {
+pub struct SavedRebuild {
     /// Its journal.
     pub journal: Journal,
     /// The progress of the directory swap.
-    pub on_disk: OnDisk,
+    pub on_disk: SwapProgress,
     /// Where the old data is, or will be.
     pub old_data: Option<PathBuf>,
 }
@@ -128,8 +128,8 @@ impl Rebuild {
     }
 
     /// Continues, repeats or ends a rebuild that an earlier agent has left. Called at the start.
-    pub(crate) fn resume_rebuild(&mut self, cx: &Context, out: &mut Out, left: LeftRebuild) {
-        let LeftRebuild { mut journal, on_disk, old_data } = left;
+    pub(crate) fn resume_rebuild(&mut self, cx: &Context, out: &mut Out, left: SavedRebuild) {
+        let SavedRebuild { mut journal, on_disk, old_data } = left;
         let resume = xenon_plan::rebuild::resume(&journal, on_disk);
         let phase = journal.phase;
         let what = match resume {
@@ -189,12 +189,12 @@ impl Rebuild {
         match job.journal.phase {
             Phase::Check => self.check_for_rebuild(cx, out),
             Phase::Copy => self.copy_for_rebuild(cx, out),
-            Phase::Verify => self.work(cx, out, Work::Verify),
+            Phase::Verify => self.work(cx, out, RebuildWork::Verify),
             Phase::Stop => return self.stop_for_rebuild(cx, out, is_truncating),
-            Phase::Swap => self.work(cx, out, Work::Swap),
+            Phase::Swap => self.work(cx, out, RebuildWork::Swap),
             Phase::Start => return self.start_for_rebuild(cx, out),
             Phase::Follow => self.check_replication(cx, out),
-            Phase::Clean => self.work(cx, out, Work::Clean),
+            Phase::Clean => self.work(cx, out, RebuildWork::Clean),
             Phase::PutBack if is_mysqld_there(cx) => return self.end_mysqld_for_rebuild(cx, out),
             Phase::PutBack => return Some(RebuildEffect::RollBack),
         }
@@ -205,7 +205,7 @@ impl Rebuild {
         let own = cx.server.is_serving();
         // A server whose files were deleted cannot be trusted to read its own plugins, and is about to end.
         let own = own && !cx.server.faults().folder.is_lost();
-        self.work(cx, out, Work::Copy { own });
+        self.work(cx, out, RebuildWork::Copy { own });
     }
 
     /// Returns whether a test pauses the rebuild in this phase.
@@ -248,8 +248,8 @@ impl Rebuild {
         job.may_stop |= !asks;
         // Ask even if mysqld has died, because its disk may hold the last copy.
         if job.awaits_swap_permit() {
-            let order = Box::new(self.check_request(cx, None, false, true));
-            self.work(cx, out, Work::MayStop(order));
+            let request = Box::new(self.check_request(cx, None, false, true));
+            self.work(cx, out, RebuildWork::CheckSwap(request));
             return None;
         }
         if is_mysqld_there(cx) {
@@ -323,7 +323,7 @@ impl Rebuild {
             }
             Attempt::Begun(at) => {
                 if cx.server.is_serving() {
-                    self.work(cx, out, Work::Settle);
+                    self.work(cx, out, RebuildWork::VerifyServer);
                     return None;
                 }
                 let is_down = cx.server.mysqld().is_none()
@@ -357,7 +357,7 @@ impl Rebuild {
 
     /// Rolls back the swap. The caller has stopped mysqld and forgotten its log paths.
     pub(crate) fn roll_back(&mut self, cx: &Context, out: &mut Out) {
-        self.work(cx, out, Work::PutBack);
+        self.work(cx, out, RebuildWork::RollBack);
     }
 
     fn enter_rollback(&mut self, cx: &Context, out: &mut Out, why: &str) {
@@ -408,15 +408,15 @@ impl Rebuild {
 
     /// Writes the journal. The write counts as work, so the next step waits for it.
     fn save_journal(&mut self, cx: &Context, out: &mut Out) {
-        self.work(cx, out, Work::Note);
+        self.work(cx, out, RebuildWork::SaveJournal);
     }
 
     /// Begins a piece of work; one at a time.
-    fn work(&mut self, cx: &Context, out: &mut Out, work: Work) {
+    fn work(&mut self, cx: &Context, out: &mut Out, work: RebuildWork) {
         self.last_work += 1;
         let id = self.last_work;
-        let order = Box::new(self.phase_request(cx));
-        out.act(Action::Rebuild { id, work, order });
+        let request = Box::new(self.phase_request(cx));
+        out.act(Action::Rebuild { id, work, request });
         if let Some(job) = &mut self.job {
             job.work = Some(id);
         }

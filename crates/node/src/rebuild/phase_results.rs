@@ -3,7 +3,7 @@
 use super::{Rebuild, RebuildEffect, job};
 use crate::out::done;
 use crate::rebuild::lock::report_lock;
-use crate::{Checked, Context, FollowUp, Out, PhaseEvent, PhaseOutcome};
+use crate::{Admission, Context, FollowUp, Out, PhaseEvent, PhaseOutcome};
 use std::time::{Duration, Instant};
 use xenon_api::{BlockedRepair, EventKind, Reply};
 use xenon_election::Event;
@@ -21,7 +21,7 @@ impl Rebuild {
         event: PhaseEvent,
     ) -> Option<RebuildEffect> {
         let job = self.job.as_mut().filter(|job| job.work == Some(event.work))?;
-        if let PhaseOutcome::Told(told) = event.what {
+        if let PhaseOutcome::Progress(told) = event.what {
             if let Some(line) = job.on_progress(cx.now, told) {
                 out.log(EventKind::Job, line);
             }
@@ -29,8 +29,8 @@ impl Rebuild {
         }
         job.work = None;
         match event.what {
-            PhaseOutcome::Told(_) => {}
-            PhaseOutcome::Noted(Ok(())) => {
+            PhaseOutcome::Progress(_) => {}
+            PhaseOutcome::JournalSaved(Ok(())) => {
                 job.journal_retry_at = None;
                 // A job that only waited for its predecessor's cleanup has no answer to send yet.
                 if let Some(message) = job.pending_answer.take()
@@ -39,7 +39,7 @@ impl Rebuild {
                     out.answer(reply, done(message));
                 }
             }
-            PhaseOutcome::Noted(Err(why)) => {
+            PhaseOutcome::JournalSaved(Err(why)) => {
                 let why = format!("the journal of the rebuild cannot be written: {why}");
                 if job.pending_answer.take().is_some()
                     && let Some(reply) = job.reply.take()
@@ -84,8 +84,8 @@ impl Rebuild {
                         .to_owned(),
                 );
             }
-            PhaseOutcome::MayStop(Ok(permit)) => self.on_swap_permitted(cx, out, permit),
-            PhaseOutcome::MayStop(Err(blocked)) => {
+            PhaseOutcome::SwapChecked(Ok(permit)) => self.on_swap_permitted(cx, out, permit),
+            PhaseOutcome::SwapChecked(Err(blocked)) => {
                 let prefix = "the copy is complete, and this node's own data is kept until the other nodes are healthy";
                 job.resume_at = Some(cx.now + Duration::from_secs(2));
                 if let Some(line) = job.obstacle.set(cx.now, out, prefix, blocked) {
@@ -99,17 +99,17 @@ impl Rebuild {
                 self.enter(cx, out, Phase::Start, line);
                 return Some(RebuildEffect::DataReplaced);
             }
-            PhaseOutcome::Settled(Ok(())) => {
+            PhaseOutcome::ServerVerified(Ok(())) => {
                 let was_reported = std::mem::replace(&mut job.verification_reported, true);
                 return Some(RebuildEffect::Verified((!was_reported).then_some(Event::CopyProved)));
             }
-            PhaseOutcome::Settled(Err(why)) => self.enter_rollback(cx, out, &why),
-            PhaseOutcome::PutBack(Ok(())) => {
+            PhaseOutcome::ServerVerified(Err(why)) => self.enter_rollback(cx, out, &why),
+            PhaseOutcome::RolledBack(Ok(())) => {
                 let why = job.journal.last_error.clone();
                 self.attempt_failed(cx, out, &format!("{why}; the old data is in place again"), true);
                 return Some(RebuildEffect::DataReplaced);
             }
-            PhaseOutcome::PutBack(Err(why)) => {
+            PhaseOutcome::RolledBack(Err(why)) => {
                 let why = format!("cannot restore the old data, retrying: {why}");
                 if let Some(job) = &mut self.job {
                     job.resume_at = Some(cx.now + Duration::from_secs(5));
@@ -203,7 +203,7 @@ impl Rebuild {
         true
     }
 
-    fn on_checked(&mut self, cx: &Context, out: &mut Out, checked: Result<Checked, BlockedRepair>) {
+    fn on_checked(&mut self, cx: &Context, out: &mut Out, checked: Result<Admission, BlockedRepair>) {
         let caller = self.job.as_ref().and_then(|job| job.reply);
         let has_disconnected = caller.is_some_and(|caller| out.has_disconnected(caller));
         let Some(job) = &mut self.job else { return };
@@ -217,7 +217,7 @@ impl Rebuild {
             return report_lock(cx, out, true);
         }
         match checked {
-            Ok(Checked { donor, way, lines }) => {
+            Ok(Admission { donor, method, lines }) => {
                 (job.refused_since, job.queued) = (None, false);
                 job.obstacle.clear();
                 self.auto.obstacle.clear();
@@ -226,7 +226,7 @@ impl Rebuild {
                 job.progress.done = 0;
                 let line = format!("S9  copying {} from {}", job::bytes(donor.data_bytes), donor.id);
                 job.journal.donor = Some(donor);
-                job.journal.way = way;
+                job.journal.method = method;
                 for line in lines {
                     out.log(EventKind::Job, line.clone());
                     job.line(line);

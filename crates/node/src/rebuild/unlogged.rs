@@ -5,7 +5,7 @@ use crate::Context;
 use std::time::{Duration, Instant};
 use xenon_gtid::GtidSet;
 use xenon_plan::brief;
-use xenon_plan::rebuild::Need;
+use xenon_plan::rebuild::RebuildReason;
 
 /// How long GTIDs must be missing before the leader is asked whether it can send them.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -52,8 +52,8 @@ impl Unlogged {
     }
 
     /// Returns the need for a rebuild if the leader has GTIDs that it cannot send.
-    pub(super) fn need(&self) -> Option<Need> {
-        (!self.lacked.is_empty()).then(|| Need::CannotFollow {
+    pub(super) fn need(&self) -> Option<RebuildReason> {
+        (!self.lacked.is_empty()).then(|| RebuildReason::CannotFollow {
             error: format!(
                 "the primary has {} in no binary log (a dump was imported there, or the logs were purged)",
                 brief(&self.lacked)

@@ -6,7 +6,7 @@
 
 use super::{Recovery, RecoveryEffect};
 use crate::rng::Rng;
-use crate::{Action, Context, NumbersOutcome, Out};
+use crate::{Action, Context, GtidReuseOutcome, Out};
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced};
 use xenon_gtid::{Uuid, mariadb};
@@ -25,11 +25,11 @@ pub(crate) enum GtidReuseCheck {
 
 impl Recovery {
     /// Advances the check and returns whether the server may start.
-    pub(super) fn prevent_gtid_reuse(&mut self, cx: &Context, out: &mut Out, places: &LogPaths) -> bool {
+    pub(super) fn prevent_gtid_reuse(&mut self, cx: &Context, out: &mut Out, paths: &LogPaths) -> bool {
         if self.crash.gtid_reuse == GtidReuseCheck::NotStarted {
             let (history, boot) = (cx.server.history().last_run(), cx.agent.boot.clone());
             // MariaDB's numbers begin anew with each term.
-            let is_mariadb = places.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());
+            let is_mariadb = paths.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());
             if is_mariadb
                 || !cx.core.has_the_only_data()
                 || !may_reuse_gtids(history.as_ref(), boot.as_deref())
@@ -38,7 +38,7 @@ impl Recovery {
                 return true;
             }
             self.crash.gtid_reuse = GtidReuseCheck::Running;
-            out.act(Action::AskEnd(Box::new(places.clone())));
+            out.act(Action::CheckLastShutdown(Box::new(paths.clone())));
         }
         if let GtidReuseCheck::Renaming(server_uuid) = self.crash.gtid_reuse {
             self.change_server_uuid(cx, out, server_uuid);
@@ -51,11 +51,11 @@ impl Recovery {
         &mut self,
         out: &mut Out,
         rng: &mut Rng,
-        outcome: NumbersOutcome,
+        outcome: GtidReuseOutcome,
     ) -> Option<RecoveryEffect> {
         match outcome {
-            NumbersOutcome::Ended { in_order: true } => self.crash.gtid_reuse = GtidReuseCheck::Settled,
-            NumbersOutcome::Ended { in_order: false } => {
+            GtidReuseOutcome::Ended { in_order: true } => self.crash.gtid_reuse = GtidReuseCheck::Settled,
+            GtidReuseOutcome::Ended { in_order: false } => {
                 let server_uuid = rng.uuid();
                 self.crash.gtid_reuse = GtidReuseCheck::Renaming(server_uuid);
                 let reason = "its host went down while mysqld did not sync its binary log".to_owned();
@@ -65,7 +65,7 @@ impl Recovery {
                     reason,
                 }));
             }
-            NumbersOutcome::Renamed { server_uuid, result: Ok(()) } => {
+            GtidReuseOutcome::Renamed { server_uuid, result: Ok(()) } => {
                 let text = format!(
                     "server_uuid changed to {server_uuid}: the host went down while sync_binlog was not 1, so mysqld \
                      might reuse GTIDs that others have"
@@ -73,20 +73,20 @@ impl Recovery {
                 out.log(EventKind::Mysqld, text);
                 self.crash.gtid_reuse = GtidReuseCheck::Settled;
             }
-            NumbersOutcome::Renamed { result: Err(why), .. } => self.keep_old_uuid(out, &why),
+            GtidReuseOutcome::Renamed { result: Err(why), .. } => self.keep_old_uuid(out, &why),
         }
         None
     }
 
     /// Changes the `server_uuid` if the saved record has the new one.
     fn change_server_uuid(&mut self, cx: &Context, out: &mut Out, server_uuid: Uuid) {
-        let (true, Some(places)) =
+        let (true, Some(paths)) =
             (cx.core.record().server_uuid == Some(server_uuid) && cx.core.is_saved(), cx.server.log_paths())
         else {
             return self.keep_old_uuid(out, "the agent's record cannot be saved");
         };
         self.crash.gtid_reuse = GtidReuseCheck::Running;
-        out.act(Action::RenameServer { data_dir: places.data_dir.clone(), server_uuid });
+        out.act(Action::ChangeServerUuid { data_dir: paths.data_dir.clone(), server_uuid });
     }
 
     /// Lets the server start with its old UUID, because no other node can serve.

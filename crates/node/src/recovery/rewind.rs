@@ -129,11 +129,11 @@ impl Recovery {
             return self.resume_truncation(cx);
         }
         self.track_leader(cx, now);
-        let (Some(places), Some(_)) = (cx.server.log_paths().cloned(), cx.core.config()) else {
+        let (Some(paths), Some(_)) = (cx.server.log_paths().cloned(), cx.core.config()) else {
             self.clear(out, None);
             return None;
         };
-        if !self.prevent_gtid_reuse(cx, out, &places) {
+        if !self.prevent_gtid_reuse(cx, out, &paths) {
             return None;
         }
         let waiting = Waiting {
@@ -156,8 +156,8 @@ impl Recovery {
                 None
             }
             Next::Wait { what } => Some(RecoveryEffect::ShowActivity(what)),
-            Next::Compare { finally } => self.compare(cx, out, places, finally),
-            Next::Decide => self.decide_rewind(cx, out, rng, places),
+            Next::Compare { finally } => self.compare(cx, out, paths, finally),
+            Next::Decide => self.decide_rewind(cx, out, rng, paths),
         }
     }
 
@@ -201,14 +201,14 @@ impl Recovery {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        places: LogPaths,
+        paths: LogPaths,
         finally: bool,
     ) -> Option<RecoveryEffect> {
         let (_, info) = cx.core.followed()?;
         let leader_uuid = info.server_uuid?;
         let (set, term) = (info.received.clone(), cx.core.record().term);
         self.crash.job = Some(Job::Comparing { leader_uuid, term, finally });
-        out.act(Action::FindTail { places: Box::new(places), set });
+        out.act(Action::FindTail { paths: Box::new(paths), set });
         Some(RecoveryEffect::ShowActivity(
             "compare the dead mysqld's binlog with the new leader's GTID set".to_owned(),
         ))
@@ -234,10 +234,10 @@ impl Recovery {
     ) -> Option<RecoveryEffect> {
         self.crash.job = None;
         match outcome {
-            RewindOutcome::Kept(Ok(rewind)) => return self.on_quarantined(cx, out, rewind),
-            RewindOutcome::Kept(Err(why)) => self.refuse(out, &why, HINT),
-            RewindOutcome::Cut(Ok(())) => return self.on_truncated(out),
-            RewindOutcome::Cut(Err(error)) => self.on_truncate_failed(cx, out, &error),
+            RewindOutcome::Quarantined(Ok(rewind)) => return self.on_quarantined(cx, out, rewind),
+            RewindOutcome::Quarantined(Err(why)) => self.refuse(out, &why, HINT),
+            RewindOutcome::Truncated(Ok(())) => return self.on_truncated(out),
+            RewindOutcome::Truncated(Err(error)) => self.on_truncate_failed(cx, out, &error),
         }
         None
     }
@@ -247,10 +247,10 @@ impl Recovery {
         cx: &Context,
         out: &mut Out,
         rng: &mut Rng,
-        places: LogPaths,
+        paths: LogPaths,
     ) -> Option<RecoveryEffect> {
         let Some((_, comparison)) = &self.crash.compared else { return None };
-        let (Some(server_uuid), Some(config)) = (places.server_uuid, cx.core.config()) else {
+        let (Some(server_uuid), Some(config)) = (paths.server_uuid, cx.core.config()) else {
             self.refuse(out, "the server_uuid of the data folder is unknown", HINT);
             return None;
         };
@@ -271,7 +271,7 @@ impl Recovery {
         match decide(&facts) {
             Decision::Rewind { why } if matches!(found, Ok(Some(_))) => {
                 out.log(EventKind::Mysqld, format!("rewinding: {why}"));
-                return self.quarantine_tail(out, rng, places, server_uuid, why);
+                return self.quarantine_tail(out, rng, paths, server_uuid, why);
             }
             Decision::Refuse { condition, hint } => self.refuse(out, &condition, &hint),
             Decision::Start { why } | Decision::Rewind { why } => self.clear(out, Some(why)),

@@ -76,7 +76,7 @@ impl Comparisons {
     /// Returns whether to compare again. Otherwise `result` is final.
     fn needs_retry(&mut self, result: &mut Result<Comparison, String>) -> bool {
         if let Ok(it) = result
-            && it.vague
+            && it.inexact
             && !it.other.is_empty()
         {
             *result = Err(format!(
@@ -152,7 +152,7 @@ impl Comparisons {
     }
 
     fn report(&mut self, me: &NodeId, out: &mut Out, comparison: &Comparison) {
-        let Comparison { same, other, left_out, vague: _ } = comparison;
+        let Comparison { same, other, left_out, inexact: _ } = comparison;
         if !left_out.is_empty() {
             let text =
                 format!("tables not compared with the leader's after the rewind: {}", left_out.join(", "));
@@ -200,9 +200,9 @@ fn differ(node: &NodeId, tables: &[impl Borrow<str>]) -> String {
 mod tests {
     use super::*;
 
-    fn compared(same: &[&str], other: &[&str], vague: bool) -> Result<Comparison, String> {
+    fn compared(same: &[&str], other: &[&str], inexact: bool) -> Result<Comparison, String> {
         let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect();
-        Ok(Comparison { same: names(same), other: names(other), left_out: Vec::new(), vague })
+        Ok(Comparison { same: names(same), other: names(other), left_out: Vec::new(), inexact })
     }
 
     #[test]

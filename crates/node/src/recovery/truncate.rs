@@ -3,7 +3,7 @@
 use super::rewind::Job;
 use super::{Recovery, RecoveryEffect};
 use crate::rng::Rng;
-use crate::{Action, Context, FollowUp, NotCut, Out, Rewind};
+use crate::{Action, Context, FollowUp, Out, Rewind, TruncateError};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::{Event, Replaced};
@@ -25,7 +25,7 @@ impl Recovery {
         &mut self,
         out: &mut Out,
         rng: &mut Rng,
-        places: LogPaths,
+        paths: LogPaths,
         old: Uuid,
         why: String,
     ) -> Option<RecoveryEffect> {
@@ -34,7 +34,7 @@ impl Recovery {
             Some((domain, _)) => mariadb::uuid_of(domain, rng.server_id()),
             None => rng.uuid(),
         };
-        out.act(Action::KeepTail { places: Box::new(places), why, old, new });
+        out.act(Action::QuarantineTail { paths: Box::new(paths), why, old, new });
         Some(RecoveryEffect::ShowActivity("quarantine the tail of the binlog".to_owned()))
     }
 
@@ -104,7 +104,7 @@ impl Recovery {
             return None;
         }
         self.crash.job = Some(Job::Truncating);
-        out.act(Action::CutTail);
+        out.act(Action::TruncateBinlog);
         Some(RecoveryEffect::ShowActivity("cut the tail off the binlog".to_owned()))
     }
 
@@ -120,7 +120,7 @@ impl Recovery {
         Some(RecoveryEffect::Renamed(uuid))
     }
 
-    pub(super) fn on_truncate_failed(&mut self, cx: &Context, out: &mut Out, error: &NotCut) {
+    pub(super) fn on_truncate_failed(&mut self, cx: &Context, out: &mut Out, error: &TruncateError) {
         self.crash.tries += 1;
         let why = &error.why;
         if error.may_repeat && self.crash.tries < TRIES_MAX {

@@ -43,7 +43,7 @@ impl FollowUp {
 
     /// Returns the action that amends the latest report about `node`. `away` is the old primary that is still missing.
     pub(crate) fn amend(self, node: &NodeId, away: Option<&NodeId>) -> Action {
-        Action::Amend { node: node.clone(), follow_up: self, back: away != Some(node) }
+        Action::AmendReport { node: node.clone(), follow_up: self, back: away != Some(node) }
     }
 }
 

@@ -8,7 +8,7 @@ use xenon_api::JobKind;
 use xenon_election::{Message, Note, State};
 
 /// Counts by reason or outcome. The labels are fixed in the code, so their cardinality is low.
-pub type By = BTreeMap<&'static str, u64>;
+pub type CountsByLabel = BTreeMap<&'static str, u64>;
 
 /// Counts, all from 0 at the agent's start.
 #[derive(Debug, Clone, Default)]
@@ -26,11 +26,11 @@ pub struct MetricCounters {
     /// Votes that this node has granted.
     pub votes_granted: u64,
     /// Votes and pre-votes that this node refused, by reason.
-    pub votes_refused: By,
+    pub votes_refused: CountsByLabel,
     /// Votes that this node has received.
     pub votes_received: u64,
     /// Votes and pre-votes that were refused to this node, by reason.
-    pub refusals_received: By,
+    pub refusals_received: CountsByLabel,
     /// The server here became the open primary.
     pub promotions: u64,
     /// How often the server here ceased to be the primary.
@@ -42,7 +42,7 @@ pub struct MetricCounters {
     /// Transactions fetched from dead servers' binary logs (W2).
     pub rescued_transactions: u64,
     /// Rewinds of the server here (W1), by outcome.
-    pub rewinds: By,
+    pub rewinds: CountsByLabel,
     /// Jobs that have ended, by kind and outcome.
     pub jobs: BTreeMap<(&'static str, &'static str), u64>,
     before: Before,
@@ -137,7 +137,7 @@ impl MetricCounters {
     }
 }
 
-fn count_refusal(by: &mut By, message: &Message) {
+fn count_refusal(by: &mut CountsByLabel, message: &Message) {
     if let Message::PreVoteReply { refusal: Some(refusal), .. }
     | Message::VoteReply { refusal: Some(refusal), .. } = message
     {
@@ -271,8 +271,8 @@ mod tests {
         counters.on_sent(&Message::PreVoteReply { term: 1, asked: 2, refusal });
         counters.on_received(&Message::VoteReply { term: 1, refusal: Some(Refusal::NotVoter) });
         counters.on_received(&Message::VoteReply { term: 1, refusal: None });
-        assert_eq!(counters.votes_refused, By::from([("leader-alive", 1)]));
-        assert_eq!(counters.refusals_received, By::from([("not-voter", 1)]));
+        assert_eq!(counters.votes_refused, CountsByLabel::from([("leader-alive", 1)]));
+        assert_eq!(counters.refusals_received, CountsByLabel::from([("not-voter", 1)]));
     }
 
     #[test]

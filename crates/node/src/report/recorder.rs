@@ -239,7 +239,7 @@ impl Reports {
         // Keep the first time if the lease is lost again before service resumes.
         if self.context.suspended.is_none() {
             self.context.suspended = Some((cx.now, cx.unix_ms, why.to_owned()));
-            out.act(Action::TraceBegins { began_unix_ms: cx.unix_ms });
+            out.act(Action::BeginTrace { began_unix_ms: cx.unix_ms });
         }
     }
 
@@ -389,7 +389,7 @@ impl Reports {
             }
             self.context.reported.clone_from(&report.head.old_primary);
         }
-        out.act(Action::KeepReport(Box::new(report)));
+        out.act(Action::StoreReport(Box::new(report)));
         out.log(EventKind::Election, format!("full report: xenoncli failover {word}"));
     }
 

@@ -2,7 +2,7 @@
 
 use super::Server;
 use crate::clock::millis;
-use crate::{Action, Out, Question, ServerContext};
+use crate::{Action, Out, Query, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::PromotionProgress;
 use xenon_election::{Backlog, Event};
@@ -41,7 +41,7 @@ impl Server {
         });
         wait.remaining = remaining;
         if wait.next_query.take_if(|at| *at <= cx.now).is_some() {
-            out.act(Action::Ask(Question::ApplierTables));
+            out.act(Action::Query(Query::ApplierTables));
         }
         let is_slow = cx.now.duration_since(wait.since) >= YIELD_DELAY;
         (is_slow && cx.core.is_opening() && cx.core.backlog().is_none())

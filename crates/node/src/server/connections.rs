@@ -2,10 +2,10 @@
 //! the node's role is by then.
 
 use super::Server;
-use crate::{Action, Out, Question, ServerContext};
+use crate::{Action, Out, Query, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
-use xenon_plan::{Connections, Room, SqlError, is_too_many_connections};
+use xenon_plan::{ConnectionLimit, Connections, SqlError, is_too_many_connections};
 
 /// The check interval while replicas cannot connect. Each replica retries once a second.
 const EXHAUSTED_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ impl Server {
             return;
         }
         self.connections = ConnectionWatch { query_pending: true, asked: Some(cx.now) };
-        out.act(Action::Ask(Question::Connections));
+        out.act(Action::Query(Query::Connections));
     }
 
     pub(crate) fn on_connections(
@@ -43,7 +43,8 @@ impl Server {
         // The next check retries.
         let Ok(now) = result else { return };
         let others = cx.core.config().map_or(0, |config| config.members.len().saturating_sub(1));
-        let connection_limit = Room::of(self.history.connection_limit(), now, refused_replicas(cx), others);
+        let connection_limit =
+            ConnectionLimit::of(self.history.connection_limit(), now, refused_replicas(cx), others);
         // Save first, so that a restarted agent knows the original limit.
         self.history.set_connection_limit(
             Some(connection_limit).filter(|connection_limit| !connection_limit.is_over()),

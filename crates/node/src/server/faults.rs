@@ -4,7 +4,7 @@ use super::Server;
 use super::disk::WatchedDisk;
 use super::space_waiters::SpaceWaiters;
 use crate::report::warnings::{ActiveWarnings, WarningChange};
-use crate::{Action, DiskAttempt, Out, Question, ServerContext, Target};
+use crate::{Action, DiskProbe, DiskTarget, Out, Query, ServerContext};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use xenon_api::{CauseCode, EventCode, EventKind};
@@ -14,8 +14,8 @@ use xenon_plan::disk::worst;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::ServerState;
 use xenon_plan::{
-    ApplierWatch, ClosedWatch, CommitGroupWatch, Commits, Committing, Faults, Folder, LockedOut, ServerPaths,
-    SqlError,
+    ApplierWatch, CommitGroupWatch, Commits, Committing, Faults, Folder, LockedOut, ReadOnlyWatch,
+    ServerPaths, SqlError,
 };
 
 /// The agent counts as locked out after the server has rejected it for this long.
@@ -53,7 +53,7 @@ pub(crate) struct FaultWatch {
     pub(super) faults: Faults,
     warnings: ActiveWarnings,
     /// F3: detects a writable server that should be read-only.
-    pub(super) closed: ClosedWatch,
+    pub(super) closed: ReadOnlyWatch,
     found_open: Option<Instant>,
     /// The reason why this node keeps leading although it cannot serve.
     pub(super) cannot_hand_over: Option<String>,
@@ -110,27 +110,27 @@ impl Server {
         &mut self,
         cx: &ServerContext,
         out: &mut Out,
-        places: ServerPaths,
+        paths: ServerPaths,
         disks: Vec<PathBuf>,
         as_root: bool,
     ) {
         let pid = self.local.pid();
         let watch = &mut self.watch;
         watch.paths_known = true;
-        watch.data.clone_from(&places.data);
-        watch.binlog.clone_from(&places.binlog);
+        watch.data.clone_from(&paths.data);
+        watch.binlog.clone_from(&paths.binlog);
         let left: Vec<PathBuf> = watch.disks.iter().map(|disk| disk.target.folder.clone()).collect();
         watch.disks.retain(|disk| disks.contains(&disk.target.folder));
         for folder in left.into_iter().filter(|folder| !disks.contains(folder)) {
-            out.act(Action::LeaveDisk(folder));
+            out.act(Action::UnwatchDisk(folder));
         }
         for folder in disks {
-            let worker = pid.filter(|_| folder == places.data);
-            self.watch_disk(cx, out, Target { folder, worker, as_root, binlog: None });
+            let worker = pid.filter(|_| folder == paths.data);
+            self.watch_disk(cx, out, DiskTarget { folder, worker, as_root, binlog: None });
         }
     }
 
-    fn watch_disk(&mut self, cx: &ServerContext, out: &mut Out, target: Target) {
+    fn watch_disk(&mut self, cx: &ServerContext, out: &mut Out, target: DiskTarget) {
         match self.watch.disks.iter_mut().find(|disk| disk.target.folder == target.folder) {
             Some(disk) if disk.target == target => return,
             Some(disk) => disk.target = target.clone(),
@@ -139,14 +139,14 @@ impl Server {
         out.act(Action::WatchDisk(target));
     }
 
-    pub(crate) fn on_disk_waits(&mut self, folder: &Path, stands_still: bool) {
+    pub(crate) fn on_disk_waits(&mut self, folder: &Path, is_stalled: bool) {
         if let Some(disk) = self.watch.disks.iter_mut().find(|disk| disk.target.folder == folder) {
-            disk.stands_still = stands_still;
+            disk.is_stalled = is_stalled;
         }
     }
 
-    pub(crate) fn on_disk(&mut self, cx: &ServerContext, update: DiskAttempt) {
-        let DiskAttempt { folder, report, place, binlog_bytes } = update;
+    pub(crate) fn on_disk(&mut self, cx: &ServerContext, update: DiskProbe) {
+        let DiskProbe { folder, report, place, binlog_bytes } = update;
         let watch = &mut self.watch;
         if let Some(disk) = watch.disks.iter_mut().find(|disk| disk.target.folder == folder) {
             watch.space_waiters.on_report(&report);
@@ -188,7 +188,7 @@ impl Server {
         if let Some(folder) = watch.binlog.as_ref().filter(|_| !state.binlog_file.is_empty()) {
             let file = folder.join(&state.binlog_file);
             let disk = watch.disks.iter().find(|disk| disk.target.folder == *folder);
-            if let Some(target) = disk.map(|disk| Target { binlog: Some(file), ..disk.target.clone() }) {
+            if let Some(target) = disk.map(|disk| DiskTarget { binlog: Some(file), ..disk.target.clone() }) {
                 self.watch_disk(cx, out, target);
             }
         }
@@ -208,9 +208,9 @@ impl Server {
             answer => {
                 let why = match answer {
                     SqlError::Unreachable { .. } | SqlError::Lost { .. } => {
-                        LockedOut::NoWay(answer.to_string())
+                        LockedOut::Unreachable(answer.to_string())
                     }
-                    SqlError::TooManyConnections { .. } => LockedOut::Full,
+                    SqlError::TooManyConnections { .. } => LockedOut::NoConnections,
                     SqlError::Unsupported { why, .. } => LockedOut::Unsupported(why.clone()),
                     _ => LockedOut::Refused(answer.to_string()),
                 };
@@ -232,7 +232,7 @@ impl Server {
             return;
         }
         self.watch.query_pending = true;
-        out.act(Action::Ask(Question::Committing));
+        out.act(Action::Query(Query::Committing));
     }
 
     pub(crate) fn on_committing(
@@ -258,12 +258,12 @@ impl Server {
         watch.paths_known = false;
         watch.folder = Folder::Unknown;
         watch.folder_lost = 0;
-        let targets: Vec<Target> = watch.disks.iter().map(|disk| disk.target.clone()).collect();
+        let targets: Vec<DiskTarget> = watch.disks.iter().map(|disk| disk.target.clone()).collect();
         let pid = self.local.pid();
         for target in targets {
             // Monitor from the start: if its directory is deleted during recovery, mysqld neither answers nor exits.
             let worker = pid.filter(|_| target.folder == self.watch.data);
-            self.watch_disk(cx, out, Target { worker, binlog: None, ..target });
+            self.watch_disk(cx, out, DiskTarget { worker, binlog: None, ..target });
         }
     }
 
@@ -288,7 +288,7 @@ impl Server {
         watch.faults = Faults {
             data_folder: watch.data.to_string_lossy().into_owned(),
             folder: watch.folder.clone(),
-            standstill: watch.commits.stand_still(&disk),
+            commit_stall: watch.commits.stall(&disk),
             applier: watch.applier.error().map(str::to_owned),
             applier_unproven: watch.applier.is_unproven(),
             unreleased: watch.commits.unreleased().cloned(),
@@ -303,11 +303,11 @@ impl Server {
             disk_folder,
             disk,
         };
-        if before.disk.cannot_serve().is_some() && watch.faults.disk.is_quick() {
+        if before.disk.cannot_serve().is_some() && watch.faults.disk.is_responsive() {
             self.start_now(cx);
         }
         if wakes {
-            out.act(Action::Ask(Question::SpaceWaiters));
+            out.act(Action::Query(Query::SpaceWaiters));
         }
         // Faults affect eligibility, which peers must know before they choose this node as a successor.
         before.cannot_serve().is_some() != self.watch.faults.cannot_serve().is_some()
@@ -376,5 +376,5 @@ impl Server {
 }
 
 pub(super) fn ask_paths(out: &mut Out) {
-    out.act(Action::Ask(Question::ServerPaths));
+    out.act(Action::Query(Query::ServerPaths));
 }

@@ -5,14 +5,14 @@
 
 use super::Server;
 use super::repair::own_writes_since;
-use crate::{Action, Out, Reading, ServerContext};
+use crate::{Action, Out, ScanScope, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_election::{Event, Message, NodeId, Position, Refusal, Ticket};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::observation::ServerState;
 use xenon_plan::takeover::{OwnHistory, lets_its_source_lead, may_stay, source};
-use xenon_plan::{BinlogPosition, Judged, Search, brief};
+use xenon_plan::{BinlogPosition, Classification, Search, brief};
 
 /// The delay before searching again for transactions that may have been only in the relay log.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
@@ -191,14 +191,14 @@ impl Server {
         if state.takes_in_order {
             let reused = self.harmless.drop_stale_verdicts(&state.executed);
             if !reused.is_empty() {
-                self.read_binlog(out, reused, Search::Everywhere, Reading::Soon);
+                self.read_binlog(out, reused, Search::Everywhere, ScanScope::Recent);
             }
         }
         let new_local_writes =
             self.harmless.new_local_writes(&state.executed).filter(|_| state.super_read_only);
         self.harmless.note(state);
         if let Some((new, from)) = new_local_writes {
-            self.read_binlog(out, new, Search::Since(from), Reading::Soon);
+            self.read_binlog(out, new, Search::Since(from), ScanScope::Recent);
         }
     }
 
@@ -216,7 +216,7 @@ impl Server {
             let new_local_writes =
                 self.harmless.new_local_writes(received).filter(|_| self.local.server.is_none());
             if let Some((new, from)) = new_local_writes {
-                self.read_binlog(out, new, Search::Since(from), Reading::Soon);
+                self.read_binlog(out, new, Search::Since(from), ScanScope::Recent);
             }
             if self.harmless.is_scanning_recent() {
                 self.harmless.frozen = Some((ticket, received.clone()));
@@ -305,17 +305,17 @@ impl Server {
             wanted = wanted.intersect(&server.executed);
         }
         if !wanted.is_empty() {
-            self.read_binlog(out, wanted, Search::Everywhere, Reading::Thorough);
+            self.read_binlog(out, wanted, Search::Everywhere, ScanScope::Full);
         }
     }
 
-    fn read_binlog(&mut self, out: &mut Out, wanted: GtidSet, search: Search, reading: Reading) {
-        let Some(places) = self.logs.places().cloned() else { return };
+    fn read_binlog(&mut self, out: &mut Out, wanted: GtidSet, search: Search, reading: ScanScope) {
+        let Some(paths) = self.logs.paths().cloned() else { return };
         match reading {
-            Reading::Soon => self.harmless.recent_scans += 1,
-            Reading::Thorough => self.harmless.full_scan_running = true,
+            ScanScope::Recent => self.harmless.recent_scans += 1,
+            ScanScope::Full => self.harmless.full_scan_running = true,
         }
-        out.act(Action::Judge { reading, places: Box::new(places), wanted, search });
+        out.act(Action::ClassifyTransactions { reading, paths: Box::new(paths), wanted, search });
     }
 
     /// Records a scan result. Returns whether all scans that the election core waits for have finished.
@@ -324,16 +324,16 @@ impl Server {
         &mut self,
         cx: &ServerContext,
         out: &mut Out,
-        reading: Reading,
-        judged: Result<Judged, String>,
+        reading: ScanScope,
+        judged: Result<Classification, String>,
     ) -> bool {
         let harmless = &mut self.harmless;
         match reading {
-            Reading::Soon => harmless.recent_scans = harmless.recent_scans.saturating_sub(1),
-            Reading::Thorough => harmless.full_scan_running = false,
+            ScanScope::Recent => harmless.recent_scans = harmless.recent_scans.saturating_sub(1),
+            ScanScope::Full => harmless.full_scan_running = false,
         }
         match judged {
-            Ok(Judged { harmless: found, others, set_up }) => {
+            Ok(Classification { harmless: found, others, set_up }) => {
                 harmless.found.union_with(&found);
                 harmless.others.union_with(&others);
                 harmless.pre_cluster.set_up.union_with(&set_up);
@@ -345,7 +345,7 @@ impl Server {
             }
         }
         let harmless = &mut self.harmless;
-        if reading == Reading::Thorough {
+        if reading == ScanScope::Full {
             harmless.asked = GtidSet::new();
             harmless.retry_at = Some(cx.now + RETRY_INTERVAL);
         }

@@ -5,12 +5,12 @@
 //! can become true. A fact that permits one may be saved late.
 
 use super::Server;
-use crate::{Action, Note, NoteFile, Out, Question};
+use crate::{Action, Out, Query, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
 use xenon_plan::observation::ServerState;
 use xenon_plan::rewind::RunHistory;
-use xenon_plan::{DesiredRole, NO_TIMEOUT_MS, Room, lacks_rows, lost_rows};
+use xenon_plan::{ConnectionLimit, DesiredRole, NO_TIMEOUT_MS, lacks_rows, lost_rows};
 
 /// D2: why some of the tail may be committed.
 pub(crate) const SHUT_DOWN: &str =
@@ -36,7 +36,7 @@ struct SavedHistory {
     before: Option<PreviousRun>,
     /// `max_connections` was raised, and is to be put back.
     #[serde(default, rename = "room")]
-    connection_limit: Option<Room>,
+    connection_limit: Option<ConnectionLimit>,
     /// Kept across runs, because removing the unsafe setting does not restore the missing rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     holes: Option<Holes>,
@@ -93,11 +93,11 @@ impl HistoryFile {
     }
 
     /// The `max_connections` that the agent has set, if it has.
-    pub(super) fn connection_limit(&self) -> Option<Room> {
+    pub(super) fn connection_limit(&self) -> Option<ConnectionLimit> {
         self.note.connection_limit
     }
 
-    pub(super) fn set_connection_limit(&mut self, connection_limit: Option<Room>) {
+    pub(super) fn set_connection_limit(&mut self, connection_limit: Option<ConnectionLimit>) {
         self.note.connection_limit = connection_limit;
     }
 
@@ -219,9 +219,9 @@ impl Server {
     /// Asks whether the previous run ended with a clean shutdown.
     pub(super) fn check_last_shutdown(&self, out: &mut Out) {
         let Some(history) = self.history.unchecked_previous_run() else { return };
-        let (binlog, places) = (history.binlog_file.clone(), self.logs.places().cloned().map(Box::new));
+        let (binlog, paths) = (history.binlog_file.clone(), self.logs.paths().cloned().map(Box::new));
         let start = self.history.note.start.clone();
-        out.act(Action::Ask(Question::HowItEnded { start, binlog, places }));
+        out.act(Action::Query(Query::LastShutdown { start, binlog, paths }));
     }
 
     /// Returns whether the election core needs a new view.
@@ -316,9 +316,9 @@ impl Server {
         let urgent = self.history.is_urgent();
         let Ok(text) = serde_json::to_vec(&self.history.note) else { return };
         self.history.sent = self.history.note.clone();
-        let note = Note::new(NoteFile::RunHistory, text);
+        let note = StateWrite::new(StateFile::RunHistory, text);
         // An urgent save delays the remaining actions of this turn until it is on disk or times out.
-        out.act(Action::Note(if urgent { note.awaited() } else { note }));
+        out.act(Action::WriteState(if urgent { note.awaited() } else { note }));
     }
 }
 
@@ -346,7 +346,7 @@ mod tests {
         note.leads(7);
         note.degrade("the first reason");
         note.degrade("a later one");
-        note.set_connection_limit(Some(Room { usual: 151, limit: 155, was: 151 }));
+        note.set_connection_limit(Some(ConnectionLimit { usual: 151, limit: 155, was: 151 }));
         assert!(note.is_urgent(), "it speaks against a rewind");
         note.begin_run("1".to_owned(), None, false);
         assert_eq!(note.primary_in(), Some(7), "the same process");

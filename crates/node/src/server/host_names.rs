@@ -1,15 +1,15 @@
 //! Supplies known host addresses to plan steps, so that replicas and new primaries need not wait for DNS.
 
 use super::Server;
-use crate::{ServerContext, Surroundings};
+use crate::{ServerContext, StepContext};
 use xenon_api::Code;
 use xenon_plan::DesiredRole;
 use xenon_plan::observation::SourceAddress;
 
 impl Server {
     /// Returns the context that plan steps need.
-    pub(super) fn step_context(&mut self, cx: &ServerContext) -> Surroundings {
-        Surroundings {
+    pub(super) fn step_context(&mut self, cx: &ServerContext) -> StepContext {
+        StepContext {
             drain: self.local.drain_left(cx.now),
             members: cx.peers.account_members(cx.core),
             source: cx.peers.source_addresses(cx.core, &self.local.role),
@@ -29,7 +29,7 @@ impl Server {
     }
 
     /// Shows in the status what the promotion is waiting for, until the next plan.
-    pub(crate) fn on_awaited(&mut self, what: String) {
+    pub(crate) fn on_promotion_waiting(&mut self, what: String) {
         if self.local.role_is_primary() && self.local.promoted.is_none() {
             self.local.warnings.retain(|warning| warning.code != Code::PromotionWaiting);
             self.local.warnings.push(Code::PromotionWaiting.warning(what));

@@ -2,12 +2,12 @@
 
 use crate::server::donor::depends_on_copy;
 use crate::server::local::Local;
-use crate::{Action, Out, Question, ServerContext};
+use crate::{Action, Out, Query, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Warning};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::{BlockerWatch, DesiredRole, LockWait, SqlError, holds_all_writes};
+use xenon_plan::{BlockerWatch, DesiredRole, LockWait, SqlError, global_lock_warning};
 
 /// The interval between lock checks while a promotion makes no progress. Most promotions finish sooner.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -54,7 +54,7 @@ impl LockWatch {
 
     fn ask(&mut self, now: Instant, out: &mut Out) {
         (self.query_pending, self.asked) = (true, Some(now));
-        out.act(Action::Ask(Question::Locks));
+        out.act(Action::Query(Query::Locks));
     }
 
     pub(super) fn on_locks(&mut self, local: &Local, out: &mut Out, result: Result<Vec<LockWait>, SqlError>) {
@@ -63,26 +63,26 @@ impl LockWatch {
         let waits = result.unwrap_or_default();
         if !self.delays_promotion {
             let executed = local.server().map(|server| server.executed.clone());
-            self.all_writes = executed.zip(holds_all_writes(&waits));
+            self.all_writes = executed.zip(global_lock_warning(&waits));
             return;
         }
         let blocking = self.blockers.on_observation(&waits);
         if blocking.is_empty() {
             return;
         }
-        for told in blocking.iter().map(|session| &session.told).filter(|told| !told.is_empty()) {
-            out.log(EventKind::Warning, told.clone());
+        for notice in blocking.iter().map(|session| &session.notice).filter(|notice| !notice.is_empty()) {
+            out.log(EventKind::Warning, notice.clone());
         }
-        let is_new = blocking.iter().any(|session| !session.told.is_empty());
+        let is_new = blocking.iter().any(|session| !session.notice.is_empty());
         let sessions = blocking.iter().map(|session| session.session).collect();
-        out.act(Action::EndSessions { sessions, for_promotion: is_new });
+        out.act(Action::KillSessions { sessions, for_promotion: is_new });
     }
 
     /// Returns a warning if a session blocks all writes on the primary.
     pub(super) fn warning(&self, local: &Local) -> Option<Warning> {
-        let (then, told) = self.all_writes.as_ref()?;
-        let stands_still = local.server().is_some_and(|server| server.executed == *then);
-        (stands_still && local.promoted.is_some()).then(|| told.clone())
+        let (then, notice) = self.all_writes.as_ref()?;
+        let is_stalled = local.server().is_some_and(|server| server.executed == *then);
+        (is_stalled && local.promoted.is_some()).then(|| notice.clone())
     }
 }
 

@@ -1,7 +1,7 @@
 //! V4: persists the log paths of a running mysqld, so that its position can be read from the files after a crash.
 
 use super::Server;
-use crate::{Action, Note, NoteFile, Out, Question, ServerContext};
+use crate::{Action, Out, Query, ServerContext, StateFile, StateWrite};
 use std::time::{Duration, Instant};
 use xenon_gtid::Uuid;
 use xenon_plan::LogPaths;
@@ -11,19 +11,19 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The log paths that the server last reported.
 pub(crate) struct Logs {
-    places: Option<LogPaths>,
+    paths: Option<LogPaths>,
     asked: Option<Instant>,
 }
 
 impl Logs {
     /// Where mysqld keeps its logs, as far as that is known.
-    pub(super) fn places(&self) -> Option<&LogPaths> {
-        self.places.as_ref()
+    pub(super) fn paths(&self) -> Option<&LogPaths> {
+        self.paths.as_ref()
     }
 
     /// Loads the saved paths. A corrupt or incompatible file is ignored, which leaves a dead server's position unknown.
     pub(super) fn new(saved: Option<Vec<u8>>) -> Logs {
-        Logs { places: saved.and_then(|text| serde_json::from_slice(&text).ok()), asked: None }
+        Logs { paths: saved.and_then(|text| serde_json::from_slice(&text).ok()), asked: None }
     }
 
     /// The paths may have changed: they are asked for soon.
@@ -39,32 +39,32 @@ impl Server {
             return;
         }
         self.logs.asked = Some(cx.now);
-        out.act(Action::Ask(Question::Logs));
+        out.act(Action::Query(Query::Logs));
     }
 
     /// W4: forgets the paths when the data directory is replaced. If the file survives an agent crash, its outdated
     /// `server_uuid` invalidates it.
     pub(crate) fn forget_logs(&mut self, out: &mut Out) {
         self.logs = Logs::new(None);
-        out.act(Action::Note(Note::removed(NoteFile::Logs)));
+        out.act(Action::WriteState(StateWrite::removed(StateFile::Logs)));
     }
 
-    pub(crate) fn on_logs(&mut self, out: &mut Out, places: LogPaths) {
-        if self.logs.places.as_ref() == Some(&places) {
+    pub(crate) fn on_logs(&mut self, out: &mut Out, paths: LogPaths) {
+        if self.logs.paths.as_ref() == Some(&paths) {
             return;
         }
-        if let Ok(text) = serde_json::to_vec(&places) {
+        if let Ok(text) = serde_json::to_vec(&paths) {
             // On a full disk this save is lost. The node then cannot read a dead server's position and does not vote
             // with it.
-            out.act(Action::Note(Note::new(NoteFile::Logs, text)));
+            out.act(Action::WriteState(StateWrite::new(StateFile::Logs, text)));
         }
-        self.logs.places = Some(places);
+        self.logs.paths = Some(paths);
     }
 
     /// I4: the dead server was given another `server_uuid`.
     pub(crate) fn on_uuid_changed(&mut self, out: &mut Out, server_uuid: Uuid) {
-        if let Some(places) = self.logs.places() {
-            self.on_logs(out, LogPaths { server_uuid: Some(server_uuid), ..places.clone() });
+        if let Some(paths) = self.logs.paths() {
+            self.on_logs(out, LogPaths { server_uuid: Some(server_uuid), ..paths.clone() });
         }
     }
 }

@@ -40,7 +40,9 @@ use xenon_config::Config;
 use xenon_gtid::GtidSet;
 use xenon_plan::health::{Health, Verdict};
 use xenon_plan::observation::{Replication, ServerState};
-use xenon_plan::{AcknowledgingList, Danger, DesiredRole, Faults, LockWait, LogPaths, SqlError, ToPersist};
+use xenon_plan::{
+    AcknowledgingList, DesiredRole, Faults, LockWait, LogPaths, SqlError, ToPersist, UnsafeSetting,
+};
 
 /// The local server.
 pub(crate) struct Server {
@@ -240,7 +242,7 @@ impl Server {
 
     /// Where mysqld keeps its logs, as far as that is known.
     pub(crate) fn log_paths(&self) -> Option<&LogPaths> {
-        self.logs.places()
+        self.logs.paths()
     }
 
     pub(crate) fn history(&self) -> &HistoryFile {
@@ -253,7 +255,7 @@ impl Server {
     }
 
     /// L4: reports a non-member replica whose acknowledgement can replace a voter's.
-    pub(crate) fn non_member_danger(&self) -> Option<Danger> {
+    pub(crate) fn non_member_danger(&self) -> Option<UnsafeSetting> {
         self.non_members.danger()
     }
 

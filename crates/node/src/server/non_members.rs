@@ -1,7 +1,7 @@
 //! L4: detects semi-sync replicas that acknowledge commits but are not voters.
 
 use super::local::Local;
-use crate::{Action, Out, Question, ServerContext};
+use crate::{Action, Out, Query, ServerContext};
 use std::time::Instant;
 use xenon_api::{Code, EventKind, Warning};
 use xenon_plan::observation::ServerState;
@@ -28,7 +28,7 @@ impl NonMemberWatch {
     }
 
     /// Reports that a non-voter's acknowledgement can replace a voter's, on servers that wait for only one.
-    pub(super) fn danger(&self) -> Option<xenon_plan::Danger> {
+    pub(super) fn danger(&self) -> Option<xenon_plan::UnsafeSetting> {
         self.watch.single_ack_danger().filter(|_| self.waits_for_one)
     }
 
@@ -52,7 +52,7 @@ impl NonMemberWatch {
             return;
         }
         self.query_pending = true;
-        out.act(Action::Ask(Question::Acknowledging));
+        out.act(Action::Query(Query::SemiSyncReplicas));
     }
 
     /// Returns whether the required acknowledgement count has changed.
@@ -89,7 +89,7 @@ impl NonMemberWatch {
                 EventKind::Warning,
                 "commits wait for a replica that is not a voter and does not acknowledge: its connection is ended",
             );
-            out.act(Action::EndSessions { sessions: ended, for_promotion: false });
+            out.act(Action::KillSessions { sessions: ended, for_promotion: false });
         }
         self.extra() != before
     }

@@ -152,7 +152,7 @@ impl Server {
     }
 
     /// Schedules a restart after mysqld has exited. `text` has the exit status and the last log lines.
-    pub(crate) fn on_gone(&mut self, cx: &ServerContext, out: &mut Out, pid: i32, text: String) {
+    pub(crate) fn on_exited(&mut self, cx: &ServerContext, out: &mut Out, pid: i32, text: String) {
         self.local.end_transit();
         let uptime = cx.now.duration_since(self.local.started);
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) is gone: {text}"));
@@ -326,6 +326,6 @@ impl Server {
     }
 }
 
-pub(crate) fn on_not_killed(out: &mut Out, pid: i32, why: &str) {
+pub(crate) fn on_kill_failed(out: &mut Out, pid: i32, why: &str) {
     out.log(EventKind::Warning, format!("mysqld (process {pid}) could not be killed: {why}"));
 }

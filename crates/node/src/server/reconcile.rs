@@ -63,7 +63,7 @@ impl Server {
                 _ => OldSessions::Connected,
             },
             kept_closed: self.history.was_kept_closed(),
-            term_stands: self.history.primary_in() == Some(cx.core.record().term)
+            may_be_primary: self.history.primary_in() == Some(cx.core.record().term)
                 || cx.core.leader().is_none() && cx.core.config().is_some_and(|config| config.id.term == 0),
             other_leader: match cx.core.followed() {
                 None => OtherLeader::None,
@@ -187,7 +187,7 @@ impl Server {
 
     fn abort_op(&mut self, cx: &ServerContext, out: &mut Out) {
         if self.local.op.take().is_some() {
-            out.act(Action::Abandon);
+            out.act(Action::AbortOperation);
             // Earlier observations do not show the partial effects of the operation.
             self.on_change(cx);
         }
@@ -259,8 +259,8 @@ impl Server {
                 Op::Freeze(ticket, Freeze { drain: self.local.drain_left(cx.now), spare, is_primary })
             }
             // V4: no process runs, and where its files are is known.
-            Err(reason) => match self.logs.places().filter(|_| !self.local.is_running()) {
-                Some(places) => Op::FreezeDead(ticket, Box::new(places.clone())),
+            Err(reason) => match self.logs.paths().filter(|_| !self.local.is_running()) {
+                Some(paths) => Op::FreezeDead(ticket, Box::new(paths.clone())),
                 None => return Err(reason),
             },
         };

@@ -38,7 +38,7 @@ impl SpaceWaiters {
 
     /// Says whether to try now; a yes counts as an attempt.
     pub(super) fn may_be_woken(&mut self, now: Instant, disk: &Disk) -> bool {
-        self.has_free_space = disk.is_quick();
+        self.has_free_space = disk.is_responsive();
         let due = self.asked.is_none_or(|at| now - at >= WAKE_INTERVAL);
         let wakes = self.was_full && self.has_free_space && due && !self.query_pending;
         if wakes {
@@ -83,7 +83,7 @@ impl SpaceWaiters {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use xenon_plan::disk::Written;
+    use xenon_plan::disk::WriteResult;
 
     #[test]
     fn wakes_threads_once_space_is_free() {
@@ -91,19 +91,19 @@ mod tests {
         let mut space_waiters = SpaceWaiters::default();
         let begin = Instant::now();
         let at = |ms: u64| begin + Duration::from_millis(ms);
-        assert!(!space_waiters.may_be_woken(at(0), &Disk::Well), "never full");
-        space_waiters.on_report(&report(Written::NoSpace));
+        assert!(!space_waiters.may_be_woken(at(0), &Disk::Healthy), "never full");
+        space_waiters.on_report(&report(WriteResult::NoSpace));
         assert!(!space_waiters.may_be_woken(at(1), &Disk::Full), "what they write would fail");
-        space_waiters.on_report(&report(Written::Done));
-        assert!(space_waiters.may_be_woken(at(2), &Disk::Well));
-        assert!(!space_waiters.may_be_woken(at(900), &Disk::Well), "one try at a time");
+        space_waiters.on_report(&report(WriteResult::Done));
+        assert!(space_waiters.may_be_woken(at(2), &Disk::Healthy));
+        assert!(!space_waiters.may_be_woken(at(900), &Disk::Healthy), "one try at a time");
         space_waiters.on_answer(Some(2));
         assert_eq!(space_waiters.wake_at(), Some(at(502)));
         for round in 2..=5 {
-            assert!(space_waiters.may_be_woken(at(round * 1000), &Disk::Well), "{round}");
+            assert!(space_waiters.may_be_woken(at(round * 1000), &Disk::Healthy), "{round}");
             space_waiters.on_answer(Some(0));
         }
-        assert!(!space_waiters.may_be_woken(at(9000), &Disk::Well), "nobody sleeps");
+        assert!(!space_waiters.may_be_woken(at(9000), &Disk::Healthy), "nobody sleeps");
         assert_eq!(space_waiters.wake_at(), None);
     }
 }

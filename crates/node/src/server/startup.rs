@@ -2,7 +2,7 @@
 //! systemd, a kubelet or an operator starts it.
 
 use super::local::Local;
-use crate::{Action, Out, Question};
+use crate::{Action, Out, Query};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_config::Config;
@@ -53,7 +53,7 @@ impl Startup {
         }
         self.next = now + CHECK_INTERVAL;
         self.running = true;
-        out.act(Action::Ask(Question::ClosedStart));
+        out.act(Action::Query(Query::PersistStartup));
     }
 
     pub(super) fn on_answer(&mut self, out: &mut Out, result: Result<Vec<ToPersist>, SqlError>) {

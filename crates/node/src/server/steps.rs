@@ -3,7 +3,7 @@
 use super::Server;
 use super::donor::depends_on_copy;
 use super::local::{CLIENTS_FIRST_WINDOW, MarkerBackoff};
-use crate::{Done, OperationOutcome, Out, ServerContext, StepOutcome, StepReport};
+use crate::{OperationDone, OperationOutcome, Out, ServerContext, StepOutcome, StepReport};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::Event;
@@ -86,7 +86,7 @@ impl Server {
     ) -> Option<StepEffect> {
         let is_done = matches!(outcome, StepOutcome::Done(_));
         let what = match outcome {
-            StepOutcome::ForTheLoop => {
+            StepOutcome::HandledByNode => {
                 match step {
                     Step::AddressUp | Step::AddressDown => {
                         return Some(StepEffect::MoveAddress {
@@ -253,7 +253,7 @@ impl Server {
 
     /// Clears the running operation. Returns false if `done` belongs to another one.
     #[must_use]
-    pub(crate) fn end_op(&mut self, cx: &ServerContext, done: &Done) -> bool {
+    pub(crate) fn end_op(&mut self, cx: &ServerContext, done: &OperationDone) -> bool {
         if self.local.op.take_if(|running| running.id == done.op).is_none() {
             return false;
         }

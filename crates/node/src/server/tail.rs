@@ -1,7 +1,7 @@
 //! W2, the donor's side: decides which transactions a candidate gets from the logs of this server.
 
 use super::Server;
-use crate::{Out, ServerContext, TailOrder, TailSource};
+use crate::{Out, ServerContext, TailRequest, TailSource};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::{Message, Refusal};
@@ -25,7 +25,7 @@ impl Server {
         cx: &ServerContext,
         received: GtidSet,
         bytes_max: u64,
-    ) -> Result<TailOrder, String> {
+    ) -> Result<TailRequest, String> {
         if cx.rebuild_holds_mysqld {
             return Err("the data of its server is being replaced".to_owned());
         }
@@ -35,10 +35,10 @@ impl Server {
         if self.local.is_in_transit() && !self.local.is_running() {
             return Err("its mysqld is being started, or has not ended yet; try again in a moment".to_owned());
         }
-        let places = self.logs.places().cloned().ok_or("the paths of its mysqld's logs are unknown")?;
+        let paths = self.logs.paths().cloned().ok_or("the paths of its mysqld's logs are unknown")?;
         if !self.local.is_running() {
             self.hold_start(cx, SERVE_TIMEOUT);
-            return Ok(TailOrder { places, skipped: received, bytes_max, source: TailSource::DeadServer });
+            return Ok(TailRequest { paths, skipped: received, bytes_max, source: TailSource::DeadServer });
         }
         let server = self.local.server().filter(|_| cx.core.offers_logs());
         let server = server.ok_or("its mysqld runs: ask the server itself")?;
@@ -58,7 +58,7 @@ impl Server {
             // Such a write may be what stopped this applier, and it would stop the candidate's in the same way.
             return Err(format!("its logs contain transactions that were written on this replica: {own}"));
         }
-        Ok(TailOrder { places, skipped, bytes_max, source: TailSource::Replica { required } })
+        Ok(TailRequest { paths, skipped, bytes_max, source: TailSource::Replica { required } })
     }
 
     /// W2: delays the start of mysqld until a leader is elected or `at_most` has passed.

@@ -75,7 +75,7 @@ impl Drain {
             || !cx.server.has_operation() && cx.server.observed().is_some_and(|server| !server.read_only);
         if let Some(Ordered { id, ports }) = self.ordered.take_if(|_| !is_closing(cx) && is_writable()) {
             for node in ports {
-                out.act(Action::Tell { node, request: Request::ReleaseClients { drain: id } });
+                out.act(Action::Notify { node, request: Request::ReleaseClients { drain: id } });
             }
         }
     }

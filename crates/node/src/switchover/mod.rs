@@ -22,8 +22,8 @@ use stop::Stopping;
 use xenon_api::{Refusal, Reply, Response, SwitchoverPlan};
 use xenon_election::{HandoverPlan, NodeId, Refused, Request as Ask, Series, State, Term};
 use xenon_gtid::GtidSet;
-use xenon_plan::duties::Duties;
-use xenon_plan::{SqlError, Work, blockers};
+use xenon_plan::primary_tasks::PrimaryTasks;
+use xenon_plan::{SessionActivity, SqlError, blockers};
 
 /// The polling interval while blockers remain.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -124,7 +124,7 @@ impl Switchover {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        duties: Option<&Duties>,
+        tasks: Option<&PrimaryTasks>,
         pending: SwitchoverRequest,
     ) {
         if self.pending.as_ref().is_some_and(|other| !out.has_disconnected(other.reply)) {
@@ -138,15 +138,15 @@ impl Switchover {
             return;
         }
         self.pending = Some(pending);
-        self.list_blockers(cx, out, duties, Duration::ZERO);
+        self.list_blockers(cx, out, tasks, Duration::ZERO);
     }
 
     /// Requests a preflight check after `pause`.
-    fn list_blockers(&self, cx: &Context, out: &mut Out, duties: Option<&Duties>, pause: Duration) {
+    fn list_blockers(&self, cx: &Context, out: &mut Out, tasks: Option<&PrimaryTasks>, pause: Duration) {
         let pending = self.pending.as_ref();
         let target = pending.and_then(|pending| server_to_follow(cx, pending.target.as_ref()));
         // The target's binlog history matters only to external binlog readers.
-        let has_readers = duties.is_some_and(|duties| !duties.readers.is_empty());
+        let has_readers = tasks.is_some_and(|tasks| !tasks.readers.is_empty());
         let history = pending
             .filter(|pending| pending.dry_run && has_readers)
             .and_then(|pending| Some(cx.core.plan_handover(pending.target.as_ref()).ok()?.target));
@@ -160,7 +160,7 @@ impl Switchover {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        duties: Option<&Duties>,
+        tasks: Option<&PrimaryTasks>,
         flow: &Flow,
         Preflight { work, login, purged, activity }: Preflight,
     ) -> Option<CoreRequest> {
@@ -190,7 +190,7 @@ impl Switchover {
             pending.catching_up = None;
         } else if pending.catch_up(cx, flow) {
             self.pending = Some(pending);
-            self.list_blockers(cx, out, duties, RETRY_INTERVAL);
+            self.list_blockers(cx, out, tasks, RETRY_INTERVAL);
             return None;
         }
         let would_throttle = pending.dry_run && pending.drainable(cx, flow, false).is_some();
@@ -212,7 +212,7 @@ impl Switchover {
                     && cx.now.duration_since(pending.asked) < STALE_STATUS_WINDOW =>
             {
                 self.pending = Some(pending);
-                self.list_blockers(cx, out, duties, RETRY_INTERVAL);
+                self.list_blockers(cx, out, tasks, RETRY_INTERVAL);
                 return None;
             }
             Ok(plan) if pending.dry_run => {
@@ -223,7 +223,7 @@ impl Switchover {
                 found.extend(unfinished_xa);
                 let own = cx.server.observed().map(|server| &server.purged);
                 let lacks = own.map_or_else(GtidSet::new, |own| purged.subtract(own));
-                let mut notes = duties.cloned().unwrap_or_default().left_behind(plan.target.as_str(), &lacks);
+                let mut notes = tasks.cloned().unwrap_or_default().left_behind(plan.target.as_str(), &lacks);
                 notes.extend(activity.notes());
                 notes
                     .extend(would_throttle.then(|| {
@@ -261,7 +261,7 @@ impl Switchover {
         }
         if cx.now + RETRY_INTERVAL < pending.until && !pending.dry_run {
             self.pending = Some(pending);
-            self.list_blockers(cx, out, duties, RETRY_INTERVAL);
+            self.list_blockers(cx, out, tasks, RETRY_INTERVAL);
             return None;
         }
         let mut found = blocking.into_iter();
@@ -310,7 +310,7 @@ fn refuse_failed_login(cx: &Context, target: &NodeId, error: &SqlError) -> Refus
     Refusal::new(what, hint)
 }
 
-fn blockers_of(work: Result<Vec<Work>, SqlError>) -> Vec<Refusal> {
+fn blockers_of(work: Result<Vec<SessionActivity>, SqlError>) -> Vec<Refusal> {
     match work {
         Ok(work) => {
             let found = blockers(&work).into_iter();

@@ -8,7 +8,7 @@
 
 use super::Switchover;
 use crate::maintenance::until;
-use crate::{Action, Caller, Context, CoreRequest, Note, NoteFile, Out, ReplyTo};
+use crate::{Action, Caller, Context, CoreRequest, Out, ReplyTo, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Maintenance, Reply, Response};
@@ -136,9 +136,9 @@ impl Switchover {
         }
         let text = note.as_ref().map(|note| serde_json::to_vec(note).unwrap_or_default());
         self.pause_end.note = note;
-        out.act(Action::Note(match text {
-            Some(text) => Note::new(NoteFile::PauseEnd, text),
-            None => Note::removed(NoteFile::PauseEnd),
+        out.act(Action::WriteState(match text {
+            Some(text) => StateWrite::new(StateFile::PauseEnd, text),
+            None => StateWrite::removed(StateFile::PauseEnd),
         }));
     }
 }

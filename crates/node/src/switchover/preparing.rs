@@ -6,7 +6,7 @@ use crate::{Context, Out};
 use std::time::Duration;
 use xenon_api::{Refusal, Reply, Response};
 use xenon_election::NodeId;
-use xenon_plan::duties::Duties;
+use xenon_plan::primary_tasks::PrimaryTasks;
 
 /// How long the answer may be delayed beyond the requested wait. Callers allow five seconds.
 const ANSWER_GRACE: Duration = Duration::from_secs(3);
@@ -36,7 +36,7 @@ impl Switchover {
     }
 
     /// Answers or retries when the preparation ends. It needs no timer, because heartbeats cause frequent turns.
-    pub(crate) fn watch_preparation(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>) {
+    pub(crate) fn watch_preparation(&mut self, cx: &Context, out: &mut Out, tasks: Option<&PrimaryTasks>) {
         let Some(pending) = &mut self.pending else { return };
         if cx.core.preparing_for().is_some() && cx.now < pending.until + ANSWER_GRACE {
             return;
@@ -44,7 +44,7 @@ impl Switchover {
         let Some(Preparing { target, answer }) = pending.preparing.take() else { return };
         let is_aborted = !cx.core.is_handing_over();
         if is_aborted && cx.now + RETRY_INTERVAL < pending.until {
-            return self.list_blockers(cx, out, duties, RETRY_INTERVAL);
+            return self.list_blockers(cx, out, tasks, RETRY_INTERVAL);
         }
         out.answer(
             pending.reply,

@@ -5,12 +5,12 @@
 use super::{Switchover, SwitchoverRequest, WAIT_MAX};
 use crate::clock::millis;
 use crate::out::done;
-use crate::{Action, Caller, Context, Note, NoteFile, Out};
+use crate::{Action, Caller, Context, Out, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Refusal, Reply, Request};
 use xenon_election::{State, Term};
-use xenon_plan::duties::Duties;
+use xenon_plan::primary_tasks::PrimaryTasks;
 
 /// A switchover that is later than this is skipped, because operators no longer expect the primary to move.
 const LATENESS_MAX_MS: u64 = 60_000;
@@ -127,22 +127,22 @@ impl ScheduledSwitchover {
 
 impl Switchover {
     /// Stores the schedule and returns the file to write.
-    fn set_scheduled_switchover(&mut self, note: SavedSchedule) -> Note {
+    fn set_scheduled_switchover(&mut self, note: SavedSchedule) -> StateWrite {
         let text = serde_json::to_vec(&note).unwrap_or_default();
         self.scheduled.note = note;
         // An outdated file would start a cancelled switchover.
-        Note::new(NoteFile::Planned, text)
+        StateWrite::new(StateFile::ScheduledSwitchover, text)
     }
 
     /// Forgets the scheduled switchover, which is over one way or the other.
-    fn clear_scheduled_switchover(&mut self, out: &mut Out) -> Note {
+    fn clear_scheduled_switchover(&mut self, out: &mut Out) -> StateWrite {
         // Cancel the pending request too, or it would start when its blockers clear.
         if let Some(pending) = self.pending.take_if(|pending| pending.reply == Caller::SCHEDULED_SWITCHOVER) {
             out.answer(pending.reply, Reply::refused("it is no longer scheduled", "schedule it again"));
         }
         self.scheduled.progress = None;
         self.scheduled.note = SavedSchedule::default();
-        Note::removed(NoteFile::Planned)
+        StateWrite::removed(StateFile::ScheduledSwitchover)
     }
 
     /// Validates and saves a schedule. Client activity is checked only at the scheduled time.
@@ -172,7 +172,7 @@ impl Switchover {
         let note = self
             .set_scheduled_switchover(SavedSchedule { term: cx.core.record().term, planned: Some(planned) });
         let if_not = "it is forgotten when this agent is restarted before then";
-        out.act(Action::Note(note.answering(reply, message, if_not)));
+        out.act(Action::WriteState(note.answering(reply, message, if_not)));
     }
 
     /// Validates a schedule. Returns any current blocker that may clear in time.
@@ -214,11 +214,11 @@ impl Switchover {
         let note = self.clear_scheduled_switchover(out);
         let if_not =
             "do not restart this agent before that time, or remove switchover.planned from that folder";
-        out.act(Action::Note(note.answering(reply, format!("cancelled: {planned}"), if_not)));
+        out.act(Action::WriteState(note.answering(reply, format!("cancelled: {planned}"), if_not)));
     }
 
     /// Advances the schedule. It needs no timer, because heartbeats cause several turns a second.
-    pub(crate) fn check_schedule(&mut self, cx: &Context, out: &mut Out, duties: Option<&Duties>) {
+    pub(crate) fn check_schedule(&mut self, cx: &Context, out: &mut Out, tasks: Option<&PrimaryTasks>) {
         if let Some(damaged) = self.scheduled.damaged.take() {
             out.log(EventKind::Warning, damaged);
         }
@@ -233,7 +233,7 @@ impl Switchover {
         }
         match due(&self.scheduled.note, &planned, cx.unix_ms, standing, term) {
             Due::Wait => {}
-            Due::Begin => self.begin_scheduled(cx, out, duties, planned),
+            Due::Begin => self.begin_scheduled(cx, out, tasks, planned),
             Due::Over => self.drop_scheduled(out, &planned),
             Due::Missed => self.fail_scheduled(cx, out, format!(
                 "{planned} was missed: this agent was down at that time, or its node was not the primary; if it is \
@@ -250,7 +250,7 @@ impl Switchover {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        duties: Option<&Duties>,
+        tasks: Option<&PrimaryTasks>,
         mut planned: PlannedSwitchover,
     ) {
         out.log(EventKind::Operator, format!("beginning {planned}"));
@@ -263,13 +263,13 @@ impl Switchover {
             term: self.scheduled.note.term,
             planned: Some(planned),
         });
-        out.act(Action::Note(note));
+        out.act(Action::WriteState(note));
         out.take_answer(Caller::SCHEDULED_SWITCHOVER);
         out.audit(&call, Caller::SCHEDULED_SWITCHOVER);
         self.scheduled.progress = Some(Progress::Asked);
         let pending =
             SwitchoverRequest::new(cx, target, false, wait_ms.max(WAIT_MIN_MS), Caller::SCHEDULED_SWITCHOVER);
-        self.begin(cx, out, duties, pending);
+        self.begin(cx, out, tasks, pending);
     }
 
     fn advance_scheduled(
@@ -294,7 +294,7 @@ impl Switchover {
             // The switchover report records the result.
             Progress::HandingOver if is_over => {
                 let note = self.clear_scheduled_switchover(out);
-                out.act(Action::Note(note));
+                out.act(Action::WriteState(note));
             }
             Progress::HandingOver if cx.core.is_handing_over() || standing != Standing::Serves => {
                 self.scheduled.progress = Some(Progress::HandingOver);
@@ -309,7 +309,7 @@ impl Switchover {
 
     fn drop_scheduled(&mut self, out: &mut Out, planned: &PlannedSwitchover) {
         let note = self.clear_scheduled_switchover(out);
-        out.act(Action::Note(note));
+        out.act(Action::WriteState(note));
         let why = "leadership has changed since it was scheduled";
         let text = format!("{planned} is dropped: {why}; if it is still wanted, schedule it again");
         out.log(EventKind::Operator, text);
@@ -317,7 +317,7 @@ impl Switchover {
 
     fn fail_scheduled(&mut self, cx: &Context, out: &mut Out, why: String) {
         let note = self.clear_scheduled_switchover(out);
-        out.act(Action::Note(note));
+        out.act(Action::WriteState(note));
         out.log(EventKind::Warning, why.clone());
         self.scheduled.failed = Some((why, cx.now));
     }

@@ -5,8 +5,8 @@ use crate::{Context, CoreRequest, Out, ReplyTo};
 use std::time::{Duration, Instant};
 use xenon_api::{CauseCode, EventKind, Reply};
 use xenon_election::{Event, Request as Ask, State};
-use xenon_plan::duties::Duties;
-use xenon_plan::{LockedOut, Planned, SqlError, Step, Work, blockers};
+use xenon_plan::primary_tasks::PrimaryTasks;
+use xenon_plan::{LockedOut, Planned, SessionActivity, SqlError, Step, blockers};
 
 /// How long a clean stop may take.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -78,7 +78,7 @@ impl Switchover {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        duties: Option<&Duties>,
+        tasks: Option<&PrimaryTasks>,
     ) -> Option<StopAction> {
         let now = cx.now;
         let leads = cx.core.state() == State::Leader && !cx.core.is_handing_over();
@@ -104,7 +104,7 @@ impl Switchover {
             return None;
         }
         // A failed attempt blocks all clients for two seconds, so retry only when no blockers remain.
-        self.list_blockers(cx, out, duties, Duration::ZERO);
+        self.list_blockers(cx, out, tasks, Duration::ZERO);
         None
     }
 
@@ -113,14 +113,14 @@ impl Switchover {
     pub(super) fn on_preflight_while_stopping(
         &self,
         cx: &Context,
-        work: Result<Vec<Work>, SqlError>,
+        work: Result<Vec<SessionActivity>, SqlError>,
     ) -> Option<CoreRequest> {
         let leads = cx.core.state() == State::Leader && !cx.core.is_handing_over();
         if self.stopping.is_none() || !leads {
             return None;
         }
         // Idle transactions do not block a handover. If the sessions cannot be listed, just try.
-        let runs = |work: &Work| work.locks_tables || !work.statement.is_empty();
+        let runs = |work: &SessionActivity| work.locks_tables || !work.statement.is_empty();
         let work: Vec<_> = work.unwrap_or_default().into_iter().filter(runs).collect();
         blockers(&work).is_empty().then_some(HAND_OVER)
     }

@@ -24,14 +24,14 @@ const HOLD_MIN: Duration = Duration::from_millis(10);
 
 /// The mechanism that delays commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lever {
+pub enum Mechanism {
     /// MySQL: each commit group waits for `binlog_group_commit_sync_delay`.
     GroupDelay,
     /// MariaDB: a backup lock holds all commits at intervals; see [`hold_cycle`].
     Hold,
 }
 
-/// Returns how long [`Lever::Hold`] holds commits for a delay, and how long it lets them run afterwards.
+/// Returns how long [`Mechanism::Hold`] holds commits for a delay, and how long it lets them run afterwards.
 pub fn hold_cycle(delay: Duration) -> (Duration, Duration) {
     let hold = delay.max(HOLD_MIN);
     (hold, OPEN.mul_f64(hold.div_duration_f64(delay.max(HOLD_MIN / 20))))
@@ -65,7 +65,7 @@ impl Controller {
     }
 
     /// Adjusts the delay to the latest report of the replica.
-    pub fn update(&mut self, now_ms: u64, backlog: Backlog, goal: Goal, lever: Lever) {
+    pub fn update(&mut self, now_ms: u64, backlog: Backlog, goal: Goal, lever: Mechanism) {
         let elapsed = seconds(now_ms.saturating_sub(self.adjusted_ms));
         match backlog.pace {
             Pace::Measuring => return,
@@ -93,8 +93,8 @@ impl Controller {
                     // A client needs some time per transaction even without a delay. This is a low estimate of it.
                     let cycle = (2.0 * seconds(window_ms) / applied).min(0.05)
                         + match lever {
-                            Lever::GroupDelay => 0.001,
-                            Lever::Hold => OPEN.as_secs_f64() / 2.0,
+                            Mechanism::GroupDelay => 0.001,
+                            Mechanism::Hold => OPEN.as_secs_f64() / 2.0,
                         };
                     let factor = ratio.powf((elapsed / window).min(0.5));
                     self.delay = ((self.delay + cycle) * factor - cycle).clamp(0.0, DELAY_MAX);

@@ -10,7 +10,7 @@ mod successor;
 mod tests;
 mod variables;
 
-pub use controller::{Controller, Goal, Lever, hold_cycle};
+pub use controller::{Controller, Goal, Mechanism, hold_cycle};
 pub use meter::{Backlog, Meter, Pace};
 pub use successor::{Pacemaker, Replica, bottleneck};
 pub use variables::{GroupCommit, Override};

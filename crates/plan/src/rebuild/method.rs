@@ -34,16 +34,16 @@ impl CopyMethod {
 
 /// The availability of a backup tool on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ToolSeen {
+pub struct BackupToolInfo {
     /// The tool: never [`CopyMethod::Clone`].
-    pub way: CopyMethod,
+    pub method: CopyMethod,
     /// The version of the tool; or what is missing, and what to install.
     pub found: Result<String, String>,
 }
 
 /// The donor or the recipient.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Side {
+pub struct CopyEndpoint {
     /// The endpoint of its agent.
     pub id: String,
     /// `@@version` of its server; empty when not known.
@@ -53,7 +53,7 @@ pub struct Side {
     /// Why it cannot take part in a logical copy.
     pub no_logical: Option<String>,
     /// The tools on its host.
-    pub tools: Vec<ToolSeen>,
+    pub tools: Vec<BackupToolInfo>,
 }
 
 fn is_mariadb(version: &str) -> bool {
@@ -61,8 +61,8 @@ fn is_mariadb(version: &str) -> bool {
 }
 
 /// Returns why a method does not support this server family.
-fn unfit(way: CopyMethod, server: &str) -> Option<String> {
-    match way {
+fn unfit(method: CopyMethod, server: &str) -> Option<String> {
+    match method {
         CopyMethod::Mariabackup if !server.is_empty() && !is_mariadb(server) => Some(format!(
             "mariabackup copies MariaDB only (it does not know the log and the dictionary of MySQL 8.0 and later), \
              and the servers here are MySQL {server}: use --method clone or xtrabackup"
@@ -80,12 +80,12 @@ fn unfit(way: CopyMethod, server: &str) -> Option<String> {
 
 /// Checks the tool's version. XtraBackup 2.4 copies 5.7, 8.0 copies 8.0 and 8.4 copies 8.4; an innovation release is
 /// also supported by its successor. mariabackup copies its own series.
-fn tool_suits(way: CopyMethod, tool: &str, server: &str) -> bool {
-    if way == CopyMethod::Clone || server.is_empty() {
+fn tool_suits(method: CopyMethod, tool: &str, server: &str) -> bool {
+    if method == CopyMethod::Clone || server.is_empty() {
         return true;
     }
     match (series(tool), series(server)) {
-        (Some(tool), Some(server)) if way == CopyMethod::Mariabackup => tool == server,
+        (Some(tool), Some(server)) if method == CopyMethod::Mariabackup => tool == server,
         (Some((2, tool)), Some(server)) => tool == 4 && server == (5, 7),
         (Some((8, tool)), Some((8, server))) => tool == server,
         (Some((tool_major, tool)), Some((major, server))) => tool_major == major && tool >= server,
@@ -101,22 +101,22 @@ fn predates_server(tool: &str, server: &str) -> bool {
 }
 
 /// Returns why `side` cannot use this method, or `None` if it can.
-fn lacks(way: CopyMethod, side: &Side, server: &str) -> Option<String> {
+fn lacks(method: CopyMethod, side: &CopyEndpoint, server: &str) -> Option<String> {
     let id = &side.id;
-    if way == CopyMethod::Clone {
+    if method == CopyMethod::Clone {
         return side.no_clone.as_ref().map(|why| format!("{id}: {why}"));
     }
-    if way == CopyMethod::Logical {
+    if method == CopyMethod::Logical {
         return side.no_logical.as_ref().map(|why| format!("{id}: {why}"));
     }
-    let Some(tool) = side.tools.iter().find(|tool| tool.way == way) else {
-        return Some(format!("{id}: its agent does not support {}", way.word()));
+    let Some(tool) = side.tools.iter().find(|tool| tool.method == method) else {
+        return Some(format!("{id}: its agent does not support {}", method.word()));
     };
     match &tool.found {
         Err(why) => Some(format!("{id}: {why}")),
-        Ok(version) if !tool_suits(way, version, server) => Some(format!(
+        Ok(version) if !tool_suits(method, version, server) => Some(format!(
             "{id}: its {} is {version}, which does not copy {}: install release series {}",
-            way.word(),
+            method.word(),
             server_name(server),
             if series(server) == Some((5, 7)) { "2.4".to_owned() } else { Series::of(server)?.numbers() }
         )),
@@ -128,18 +128,21 @@ fn lacks(way: CopyMethod, side: &Side, server: &str) -> Option<String> {
     }
 }
 
-fn objections(way: CopyMethod, donor: &Side, recipient: &Side) -> Vec<String> {
+fn objections(method: CopyMethod, donor: &CopyEndpoint, recipient: &CopyEndpoint) -> Vec<String> {
     let server = if donor.version.is_empty() { &recipient.version } else { &donor.version };
-    if let Some(why) = unfit(way, server) {
+    if let Some(why) = unfit(method, server) {
         return vec![why];
     }
-    let apart = (way == CopyMethod::Clone && !can_clone(&donor.version, &recipient.version)).then(|| {
+    let apart = (method == CopyMethod::Clone && !can_clone(&donor.version, &recipient.version)).then(|| {
         format!(
             "MySQL {} does not copy MySQL {}: before 8.0.37 CLONE requires the same point release",
             recipient.version, donor.version
         )
     });
-    apart.into_iter().chain([donor, recipient].iter().filter_map(|side| lacks(way, side, server))).collect()
+    apart
+        .into_iter()
+        .chain([donor, recipient].iter().filter_map(|side| lacks(method, side, server)))
+        .collect()
 }
 
 /// Chooses the first possible method: CLONE, the backup tool that suits the server, or a logical copy. A method that the
@@ -147,19 +150,23 @@ fn objections(way: CopyMethod, donor: &Side, recipient: &Side) -> Vec<String> {
 ///
 /// # Errors
 /// What is lacking on which host, and what to install.
-pub fn choose_way(wanted: Option<CopyMethod>, donor: &Side, recipient: &Side) -> Result<CopyMethod, String> {
-    if let Some(way) = wanted {
-        let why = objections(way, donor, recipient);
+pub fn choose_copy_method(
+    wanted: Option<CopyMethod>,
+    donor: &CopyEndpoint,
+    recipient: &CopyEndpoint,
+) -> Result<CopyMethod, String> {
+    if let Some(method) = wanted {
+        let why = objections(method, donor, recipient);
         if why.is_empty() {
-            return Ok(way);
+            return Ok(method);
         }
-        let hint = match way {
+        let hint = match method {
             CopyMethod::Clone if !is_mariadb(&donor.version) => {
                 "; if both hosts have Percona XtraBackup, try --method xtrabackup"
             }
             _ => "",
         };
-        return Err(format!("no copy by {}: {}{hint}", way.word(), why.join("; ")));
+        return Err(format!("no copy by {}: {}{hint}", method.word(), why.join("; ")));
     }
     let versions = [&donor.version, &recipient.version];
     let methods: &[CopyMethod] = if versions.iter().any(|version| is_mariadb(version)) {
@@ -184,17 +191,17 @@ pub fn choose_way(wanted: Option<CopyMethod>, donor: &Side, recipient: &Side) ->
 mod tests {
     use super::*;
 
-    fn side(id: &str, version: &str, xtrabackup: Option<&str>) -> Side {
+    fn side(id: &str, version: &str, xtrabackup: Option<&str>) -> CopyEndpoint {
         let found = xtrabackup.map(str::to_owned).ok_or("xtrabackup is not on PATH: install it".to_owned());
         let maria = Err("mariadb-backup is not on PATH: install it".to_owned());
-        Side {
+        CopyEndpoint {
             id: id.to_owned(),
             version: version.to_owned(),
             no_clone: None,
             no_logical: Some("its agent is too old".to_owned()),
             tools: vec![
-                ToolSeen { way: CopyMethod::Xtrabackup, found },
-                ToolSeen { way: CopyMethod::Mariabackup, found: maria },
+                BackupToolInfo { method: CopyMethod::Xtrabackup, found },
+                BackupToolInfo { method: CopyMethod::Mariabackup, found: maria },
             ],
         }
     }
@@ -203,14 +210,17 @@ mod tests {
     fn clone_first_then_the_tool_that_suits() {
         let (mut donor, mut here) =
             (side("d", "8.4.3", Some("8.4.0-1")), side("r", "8.4.3", Some("8.4.0-1")));
-        assert_eq!(choose_way(None, &donor, &here), Ok(CopyMethod::Clone));
-        assert_eq!(choose_way(Some(CopyMethod::Xtrabackup), &donor, &here), Ok(CopyMethod::Xtrabackup));
+        assert_eq!(choose_copy_method(None, &donor, &here), Ok(CopyMethod::Clone));
+        assert_eq!(
+            choose_copy_method(Some(CopyMethod::Xtrabackup), &donor, &here),
+            Ok(CopyMethod::Xtrabackup)
+        );
         here.no_clone = Some("it has no plugin".to_owned());
-        assert_eq!(choose_way(None, &donor, &here), Ok(CopyMethod::Xtrabackup));
-        let why = choose_way(Some(CopyMethod::Clone), &donor, &here).expect_err("not by CLONE");
+        assert_eq!(choose_copy_method(None, &donor, &here), Ok(CopyMethod::Xtrabackup));
+        let why = choose_copy_method(Some(CopyMethod::Clone), &donor, &here).expect_err("not by CLONE");
         assert!(why.contains("r: it has no plugin") && why.contains("--method xtrabackup"), "{why}");
         donor.tools.clear();
-        let why = choose_way(None, &donor, &here).expect_err("no way");
+        let why = choose_copy_method(None, &donor, &here).expect_err("no way");
         assert!(
             why.contains("r: it has no plugin") && why.contains("d: its agent does not support"),
             "{why}"
@@ -227,45 +237,46 @@ mod tests {
             ("8.0.36", "", true),
         ] {
             let tool = Some("8.0.35-30");
-            let way = choose_way(None, &side("d", donor, tool), &side("r", here, tool));
+            let method = choose_copy_method(None, &side("d", donor, tool), &side("r", here, tool));
             assert_eq!(
-                way,
+                method,
                 Ok(if is_clone { CopyMethod::Clone } else { CopyMethod::Xtrabackup }),
                 "{donor} to {here}"
             );
         }
-        let why =
-            choose_way(None, &side("d", "8.0.36", None), &side("r", "8.0.40", None)).expect_err("no tool");
+        let why = choose_copy_method(None, &side("d", "8.0.36", None), &side("r", "8.0.40", None))
+            .expect_err("no tool");
         assert!(why.contains("the same point release") && why.contains("install it"), "{why}");
     }
 
     #[test]
     fn reports_missing_tools_per_host() {
         let (donor, here) = (side("d", "9.7.4", None), side("r", "9.7.4", None));
-        let why = choose_way(Some(CopyMethod::Xtrabackup), &donor, &here).expect_err("none");
+        let why = choose_copy_method(Some(CopyMethod::Xtrabackup), &donor, &here).expect_err("none");
         assert!(why.contains("d: xtrabackup is not") && why.contains("r: xtrabackup is not"), "{why}");
         let other = side("r", "9.7.4", Some("8.0.35-30"));
-        let why = choose_way(Some(CopyMethod::Xtrabackup), &side("d", "9.7.4", Some("9.7.0-1")), &other)
-            .expect_err("8.0");
+        let why =
+            choose_copy_method(Some(CopyMethod::Xtrabackup), &side("d", "9.7.4", Some("9.7.0-1")), &other)
+                .expect_err("8.0");
         assert!(why.contains("r: its xtrabackup is 8.0.35-30") && why.contains("series 9.7"), "{why}");
     }
 
     #[test]
     fn tools_must_match_server_family() {
         let (donor, here) = (side("d", "9.7.4", None), side("r", "9.7.4", None));
-        let why = choose_way(Some(CopyMethod::Mariabackup), &donor, &here).expect_err("MySQL");
+        let why = choose_copy_method(Some(CopyMethod::Mariabackup), &donor, &here).expect_err("MySQL");
         assert!(why.contains("MariaDB only") && !why.contains("install"), "{why}");
         let (mut donor, mut here) = (side("d", "10.11.19-MariaDB-log", None), side("r", "", None));
-        let why = choose_way(None, &donor, &here).expect_err("no tool");
+        let why = choose_copy_method(None, &donor, &here).expect_err("no tool");
         assert!(why.contains("d: mariadb-backup is not on PATH") && !why.contains("CLONE"), "{why}");
-        let why = choose_way(Some(CopyMethod::Xtrabackup), &donor, &here).expect_err("MariaDB");
+        let why = choose_copy_method(Some(CopyMethod::Xtrabackup), &donor, &here).expect_err("MariaDB");
         assert!(why.contains("--method mariabackup"), "{why}");
         for side in [&mut donor, &mut here] {
             side.tools[1].found = Ok("10.11.19-MariaDB".to_owned());
         }
-        assert_eq!(choose_way(None, &donor, &here), Ok(CopyMethod::Mariabackup));
+        assert_eq!(choose_copy_method(None, &donor, &here), Ok(CopyMethod::Mariabackup));
         here.tools[1].found = Ok("11.4.5-MariaDB".to_owned());
-        let why = choose_way(None, &donor, &here).expect_err("another series");
+        let why = choose_copy_method(None, &donor, &here).expect_err("another series");
         assert!(why.contains("does not copy MariaDB 10.11.19") && why.contains("series 10.11"), "{why}");
     }
 
@@ -273,10 +284,10 @@ mod tests {
     fn mysql_5_7_is_not_cloned() {
         let (donor, here) =
             (side("d", "5.7.44-log", Some("2.4.29")), side("r", "5.7.44-log", Some("2.4.29")));
-        assert_eq!(choose_way(None, &donor, &here), Ok(CopyMethod::Xtrabackup));
+        assert_eq!(choose_copy_method(None, &donor, &here), Ok(CopyMethod::Xtrabackup));
         // A node without data does not know its server's version.
         for here in [side("r", "5.7.44-log", None), side("r", "", None)] {
-            let why = choose_way(None, &donor, &here).expect_err("no tool");
+            let why = choose_copy_method(None, &donor, &here).expect_err("no tool");
             assert!(why.contains("by xtrabackup: r: xtrabackup is not"), "{why}");
             assert!(!why.contains("CLONE"), "{why}");
         }
@@ -284,7 +295,7 @@ mod tests {
 
     #[test]
     fn a_logical_copy_is_the_last_choice() {
-        let current = |id, version, tool| Side { no_logical: None, ..side(id, version, tool) };
+        let current = |id, version, tool| CopyEndpoint { no_logical: None, ..side(id, version, tool) };
         for (version, tool, method) in [
             ("8.4.3", None, CopyMethod::Clone),
             ("5.7.20", Some("2.4.29"), CopyMethod::Xtrabackup),
@@ -292,12 +303,12 @@ mod tests {
             ("10.11.19-MariaDB", None, CopyMethod::Logical),
         ] {
             assert_eq!(
-                choose_way(None, &current("d", version, tool), &current("r", version, tool)),
+                choose_copy_method(None, &current("d", version, tool), &current("r", version, tool)),
                 Ok(method)
             );
         }
-        let why =
-            choose_way(None, &side("d", "5.7.44", None), &current("r", "", None)).expect_err("an old donor");
+        let why = choose_copy_method(None, &side("d", "5.7.44", None), &current("r", "", None))
+            .expect_err("an old donor");
         assert!(why.contains("by logical: d: its agent is too old"), "{why}");
     }
 
@@ -305,7 +316,11 @@ mod tests {
     fn xtrabackup_before_8_0_34_refuses_a_newer_point_release() {
         for (tool, suits) in [("8.0.30-23", false), ("8.0.32-26", true), ("8.0.35-30", true)] {
             let host = side("d", "8.0.32-24", Some(tool));
-            assert_eq!(choose_way(Some(CopyMethod::Xtrabackup), &host, &host).is_ok(), suits, "{tool}");
+            assert_eq!(
+                choose_copy_method(Some(CopyMethod::Xtrabackup), &host, &host).is_ok(),
+                suits,
+                "{tool}"
+            );
         }
         assert!(!predates_server("8.0.34-29", "8.0.40"));
     }

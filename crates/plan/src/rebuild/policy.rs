@@ -17,7 +17,7 @@ const MARGIN_DIVISOR: u64 = 20;
 
 /// The reason why a node cannot rejoin with its own data.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Need {
+pub enum RebuildReason {
     /// F2: the node has transactions that the leader lacks.
     Invalid {
         /// The errant transactions.
@@ -45,73 +45,73 @@ pub enum Need {
     },
 }
 
-impl fmt::Display for Need {
+impl fmt::Display for RebuildReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Need::Invalid { errant } => {
+            RebuildReason::Invalid { errant } => {
                 write!(f, "it has {} transaction(s) that the leader lacks: {}", errant.count(), brief(errant))
             }
-            Need::DataLost { why } => f.write_str(why),
-            Need::RowsLost { why } => write!(f, "its tables may lack rows: {why}"),
-            Need::Unlogged { names } => {
+            RebuildReason::DataLost { why } => f.write_str(why),
+            RebuildReason::RowsLost { why } => write!(f, "its tables may lack rows: {why}"),
+            RebuildReason::Unlogged { names } => {
                 write!(f, "it lacks what was imported into the primary without GTIDs, in {names}")
             }
-            Need::CannotFollow { error } => {
+            RebuildReason::CannotFollow { error } => {
                 write!(f, "the leader's binary log does not continue from its position: {error}")
             }
         }
     }
 }
 
-impl Need {
+impl RebuildReason {
     /// Returns why the observed node needs a rebuild, if it does. `lost_rows` explains possibly missing rows.
     pub fn of(
         folder: &Folder,
         server: Option<&ServerState>,
         errant: &GtidSet,
         lost_rows: Option<&str>,
-    ) -> Option<Need> {
+    ) -> Option<RebuildReason> {
         match folder {
             Folder::Deleted => {
-                return Some(Need::DataLost { why: "its data folder was deleted".to_owned() });
+                return Some(RebuildReason::DataLost { why: "its data folder was deleted".to_owned() });
             }
             Folder::Missing => {
-                return Some(Need::DataLost { why: "its data folder holds no data".to_owned() });
+                return Some(RebuildReason::DataLost { why: "its data folder holds no data".to_owned() });
             }
             // The data still exists and may be moved back.
             Folder::Moved(_) => return None,
-            Folder::Unknown | Folder::Right => {}
+            Folder::Unknown | Folder::InPlace => {}
         }
         if !errant.is_empty() {
-            return Some(Need::Invalid { errant: errant.clone() });
+            return Some(RebuildReason::Invalid { errant: errant.clone() });
         }
         if let Some(why) = server.and_then(|server| crate::xa::undecided_reason(&server.undecided_xa)) {
-            return Some(Need::RowsLost { why });
+            return Some(RebuildReason::RowsLost { why });
         }
         if let Some(why) = lost_rows {
-            return Some(Need::RowsLost { why: why.to_owned() });
+            return Some(RebuildReason::RowsLost { why: why.to_owned() });
         }
         let error = &server?.replication.as_ref()?.receiver_error;
         // Error 1236 has many causes; these do not go away.
         let stays = lacks_purged(error) || has_diverged(error);
-        stays.then(|| Need::CannotFollow { error: error.clone() })
+        stays.then(|| RebuildReason::CannotFollow { error: error.clone() })
     }
 
     /// Returns the grace period in seconds. A disk may be mounted late, and a rewind may remove errant transactions
     /// (W1).
     pub fn grace_period_s(&self) -> u64 {
         match self {
-            Need::Invalid { .. } => 10,
-            Need::DataLost { .. } => 15,
-            Need::CannotFollow { .. } | Need::RowsLost { .. } => 5,
-            Need::Unlogged { .. } => 0,
+            RebuildReason::Invalid { .. } => 10,
+            RebuildReason::DataLost { .. } => 15,
+            RebuildReason::CannotFollow { .. } | RebuildReason::RowsLost { .. } => 5,
+            RebuildReason::Unlogged { .. } => 0,
         }
     }
 }
 
 /// A node's view of the cluster before its data is replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ClusterSeen {
+pub struct ClusterHealth {
     /// An elected leader answers. Its server is open for writes, or waits for a replica to acknowledge.
     pub leader_serves: bool,
     /// T4: the cluster is paused.
@@ -175,7 +175,7 @@ pub enum Denial {
 ///
 /// # Errors
 /// The reason why the node has to wait.
-pub fn permit(seen: &ClusterSeen) -> Result<Permit, Denial> {
+pub fn permit(seen: &ClusterHealth) -> Result<Permit, Denial> {
     if seen.paused {
         return Err(Denial::Paused);
     }
@@ -197,7 +197,7 @@ pub fn permit(seen: &ClusterSeen) -> Result<Permit, Denial> {
 }
 
 /// Returns the delay in seconds before attempt `number`, counted from 1, or `None` if no attempt is left.
-pub fn pause_before_try_s(number: u32, automatic: bool) -> Option<u64> {
+pub fn retry_delay_s(number: u32, automatic: bool) -> Option<u64> {
     if !automatic && number > MANUAL_ATTEMPTS_MAX {
         return None;
     }

@@ -1,6 +1,6 @@
 //! Decides when to stop waiting for a rebuilt node that does not replicate.
 
-use super::Need;
+use super::RebuildReason;
 use std::fmt;
 
 /// Stopped replication is retried every few seconds, and the cause may be fixed meanwhile.
@@ -12,7 +12,7 @@ const DISABLED_TIMEOUT_S: u64 = 5;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stuck {
     /// The node would have to be rebuilt again.
-    Needs(Need),
+    Needs(RebuildReason),
     /// mysqld crashes repeatedly. Holds the warning.
     CrashLoop(String),
     /// A transaction cannot be applied: the server's error.
@@ -20,7 +20,7 @@ pub enum Stuck {
     /// The leader is heard, but the receiver cannot reach or log in to the primary. Holds the server's error.
     Receiver(String),
     /// The node was removed from the cluster, or disabled.
-    Out,
+    Disabled,
 }
 
 impl Stuck {
@@ -30,7 +30,7 @@ impl Stuck {
             Stuck::Needs(need) => need.grace_period_s(),
             Stuck::CrashLoop(_) => 0,
             Stuck::Applier(_) | Stuck::Receiver(_) => REPLICATION_TIMEOUT_S,
-            Stuck::Out => DISABLED_TIMEOUT_S,
+            Stuck::Disabled => DISABLED_TIMEOUT_S,
         }
     }
 
@@ -48,7 +48,7 @@ impl fmt::Display for Stuck {
             Stuck::CrashLoop(warning) => f.write_str(warning),
             Stuck::Applier(error) => write!(f, "the applier has stopped on the copy: {error}"),
             Stuck::Receiver(error) => write!(f, "replication from the primary does not begin: {error}"),
-            Stuck::Out => f.write_str("this node takes no part in the cluster any more"),
+            Stuck::Disabled => f.write_str("this node takes no part in the cluster any more"),
         }
     }
 }

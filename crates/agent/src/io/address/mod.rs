@@ -67,7 +67,7 @@ impl ServiceAddress {
         found.services = services.iter().map(ToString::to_string).collect();
         let folder = &config.raft.meta_datadir;
         let old = leftover::guards(folder);
-        found.told.extend(leftover::take_last_message(folder));
+        found.warnings.extend(leftover::take_last_message(folder));
         remove_left_over(&services, resumes && !old.is_empty(), &mut found);
         if let Err(missing) = xenon_address::check() {
             address.broken = Some(format!("the service address cannot be moved: {missing}"));
@@ -127,9 +127,9 @@ impl ServiceAddress {
     fn hold(&mut self, until: Moment) {
         // An earlier deadline matters too: after a pause ends, other nodes can lead while the guard's deadline is still
         // a minute away.
-        let update = self.until.is_none_or(|told| {
-            until.since(told).is_some_and(|by| by >= DEADLINE_EXTENSION_MIN)
-                || told.since(until).is_some_and(|by| by >= DEADLINE_REDUCTION_MIN)
+        let update = self.until.is_none_or(|warnings| {
+            until.since(warnings).is_some_and(|by| by >= DEADLINE_EXTENSION_MIN)
+                || warnings.since(until).is_some_and(|by| by >= DEADLINE_REDUCTION_MIN)
         });
         if self.wanted && update {
             self.until = Some(until);
@@ -165,7 +165,7 @@ impl ServiceAddress {
                     return text.into_iter().collect();
                 }
                 (self.wanted, self.until) = (false, None);
-                text.into_iter().chain([AddressEvent::TakenAway]).collect()
+                text.into_iter().chain([AddressEvent::RemovedByGuard]).collect()
             }
         }
     }
@@ -192,13 +192,13 @@ impl ServiceAddress {
             }
             Message::Lapsed => {
                 self.on_gone();
-                AddressEvent::Lapsed
+                AddressEvent::Expired
             }
             Message::PutBack { service, link } => {
-                AddressEvent::PutBack { address: service.to_string(), link }
+                AddressEvent::Restored { address: service.to_string(), link }
             }
             Message::Late { service, link } => AddressEvent::Late { address: service.to_string(), link },
-            Message::Uninvited(ip) => AddressEvent::Uninvited(ip.to_string()),
+            Message::Uninvited(ip) => AddressEvent::StrayRemoved(ip.to_string()),
             Message::Warnings(warnings) => {
                 self.warnings = warnings;
                 return None;
@@ -208,13 +208,13 @@ impl ServiceAddress {
 
     /// Keeps a guard running, and reports the warnings when they change.
     pub(crate) fn supervise(&mut self) -> Vec<AddressEvent> {
-        let told = self.guard.as_mut().and_then(Guard::supervise).map(AddressEvent::Warning);
+        let warnings = self.guard.as_mut().and_then(Guard::supervise).map(AddressEvent::Warning);
         let guard = self.guard.as_ref().and_then(Guard::warning);
         let all: Vec<String> =
             self.broken.iter().cloned().chain(guard).chain(self.warnings.iter().cloned()).collect();
         let update = (all != self.reported).then(|| AddressEvent::Warnings(all.clone()));
         self.reported = all;
-        told.into_iter().chain(update).collect()
+        warnings.into_iter().chain(update).collect()
     }
 
     /// Returns when the guard must next be checked, even if no input arrives.
@@ -228,7 +228,7 @@ fn remove_left_over(services: &[Service], may_stay: bool, found: &mut AddressFou
     let here = match leftover::here(services) {
         Ok(here) => here,
         Err(error) => {
-            return found.told.push(format!("cannot tell whether a service address is here: {error}"));
+            return found.warnings.push(format!("cannot tell whether a service address is here: {error}"));
         }
     };
     found.away = here.is_empty();
@@ -240,13 +240,13 @@ fn remove_left_over(services: &[Service], may_stay: bool, found: &mut AddressFou
     match leftover::remove(&here) {
         Ok(()) => {
             found.away = true;
-            found.told.push(format!(
+            found.warnings.push(format!(
                 "{list} removed: an earlier agent had left it here, and this node does not lead"
             ));
         }
-        Err(error) => {
-            found.told.push(format!("{list} cannot be removed: {error}; an earlier agent had left it here"))
-        }
+        Err(error) => found
+            .warnings
+            .push(format!("{list} cannot be removed: {error}; an earlier agent had left it here")),
     }
 }
 

@@ -81,7 +81,7 @@ struct SnapshotPair {
 
 impl SnapshotPair {
     async fn compare(&mut self, tables: &[Table], comparison: &mut Comparison) -> Result<(), String> {
-        comparison.vague = !self.exact;
+        comparison.inexact = !self.exact;
         for table in tables {
             let name = format!("{}.{}", table.0, table.1);
             let theirs: TableChecksum = self.answers.next().await?;

@@ -6,7 +6,7 @@ use crate::io::error_text;
 use xenon_backup::{Export, Load, ScratchOptions, WorkFolder};
 use xenon_channel::{Bytes, Outflow};
 use xenon_mysqld::MysqldOptions;
-use xenon_node::Told;
+use xenon_node::WorkProgress;
 
 /// The buffer pool of the server that loads the rows, MiB.
 const LOAD_MIB: u32 = 256;
@@ -25,7 +25,7 @@ pub(super) async fn receive(
         load.write(piece.to_vec()).await.map_err(error_text)?;
     }
     let line = "S10  the stream is complete; comparing each table with the donor's checksum";
-    let _ = progress_tx.send(Told::Line(line.to_owned())).await;
+    let _ = progress_tx.send(WorkProgress::Line(line.to_owned())).await;
     load.finish().await.map_err(error_text)
 }
 

@@ -28,8 +28,8 @@ use xenon_backup::{
 use xenon_gtid::GtidSet;
 use xenon_mysql::{MysqlClient, PeerTls, Secret};
 use xenon_mysqld::MysqldOptions;
-use xenon_node::Told;
-use xenon_plan::rebuild::{CopyMethod, OnDisk};
+use xenon_node::WorkProgress;
+use xenon_plan::rebuild::{CopyMethod, SwapProgress};
 
 /// How long a donor's server may take to list its tables.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -84,7 +84,7 @@ pub(crate) struct CopyRequest {
     pub(crate) dropped: Option<Dropped>,
 }
 
-pub(crate) type ProgressSender = mpsc::Sender<Told>;
+pub(crate) type ProgressSender = mpsc::Sender<WorkProgress>;
 
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, CopyError> + Send + 'static,
@@ -95,14 +95,14 @@ async fn blocking<T: Send + 'static>(
     }
 }
 
-pub(crate) async fn on_disk(places: &CopyPaths) -> OnDisk {
-    let Some(swap) = places.swap.clone() else { return OnDisk::Unknown };
+pub(crate) async fn on_disk(places: &CopyPaths) -> SwapProgress {
+    let Some(swap) = places.swap.clone() else { return SwapProgress::Unknown };
     let state = tokio::task::spawn_blocking(move || swap.state()).await;
     match state {
-        Ok(SwapState::Before) => OnDisk::Before,
-        Ok(SwapState::Between) => OnDisk::Between,
-        Ok(SwapState::After) => OnDisk::After,
-        Err(_) => OnDisk::Unknown,
+        Ok(SwapState::Before) => SwapProgress::Before,
+        Ok(SwapState::Between) => SwapProgress::Between,
+        Ok(SwapState::After) => SwapProgress::After,
+        Err(_) => SwapProgress::Unknown,
     }
 }
 
@@ -119,7 +119,7 @@ pub(crate) async fn copy(order: &CopyRequest, own: bool, progress_tx: &ProgressS
     }
     let line =
         "this node's own mysqld cannot receive the copy: starting a temporary server instead".to_owned();
-    let _ = progress_tx.send(Told::Line(line)).await;
+    let _ = progress_tx.send(WorkProgress::Line(line)).await;
     let options =
         ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: SCRATCH_MIB };
     let scratch = Scratch::start_empty(&options, SCRATCH_START_TIMEOUT).await.map_err(error_text)?;
@@ -166,12 +166,12 @@ async fn clone(
             cloned = &mut cloning => {
                 let cloned = cloned.map_err(error_text)?;
                 let done = cloned.progress.copied_bytes;
-                let _ = progress_tx.send(Told::Bytes { done, total: done }).await;
+                let _ = progress_tx.send(WorkProgress::Bytes { done, total: done }).await;
                 return Ok(());
             }
             Ok(()) = seen.changed() => {
                 let now = seen.borrow_and_update().clone();
-                let last_report = Told::Bytes { done: now.copied_bytes, total: now.estimate_bytes };
+                let last_report = WorkProgress::Bytes { done: now.copied_bytes, total: now.estimate_bytes };
                 let _ = progress_tx.send(last_report).await;
             }
         }
@@ -212,11 +212,11 @@ pub(crate) async fn verify(order: &CopyRequest, progress_tx: &ProgressSender) ->
                 others.len(),
                 file.display()
             );
-            let _ = progress_tx.blocking_send(Told::Line(line));
+            let _ = progress_tx.blocking_send(WorkProgress::Line(line));
         }
         for file in external.kept() {
             let line = format!("an old tablespace will be kept as {}", file.display());
-            let _ = progress_tx.blocking_send(Told::Line(line));
+            let _ = progress_tx.blocking_send(WorkProgress::Line(line));
         }
         Ok(CopyPaths { swap: Some(Swap::plan(layout, &copy, &stamp)?), had_data, executed, external })
     })
@@ -420,7 +420,7 @@ pub(crate) async fn copy_backup(
         tokio::select! {
             copied = &mut copying => {
                 copied.map_err(error_text)?;
-                let _ = progress_tx.send(Told::Bytes { done: total, total }).await;
+                let _ = progress_tx.send(WorkProgress::Bytes { done: total, total }).await;
                 let (backup, to) = (backup.join("data"), to.clone());
                 // If the data directory is lost, only the backup shows the right owner.
                 return blocking(move || xenon_backup::own_like(&to, &backup)).await;
@@ -429,7 +429,7 @@ pub(crate) async fn copy_backup(
                 let done = *counted.borrow_and_update();
                 if last_report.elapsed() >= PROGRESS_INTERVAL {
                     last_report = tokio::time::Instant::now();
-                    let _ = progress_tx.send(Told::Bytes { done, total }).await;
+                    let _ = progress_tx.send(WorkProgress::Bytes { done, total }).await;
                 }
             }
         }

@@ -19,8 +19,8 @@ use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, mariadb};
 use xenon_mysql::{MysqlClient, written_at};
 use xenon_mysqld::MysqldOptions;
-use xenon_node::Told;
-use xenon_plan::rebuild::{CopyMethod, ToolSeen, server_name};
+use xenon_node::WorkProgress;
+use xenon_plan::rebuild::{BackupToolInfo, CopyMethod, server_name};
 
 /// Timeout for the response headers.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,8 +57,8 @@ pub(crate) struct StreamCopyRequest {
 pub(crate) type ServeRequest = xenon_backup::ServeRequest;
 
 /// The tool of a copy method; CLONE and logical copies have none.
-fn tool_of(way: CopyMethod) -> Option<Tool> {
-    match way {
+fn tool_of(method: CopyMethod) -> Option<Tool> {
+    match method {
         CopyMethod::Clone | CopyMethod::Logical => None,
         CopyMethod::Xtrabackup => Some(Tool::Xtrabackup),
         CopyMethod::Mariabackup => Some(Tool::Mariabackup),
@@ -66,9 +66,12 @@ fn tool_of(way: CopyMethod) -> Option<Tool> {
 }
 
 /// Finds the backup tools that are installed on this host.
-pub(crate) async fn tools(places: &BackupToolPaths) -> Vec<ToolSeen> {
-    let find = |way, tool| async move {
-        ToolSeen { way, found: find_backup_tools(tool, places).await.map(|backup_tool| backup_tool.version) }
+pub(crate) async fn tools(places: &BackupToolPaths) -> Vec<BackupToolInfo> {
+    let find = |method, tool| async move {
+        BackupToolInfo {
+            method,
+            found: find_backup_tools(tool, places).await.map(|backup_tool| backup_tool.version),
+        }
     };
     let (xtrabackup, mariabackup) = tokio::join!(
         find(CopyMethod::Xtrabackup, Tool::Xtrabackup),
@@ -92,9 +95,9 @@ pub(crate) async fn describe_for_streams(
     let no_tool = physical_copy_obstacle(mysql_client, CopyMethod::Xtrabackup, QUERY_TIMEOUT)
         .await
         .map_err(error_text)?;
-    let describe = |seen: ToolSeen| match no_tool.clone().map_or(seen.found, Err) {
-        Ok(version) => ToolFacts { method: seen.way, version: Some(version), lacks: String::new() },
-        Err(lacks) => ToolFacts { method: seen.way, version: None, lacks },
+    let describe = |seen: BackupToolInfo| match no_tool.clone().map_or(seen.found, Err) {
+        Ok(version) => ToolFacts { method: seen.method, version: Some(version), lacks: String::new() },
+        Err(lacks) => ToolFacts { method: seen.method, version: None, lacks },
     };
     let tools = tools(places).await.into_iter().map(describe).collect();
     let no_logical = logical_copy_obstacle(mysql_client, QUERY_TIMEOUT)
@@ -161,7 +164,7 @@ impl Incoming {
         let piece = self.inflow.next().await.map_err(error_text)?;
         if piece.is_none() || self.reported.elapsed() >= PROGRESS_INTERVAL {
             self.reported = Instant::now();
-            let _ = progress_tx.send(Told::Bytes { done: self.inflow.bytes(), total: 0 }).await;
+            let _ = progress_tx.send(WorkProgress::Bytes { done: self.inflow.bytes(), total: 0 }).await;
         }
         Ok(piece)
     }
@@ -196,7 +199,7 @@ async fn prepare(
         backup_tool.tool.word(),
         backup_tool.version
     );
-    let _ = progress_tx.send(Told::Line(line)).await;
+    let _ = progress_tx.send(WorkProgress::Line(line)).await;
     let memory = xenon_backup::memory_bytes(&stream.memory).map_err(error_text)?;
     let copy = work.path().join(COPY_DIR);
     let (mysqld, directory) = (mysqld.clone(), copy.clone());
@@ -238,7 +241,7 @@ pub(super) async fn finalize_copy(
         facts.tables,
         xenon_plan::brief(&facts.executed)
     );
-    let _ = progress_tx.send(Told::Line(line)).await;
+    let _ = progress_tx.send(WorkProgress::Line(line)).await;
     match position {
         CopyPosition::Gtids(_) => Ok(GtidSet::new()),
         CopyPosition::MariaDb(_) => full_gtid_set(stream, &facts.executed).await,

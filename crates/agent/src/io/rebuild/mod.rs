@@ -19,8 +19,8 @@ use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_mysql::MysqlClient;
 use xenon_node::{
-    Caller, CheckRequest, Checked, DonorRequest, Input, PhaseEvent, PhaseOutcome, PhaseRequest, Work,
-    admission, refuse_while_importing,
+    Admission, Caller, CheckRequest, DonorRequest, Input, PhaseEvent, PhaseOutcome, PhaseRequest,
+    RebuildWork, admission, refuse_while_importing,
 };
 use xenon_plan::SqlError;
 use xenon_plan::observation::ReceiverState;
@@ -47,7 +47,7 @@ impl Rebuild {
         Rebuild { places: Arc::new(Mutex::new(places.unwrap_or_default())), task: None }
     }
 
-    pub(super) fn begin(&mut self, context: Arc<Context>, id: u64, work: Work, order: PhaseRequest) {
+    pub(super) fn begin(&mut self, context: Arc<Context>, id: u64, work: RebuildWork, order: PhaseRequest) {
         let known = Arc::clone(&self.places);
         let task = tokio::spawn(async move {
             let (progress_tx, mut progress) = mpsc::channel(QUEUE_CAPACITY);
@@ -56,12 +56,12 @@ impl Rebuild {
             let what = loop {
                 tokio::select! {
                     what = &mut working => break what,
-                    Some(progress) = progress.recv() => report(PhaseOutcome::Told(progress)).await,
+                    Some(progress) = progress.recv() => report(PhaseOutcome::Progress(progress)).await,
                 }
             };
             // Deliver the remaining progress reports before the result.
             while let Ok(progress) = progress.try_recv() {
-                report(PhaseOutcome::Told(progress)).await;
+                report(PhaseOutcome::Progress(progress)).await;
             }
             report(what).await;
         });
@@ -77,7 +77,7 @@ impl Rebuild {
 
 async fn carry_out(
     context: &Context,
-    work: Work,
+    work: RebuildWork,
     order: PhaseRequest,
     known: &SharedPaths,
     progress_tx: copy::ProgressSender,
@@ -90,38 +90,40 @@ async fn carry_out(
     let for_copy = copy_request(context, &order, places);
     let host = &RealHost::new(context, order.data_dir.clone());
     match work {
-        Work::Note => PhaseOutcome::Noted(journal::save(&file, kept).await),
-        Work::Check(check) => PhaseOutcome::Checked(Box::new(admission::admit(host, *check).await)),
-        Work::CheckBackup { backup, force, cluster } => {
+        RebuildWork::SaveJournal => PhaseOutcome::JournalSaved(journal::save(&file, kept).await),
+        RebuildWork::Check(check) => PhaseOutcome::Checked(Box::new(admission::admit(host, *check).await)),
+        RebuildWork::CheckBackup { backup, force, cluster } => {
             PhaseOutcome::Checked(Box::new(restore::check(host, &for_copy, &backup, force, cluster).await))
         }
-        Work::Copy { own } => PhaseOutcome::Copied(match &order.journal.backup {
+        RebuildWork::Copy { own } => PhaseOutcome::Copied(match &order.journal.backup {
             Some(backup) => copy::copy_backup(&for_copy, backup.as_ref(), &progress_tx).await,
             None => copy::copy(&for_copy, own, &progress_tx).await,
         }),
-        Work::Verify => PhaseOutcome::Verified(copy::verify(&for_copy, &progress_tx).await.map(|places| {
-            let old_data = places.old_data().map(PathBuf::from);
-            *known.lock().unwrap_or_else(PoisonError::into_inner) = (began, places);
-            old_data
-        })),
-        Work::MayStop(check) => PhaseOutcome::MayStop(admission::admit_swap(host, *check).await),
-        Work::Swap => PhaseOutcome::Swapped(copy::swap(&for_copy).await),
-        Work::Settle => {
+        RebuildWork::Verify => {
+            PhaseOutcome::Verified(copy::verify(&for_copy, &progress_tx).await.map(|places| {
+                let old_data = places.old_data().map(PathBuf::from);
+                *known.lock().unwrap_or_else(PoisonError::into_inner) = (began, places);
+                old_data
+            }))
+        }
+        RebuildWork::CheckSwap(check) => PhaseOutcome::SwapChecked(admission::admit_swap(host, *check).await),
+        RebuildWork::Swap => PhaseOutcome::Swapped(copy::swap(&for_copy).await),
+        RebuildWork::VerifyServer => {
             let wanted = order.journal.donor.map(|donor| donor.executed).unwrap_or_default();
             // For a restore, `wanted` is the backup's own GTID set.
             let has = Some(for_copy.places.executed()).filter(|has| !has.is_empty()).unwrap_or(&wanted);
-            PhaseOutcome::Settled(settle(&context.mysql_client, &wanted, has).await)
+            PhaseOutcome::ServerVerified(settle(&context.mysql_client, &wanted, has).await)
         }
-        Work::PutBack => PhaseOutcome::PutBack(copy::put_back(&for_copy).await),
-        Work::Clean => PhaseOutcome::Cleaned(copy::clean(&for_copy).await),
-        Work::GiveUp => {
+        RebuildWork::RollBack => PhaseOutcome::RolledBack(copy::put_back(&for_copy).await),
+        RebuildWork::Clean => PhaseOutcome::Cleaned(copy::clean(&for_copy).await),
+        RebuildWork::Abort => {
             // Save first: removal can be slow, and an agent that is killed meanwhile must not resume the rebuild.
             let noted = journal::save(&file, kept).await;
             // Only an incomplete copy can be left; the next rebuild removes it, too.
             if let Err(error) = copy::abort_copy(&for_copy).await {
                 tracing::warn!(error, "the incomplete copy could not be removed");
             }
-            PhaseOutcome::Noted(noted)
+            PhaseOutcome::JournalSaved(noted)
         }
     }
 }
@@ -156,10 +158,10 @@ fn copy_request(context: &Context, order: &PhaseRequest, places: CopyPaths) -> c
 /// `None` for a rebuild by CLONE, and as long as no donor is known.
 fn stream_request(context: &Context, order: &PhaseRequest) -> Option<StreamCopyRequest> {
     let journal = &order.journal;
-    let donor = journal.donor.as_ref().filter(|_| journal.way != CopyMethod::Clone)?;
+    let donor = journal.donor.as_ref().filter(|_| journal.method != CopyMethod::Clone)?;
     let backup = &context.config.backup;
     let what = Wanted::Copy {
-        method: journal.way,
+        method: journal.method,
         throttle_mib_s: journal.throttle_mib_s.unwrap_or(backup.throttle_mib_s),
     };
     Some(StreamCopyRequest {
@@ -171,7 +173,7 @@ fn stream_request(context: &Context, order: &PhaseRequest) -> Option<StreamCopyR
             cluster: order.cluster?,
             what,
         },
-        method: journal.way,
+        method: journal.method,
         places: context.backup_tool_paths(),
         memory: backup.backup_use_memory.clone(),
         data_bytes: donor.data_bytes,
@@ -219,7 +221,7 @@ pub(super) async fn dry_run(context: Arc<Context>, order: Box<CheckRequest>, cal
     context.answer(caller, answer).await;
 }
 
-fn describe_plan(checked: &Checked) -> String {
+fn describe_plan(checked: &Admission) -> String {
     let mut text = format!("this node would be rebuilt from {}:\n", checked.donor.id);
     for line in &checked.lines {
         text.push_str(&format!("  {line}\n"));
@@ -283,5 +285,5 @@ pub(super) async fn serve_copy(context: Arc<Context>, donation: Donation, writer
         throttle_mib_s,
     };
     let result = copy::serve_copy(order, method, context.backup_tool_paths(), writer).await;
-    context.report(Input::Given { to, result }).await;
+    context.report(Input::CopyServed { to, result }).await;
 }

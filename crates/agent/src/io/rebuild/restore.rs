@@ -3,7 +3,7 @@
 use crate::io::copy;
 use std::path::Path;
 use xenon_api::{BlockCause, BlockedRepair};
-use xenon_node::{CheckRequest, Checked, Host, admission};
+use xenon_node::{Admission, CheckRequest, Host, admission};
 use xenon_plan::rebuild::{CopyMethod, Donor};
 
 /// Checks the preconditions of a restore without changing anything. `cluster` is set if a cluster relies on this node's
@@ -14,7 +14,7 @@ pub(super) async fn check(
     backup: &Path,
     force: bool,
     mut cluster: Option<Box<CheckRequest>>,
-) -> Result<Checked, BlockedRepair> {
+) -> Result<Admission, BlockedRepair> {
     if !force {
         admission::check_mount(host).await?;
     }
@@ -64,5 +64,5 @@ pub(super) async fn check(
         data_bytes: facts.data_bytes,
         executed: facts.executed,
     };
-    Ok(Checked { donor, way: CopyMethod::Clone, lines })
+    Ok(Admission { donor, method: CopyMethod::Clone, lines })
 }

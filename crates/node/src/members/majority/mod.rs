@@ -7,7 +7,7 @@ mod plan;
 
 use crate::clock::millis;
 use crate::members::Members;
-use crate::{Action, Caller, Context, CoreRequest, Out, ReplyTo, SurvivorAnswer, SurvivorQuestion};
+use crate::{Action, Caller, Context, CoreRequest, ForceMajorityRequest, Out, ReplyTo, SurvivorAnswer};
 use plan::MemberReplies;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -182,7 +182,7 @@ pub(crate) fn force_majority(
         return out.answer(caller, Reply::refused(what, "run the command on a surviving member"));
     };
     let others = config.members.keys().filter(|id| *id != cx.core.id()).cloned().collect();
-    let question = SurvivorQuestion { lost, dry_run, by, caller };
+    let question = ForceMajorityRequest { lost, dry_run, by, caller };
     out.act(Action::AskSurvivors { others, question });
 }
 
@@ -192,10 +192,10 @@ pub(crate) fn on_survivors(
     cx: &Context,
     out: &mut Out,
     own: SurvivorFacts,
-    question: SurvivorQuestion,
+    question: ForceMajorityRequest,
     answers: BTreeMap<NodeId, SurvivorAnswer>,
 ) -> Option<(Decision, CoreRequest)> {
-    let SurvivorQuestion { mut lost, dry_run, by, caller } = question;
+    let ForceMajorityRequest { mut lost, dry_run, by, caller } = question;
     let config = cx.core.record().config.clone()?;
     let repair = own.repair.is_some();
     let left = MemberReplies::of(&config, cx.core.id(), own, answers);

@@ -37,10 +37,10 @@ impl<'a> MemberReplies<'a> {
                 SurvivorAnswer::Facts(_) => {
                     left.lost.insert(id, "belongs to another cluster".to_owned());
                 }
-                SurvivorAnswer::Silent(why) => {
+                SurvivorAnswer::Unreachable(why) => {
                     left.lost.insert(id, why);
                 }
-                SurvivorAnswer::Older => left.older = Some(id),
+                SurvivorAnswer::Unsupported => left.older = Some(id),
             }
         }
         left
@@ -369,7 +369,7 @@ mod tests {
         let answers = others.map(|id| {
             let answer = match facts.remove(id) {
                 Some(facts) => SurvivorAnswer::Facts(Box::new(facts)),
-                None => SurvivorAnswer::Silent("does not answer".to_owned()),
+                None => SurvivorAnswer::Unreachable("does not answer".to_owned()),
             };
             (id.clone(), answer)
         });

@@ -14,7 +14,7 @@ const LISTED_MAX: usize = 5;
 /// The primary's activities, as its successor needs to know them. A replica cannot see by itself which events were
 /// enabled on the primary.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Duties {
+pub struct PrimaryTasks {
     /// Schema and name of the events that are enabled.
     pub events: BTreeSet<(String, String)>,
     /// Schema and name of the events that are disabled.
@@ -30,17 +30,17 @@ pub struct Duties {
     pub readers: Vec<Reader>,
 }
 
-impl Duties {
+impl PrimaryTasks {
     /// Returns switchover warnings about activities that do not move automatically. `lacks` has the transactions that
     /// are in this primary's binary log but not in the successor's.
     pub fn left_behind(&self, successor: &str, lacks: &GtidSet) -> Vec<String> {
-        let told = self.channels.iter().map(|Channel { name, source }| {
+        let messages = self.channels.iter().map(|Channel { name, source }| {
             format!(
                 "this primary also replicates from {source} by the channel '{name}', and {successor} will not: set it \
                  up there afterwards, or new rows of that system no longer arrive"
             )
         });
-        told.chain(switchover_warning(&self.readers, successor, lacks)).collect()
+        messages.chain(switchover_warning(&self.readers, successor, lacks)).collect()
     }
 }
 
@@ -101,11 +101,11 @@ pub struct ServerActivity {
 
 impl ServerActivity {
     /// Returns the summary that a successor needs.
-    pub fn duties(&self) -> Duties {
+    pub fn tasks(&self) -> PrimaryTasks {
         let (enabled, disabled): (Vec<_>, Vec<_>) =
             self.events.iter().partition(|event| event.state == EventState::Enabled);
         let names = |events: Vec<&ScheduledEvent>| events.into_iter().map(ScheduledEvent::key).collect();
-        Duties {
+        PrimaryTasks {
             events: names(enabled),
             disabled: names(disabled),
             scheduler: self.scheduler == "ON",
@@ -124,11 +124,11 @@ pub struct Succession {
     /// `event_scheduler` to set.
     pub scheduler: Option<bool>,
     /// The tasks left to an operator, one sentence each.
-    pub by_hand: Vec<String>,
+    pub manual_steps: Vec<String>,
 }
 
 /// Compares the new primary (`here`) with the `former` one, and plans the changes.
-pub fn take_over(former: &Duties, here: &ServerActivity) -> Succession {
+pub fn take_over(former: &PrimaryTasks, here: &ServerActivity) -> Succession {
     let asleep = here.events.iter().filter(|event| event.state == EventState::ReplicaSide).cloned();
     let (ran, others): (Vec<_>, Vec<_>) = asleep.partition(|event| former.events.contains(&event.key()));
     // A different character set would garble either the event's name or its body.
@@ -136,23 +136,23 @@ pub fn take_over(former: &Duties, here: &ServerActivity) -> Succession {
     let unknown: Vec<_> =
         others.into_iter().filter(|event| !former.disabled.contains(&event.key())).collect();
     let scheduler = (here.scheduler == "ON") != former.scheduler && here.scheduler != "DISABLED";
-    let mut by_hand = Vec::new();
+    let mut manual_steps = Vec::new();
     if !foreign.is_empty() {
-        by_hand.push(format!(
+        manual_steps.push(format!(
             "scheduled event(s) that ran on the former primary do not run here: {}. Enable each with a client of its \
              own character set: ALTER EVENT … ENABLE",
             names(&foreign)
         ));
     }
     if !unknown.is_empty() {
-        by_hand.push(format!(
+        manual_steps.push(format!(
             "scheduled event(s) created just before the former primary failed do not run here, since it is not \
              known whether they were enabled: {}. Run ALTER EVENT … ENABLE, or DISABLE",
             names(&unknown)
         ));
     }
     if here.scheduler == "DISABLED" && former.scheduler {
-        by_hand.push(
+        manual_steps.push(
             "scheduled events ran on the former primary, and none runs here: remove event_scheduler=DISABLED from \
              the option file and restart mysqld"
                 .to_owned(),
@@ -160,14 +160,14 @@ pub fn take_over(former: &Duties, here: &ServerActivity) -> Succession {
     }
     let missing =
         former.channels.iter().filter(|channel| !here.channels.iter().any(|it| it.name == channel.name));
-    by_hand.extend(missing.map(|Channel { name, source }| {
+    manual_steps.extend(missing.map(|Channel { name, source }| {
         format!(
             "the former primary replicated from {source} by the channel '{name}', and this one does not: new rows of \
              that system no longer arrive. Set the channel up here: CHANGE REPLICATION SOURCE TO … FOR CHANNEL \
              '{name}'"
         )
     }));
-    Succession { enable, scheduler: scheduler.then_some(former.scheduler), by_hand }
+    Succession { enable, scheduler: scheduler.then_some(former.scheduler), manual_steps }
 }
 
 /// ALTER EVENT is sent in UTF-8, but the server also stores the session's character set for the event's body.
@@ -194,15 +194,15 @@ mod tests {
         }
     }
 
-    fn doings(events: Vec<ScheduledEvent>) -> ServerActivity {
+    fn activity(events: Vec<ScheduledEvent>) -> ServerActivity {
         ServerActivity { events, scheduler: "ON".to_owned(), ..ServerActivity::default() }
     }
 
     #[test]
     fn enables_only_previously_enabled_events() {
         let former =
-            doings(vec![event("tick", EventState::Enabled), event("off", EventState::Disabled)]).duties();
-        let here = doings(vec![
+            activity(vec![event("tick", EventState::Enabled), event("off", EventState::Disabled)]).tasks();
+        let here = activity(vec![
             event("tick", EventState::ReplicaSide),
             event("off", EventState::ReplicaSide),
             event("own", EventState::Enabled),
@@ -211,7 +211,11 @@ mod tests {
         let taken = take_over(&former, &here);
         let enabled: Vec<&str> = taken.enable.iter().map(|event| event.name.as_str()).collect();
         assert_eq!((enabled, taken.scheduler), (vec!["tick"], None));
-        assert!(taken.by_hand.len() == 1 && taken.by_hand[0].contains("app.new"), "{:?}", taken.by_hand);
+        assert!(
+            taken.manual_steps.len() == 1 && taken.manual_steps[0].contains("app.new"),
+            "{:?}",
+            taken.manual_steps
+        );
     }
 
     #[test]
@@ -219,7 +223,7 @@ mod tests {
         for (was, is, set) in
             [(true, "OFF", Some(true)), (false, "ON", Some(false)), (true, "DISABLED", None)]
         {
-            let former = Duties { scheduler: was, ..Duties::default() };
+            let former = PrimaryTasks { scheduler: was, ..PrimaryTasks::default() };
             let here = ServerActivity { scheduler: is.to_owned(), ..ServerActivity::default() };
             assert_eq!(take_over(&former, &here).scheduler, set, "{was} {is}");
         }
@@ -228,18 +232,18 @@ mod tests {
     #[test]
     fn reports_manual_steps() {
         let channel = Channel { name: "legacy".to_owned(), source: "old.example:3306".to_owned() };
-        let mut former = doings(vec![event("größe", EventState::Enabled)]).duties();
+        let mut former = activity(vec![event("größe", EventState::Enabled)]).tasks();
         former.channels.push(channel.clone());
         let mut foreign = event("größe", EventState::ReplicaSide);
         foreign.charset.0 = "latin1".to_owned();
-        let mut here = doings(vec![foreign]);
+        let mut here = activity(vec![foreign]);
         let taken = take_over(&former, &here);
         assert!(taken.enable.is_empty(), "its body would be read in another character set");
         assert!(
-            taken.by_hand[0].contains("app.größe") && taken.by_hand[1].contains("old.example:3306"),
+            taken.manual_steps[0].contains("app.größe") && taken.manual_steps[1].contains("old.example:3306"),
             "{taken:?}"
         );
         here.channels.push(channel);
-        assert_eq!(take_over(&former, &here).by_hand.len(), 1, "it is set up here, too");
+        assert_eq!(take_over(&former, &here).manual_steps.len(), 1, "it is set up here, too");
     }
 }

@@ -1,14 +1,14 @@
-//! Transfers a primary's duties: scheduled events, inbound replication channels and external binlog readers. A new
-//! primary takes them over or tells the operator what to do, as `xenon_plan::duties` decides.
+//! Transfers a primary's tasks: scheduled events, inbound replication channels and external binlog readers. A new
+//! primary takes them over or tells the operator what to do, as `xenon_plan::tasks` decides.
 //!
 //! The leader polls its server every few seconds. Followers fetch and persist the result, because they need it after
 //! the leader has died.
 
-use crate::{Action, Context, DutiesOutcome, FollowUp, Known, Note, NoteFile, Out};
+use crate::{Action, Context, FollowUp, KnownTasks, Out, StateFile, StateWrite, TasksOutcome};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::NodeId;
-use xenon_plan::duties::{Duties, take_over};
+use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
 use xenon_plan::readers::{MemberServers, Readers, failover_note};
 use xenon_plan::xa::UnfinishedXa;
 use xenon_plan::{Code, Warning};
@@ -24,16 +24,16 @@ enum LastObservation {
     UnderWay,
 }
 
-/// Tracks the primary's duties.
-pub(crate) struct DutiesWatch {
-    known: Option<Known>,
+/// Tracks the primary's tasks.
+pub(crate) struct PrimaryTaskWatch {
+    known: Option<KnownTasks>,
     next: Instant,
     running: bool,
     led: bool,
-    /// The former primary's duties, kept until another node leads.
-    former: Option<Duties>,
-    /// The duties that still need an operator.
-    by_hand: Vec<String>,
+    /// The former primary's tasks, kept until another node leads.
+    former: Option<PrimaryTasks>,
+    /// The tasks that still need an operator.
+    manual_steps: Vec<String>,
     failed: Vec<String>,
     /// The final poll after stepping down, whose result the successor fetches.
     last_observation: Option<LastObservation>,
@@ -42,16 +42,16 @@ pub(crate) struct DutiesWatch {
     xa: UnfinishedXa,
 }
 
-impl DutiesWatch {
-    /// Loads the saved duties.
-    pub(crate) fn new(now: Instant, saved: Option<Vec<u8>>) -> DutiesWatch {
-        DutiesWatch {
+impl PrimaryTaskWatch {
+    /// Loads the saved tasks.
+    pub(crate) fn new(now: Instant, saved: Option<Vec<u8>>) -> PrimaryTaskWatch {
+        PrimaryTaskWatch {
             known: saved.and_then(|text| serde_json::from_slice(&text).ok()),
             next: now,
             running: false,
             led: false,
             former: None,
-            by_hand: Vec::new(),
+            manual_steps: Vec::new(),
             failed: Vec::new(),
             last_observation: None,
             readers: Readers::default(),
@@ -64,7 +64,7 @@ impl DutiesWatch {
     }
 
     pub(crate) fn warnings(&self, now_ms: u64) -> impl Iterator<Item = Warning> + '_ {
-        let all = self.by_hand.iter().chain(&self.failed).cloned().chain(self.readers.warning(now_ms));
+        let all = self.manual_steps.iter().chain(&self.failed).cloned().chain(self.readers.warning(now_ms));
         all.map(|text| Code::PrimaryDuties.warning(text)).chain(self.xa.warning()).filter(|_| self.led)
     }
 
@@ -74,7 +74,7 @@ impl DutiesWatch {
         let leads = core.is_open_leader();
         // Reset only when another node leads. Open tasks must survive a brief loss of the lease.
         if core.leader().is_some_and(|leader| leader != core.id()) {
-            (self.former, self.by_hand, self.failed) = (None, Vec::new(), Vec::new());
+            (self.former, self.manual_steps, self.failed) = (None, Vec::new(), Vec::new());
             self.readers = Readers::default();
         }
         if leads != self.led {
@@ -95,7 +95,7 @@ impl DutiesWatch {
         let leader = core.leader().filter(|leader| !observes && *leader != core.id()).cloned();
         if observes || leader.is_some() {
             self.running = true;
-            out.act(Action::ObserveDuties { leader, known: self.known.clone() });
+            out.act(Action::ObservePrimaryTasks { leader, known: self.known.clone() });
         }
     }
 
@@ -113,11 +113,11 @@ impl DutiesWatch {
         }
     }
 
-    pub(crate) fn known(&self) -> Option<&Duties> {
-        self.known.as_ref().map(|known| &known.duties)
+    pub(crate) fn known(&self) -> Option<&PrimaryTasks> {
+        self.known.as_ref().map(|known| &known.tasks)
     }
 
-    fn answer(&self) -> Duties {
+    fn answer(&self) -> PrimaryTasks {
         self.known().cloned().unwrap_or_default()
     }
 
@@ -127,7 +127,7 @@ impl DutiesWatch {
         cx: &Context,
         out: &mut Out,
         away: Option<&NodeId>,
-        mut outcome: DutiesOutcome,
+        mut outcome: TasksOutcome,
     ) {
         self.running = false;
         self.last_observation.take_if(|last| *last == LastObservation::UnderWay);
@@ -144,27 +144,28 @@ impl DutiesWatch {
         for text in outcome.done {
             out.log(EventKind::Mysqld, text);
         }
-        if let Some(former) = outcome.taken_up {
-            self.readers.take_over(&former.duties.readers, now_ms);
-            let logged: Vec<String> = self.by_hand.iter().chain(&self.failed).cloned().collect();
-            let left = outcome.by_hand.iter().chain(&outcome.failed).filter(|text| !logged.contains(text));
+        if let Some(former) = outcome.inherited {
+            self.readers.take_over(&former.tasks.readers, now_ms);
+            let logged: Vec<String> = self.manual_steps.iter().chain(&self.failed).cloned().collect();
+            let left =
+                outcome.manual_steps.iter().chain(&outcome.failed).filter(|text| !logged.contains(text));
             for text in left.clone() {
                 out.log(EventKind::Warning, text.clone());
             }
-            for what in left.cloned().chain(failover_note(&former.duties.readers)) {
+            for what in left.cloned().chain(failover_note(&former.tasks.readers)) {
                 out.act(FollowUp { what, ..FollowUp::default() }.amend(&former.of, away));
             }
-            (self.by_hand, self.failed) = (outcome.by_hand, outcome.failed);
-            self.former = Some(former.duties);
+            (self.manual_steps, self.failed) = (outcome.manual_steps, outcome.failed);
+            self.former = Some(former.tasks);
         } else if let (Some(former), Some(here)) = (&self.former, &outcome.here) {
             // An operator may have done it since.
             let left = take_over(former, here);
-            self.by_hand.retain(|text| left.by_hand.contains(text));
+            self.manual_steps.retain(|text| left.manual_steps.contains(text));
             self.failed.retain(|_| !left.enable.is_empty() || left.scheduler.is_some());
         }
         if let Some(known) = outcome.known.as_mut().filter(|_| !self.led && outcome.here.is_some()) {
             // Only a leader can distinguish members from external readers.
-            known.duties.readers = self.answer().readers;
+            known.tasks.readers = self.answer().readers;
         } else if let (Some(known), Some(here)) = (outcome.known.as_mut(), &outcome.here) {
             let (known_servers, unknown) = cx.core.member_servers();
             let members = MemberServers {
@@ -172,14 +173,14 @@ impl DutiesWatch {
                 unknown,
                 replication_user: cx.config.replication.user.clone(),
             };
-            known.duties.readers = self.readers.on_observation(&here.log_sessions, &members);
+            known.tasks.readers = self.readers.on_observation(&here.log_sessions, &members);
         }
         let Some(known) = outcome.known.filter(|known| self.known.as_ref() != Some(known)) else {
             return;
         };
         // Without the note a successor whose agent was restarted enables no events, and does not mention channels.
         if let Ok(text) = serde_json::to_vec(&known) {
-            out.act(Action::Note(Note::new(NoteFile::Duties, text)));
+            out.act(Action::WriteState(StateWrite::new(StateFile::PrimaryTasks, text)));
         }
         self.known = Some(known);
     }

@@ -2,8 +2,8 @@
 
 use crate::{SECOND, another_serves, ask, of_three, others, status};
 use xenon_api::Request;
-use xenon_node::{DutiesOutcome, Input, Known};
-use xenon_plan::duties::Duties;
+use xenon_node::{Input, KnownTasks, TasksOutcome};
+use xenon_plan::primary_tasks::PrimaryTasks;
 use xenon_plan::readers::Reader;
 use xenon_sim::Scenario;
 
@@ -18,13 +18,16 @@ fn warning_lasts_until_another_node_leads() {
             [BY_HAND, "cdc@reports read the binary log"].map(|words| warnings.contains(words))
         };
         let readers = vec![Reader { user: "cdc".to_owned(), host: "reports".to_owned() }];
-        let known = Known { of: status(cluster, former).id, duties: Duties { readers, ..Duties::default() } };
-        let left = DutiesOutcome {
-            taken_up: Some(known),
-            by_hand: vec![BY_HAND.to_owned()],
-            ..DutiesOutcome::default()
+        let known = KnownTasks {
+            of: status(cluster, former).id,
+            tasks: PrimaryTasks { readers, ..PrimaryTasks::default() },
         };
-        cluster.inject(leader, Input::Duties(Box::new(left)));
+        let left = TasksOutcome {
+            inherited: Some(known),
+            manual_steps: vec![BY_HAND.to_owned()],
+            ..TasksOutcome::default()
+        };
+        cluster.inject(leader, Input::PrimaryTasks(Box::new(left)));
         cluster.run_until("both are warned of", 21 * SECOND, |it| warned(it) == [true; 2]);
 
         for node in [former, third] {
