@@ -25,7 +25,7 @@ pub use tails::{Died, End};
 use anyhow::{Context, Result, anyhow, bail};
 use std::path::Path;
 use std::time::{Duration, Instant};
-use xenon_api::{Reply, Request};
+use xenon_api::{NodeState, Reply, Request};
 use xenon_testkit::{
     Base, Bins, Check, Checked, Delay, Fault, Flavor, InjectedFault, Inserter, InserterOptions, LocalCluster,
     Options, Process, Signal, Sql, WriterWatch, check,
@@ -130,7 +130,7 @@ impl Story {
         self.cluster
             .wait_until(bound, &what, async || {
                 let status = self.cluster.status(node).await.ok()?;
-                (status.state != "LEADER" && self.is_closed(node).await).then_some(())
+                (status.state != NodeState::Leader && self.is_closed(node).await).then_some(())
             })
             .await
             .map(drop)
@@ -263,7 +263,7 @@ impl Story {
                 }
                 let status = self.cluster.status(returned).await.ok()?;
                 let says = status.warnings.into_iter().find(|warning| warning.contains("is not rewound"))?;
-                (status.state == "INVALID" && !status.errant.is_empty()).then_some(Some(says))
+                (status.state == NodeState::Invalid && !status.errant.is_empty()).then_some(Some(says))
             })
             .await?
             .value;

@@ -91,7 +91,7 @@ impl FourPositions {
             .wait_until(LEADS, "another one leads, with a vote of the dead one", async || {
                 for node in [latest, preferred, oldest] {
                     let status = cluster.status(node).await.ok()?;
-                    if status.state == "LEADER" && status.mysql.writable {
+                    if status.leads() && status.mysql.writable {
                         return Some(node);
                     }
                 }

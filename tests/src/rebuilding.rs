@@ -5,7 +5,7 @@ use crate::{HEALS, Story};
 use anyhow::{Context, Result, bail, ensure};
 use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
-use xenon_api::{JobState, JobStatus, RebuildOptions, Reply, Request};
+use xenon_api::{JobState, JobStatus, NodeState, RebuildOptions, Reply, Request};
 use xenon_election::Rejoin;
 use xenon_testkit::Flavor;
 
@@ -84,7 +84,7 @@ impl Story {
         self.cluster
             .wait_until(HEALS, "the node is INVALID", async || {
                 let status = self.cluster.status(node).await.ok()?;
-                (status.state == "INVALID").then_some(())
+                (status.state == NodeState::Invalid).then_some(())
             })
             .await
             .map(drop)
@@ -204,7 +204,7 @@ impl Story {
     /// It does not within the bound; with the logs.
     pub async fn stands_at(&self, node: usize, phase: &str) -> Result<JobStatus> {
         let stands = |job: &JobStatus| {
-            job.phase == phase && job.lines.last().is_some_and(|line| line.contains("a test makes"))
+            job.phase.word() == phase && job.lines.last().is_some_and(|line| line.contains("a test makes"))
         };
         self.job(node, &format!("it stands at {phase}"), REBUILT, stands).await
     }

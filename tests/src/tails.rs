@@ -3,6 +3,7 @@
 use crate::{Story, strike};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
+use xenon_api::NodeState;
 use xenon_mysqld::Dialect;
 use xenon_testkit::{Fault, Signal, Sql, Whom};
 
@@ -155,7 +156,7 @@ impl Story {
             let status = self.cluster.status(node).await.ok()?;
             let replication = status.mysql.replication.as_ref()?;
             let runs = replication.io_running && replication.sql_running;
-            (status.state == "FOLLOWER" && runs).then_some(status)
+            (status.state == NodeState::Follower && runs).then_some(status)
         };
         let waited = self.cluster.wait_until(bound, &what, replicates).await?;
         let took = died.at.elapsed();

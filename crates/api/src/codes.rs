@@ -39,12 +39,6 @@ macro_rules! string_enum {
                 f.pad(self.word())
             }
         }
-
-        impl PartialEq<&str> for $type {
-            fn eq(&self, name: &&str) -> bool {
-                self.word() == *name
-            }
-        }
     };
 }
 pub(crate) use string_enum;

@@ -174,7 +174,7 @@ impl Cluster {
 }
 
 fn writable_leader(statuses: &[Option<NodeStatus>]) -> Option<usize> {
-    let leads = |status: &NodeStatus| status.state == "LEADER" && status.mysql.alive && status.mysql.writable;
+    let leads = |status: &NodeStatus| status.leads() && status.mysql.alive && status.mysql.writable;
     let mut leaders = statuses
         .iter()
         .enumerate()

@@ -58,7 +58,7 @@ fn t4_irreplaceable_primary_keeps_serving() {
         cluster.run_for(SECOND);
         cluster.fault(&format!("agent-kill n{leader} 100"));
         cluster.run_until("it leads on", 5 * SECOND, |it| {
-            it.status(leader).is_some_and(|status| status.state == "LEADER")
+            it.status(leader).is_some_and(|status| status.leads())
         });
         for node in (1..=3).filter(|node| *node != leader) {
             cluster.run_until("the others follow", 5 * SECOND, |it| it.follows(node, leader));

@@ -127,7 +127,7 @@ fn a_cluster_whose_agents_all_crash_remembers_its_term() {
         (1..=3).for_each(|node| cluster.fault(&format!("agent-kill n{node} 3000")));
         cluster.run_for(4 * SECOND);
         cluster.run_until("one leads", 10 * SECOND, |it| {
-            (1..=3).any(|node| it.status(node).is_some_and(|status| status.state == "LEADER"))
+            (1..=3).any(|node| it.status(node).is_some_and(|status| status.leads()))
         });
         let leader = cluster.leader();
         assert!(state(cluster, leader).1 >= term);

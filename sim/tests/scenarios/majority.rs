@@ -2,7 +2,7 @@
 
 use crate::{SECOND, ask, of_three, others, serves_for, status};
 use std::time::Duration;
-use xenon_api::{Reply, Request};
+use xenon_api::{NodeState, Reply, Request};
 use xenon_sim::Scenario;
 
 /// How long the lost hosts are away, milliseconds.
@@ -28,7 +28,7 @@ fn come_back(cluster: &mut Scenario, left: usize) {
     for node in [one, two] {
         let id = status(cluster, node).id;
         assert!(!cluster.is_open(node), "n{node}");
-        assert_eq!(status(cluster, node).state, "STOPPED", "n{node}");
+        assert_eq!(status(cluster, node).state, NodeState::Stopped, "n{node}");
         assert_eq!(cluster.logged(node, given_up), 1, "n{node}");
         assert!(status(cluster, left).members.iter().all(|member| member.id != id));
     }

@@ -51,8 +51,7 @@ fn statuses(json: &str) -> Option<Vec<NodeStatus>> {
 }
 
 fn first_problem(statuses: &[NodeStatus]) -> Option<String> {
-    let Some(leader) = statuses.iter().find(|status| status.state == "LEADER" && status.mysql.writable)
-    else {
+    let Some(leader) = statuses.iter().find(|status| status.leads() && status.mysql.writable) else {
         return Some("there is no primary".to_owned());
     };
     leader.members.iter().find_map(|member| {

@@ -20,7 +20,7 @@ async fn one_that_is_restarted_at_once_leads_on_without_an_outage() -> Result<()
     story
         .cluster
         .wait_until(Duration::from_secs(10), "the restarted agent leads", async || {
-            story.cluster.status(leader).await.is_ok_and(|status| status.state == "LEADER").then_some(())
+            story.cluster.status(leader).await.is_ok_and(|status| status.leads()).then_some(())
         })
         .await?;
     story.some_more().await?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
-use xenon_api::JobState;
+use xenon_api::{JobPhase, JobState, NodeState};
 use xenon_election::Rejoin;
 use xenon_tests::{HEALS, REBUILT, Story};
 
@@ -25,7 +25,7 @@ async fn write_again(story: &Story, node: usize) -> Result<()> {
 }
 
 async fn kept_its_data(story: &Story, node: usize, before: &str) -> Result<()> {
-    let well = async || (story.cluster.status(node).await.ok()?.state == "FOLLOWER").then_some(());
+    let well = async || (story.cluster.status(node).await.ok()?.state == NodeState::Follower).then_some(());
     story.cluster.wait_until(HEALS, "it is not INVALID any more", well).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     let status = story.cluster.status(node).await?;
@@ -61,7 +61,7 @@ async fn nightly_when_the_copy_is_there() -> Result<()> {
     let before = uuid(&story, node).await?;
     story.pause_at(node, "stop")?;
     story.make_invalid(node).await?;
-    story.job(node, "the copy is there", REBUILT, |job| job.phase == "stop").await?;
+    story.job(node, "the copy is there", REBUILT, |job| job.phase == JobPhase::Stop).await?;
     write_again(&story, node).await?;
     let moved = story.xenoncli(other, &["raft", "trytoleader"]).await?;
     ensure!(moved.status.success(), "another one leads");
@@ -98,7 +98,7 @@ async fn nightly_what_is_written_at_the_last_moment_is_kept() -> Result<()> {
     story.pause_at(node, "stop")?;
     let begun = story.xenoncli(node, &["mysql", "rebuildme", "--detach"]).await?;
     ensure!(begun.status.success(), "begun");
-    story.job(node, "the copy is there", REBUILT, |job| job.phase == "stop").await?;
+    story.job(node, "the copy is there", REBUILT, |job| job.phase == JobPhase::Stop).await?;
     let mut sql = story.cluster.admin(node).await?;
     sql.run(
         "SET GLOBAL super_read_only = 0; CREATE TABLE app.late (id INT); SET GLOBAL super_read_only = 1",

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use xenon_api::{JobKind, JobState, Request};
+use xenon_api::{JobKind, JobPhase, JobState, Request};
 use xenon_backup::Manifest;
 use xenon_election::Standing;
 use xenon_tests::{HEALS, Story};
@@ -208,7 +208,7 @@ async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_
     let copies = async || {
         story
             .job(node, "the backup copies", HEALS, |job| {
-                job.kind == JobKind::Backup && job.is_active() && job.phase == "copy"
+                job.kind == JobKind::Backup && job.is_active() && job.phase == JobPhase::Copy
             })
             .await
     };
@@ -231,7 +231,10 @@ async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_
     // Of a CLONE the recipient's server tells how far it is, and the donor shows what it gives.
     goes_well(&story, third, &["mysql", "rebuildme", "--throttle=5", "--detach"]).await?;
     let reckoned = |job: &xenon_api::JobStatus| {
-        job.phase == "copy" && (1..100).contains(&job.percent) && job.bytes_per_s > 0 && job.eta_s.is_some()
+        job.phase == JobPhase::Copy
+            && (1..100).contains(&job.percent)
+            && job.bytes_per_s > 0
+            && job.eta_s.is_some()
     };
     let job = story.job(third, "the copy's end is reckoned", HEALS, reckoned).await?;
     ensure!(job.bytes_done < job.bytes_total && job.bytes_total > 64 << 20, "{job:?}");
@@ -334,7 +337,7 @@ async fn nightly_a_backup_whose_disk_fills_or_whose_server_dies() -> Result<()> 
     let begin = async || {
         goes_well(&story, node, &["mysql", "backup", &to, "--throttle=5", "--detach"]).await?;
         let copies =
-            |job: &xenon_api::JobStatus| job.is_active() && job.phase == "copy" && job.bytes_done > 0;
+            |job: &xenon_api::JobStatus| job.is_active() && job.phase == JobPhase::Copy && job.bytes_done > 0;
         story.job(node, "the backup copies", HEALS, copies).await
     };
     let nothing_left = || -> Result<()> {

@@ -6,6 +6,7 @@ use assert_cmd::assert::Assert;
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
+use xenon_api::NodeState;
 use xenon_testkit::{LocalCluster, Signal};
 use xenon_tests::{COMES_UP, options};
 
@@ -94,7 +95,7 @@ async fn a_cluster_by_hand() -> Result<()> {
     xenoncli(&cluster, &nodes[target].config(), &["raft", "disable"]).success();
     let status = cluster.status(target).await?;
     let replication = status.mysql.replication.as_ref();
-    assert!(status.state == "STOPPED" && !status.mysql.writable, "{status:?}");
+    assert!(status.state == NodeState::Stopped && !status.mysql.writable, "{status:?}");
     assert!(replication.is_some_and(|replication| replication.io_running), "{status:?}");
     xenoncli(&cluster, &nodes[target].config(), &["raft", "enable"]).success();
     // Its server has followed all the time; its agent has yet to hear the leader.

@@ -24,7 +24,7 @@ fn none_is_left_and_the_primary_stays() -> Result<()> {
             .await?;
         story.some_more().await?;
         let status = story.cluster.status(leader).await?;
-        ensure!(status.view_id == term && status.state == "LEADER", "there was an election: {status:?}");
+        ensure!(status.view_id == term && status.leads(), "there was an election: {status:?}");
         story.heal(struck).await?;
         story.some_more().await?;
         if let Some(gap) = story.longest_gap(begun) {

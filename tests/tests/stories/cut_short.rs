@@ -3,6 +3,7 @@
 
 use anyhow::{Result, ensure};
 use std::time::Duration;
+use xenon_api::NodeState;
 use xenon_election::Rejoin;
 use xenon_tests::{End, Story};
 
@@ -22,7 +23,7 @@ async fn is_not_rewound(end: End) -> Result<()> {
     story.warning(leader, "orderly shutdown had begun", died.at, BOUND).await?;
     let invalid = async || {
         let status = story.cluster.status(leader).await.ok()?;
-        (status.state == "INVALID" && status.errant.count() == 1).then_some(())
+        (status.state == NodeState::Invalid && status.errant.count() == 1).then_some(())
     };
     story.cluster.wait_until(BOUND, "it is INVALID", invalid).await?;
     let rows: Vec<(u32,)> =

@@ -3,7 +3,7 @@
 
 use anyhow::{Result, anyhow, bail};
 use std::time::{Duration, Instant};
-use xenon_api::{NodeStatus, Refusal, Reply, Request};
+use xenon_api::{NodeState, NodeStatus, Refusal, Reply, Request};
 use xenon_election::{NodeId, Standing};
 use xenon_testkit::Signal;
 use xenon_tests::{COMES_UP, HEALS, Story, http, options, strike};
@@ -60,7 +60,7 @@ async fn a_fourth_node_is_added_and_one_removed() -> Result<()> {
         .await?;
     old(&story, gone, "PUT /v1/raft/disablechecksemisync", "").await?;
     old(&story, gone, "PUT /v1/raft/disable", "").await?;
-    let stopped = async || (story.cluster.status(gone).await.ok()?.state == "STOPPED").then_some(());
+    let stopped = async || (story.cluster.status(gone).await.ok()?.state == NodeState::Stopped).then_some(());
     story.cluster.wait_until(HEALS, "the disabled node takes no part", stopped).await?;
     // Its host is switched off.
     let mysqld = story.cluster.mysqld(gone)?;

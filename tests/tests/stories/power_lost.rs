@@ -30,7 +30,7 @@ async fn stands_at(story: &Story, node: usize, phase: &str) -> Result<()> {
     let begun = story.xenoncli(node, &["mysql", "rebuildme", "--detach"]).await?;
     ensure!(begun.status.success(), "begun");
     let stands = |job: &xenon_api::JobStatus| {
-        job.phase == phase && job.lines.last().is_some_and(|line| line.contains("a test makes"))
+        job.phase.word() == phase && job.lines.last().is_some_and(|line| line.contains("a test makes"))
     };
     story.job(node, &format!("it stands at {phase}"), SEEN, stands).await.map(drop)
 }

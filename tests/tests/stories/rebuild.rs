@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::time::Instant;
-use xenon_api::Request;
+use xenon_api::{JobPhase, Request};
 use xenon_election::Rejoin;
 use xenon_testkit::{Fault, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, options};
@@ -111,7 +111,7 @@ async fn nightly_a_copy_that_turns_invalid_is_made_again() -> Result<()> {
     let node = (leader + 1) % 3;
     story.pause_at(node, "follow")?;
     story.strike(Fault::DataDeleted(node)).await?;
-    story.job(node, "the copy is in place", REBUILT, |job| job.phase == "follow").await?;
+    story.job(node, "the copy is in place", REBUILT, |job| job.phase == JobPhase::Follow).await?;
     story.make_invalid(node).await?;
     story.pause_at(node, "")?;
     let again = |job: &xenon_api::JobStatus| job.last_error.contains("that the leader lacks");

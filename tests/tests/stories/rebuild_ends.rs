@@ -4,7 +4,7 @@
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::time::{Duration, Instant};
-use xenon_api::{JobState, JobStatus};
+use xenon_api::{JobPhase, JobState, JobStatus};
 use xenon_election::Rejoin;
 use xenon_testkit::{Damage, Fault, Sql, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, options};
@@ -19,7 +19,7 @@ async fn given_up(story: &Story, node: usize, why: &str) -> Result<()> {
     let over = |job: &JobStatus| !job.is_active();
     let job = story.job(node, "it is over", GIVEN_UP, over).await?;
     println!("{:.0} s: {}", at.elapsed().as_secs_f64(), job.last_error);
-    ensure!(job.state == JobState::Failed && job.phase == "follow" && job.tries == 1, "{job:#?}");
+    ensure!(job.state == JobState::Failed && job.phase == JobPhase::Follow && job.tries == 1, "{job:#?}");
     ensure!(job.last_error.contains(why), "{}", job.last_error);
     let kept = job.last_error.split_once("is kept in ").and_then(|(_, rest)| rest.split_once(": "));
     let kept = std::path::PathBuf::from(kept.map_or("", |(folder, _)| folder));

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use std::time::{Duration, Instant};
-use xenon_api::JobState;
+use xenon_api::{JobPhase, JobState};
 use xenon_testkit::{Damage, Fault, InjectedFault, Reach, Signal, Volume, Way};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, on_hosts, options, strike};
 
@@ -122,7 +122,7 @@ async fn nightly_the_agent_is_killed_while_it_checks() -> Result<()> {
 
 /// The server copies. Not "bytes have come": a story's little data may all have come before it is looked how many.
 fn copies(job: &xenon_api::JobStatus) -> bool {
-    job.phase == "copy"
+    job.phase == JobPhase::Copy
 }
 
 /// Begins a rebuild, and strikes while it copies: again, should the copy have been quicker than the fault.
@@ -198,7 +198,7 @@ async fn nightly_a_copy_that_does_not_start() -> Result<()> {
     let node = (leader + 1) % 3;
     story.pause_at(node, "start")?;
     story.begin_rebuild(node, None).await?;
-    story.job(node, "the copy is in place", SEEN, |job| job.phase == "start").await?;
+    story.job(node, "the copy is in place", SEEN, |job| job.phase == JobPhase::Start).await?;
     let copy = story.cluster.node(node)?.data();
     std::fs::write(copy.join("mysql.ibd"), b"no tablespace at all")?;
     story.pause_at(node, "put-back")?;
@@ -216,7 +216,8 @@ async fn nightly_a_copy_that_does_not_start() -> Result<()> {
     story.cluster.wait_all_following(2, HEALS).await?;
     // As if it did not follow with the next copy: there is a way out, and the old data is still there.
     story.pause_at(node, "follow")?;
-    let job = story.job(node, "the next copy is in place", REBUILT, |job| job.phase == "follow").await?;
+    let job =
+        story.job(node, "the next copy is in place", REBUILT, |job| job.phase == JobPhase::Follow).await?;
     ensure!(job.tries == 2, "{job:?}");
     let cancelled = story.xenoncli(node, &["mysql", "cancelrebuild"]).await?;
     let said = String::from_utf8_lossy(&cancelled.stdout).into_owned();

@@ -61,7 +61,7 @@ async fn strike_at(story: &mut Story, phase: &str, fault: Fault, under: Under) -
             story.job(node, "it says what is in its way", HEALS, says).await?;
         }
         Waits(at) => {
-            story.job(node, "it waits", HEALS, |job| job.phase == at && job.is_active()).await?;
+            story.job(node, "it waits", HEALS, |job| job.phase.word() == at && job.is_active()).await?;
         }
     }
     story.heal(struck).await?;

@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use xenon_api::{CopyMethod, JobState, JobStatus, RebuildOptions, Request};
+use xenon_api::{CopyMethod, JobPhase, JobState, JobStatus, RebuildOptions, Request};
 use xenon_election::Rejoin;
 use xenon_testkit::{Damage, Fault, Options, Reach, Volume, Way};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, on_hosts_with, options};
@@ -76,7 +76,7 @@ async fn begin(tools: &Tools) -> Result<(Story, usize)> {
 
 /// In the middle of it.
 fn flows(job: &JobStatus) -> bool {
-    job.phase == "copy" && job.bytes_done > 1 << 20
+    job.phase == JobPhase::Copy && job.bytes_done > 1 << 20
 }
 
 async fn by_stream(story: &Story, node: usize) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::time::Duration;
-use xenon_api::JobState;
+use xenon_api::{JobPhase, JobState};
 use xenon_election::{NodeId, Rejoin};
 use xenon_tests::{HEALS, REBUILT, Story};
 
@@ -82,7 +82,7 @@ async fn nightly_a_node_between_two_tries_keeps_nobody_waiting() -> Result<()> {
     let [failing, other] = [(leader + 1) % 4, (leader + 2) % 4];
     story.pause_at(failing, "start")?;
     ensure!(story.xenoncli(failing, &["mysql", "rebuildme", "--detach"]).await?.status.success());
-    story.job(failing, "the copy is in place", HEALS, |job| job.phase == "start").await?;
+    story.job(failing, "the copy is in place", HEALS, |job| job.phase == JobPhase::Start).await?;
     // Meanwhile it is that node's turn.
     let queued = story.xenoncli(other, &["mysql", "rebuildme", "--detach"]).await?;
     let said = String::from_utf8_lossy(&queued.stdout).into_owned();
@@ -92,7 +92,7 @@ async fn nightly_a_node_between_two_tries_keeps_nobody_waiting() -> Result<()> {
     story.pause_at(failing, "check")?;
     story.rebuilt(other, REBUILT).await?;
     let job = story.cluster.status(failing).await?.job.context("a job")?;
-    ensure!(job.is_active() && job.phase == "check" && job.tries == 1, "{job:?}");
+    ensure!(job.is_active() && job.phase == JobPhase::Check && job.tries == 1, "{job:?}");
     story.pause_at(failing, "")?;
     story.rebuilt(failing, REBUILT).await?;
     story.end(3, Vec::new()).await?;

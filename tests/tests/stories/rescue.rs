@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, bail};
 use std::time::{Duration, Instant};
-use xenon_api::{Reply, Request, Response};
+use xenon_api::{NodeState, Reply, Request, Response};
 use xenon_testkit::{Fault, LocalCluster, Sql, Whom};
 use xenon_tests::{COMES_UP, FourPositions, HEALS, options, patient, wait_for_report, xenoncli};
 
@@ -156,7 +156,8 @@ async fn nightly_by_a_candidate_whose_commits_wait_for_replicas() -> Result<()> 
     let (cluster, dead, replica) = alone_and_dead(async |_| Ok(())).await?;
     let now = 1 - dead;
     // One more heartbeat would make a replica of the other one, and switch the waiting off.
-    let has_stepped_down = async || (cluster.status(dead).await.ok()?.state != "LEADER").then_some(());
+    let has_stepped_down =
+        async || (cluster.status(dead).await.ok()?.state != NodeState::Leader).then_some(());
     cluster.wait_until(LEADS, "the dead one leads no more", has_stepped_down).await?;
     let silent = cluster.strike(Fault::Stop(dead, Whom::Agent)).await?;
     cluster.heal(replica).await?;
@@ -214,7 +215,7 @@ async fn ended_halfway(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
         })
         .await
         .map(|told| println!("after {:.1} s: {:?}", told.took.as_secs_f64(), told.value))?;
-    assert_ne!(cluster.status(now).await?.state, "LEADER");
+    assert_ne!(cluster.status(now).await?.state, NodeState::Leader);
     cluster.heal(agent).await?;
     // The agent that is back starts its server, unless the fetching is faster: either way nothing is lost.
     let leader = cluster.wait_for_leader(LEADS).await?.value;
@@ -248,7 +249,7 @@ async fn nightly_too_much_to_be_fetched_is_told() -> Result<()> {
         })
         .await?;
     println!("after {:.1} s: {:?}", told.took.as_secs_f64(), told.value);
-    assert_ne!(cluster.status(now).await?.state, "LEADER");
+    assert_ne!(cluster.status(now).await?.state, NodeState::Leader);
     whole_again(&cluster, dead).await?;
     cluster.end()
 }
@@ -284,7 +285,7 @@ async fn nightly_a_damaged_tail_is_refused_and_told() -> Result<()> {
         .await?
         .value;
     println!("{}", told.first().context("an event")?);
-    assert_ne!(cluster.status(now).await?.state, "LEADER");
+    assert_ne!(cluster.status(now).await?.state, NodeState::Leader);
     cluster.end()
 }
 

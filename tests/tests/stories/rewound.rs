@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use std::path::PathBuf;
 use std::time::Duration;
+use xenon_api::NodeState;
 use xenon_tests::{COMES_UP, Story, last_report, never_rewinds, options};
 
 const BOUND: Duration = Duration::from_secs(30);
@@ -162,7 +163,7 @@ async fn nightly_or_not_and_says_why() -> Result<()> {
     story.warning(leader, "is not rewound", died.at, BOUND).await?;
     let invalid = async || {
         let status = story.cluster.status(leader).await.ok()?;
-        (status.state == "INVALID" && status.errant.count() >= 1).then_some(())
+        (status.state == NodeState::Invalid && status.errant.count() >= 1).then_some(())
     };
     story.cluster.wait_until(BOUND, "it is INVALID", invalid).await?;
     story.warning(leader, "is not rewound", died.at, BOUND).await?;
@@ -190,7 +191,7 @@ async fn nightly_not_when_commits_once_waited_for_nobody() -> Result<()> {
     story.event(leader, "semi-sync was seen off", died.at, BOUND).await?;
     let invalid = async || {
         let status = story.cluster.status(leader).await.ok()?;
-        (status.state == "INVALID" && status.errant.count() >= 1).then_some(())
+        (status.state == NodeState::Invalid && status.errant.count() >= 1).then_some(())
     };
     story.cluster.wait_until(BOUND, "it is INVALID", invalid).await?;
     story.end(1, vec![leader]).await?;
@@ -234,7 +235,7 @@ async fn encrypted() -> Result<Option<(Story, usize, tempfile::TempDir)>> {
     story.event(leader, "encrypted", died.at, BOUND).await?;
     let invalid = async || {
         let status = story.cluster.status(leader).await.ok()?;
-        (status.state == "INVALID" && status.errant.count() >= 1).then_some(())
+        (status.state == NodeState::Invalid && status.errant.count() >= 1).then_some(())
     };
     story.cluster.wait_until(BOUND, "it is INVALID", invalid).await?;
     Ok(Some((story, leader, folder)))

@@ -23,7 +23,7 @@ async fn the_agent_takes_host_and_port_and_leads_on() -> Result<()> {
     // Stopped in good order, it would hand over.
     story.cluster.kill_agent(leader)?;
     story.cluster.start_agent(leader)?;
-    let leads = async || story.cluster.status(leader).await.ok().filter(|status| status.state == "LEADER");
+    let leads = async || story.cluster.status(leader).await.ok().filter(|status| status.leads());
     let status = story.cluster.wait_until(SEEN, "the restarted agent leads", leads).await?.value;
     // T3: an election would have begun another term.
     ensure!(status.view_id == term, "it was elected anew, in term {}", status.view_id);

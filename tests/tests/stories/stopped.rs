@@ -56,7 +56,7 @@ fn nightly_those_of_a_replica() -> Result<()> {
         story.heal(struck).await?;
         story.cluster.wait_all_following(2, HEALS).await?;
         let status = story.cluster.status(leader).await?;
-        ensure!(status.view_id == term && status.state == "LEADER", "there was an election: {status:?}");
+        ensure!(status.view_id == term && status.leads(), "there was an election: {status:?}");
         if let Some(gap) = story.longest_gap(begun) {
             println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
         }

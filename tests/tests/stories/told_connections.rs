@@ -74,7 +74,7 @@ async fn nightly_an_agent_whose_sessions_were_ended_comes_in_by_the_administrati
     };
     cluster.wait_until(SEEN, "the agent looks at its server all the same", looks).await?;
     let status = cluster.status(leader).await?;
-    ensure!(status.state == "LEADER" && status.view_id == term, "nobody was deposed: {status:?}");
+    ensure!(status.leads() && status.view_id == term, "nobody was deposed: {status:?}");
     // It can do more than look: leadership is handed over, and what clients hold is taken from them.
     let endpoint = cluster.node(leader)?.endpoint;
     cluster.caller().demand(&endpoint, Request::HandOver { target: None }, HEALS).await?;

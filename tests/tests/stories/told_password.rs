@@ -50,7 +50,7 @@ async fn nightly_a_primary_that_lets_its_agent_in_no_more_goes_on_serving() -> R
     for node in 0..3 {
         let status = story.cluster.status(node).await?;
         let state = if node == leader { "LEADER" } else { "FOLLOWER" };
-        ensure!(status.state == state && status.view_id == term, "node{}: {status:?}", node + 1);
+        ensure!(status.state.word() == state && status.view_id == term, "node{}: {status:?}", node + 1);
     }
     let mut dba = Sql::connect(&story.cluster.node(leader)?, &account).await?;
     change_password(&mut dba, &story.cluster.accounts().admin.password).await?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
-use xenon_api::Request;
+use xenon_api::{NodeState, Request};
 use xenon_testkit::{Signal, Sql};
 use xenon_tests::{COMES_UP, HEALS, Story, strike};
 
@@ -79,7 +79,7 @@ async fn nightly_a_crashed_primary_that_is_written_to_after_its_return() -> Resu
     strike(story.cluster.mysqld(crashed)?, Signal::KILL)?;
     let follows = async || {
         let status = story.cluster.status(crashed).await.ok()?;
-        let replication = status.mysql.replication.filter(|_| status.state == "FOLLOWER")?;
+        let replication = status.mysql.replication.filter(|_| status.state == NodeState::Follower)?;
         (replication.io_running && replication.sql_running).then_some(())
     };
     story.cluster.wait_until(HEALS, "the crashed primary follows", follows).await?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail};
 use std::time::{Duration, Instant};
-use xenon_api::Request;
+use xenon_api::{NodeState, Request};
 use xenon_election::Standing;
 use xenon_testkit::{Fault, LocalCluster, Whom};
 use xenon_tests::{COMES_UP, HEALS, Story, options};
@@ -127,7 +127,8 @@ async fn beside_a_witness_the_other_one_takes_over_alone() -> Result<()> {
         let own = story.cluster.status(leader).await.ok()?;
         let voter =
             |member: &xenon_api::MemberStatus| member.id == returned && member.standing == Standing::Voter;
-        (status.members.iter().any(voter) || own.state == "INVALID").then_some(own.state == "INVALID")
+        (status.members.iter().any(voter) || own.state == NodeState::Invalid)
+            .then_some(own.state == NodeState::Invalid)
     };
     let what = "the one that was lost votes again, or is INVALID";
     let invalid = story.cluster.wait_until(HEALS, what, votes).await?.value;

@@ -5,7 +5,7 @@ use crate::report::Report;
 use crate::schedule::{Round, Settle};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
-use xenon_api::{NodeStatus, Request};
+use xenon_api::{NodeState, NodeStatus, Request};
 use xenon_testkit::{
     Check, Delay, Fault, History, InjectedFault, Inserter, InserterOptions, LocalCluster, Sighting,
     WriterWatch, check,
@@ -322,5 +322,5 @@ impl Chaos<'_> {
 
 /// It holds what nobody acknowledged; seen on its server, not remembered from before a restart.
 fn is_invalid(status: &NodeStatus) -> bool {
-    status.state == "INVALID" && status.mysql.alive && !status.errant.is_empty()
+    status.state == NodeState::Invalid && status.mysql.alive && !status.errant.is_empty()
 }

@@ -4,7 +4,7 @@ use super::{DO, get, post};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::time::Duration;
-use xenon_api::{JobKind, JobState};
+use xenon_api::{JobKind, JobState, NodeState};
 use xenon_tests::http::{self, Got};
 use xenon_tests::{HEALS, Story};
 
@@ -77,7 +77,7 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
     };
     ended(JobKind::Backup).await?;
     goes_well(&of_node("elections"), json!({"on": false})).await?;
-    ensure!(cluster.status(node).await?.state == "STOPPED");
+    ensure!(cluster.status(node).await?.state == NodeState::Stopped);
     goes_well(&of_node("restore"), json!({"from": backup, "force": true})).await?;
     ended(JobKind::Restore).await?;
     let late = delete(&of_node("restore")).await?;
