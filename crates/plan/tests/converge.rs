@@ -5,6 +5,7 @@
 
 use crate::model::{Outcome, PATIENCE, World, is_reached};
 use crate::support::*;
+use proptest::prelude::*;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica, SemiSyncSource, ServerState};
 use xenon_plan::{Address, DesiredRole, OldSessions, Seen, Variables, plan};
