@@ -248,7 +248,7 @@ async fn load_previous_state(
         startup_warnings.push(format!("cannot resume an interrupted rewind: {error}"));
         None
     });
-    copy::forget_given(folder).await;
+    copy::clean_up_sender(folder).await;
     let kept = rebuild::load(folder);
     let left = match &kept {
         None => None,

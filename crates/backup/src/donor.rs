@@ -5,7 +5,7 @@ use std::time::Duration;
 use xenon_dialect::{Dialect, Flavor};
 use xenon_mysql::MysqlClient;
 use xenon_mysql::link::text;
-use xenon_mysqld::version_of;
+use xenon_mysqld::program_dialect;
 use xenon_plan::SqlError;
 use xenon_plan::rebuild::CopyMethod;
 
@@ -14,7 +14,7 @@ const NAMED_MAX: usize = 20;
 
 /// Tables that would be empty in a copy because of their storage engine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LeftOut {
+pub struct UncopiedTables {
     /// The total number of such tables.
     pub count: u64,
     /// Up to 20 names, as `schema.table (ENGINE)`.
@@ -31,7 +31,7 @@ pub async fn physical_copy_obstacle(
     if !outside.is_empty() {
         return Ok(Some(format!("it has tablespaces outside of the data folder: {}", outside.join(", "))));
     }
-    let (LeftOut { count, names }, which) = match method {
+    let (UncopiedTables { count, names }, which) = match method {
         CopyMethod::Clone => (
             left_out_by_clone(client, deadline).await?,
             "that are not InnoDB, whose rows CLONE does not copy",
@@ -42,14 +42,17 @@ pub async fn physical_copy_obstacle(
 }
 
 /// Lists the user tables whose rows CLONE does not copy, such as MyISAM, CSV and ARCHIVE tables.
-pub async fn left_out_by_clone(client: &MysqlClient, deadline: Duration) -> Result<LeftOut, SqlError> {
+pub async fn left_out_by_clone(client: &MysqlClient, deadline: Duration) -> Result<UncopiedTables, SqlError> {
     // MEMORY tables are empty after each restart anyway, and the rows of the others live elsewhere.
     let engines = "NOT IN ('InnoDB', 'MEMORY', 'BLACKHOLE', 'FEDERATED', 'PERFORMANCE_SCHEMA', 'MRG_MYISAM')";
     tables_of(client, "looking for tables that CLONE leaves out", engines, deadline).await
 }
 
 /// Lists the user tables of third-party engines, whose files the backup tools do not copy.
-pub async fn left_out_by_stream(client: &MysqlClient, deadline: Duration) -> Result<LeftOut, SqlError> {
+pub async fn left_out_by_stream(
+    client: &MysqlClient,
+    deadline: Duration,
+) -> Result<UncopiedTables, SqlError> {
     let engines = "IN ('Columnstore', 'Mroonga', 'TokuDB')";
     tables_of(client, "looking for tables that a stream leaves out", engines, deadline).await
 }
@@ -59,7 +62,7 @@ async fn tables_of(
     what: &str,
     engines: &str,
     deadline: Duration,
-) -> Result<LeftOut, SqlError> {
+) -> Result<UncopiedTables, SqlError> {
     let from = format!(
         "FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE {engines} \
          AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
@@ -76,9 +79,9 @@ async fn tables_of(
              ORDER BY TABLE_SCHEMA, TABLE_NAME LIMIT {NAMED_MAX}"
         )
     };
-    let rows = client.ask_once(what, sql, deadline).await?.into_iter().next().unwrap_or_default();
+    let rows = client.query_once(what, sql, deadline).await?.into_iter().next().unwrap_or_default();
     let count = rows.first().and_then(|row| text(row, 1)?.parse().ok()).unwrap_or(0);
-    Ok(LeftOut { count, names: rows.iter().filter_map(|row| text(row, 0)).collect() })
+    Ok(UncopiedTables { count, names: rows.iter().filter_map(|row| text(row, 0)).collect() })
 }
 
 /// Lists up to 20 tablespaces outside the data directory. A copy would use the same paths, where the recipient may have
@@ -95,15 +98,15 @@ pub async fn files_outside(client: &MysqlClient, deadline: Duration) -> Result<V
              AND LEFT({name}, CHAR_LENGTH(@@datadir)) <> @@datadir ORDER BY {name} LIMIT {NAMED_MAX}"
         )
     };
-    let sets = client.ask_once(what, sql, deadline).await?;
+    let sets = client.query_once(what, sql, deadline).await?;
     Ok(sets.iter().flatten().filter_map(|row| text(row, 0)).collect())
 }
 
 const LIBRARY: &str = "mysql_clone.so";
 
 /// Returns the reason why the local mysqld cannot receive a CLONE, as far as is known without starting it.
-pub async fn clone_missing(options: &xenon_mysqld::MysqldOptions) -> Option<String> {
-    let dialect = version_of(&options.mysqld).await.ok()?;
+pub async fn clone_obstacle(options: &xenon_mysqld::MysqldOptions) -> Option<String> {
+    let dialect = program_dialect(&options.mysqld).await.ok()?;
     if !dialect.has_clone() {
         return Some(match dialect.flavor {
             Flavor::MariaDb => "MariaDB has no CLONE".to_owned(),

@@ -49,8 +49,8 @@ pub enum CopyError {
     #[error("{doing} {path}: {source}")]
     Io { doing: &'static str, path: PathBuf, source: io::Error },
     /// A scratch mysqld did not start, or ended by itself.
-    #[error("{what}: the scratch mysqld exited unexpectedly: {said}")]
-    Scratch { what: String, said: String },
+    #[error("{what}: the scratch mysqld exited unexpectedly: {output}")]
+    Scratch { what: String, output: String },
     /// A scratch mysqld could not be started at all.
     #[error(transparent)]
     Start(#[from] StartError),
@@ -73,7 +73,7 @@ impl From<StreamError> for CopyError {
 
 impl CopyError {
     /// Returns whether a retry with another donor may succeed.
-    pub fn is_the_donors(&self) -> bool {
+    pub fn is_donor_failure(&self) -> bool {
         matches!(self, Self::Donor { .. } | Self::DonorBusy { .. })
     }
 

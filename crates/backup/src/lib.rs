@@ -38,29 +38,29 @@ pub use clone::{CloneFrom, CloneLimits, CloneRequest, Cloned, Donor, clone_data}
 pub use data_dir::external::ExternalFiles;
 pub use data_dir::keyring::Keyring;
 pub use data_dir::layout::{Layout, LogsOutside};
-pub use data_dir::node_files::keep_settings;
+pub use data_dir::node_files::copy_node_files;
 pub use data_dir::required_keys::check_keys;
 pub use data_dir::{
-    FolderFacts, check_complete, folder_facts, own_like, strip_identity, sync_all, sync_made_at_start,
+    DirectorySize, check_complete, chown_like, folder_facts, strip_identity, sync_all, sync_generated_files,
 };
-pub use donor::{LeftOut, clone_missing, files_outside, left_out_by_clone, physical_copy_obstacle};
+pub use donor::{UncopiedTables, clone_obstacle, files_outside, left_out_by_clone, physical_copy_obstacle};
 pub use error::CopyError;
 pub use logical::export::Export;
 pub use logical::load::Load;
 pub use logical::support::logical_copy_obstacle;
-pub use old_data::{OldData, keep_dropped};
+pub use old_data::{OldData, quarantine_old_data};
 pub use scratch::{Scratch, ScratchOptions};
-pub use stream::child::end_marked;
+pub use stream::child::kill_tools_of;
 pub use stream::error::StreamError;
-pub use stream::finalize::{finalize_copy, tidy_copy};
-pub use stream::owner::give_to_server;
+pub use stream::finalize::{finalize_copy, remove_non_data_files};
+pub use stream::owner::chown_to_server;
 pub use stream::position::{CopyPosition, read_position};
 pub use stream::prepare::{memory_bytes, prepare_copy};
 pub use stream::receiver::BackupReceiver;
-pub use stream::sender::{BackupSender, ServeRequest, forget_given};
+pub use stream::sender::{BackupSender, ServeRequest, clean_up_sender};
 pub use stream::tools::{BackupToolPaths, BackupTools, Tool, find_backup_tools};
 pub use stream::{StreamLimits, StreamSettings};
-pub use swap::keep_stopped::while_kept_down;
+pub use swap::keep_stopped::with_mysqld_stopped;
 pub use swap::{Swap, SwapState};
 pub use work_dir::WorkFolder;
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use xenon_binlog::add_received;
 use xenon_gtid::GtidSet;
 use xenon_mysqld::{
-    BinlogTail, Defaults, DiskError, DiskLimits, Dropped, MysqldOptions, errant_tail, keep_tail,
+    BinlogTail, Defaults, DiskError, DiskLimits, Dropped, MysqldOptions, errant_tail, quarantine_tail,
     server_uuid_in,
 };
 
@@ -39,7 +39,7 @@ pub struct OldData {
 /// # Errors
 /// The log is encrypted, damaged or incomplete, or its tail exceeds `bytes_max`. The caller must then keep the old
 /// data.
-pub async fn keep_dropped(
+pub async fn quarantine_old_data(
     old: &OldData,
     bytes_max: u64,
     limits: DiskLimits,
@@ -47,9 +47,10 @@ pub async fn keep_dropped(
     // Read the log even if this set is empty: more errant transactions may have followed.
     let wanted = old.errant.subtract(&old.known);
     let of = old.clone();
-    let files = on_a_thread(move || binlog_files(&of)).await?;
-    let (tail, wanted) =
-        errant_tail(old.swap.old(), files, old.known.clone(), wanted, limits).await.map_err(in_words)?;
+    let files = run_blocking(move || binlog_files(&of)).await?;
+    let (tail, wanted) = errant_tail(old.swap.old(), files, old.known.clone(), wanted, limits)
+        .await
+        .map_err(describe_error)?;
     let Some(tail) = tail else {
         return if wanted.is_empty() {
             Ok(None)
@@ -65,10 +66,10 @@ pub async fn keep_dropped(
         return Err(format!("its binary log lacks {} of {} transactions", missing.count(), wanted.count()));
     }
     let old = old.clone();
-    on_a_thread(move || keep(&old, &tail, bytes_max)).await.map(Some)
+    run_blocking(move || keep(&old, &tail, bytes_max)).await.map(Some)
 }
 
-fn in_words(error: DiskError) -> String {
+fn describe_error(error: DiskError) -> String {
     match error {
         DiskError::NotInTheFiles { .. } => "some of them were in binary log files that are purged".to_owned(),
         error => error.to_string(),
@@ -82,7 +83,7 @@ fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, String> {
         Defaults::of(&old.mysqld).map_err(|error| format!("{} cannot be read: {error}", file.display()))?;
     let base = match defaults.value("log_bin") {
         Some(base) => base.to_owned(),
-        None if defaults.has("log_bin") => match after_host(old.swap.old())? {
+        None if defaults.has("log_bin") => match default_binlog_base(old.swap.old())? {
             Some(base) => base,
             None => return Ok(Vec::new()),
         },
@@ -92,7 +93,7 @@ fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, String> {
 }
 
 /// Finds the default base name `HOST-bin`, which applies when `log-bin` has no value.
-fn after_host(folder: &Path) -> Result<Option<String>, String> {
+fn default_binlog_base(folder: &Path) -> Result<Option<String>, String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let hosts = names.filter_map(|name| name.strip_suffix("-bin.index").map(str::to_owned));
@@ -126,10 +127,10 @@ fn keep(old: &OldData, tail: &BinlogTail, bytes_max: u64) -> Result<PathBuf, Str
                   this server while another one was the primary"
             .to_owned(),
     };
-    keep_tail(&old.meta_dir, tail, dropped).map_err(|error| error.to_string())
+    quarantine_tail(&old.meta_dir, tail, dropped).map_err(|error| error.to_string())
 }
 
-async fn on_a_thread<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
     blocking(move || Ok::<_, CopyError>(work())).await.map_err(|error| error.to_string())?
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_log_that_cannot_be_read_is_not_taken_for_one_without_transactions() {
+    async fn unreadable_log_is_an_error() {
         for (text, says) in [(None, None), (Some("no log at all"), Some("binlog.000001"))] {
             let folder = tempfile::tempdir().expect("folder");
             let root = std::fs::canonicalize(folder.path()).expect("canonical");
@@ -181,7 +182,7 @@ mod tests {
             if let Some(text) = text {
                 std::fs::write(root.join("logs/binlog.000001"), text).expect("write");
             }
-            let kept = keep_dropped(&old_data(&root, "log-bin=../logs/binlog"), 1 << 20, LIMITS).await;
+            let kept = quarantine_old_data(&old_data(&root, "log-bin=../logs/binlog"), 1 << 20, LIMITS).await;
             match says {
                 None => assert_eq!(kept, Ok(None), "there is none"),
                 Some(says) => assert!(kept.as_ref().is_err_and(|why| why.contains(says)), "{kept:?}"),
@@ -205,18 +206,18 @@ mod tests {
         // Only the rows before the first term are elsewhere: what is lacking begins with its marker.
         old.known = set("0-1-8,3-1-1");
         old.errant = set("0-1-1099511627795").subtract(&old.known);
-        let kept = keep_dropped(&old, 1 << 20, LIMITS).await.expect("kept").expect("a folder");
+        let kept = quarantine_old_data(&old, 1 << 20, LIMITS).await.expect("kept").expect("a folder");
         let summary = xenon_mysqld::read_summary(&kept).expect("a summary");
         assert_eq!((summary.count, summary.gtids.count()), (20, 20));
 
         old.errant = set("0-1-1099511627795,0-2-1").subtract(&old.known);
-        let error = keep_dropped(&old, 1 << 20, LIMITS).await.expect_err("one is not there");
+        let error = quarantine_old_data(&old, 1 << 20, LIMITS).await.expect_err("one is not there");
         assert!(error.contains("lacks 1 of"), "{error}");
 
         old.known = set("0-1-1099511627795,3-1-9");
         old.errant = set("0-1-1099511627799").subtract(&old.known);
         assert_eq!(
-            keep_dropped(&old, 1 << 20, LIMITS).await,
+            quarantine_old_data(&old, 1 << 20, LIMITS).await,
             Ok(None),
             "these commits failed on a full disk"
         );
@@ -225,12 +226,12 @@ mod tests {
     #[test]
     fn logs_named_after_the_host_are_found() {
         let folder = tempfile::tempdir().expect("folder");
-        assert_eq!(after_host(folder.path()), Ok(None));
+        assert_eq!(default_binlog_base(folder.path()), Ok(None));
         for name in ["db1-bin.index", "db1-bin.000001", "db1-relay-bin.index"] {
             std::fs::write(folder.path().join(name), "").expect("write");
         }
-        assert_eq!(after_host(folder.path()), Ok(Some("db1-bin".to_owned())));
+        assert_eq!(default_binlog_base(folder.path()), Ok(Some("db1-bin".to_owned())));
         std::fs::write(folder.path().join("db2-bin.index"), "").expect("write");
-        assert!(after_host(folder.path()).is_err(), "the host had another name before");
+        assert!(default_binlog_base(folder.path()).is_err(), "the host had another name before");
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use xenon_mysqld::MysqldOptions;
 
 use crate::task::blocking;
-use crate::{CopyError, Layout, Scratch, WorkFolder, end_marked};
+use crate::{CopyError, Layout, Scratch, WorkFolder, kill_tools_of};
 
 /// Part of the work directory's name.
 const WORK: &str = "xenon-rebuild";
@@ -14,12 +14,12 @@ const SHARED: &str = ".xenon-rebuild";
 
 /// Creates the work directory or opens the existing one. Blocking.
 pub fn open(layout: &Layout) -> Result<WorkFolder, CopyError> {
-    WorkFolder::open(layout.beside(), &layout.own_name(WORK), &ownership_source(layout).0)
+    WorkFolder::open(layout.work_parent(), &layout.entry_name(WORK), &ownership_source(layout).0)
 }
 
 /// Checks that no unrelated file has the work directory's name. Blocking.
 pub fn check_name(layout: &Layout) -> Result<(), CopyError> {
-    WorkFolder::check_name(layout.beside(), &layout.own_name(WORK))
+    WorkFolder::check_name(layout.work_parent(), &layout.entry_name(WORK))
 }
 
 /// Opens the work directory, and clears the processes and files of earlier attempts.
@@ -51,7 +51,7 @@ pub async fn remove(options: &MysqldOptions) -> Result<(), CopyError> {
     let options = options.clone();
     let (layout, work) = blocking(move || {
         let layout = Layout::of(&options)?;
-        let work = WorkFolder::find(layout.beside(), &layout.own_name(WORK));
+        let work = WorkFolder::find(layout.work_parent(), &layout.entry_name(WORK));
         Ok((layout, work))
     })
     .await?;
@@ -77,13 +77,13 @@ async fn remove_leftovers(layout: &Layout) -> Result<(), CopyError> {
 
 /// Kills the backup tools and scratch servers of the directory.
 pub async fn kill_processes(work: &WorkFolder) -> Result<(), CopyError> {
-    end_marked(work.path()).await?;
-    Scratch::end_stale(work.path()).await.map(drop)
+    kill_tools_of(work.path()).await?;
+    Scratch::kill_stale(work.path()).await.map(drop)
 }
 
 /// Finds an earlier version's work directory, unless it could belong to another node. Blocking.
 fn shared(layout: &Layout) -> Option<WorkFolder> {
-    WorkFolder::find(layout.beside(), SHARED).filter(|_| !layout.inside && layout.is_alone())
+    WorkFolder::find(layout.work_parent(), SHARED).filter(|_| !layout.inside && layout.is_only_instance())
 }
 
 /// Returns the directory whose owner and mode the copy inherits: the data directory (with `true`), or its parent if the

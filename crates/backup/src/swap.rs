@@ -19,17 +19,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use xenon_mysqld::works_in_folder;
+use xenon_mysqld::pid_in_data_dir;
 
 use crate::data_dir::layout::OLD;
 use crate::swap::steps::{
-    all_entries, data_entries, device, exchange, inode, make, make_like, mark, put_all_in, remove,
-    remove_empty, rename, take_out, unmark,
+    all_entries, create_dir, create_dir_like, data_entries, device, exchange, inode, mark, move_entries_in,
+    move_entry_out, remove, remove_empty, rename, unmark,
 };
 use crate::{CopyError, Layout, LogsOutside};
 
 /// The prefix of the agent's subdirectories in a data directory.
-const OURS: &str = ".xenon-";
+const AGENT_PREFIX: &str = ".xenon-";
 /// Marks that all old files have been moved aside, so any file in their former location belongs to the new data.
 const ALL_ASIDE: &str = ".all-aside";
 const STAMP_BYTES_MAX: usize = 64;
@@ -74,20 +74,20 @@ impl Swap {
         let new = std::fs::canonicalize(new).map_err(|error| CopyError::io("cannot find", new, error))?;
         if layout.inside {
             let inside = new.strip_prefix(&layout.data).ok().and_then(|inside| inside.components().next());
-            if !inside.is_some_and(|first| first.as_os_str().to_string_lossy().starts_with(OURS)) {
+            if !inside.is_some_and(|first| first.as_os_str().to_string_lossy().starts_with(AGENT_PREFIX)) {
                 let why = format!(
                     "{} cannot be renamed, so a copy must be made inside it, in a folder whose name begins with \
-                     {OURS}",
+                     {AGENT_PREFIX}",
                     layout.data.display()
                 );
                 return Err(CopyError::impossible(what, why));
             }
         }
-        let old = layout.beside().join(layout.own_name(&format!("{OLD}-{stamp}")));
+        let old = layout.work_parent().join(layout.entry_name(&format!("{OLD}-{stamp}")));
         if old.symlink_metadata().is_ok() {
             return Err(CopyError::impossible(what, format!("{} is there already", old.display())));
         }
-        if device(&new)? != device(layout.beside())? {
+        if device(&new)? != device(layout.work_parent())? {
             let why = format!(
                 "{} and {} are on different file systems, so one cannot be renamed to the other",
                 new.display(),
@@ -96,7 +96,7 @@ impl Swap {
             return Err(CopyError::impossible(what, why));
         }
         for subfolder in &layout.subfolders {
-            make_like(&new.join(subfolder), &new)?;
+            create_dir_like(&new.join(subfolder), &new)?;
         }
         let had_data = layout.data.exists();
         let copy = inode(&new);
@@ -156,7 +156,7 @@ impl Swap {
         self.ensure_no_mysqld()?;
         // After the swap, the logs in place belong to the new data.
         if self.state() != SwapState::After {
-            self.layout.logs.iter().try_for_each(|log| self.log_goes_aside(log))?;
+            self.layout.logs.iter().try_for_each(|log| self.move_log_aside(log))?;
             self.layout.engine_outside().try_for_each(|files| self.retire(files))?;
         }
         if self.layout.inside {
@@ -170,7 +170,7 @@ impl Swap {
     /// Fails if a supervisor has started mysqld, which would keep running in the renamed directory.
     fn ensure_no_mysqld(&self) -> Result<(), CopyError> {
         let data = &self.layout.data;
-        let Some(pid) = works_in_folder(data) else { return Ok(()) };
+        let Some(pid) = pid_in_data_dir(data) else { return Ok(()) };
         let why = format!(
             "it is in use by a mysqld, process {pid}, that this agent did not start; stop the service that starts it"
         );
@@ -226,14 +226,14 @@ impl Swap {
         }
         let all_aside = old.join(ALL_ASIDE);
         if !all_aside.exists() {
-            make(old, data)?;
+            create_dir(old, data)?;
             for name in data_entries(data)? {
-                take_out(data, &name, old)?;
+                move_entry_out(data, &name, old)?;
             }
             // From here on, every entry of the data directory belongs to the new data.
             mark(&all_aside)?;
         }
-        put_all_in(new, data, old)?;
+        move_entries_in(new, data, old)?;
         remove_empty(new)
     }
 
@@ -246,7 +246,7 @@ impl Swap {
         self.ensure_no_mysqld()?;
         self.layout.engine_outside().try_for_each(|files| self.uninstall(files))?;
         // Restore the logs first, so that an interruption never leaves the old data in place without its binlog.
-        self.layout.logs.iter().try_for_each(|log| self.log_comes_back(log))?;
+        self.layout.logs.iter().try_for_each(|log| self.restore_log(log))?;
         if self.layout.inside {
             self.undo_inside()?;
         } else {
@@ -292,30 +292,30 @@ impl Swap {
         }
         let all_aside = old.join(ALL_ASIDE);
         if all_aside.exists() {
-            make(new, data)?;
+            create_dir(new, data)?;
             for name in data_entries(data)? {
-                take_out(data, &name, new)?;
+                move_entry_out(data, &name, new)?;
             }
             unmark(&all_aside)?;
         }
-        put_all_in(old, data, new)?;
+        move_entries_in(old, data, new)?;
         remove_empty(old)
     }
 
-    fn log_goes_aside(&self, log: &LogsOutside) -> Result<(), CopyError> {
+    fn move_log_aside(&self, log: &LogsOutside) -> Result<(), CopyError> {
         let aside = self.log_aside(log);
         let all_aside = aside.join(ALL_ASIDE);
         if all_aside.exists() {
             return Ok(());
         }
-        make(&aside, &log.folder)?;
+        create_dir(&aside, &log.folder)?;
         for file in log.files()? {
             rename(&file, &aside.join(file.file_name().unwrap_or_default()))?;
         }
         mark(&all_aside)
     }
 
-    fn log_comes_back(&self, log: &LogsOutside) -> Result<(), CopyError> {
+    fn restore_log(&self, log: &LogsOutside) -> Result<(), CopyError> {
         let aside = self.log_aside(log);
         if !aside.exists() {
             return Ok(());

@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_ours_is_removed() {
+    fn removes_only_marked_directories() {
         let parent = tempfile::tempdir().expect("folder");
         let theirs = parent.path().join("theirs");
         std::fs::create_dir(&theirs).expect("create");

@@ -10,8 +10,8 @@ use mysql_async::prelude::Queryable;
 use tokio::sync::watch;
 use xenon_backup::{
     CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, Scratch, ScratchOptions,
-    Swap, SwapState, WorkFolder, check_complete, clone_data, files_outside, folder_facts, left_out_by_clone,
-    own_like, strip_identity, sync_all,
+    Swap, SwapState, WorkFolder, check_complete, chown_like, clone_data, files_outside, folder_facts,
+    left_out_by_clone, strip_identity, sync_all,
 };
 use xenon_mysql::{PeerTls, Secret};
 
@@ -29,7 +29,7 @@ fn donor_of(server: &Server) -> Donor {
     }
 }
 
-fn order(from: CloneFrom, to: &Path) -> CloneRequest {
+fn request(from: CloneFrom, to: &Path) -> CloneRequest {
     CloneRequest {
         from,
         to: to.to_owned(),
@@ -93,7 +93,7 @@ fn work_folder(server: &Server) -> WorkFolder {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_from_another_server_is_proved_and_takes_its_place() {
+async fn remote_clone_is_verified_and_swapped_in() {
     let donor = with_rows(31, "").await;
     let mut server = Server::start(32).await;
     let work = work_folder(&server);
@@ -105,7 +105,7 @@ async fn a_copy_from_another_server_is_proved_and_takes_its_place() {
     let told = progress();
     let started = Instant::now();
     let cloned =
-        clone_data(&server.mysql_client, &order(CloneFrom::Donor(donor_of(&donor)), &to), &told, pending())
+        clone_data(&server.mysql_client, &request(CloneFrom::Donor(donor_of(&donor)), &to), &told, pending())
             .await
             .unwrap();
     println!("{cloned:?} in {:?}", started.elapsed());
@@ -124,9 +124,9 @@ async fn a_copy_from_another_server_is_proved_and_takes_its_place() {
     let wanted = donor.mysql_client.observe(LONG).await.unwrap().executed;
     let options = scratch_options(&server, &work);
     let scratch = Scratch::start_on(&options, &to, LONG).await.unwrap();
-    let said = scratch.facts(LONG).await.unwrap();
-    println!("{said:?}");
-    assert_eq!((said.executed, said.tables, said.page_bytes), (wanted.clone(), 1, 16384));
+    let output = scratch.facts(LONG).await.unwrap();
+    println!("{output:?}");
+    assert_eq!((output.executed, output.tables, output.page_bytes), (wanted.clone(), 1, 16384));
     let socket = Some(work.path().join("s"));
     let rows = checksum(scratch.mysql_client(), socket, None).await;
     assert_eq!(rows, checksum(&donor.mysql_client, None, Some(&donor)).await);
@@ -136,7 +136,7 @@ async fn a_copy_from_another_server_is_proved_and_takes_its_place() {
     scratch.stop(LONG).await.unwrap();
     assert!(!to.join("server-key.pem").exists() && !to.join("private_key.pem").exists(), "no keys in a copy");
     strip_identity(&to).unwrap();
-    own_like(&to, &server.data_dir()).unwrap();
+    chown_like(&to, &server.data_dir()).unwrap();
     sync_all(&to).unwrap();
 
     // In its place, and the server has the donor's data and GTIDs and an identity of its own.
@@ -162,7 +162,7 @@ async fn a_copy_from_another_server_is_proved_and_takes_its_place() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_server_a_scratch_server_receives_where_no_other_can_and_leaves_nothing_running() {
+async fn nightly_server_scratch_server_receives_clone_and_is_cleaned_up() {
     let donor = with_rows(33, "").await;
     let server = Server::start(34).await;
     server.mysqld.kill().unwrap();
@@ -173,22 +173,22 @@ async fn nightly_server_a_scratch_server_receives_where_no_other_can_and_leaves_
     let scratch = Scratch::start_empty(&options, MINUTE).await.unwrap();
     println!("an empty scratch server serves after {:?}", started.elapsed());
     let to = work.path().join("data");
-    let order = order(CloneFrom::Donor(donor_of(&donor)), &to);
-    clone_data(scratch.mysql_client(), &order, &progress(), pending()).await.unwrap();
+    let request = request(CloneFrom::Donor(donor_of(&donor)), &to);
+    clone_data(scratch.mysql_client(), &request, &progress(), pending()).await.unwrap();
     check_complete(&to).unwrap();
     let pid = scratch.mysqld().pid();
 
     // The agent crashes: the handle is lost, the process is not. Its successor finds and ends it.
     drop(scratch);
     assert!(Path::new(&format!("/proc/{pid}")).exists());
-    assert!(Scratch::end_stale(work.path()).await.unwrap());
-    assert!(!Scratch::end_stale(work.path()).await.unwrap());
+    assert!(Scratch::kill_stale(work.path()).await.unwrap());
+    assert!(!Scratch::kill_stale(work.path()).await.unwrap());
     eventually("gone", || async { !Path::new(&format!("/proc/{pid}")).exists() }).await;
     // And one whose folder has been removed below it.
     let scratch = Scratch::start_empty(&options, MINUTE).await.unwrap();
     // It makes files while they are removed.
     eventually("removed", || async { work.clear("scratch-data").is_ok() }).await;
-    assert!(Scratch::end_stale(work.path()).await.unwrap());
+    assert!(Scratch::kill_stale(work.path()).await.unwrap());
     assert!(!scratch.mysqld().is_alive());
 
     // A damaged copy says so in the server's words; a folder with nothing in it does.
@@ -202,11 +202,11 @@ async fn nightly_server_a_scratch_server_receives_where_no_other_can_and_leaves_
     let error = Scratch::start_on(&options, &to, LONG).await.unwrap_err();
     println!("{error}");
     assert!(matches!(error, CopyError::Scratch { .. }), "{error}");
-    assert!(!Scratch::end_stale(work.path()).await.unwrap());
+    assert!(!Scratch::kill_stale(work.path()).await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_server_a_copy_is_told_cancelled_throttled_and_bounded() {
+async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     let donor =
         with_rows(35, "general-log = 1\ngeneral-log-file = general\nslow-query-log = 1\nlong-query-time = 0")
             .await;
@@ -215,9 +215,10 @@ async fn nightly_server_a_copy_is_told_cancelled_throttled_and_bounded() {
     let server = Server::start_with(36, "general-log = 1\ngeneral-log-file = general").await;
     let work = work_folder(&server);
     let slow = |to: &str, deadline: Duration| {
-        let mut order = order(CloneFrom::Donor(donor_of(&donor)), &work.path().join(to));
-        order.limits = CloneLimits { data_mib_per_s: 10, network_mib_per_s: 10, deadline, ..order.limits };
-        order
+        let mut request = request(CloneFrom::Donor(donor_of(&donor)), &work.path().join(to));
+        request.limits =
+            CloneLimits { data_mib_per_s: 10, network_mib_per_s: 10, deadline, ..request.limits };
+        request
     };
     // Cancelled in the middle, after progress was seen.
     let told = progress();
@@ -266,9 +267,10 @@ async fn nightly_server_a_copy_is_told_cancelled_throttled_and_bounded() {
     }
 
     // A future that is dropped: the next control ends the statement.
-    let order = slow("c", MINUTE);
+    let request = slow("c", MINUTE);
     let dropped =
-        tokio::time::timeout(SECOND, clone_data(&server.mysql_client, &order, &progress(), pending())).await;
+        tokio::time::timeout(SECOND, clone_data(&server.mysql_client, &request, &progress(), pending()))
+            .await;
     assert!(dropped.is_err());
     server.mysql_client.control(LONG).await.unwrap();
     eventually("no CLONE is left", || async {
@@ -299,9 +301,9 @@ async fn nightly_server_a_copy_is_told_cancelled_throttled_and_bounded() {
     // The donor dies in the middle.
     let told = progress();
     let mut seen = told.subscribe();
-    let mut order = slow("f", MINUTE);
-    order.limits.stalled_after = 5 * SECOND;
-    let copy = clone_data(&server.mysql_client, &order, &told, pending());
+    let mut request = slow("f", MINUTE);
+    request.limits.stall_timeout = 5 * SECOND;
+    let copy = clone_data(&server.mysql_client, &request, &told, pending());
     let kill = async {
         seen.wait_for(|now| now.estimate_bytes > 0).await.unwrap();
         donor.mysqld.kill().unwrap();
@@ -311,11 +313,14 @@ async fn nightly_server_a_copy_is_told_cancelled_throttled_and_bounded() {
     let error = outcome.unwrap_err();
     println!("{error}; {:?} after the kill", killed.elapsed());
     // The recipient goes on trying: it is the limit that ends it.
-    assert!(matches!(error, CopyError::TooSlow { after_ms: 5_000, .. }) || error.is_the_donors(), "{error}");
+    assert!(
+        matches!(error, CopyError::TooSlow { after_ms: 5_000, .. }) || error.is_donor_failure(),
+        "{error}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_orders_are_told_in_our_words() {
+async fn explains_invalid_clone_requests() {
     let elsewhere = tempfile::tempdir().unwrap();
     let donor = with_rows(38, &format!("innodb-directories = {}", elsewhere.path().display())).await;
     let server = Server::start(39).await;
@@ -326,7 +331,7 @@ async fn bad_orders_are_told_in_our_words() {
         let mut donor = good.clone();
         change(&mut donor);
         let error =
-            clone_data(&server.mysql_client, &order(CloneFrom::Donor(donor), to), &progress(), pending())
+            clone_data(&server.mysql_client, &request(CloneFrom::Donor(donor), to), &progress(), pending())
                 .await
                 .unwrap_err();
         println!("{error}");
@@ -334,20 +339,20 @@ async fn bad_orders_are_told_in_our_words() {
         error
     };
     let error = try_from(&|donor| donor.password = "wrong-one".into(), &to).await;
-    assert!(error.is_the_donors() && error.to_string().contains("1045"));
+    assert!(error.is_donor_failure() && error.to_string().contains("1045"));
     // A client certificate has signed nothing. The later attempts show that the setting does not outlast its copy.
     let wrong_ca = server.data_dir().join("client-cert.pem");
     assert!(wrong_ca.is_file());
     let error = try_from(&|donor| donor.tls = PeerTls::Verified(wrong_ca.clone()), &to).await;
-    assert!(error.is_the_donors() && error.to_string().contains("certificate verify failed"));
+    assert!(error.is_donor_failure() && error.to_string().contains("certificate verify failed"));
     let nobody = free_port(&donor.host);
     let error = try_from(&|donor| donor.port = nobody, &to).await;
-    assert!(error.is_the_donors() && error.to_string().contains("2003"));
+    assert!(error.is_donor_failure() && error.to_string().contains("2003"));
     let error = try_from(&|donor| donor.host = "no-such-host.invalid".to_owned(), &to).await;
-    assert!(error.is_the_donors(), "{error}");
+    assert!(error.is_donor_failure(), "{error}");
     donor.sql("SET sql_log_bin = 0; REVOKE BACKUP_ADMIN ON *.* FROM repl").await;
     let error = try_from(&|_| {}, &to).await;
-    assert!(error.is_the_donors() && error.to_string().contains("BACKUP_ADMIN"));
+    assert!(error.is_donor_failure() && error.to_string().contains("BACKUP_ADMIN"));
     donor.sql("SET sql_log_bin = 0; GRANT BACKUP_ADMIN ON *.* TO repl").await;
     for (to, says) in [
         (PathBuf::from("relative"), "absolute"),
@@ -394,12 +399,12 @@ async fn bad_orders_are_told_in_our_words() {
 
     // A local clone.
     let local = work.path().join("local");
-    let cloned = clone_data(&donor.mysql_client, &order(CloneFrom::Local, &local), &progress(), pending())
+    let cloned = clone_data(&donor.mysql_client, &request(CloneFrom::Local, &local), &progress(), pending())
         .await
         .unwrap();
     println!("{cloned:?}");
     check_complete(&local).unwrap();
-    let mut slow = order(CloneFrom::Local, &work.path().join("local-slow"));
+    let mut slow = request(CloneFrom::Local, &work.path().join("local-slow"));
     slow.limits.data_mib_per_s = 10;
     let cloned = clone_data(&donor.mysql_client, &slow, &progress(), pending()).await.unwrap();
     println!("with a limit of 10 MiB/s: {cloned:?}");

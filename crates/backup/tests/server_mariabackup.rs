@@ -12,8 +12,8 @@ use tokio::sync::watch;
 use xenon_backup::{
     BackupOrigin, BackupProgress, BackupReceiver, BackupRequest, BackupSender, BackupToolPaths, BackupTools,
     CopyPosition, ScratchOptions, ServeRequest, StreamLimits, StreamSettings, Tool, WorkFolder, check_backup,
-    check_complete, copy_backup, finalize_copy, find_backup_tools, keep_settings, prepare_copy, read_backup,
-    read_position, take_backup, tidy_copy,
+    check_complete, copy_backup, copy_node_files, finalize_copy, find_backup_tools, prepare_copy,
+    read_backup, read_position, remove_non_data_files, take_backup,
 };
 use xenon_dialect::Flavor;
 use xenon_gtid::GtidSet;
@@ -201,8 +201,8 @@ async fn copied(kit: &BackupTools, donor: &MariaDb, to: &Path, work: &Path) -> u
     let limits = StreamLimits::default();
     let mut give = BackupSender::start(kit, &donor.serve_request(), limits).await.expect("begun");
     let mut take = BackupReceiver::start(kit, to, work, limits).expect("begun");
-    while let Some(piece) = give.next().await.expect("more") {
-        take.write(&piece).await.expect("taken");
+    while let Some(chunk) = give.next().await.expect("more") {
+        take.write(&chunk).await.expect("taken");
     }
     let bytes = give.finish().await.expect("the tool says that it is done");
     take.finish().await.expect("unpacked");
@@ -213,7 +213,7 @@ async fn copied(kit: &BackupTools, donor: &MariaDb, to: &Path, work: &Path) -> u
 
 /// The old primary is rebuilt from a replica that lags, and so lacks what the old primary wrote last.
 #[tokio::test]
-async fn server_mariadb_goes_on_from_a_copy_and_gets_back_what_it_wrote_itself() {
+async fn server_mariadb_rebuilt_node_recovers_its_own_transactions() {
     let Some(base) = base() else { return };
     let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let old = MariaDb::new(&base, &folder.path().join("1"), 1);
@@ -245,7 +245,7 @@ async fn server_mariadb_goes_on_from_a_copy_and_gets_back_what_it_wrote_itself()
     let position = read_position(&copy).expect("a position");
     let applied = donor.sql("SELECT @@gtid_slave_pos");
     assert_eq!(position, CopyPosition::MariaDb(set_of(&applied).unwrap()));
-    tidy_copy(&copy).expect("tidied");
+    remove_non_data_files(&copy).expect("tidied");
     assert!(!copy.join("xtrabackup_info").exists() && copy.join("aria_log.00000001").exists());
 
     // The donor has all of it meanwhile, and leads.
@@ -258,7 +258,7 @@ async fn server_mariadb_goes_on_from_a_copy_and_gets_back_what_it_wrote_itself()
     let facts = finalize_copy(&options, &copy, &position).await.expect("a server starts on it");
     assert_eq!((facts.executed.to_string(), facts.tables), (set_of(&applied).unwrap().to_string(), 2));
     check_complete(&copy).expect("complete");
-    keep_settings(&node.data(), &copy).expect("nothing to keep");
+    copy_node_files(&node.data(), &copy).expect("nothing to keep");
     assert!(!copy.join("mysqld-auto.cnf").exists(), "MariaDB has none");
     let written = written_at(
         &facts.executed,
@@ -325,7 +325,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
          CREATE TABLE app.old (a INT) ENGINE = MyISAM; INSERT INTO app.old VALUES (7)",
     );
     let to = std::fs::canonicalize(folder.path()).unwrap().join("backup");
-    let order = BackupRequest {
+    let request = BackupRequest {
         mysqld: server.options(),
         mysql_client: server.mysql_client(),
         to: to.clone(),
@@ -341,7 +341,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
     let (_hold, never) = watch::channel(false);
     let progress = watch::Sender::new(BackupProgress::default());
     let began = Instant::now();
-    let manifest = take_backup(&order, &progress, never.clone()).await.expect("a backup");
+    let manifest = take_backup(&request, &progress, never.clone()).await.expect("a backup");
     println!("{} bytes in {:?}", manifest.bytes, began.elapsed());
     let state: GtidSet = set_of(&server.sql("SELECT @@gtid_binlog_state")).unwrap();
     assert_eq!((manifest.server, manifest.method.as_str()), (Flavor::MariaDb, "mariabackup"));
@@ -355,7 +355,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
     // As a nightly job does, and given up half-way: the older one stays.
     let (stop, cancelled) = watch::channel(false);
     let mut seen = progress.subscribe();
-    let (ended, ()) = tokio::join!(take_backup(&order, &progress, cancelled), async {
+    let (ended, ()) = tokio::join!(take_backup(&request, &progress, cancelled), async {
         seen.wait_for(|now| now.phase == xenon_backup::BackupPhase::Copy && now.done_bytes > 0)
             .await
             .expect("it copies");

@@ -7,7 +7,7 @@ use crate::support::*;
 use tokio::sync::watch;
 use xenon_backup::{
     CloneFrom, CloneLimits, CloneRequest, CopyPosition, CopyProgress, Scratch, ScratchOptions, WorkFolder,
-    clone_data, finalize_copy, read_position, strip_identity, tidy_copy,
+    clone_data, finalize_copy, read_position, remove_non_data_files, strip_identity,
 };
 use xenon_dialect::ServerVersion;
 use xenon_gtid::GtidSet;
@@ -22,9 +22,9 @@ async fn server_a_copy_gets_the_position_that_its_tool_has_noted() {
     let (executed, version) = (state.executed, state.version);
     let work = WorkFolder::open(server.folder.path(), ".xenon-copy", &server.data_dir()).unwrap();
     let copy = work.path().join("data");
-    let order = CloneRequest { from: CloneFrom::Local, to: copy.clone(), limits: CloneLimits::default() };
+    let request = CloneRequest { from: CloneFrom::Local, to: copy.clone(), limits: CloneLimits::default() };
     server.mysql_client.control(LONG).await.unwrap().load_clone_plugin(LONG).await.unwrap();
-    clone_data(&server.mysql_client, &order, &watch::Sender::new(CopyProgress::default()), pending())
+    clone_data(&server.mysql_client, &request, &watch::Sender::new(CopyProgress::default()), pending())
         .await
         .unwrap();
 
@@ -41,7 +41,7 @@ async fn server_a_copy_gets_the_position_that_its_tool_has_noted() {
     let CopyPosition::Gtids(position) = noted.clone() else { panic!("MySQL's") };
     let more: GtidSet = more.replace('\n', "").parse().unwrap();
     assert_eq!(position, executed.union(&more));
-    tidy_copy(&copy).unwrap();
+    remove_non_data_files(&copy).unwrap();
     assert!(!copy.join("binlog.000002").exists() && !copy.join("xtrabackup_binlog_info").exists());
     let options = ScratchOptions { mysqld: server.options.clone(), work: work.clone(), buffer_pool_mib: 32 };
     let facts = finalize_copy(&options, &copy, &noted).await.unwrap();

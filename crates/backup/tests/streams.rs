@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use xenon_backup::{
     BackupReceiver, BackupSender, BackupToolPaths, BackupTools, ServeRequest, StreamError, StreamLimits,
-    Tool, end_marked, find_backup_tools, forget_given, prepare_copy,
+    Tool, clean_up_sender, find_backup_tools, kill_tools_of, prepare_copy,
 };
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
 
 const PASSWORD: &str = r#"s3cr"et\word"#;
 const LIMITS: StreamLimits = StreamLimits {
     idle: Duration::from_millis(700),
-    ends_within: Duration::from_secs(5),
-    prepare_silence: Duration::from_millis(700),
+    exit_timeout: Duration::from_secs(5),
+    prepare_idle_timeout: Duration::from_millis(700),
     total: Duration::from_secs(30),
 };
 
@@ -48,7 +48,7 @@ impl TimeoutNow {
         self.folder.path().join(name)
     }
 
-    fn order(&self) -> ServeRequest {
+    fn request(&self) -> ServeRequest {
         // A file that is gone is not passed on.
         let socket = self.at("socket");
         std::fs::write(&socket, "").unwrap();
@@ -72,10 +72,10 @@ impl TimeoutNow {
     }
 
     async fn given(&self) -> Result<Vec<u8>, StreamError> {
-        let mut give = BackupSender::start(&self.kit, &self.order(), LIMITS).await?;
+        let mut give = BackupSender::start(&self.kit, &self.request(), LIMITS).await?;
         let mut all = Vec::new();
-        while let Some(piece) = give.next().await? {
-            all.extend_from_slice(&piece);
+        while let Some(chunk) = give.next().await? {
+            all.extend_from_slice(&chunk);
         }
         let bytes = give.finish().await?;
         assert_eq!(bytes, all.len() as u64);
@@ -84,8 +84,8 @@ impl TimeoutNow {
 
     async fn taken(&self, stream: &[u8]) -> Result<(), StreamError> {
         let mut take = BackupReceiver::start(&self.kit, &self.at("work/data"), &self.at("work"), LIMITS)?;
-        for piece in stream.chunks(64 << 10) {
-            take.write(piece).await?;
+        for chunk in stream.chunks(64 << 10) {
+            take.write(chunk).await?;
         }
         take.finish().await
     }
@@ -134,7 +134,7 @@ async fn a_stream_arrives_and_no_password_shows() {
 }
 
 #[tokio::test]
-async fn a_donors_tool_that_fails_in_any_way_gives_nothing() {
+async fn reports_sender_failures() {
     for (mode, says) in [
         ("exit1", "exit status: 1"),
         ("unfinished", "is not \"completed OK!\""),
@@ -149,7 +149,7 @@ async fn a_donors_tool_that_fails_in_any_way_gives_nothing() {
 }
 
 #[tokio::test]
-async fn a_stream_that_is_none_is_not_unpacked() {
+async fn rejects_invalid_stream() {
     for mode in ["garbage", "truncated"] {
         let campaign = TimeoutNow::new(mode).await;
         let stream = campaign.given().await.unwrap();
@@ -178,7 +178,7 @@ async fn an_unpacker_that_fails_says_why() {
 }
 
 #[tokio::test]
-async fn a_preparation_that_fails_in_any_way_is_none() {
+async fn reports_prepare_failures() {
     for (mode, says) in [
         ("prepare-fails", "is in the future"),
         ("prepare-unfinished", "is not \"completed OK!\""),
@@ -194,33 +194,33 @@ async fn a_preparation_that_fails_in_any_way_is_none() {
 }
 
 #[tokio::test]
-async fn what_is_dropped_or_left_behind_ends() {
+async fn kills_dropped_and_orphaned_tools() {
     let campaign = TimeoutNow::new("hang").await;
-    let mut give = BackupSender::start(&campaign.kit, &campaign.order(), LIMITS).await.unwrap();
+    let mut give = BackupSender::start(&campaign.kit, &campaign.request(), LIMITS).await.unwrap();
     assert!(give.next().await.unwrap().is_some());
     assert!(campaign.left() > 0 && campaign.at("meta/stream-give/login.cnf").exists());
     drop(give);
     campaign.all_gone().await;
     // Simulate a tool that a crashed agent has orphaned.
-    let mut give = BackupSender::start(&campaign.kit, &campaign.order(), LIMITS).await.unwrap();
+    let mut give = BackupSender::start(&campaign.kit, &campaign.request(), LIMITS).await.unwrap();
     assert!(give.next().await.unwrap().is_some());
     std::mem::forget(give);
     assert!(campaign.left() > 0);
-    end_marked(&campaign.at("meta/stream-give")).await.unwrap();
+    kill_tools_of(&campaign.at("meta/stream-give")).await.unwrap();
     assert_eq!(campaign.left(), 0);
-    forget_given(&campaign.at("meta")).await.unwrap();
+    clean_up_sender(&campaign.at("meta")).await.unwrap();
     assert!(!campaign.at("meta/stream-give").exists(), "nor the password");
 }
 
 #[tokio::test]
-async fn the_speed_is_kept_to() {
+async fn limits_bandwidth() {
     let campaign = TimeoutNow::new("").await;
-    let order = ServeRequest { throttle_mib_s: 4, ..campaign.order() };
+    let request = ServeRequest { throttle_mib_s: 4, ..campaign.request() };
     let began = Instant::now();
-    let mut give = BackupSender::start(&campaign.kit, &order, LIMITS).await.unwrap();
+    let mut give = BackupSender::start(&campaign.kit, &request, LIMITS).await.unwrap();
     let mut bytes = 0;
-    while let Some(piece) = give.next().await.unwrap() {
-        bytes += piece.len();
+    while let Some(chunk) = give.next().await.unwrap() {
+        bytes += chunk.len();
     }
     give.finish().await.unwrap();
     let (took, least) = (began.elapsed(), Duration::from_millis(600));

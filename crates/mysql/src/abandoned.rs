@@ -15,7 +15,7 @@ use xenon_plan::SqlError;
 use crate::link::{Link, Purpose};
 use crate::process_list::{Owners, sessions};
 
-const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The open and the abandoned connections of one client.
 pub(crate) struct Abandoned {
@@ -27,7 +27,7 @@ pub(crate) struct Abandoned {
 struct Lists {
     /// The latest connection with each connection ID.
     open: HashMap<u32, Opened>,
-    given_up: BTreeMap<u32, Purpose>,
+    abandoned_threads: BTreeMap<u32, Purpose>,
     count: u64,
 }
 
@@ -65,7 +65,7 @@ impl Abandoned {
         let opened = Opened { id, serial: lists.count };
         lists.open.insert(id, opened);
         // An abandoned thread with the same ID must predate a server restart.
-        lists.given_up.remove(&id);
+        lists.abandoned_threads.remove(&id);
         opened
     }
 
@@ -73,20 +73,20 @@ impl Abandoned {
         self.lists().close(opened);
     }
 
-    pub(crate) fn give_up(&self, opened: Opened, purpose: Purpose) {
+    pub(crate) fn abandon(&self, opened: Opened, purpose: Purpose) {
         let mut lists = self.lists();
         if lists.close(opened) {
-            lists.given_up.insert(opened.id, purpose);
+            lists.abandoned_threads.insert(opened.id, purpose);
         }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.lists().given_up.is_empty()
+        self.lists().abandoned_threads.is_empty()
     }
 
     /// Counts the abandoned threads that may still exist.
     pub(crate) fn count(&self) -> usize {
-        self.lists().given_up.len()
+        self.lists().abandoned_threads.len()
     }
 
     pub(crate) fn is_open(&self, id: u32) -> bool {
@@ -94,11 +94,11 @@ impl Abandoned {
     }
 
     fn forget(&self, id: u32) {
-        self.lists().given_up.remove(&id);
+        self.lists().abandoned_threads.remove(&id);
     }
 
-    fn given_up(&self) -> Vec<(u32, Purpose)> {
-        self.lists().given_up.iter().map(|(id, purpose)| (*id, *purpose)).collect()
+    fn abandoned_threads(&self) -> Vec<(u32, Purpose)> {
+        self.lists().abandoned_threads.iter().map(|(id, purpose)| (*id, *purpose)).collect()
     }
 
     fn lists(&self) -> MutexGuard<'_, Lists> {
@@ -109,12 +109,12 @@ impl Abandoned {
     ///
     /// KILL does not release a COMMIT that waits for a semi-sync acknowledgement or behind such a commit (D2). That
     /// thread is harmless, because the server runs no further statement of a killed session.
-    pub(crate) async fn end_all(&self, link: &mut Link, until: Instant) -> Result<(), SqlError> {
+    pub(crate) async fn kill_all(&self, link: &mut Link, until: Instant) -> Result<(), SqlError> {
         let what = "killing abandoned statements";
         let started = Instant::now();
         let mut owners: Option<Owners> = None;
         loop {
-            let ids = self.given_up();
+            let ids = self.abandoned_threads();
             if ids.is_empty() {
                 return Ok(());
             }
@@ -129,7 +129,7 @@ impl Abandoned {
                     self.forget(id);
                     continue;
                 };
-                if !owners.may_be_of(session, &self.token) || session.is_harmless() {
+                if !owners.may_belong_to(session, &self.token) || session.is_harmless() {
                     self.forget(id);
                     continue;
                 }
@@ -141,19 +141,19 @@ impl Abandoned {
             if !wait_for_any {
                 return Ok(());
             }
-            if Instant::now() + OBSERVE_AGAIN_INTERVAL >= until {
+            if Instant::now() + POLL_INTERVAL >= until {
                 let after_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
                 let what = format!("{what}: the sessions are still running after KILL");
                 return Err(SqlError::Timeout { what, after_ms });
             }
-            tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
 /// Kills the sessions of a previous agent process, whose statements could take effect at any time. The lock on the
 /// election record ensures that two live agents never share a server.
-pub(crate) async fn end_predecessors(link: &mut Link, token: &str, until: Instant) -> Result<(), SqlError> {
+pub(crate) async fn kill_predecessors(link: &mut Link, token: &str, until: Instant) -> Result<(), SqlError> {
     let what = "ending sessions of an earlier agent";
     let started = Instant::now();
     loop {
@@ -162,7 +162,7 @@ pub(crate) async fn end_predecessors(link: &mut Link, token: &str, until: Instan
         let theirs: Vec<_> = sessions
             .iter()
             .filter(|session| {
-                let other = owners.doors.get(&session.id).is_some_and(|mysql_client| mysql_client != token);
+                let other = owners.tokens.get(&session.id).is_some_and(|mysql_client| mysql_client != token);
                 other && owners.is_agent(session.id) && !session.is_harmless()
             })
             .collect();
@@ -172,10 +172,10 @@ pub(crate) async fn end_predecessors(link: &mut Link, token: &str, until: Instan
         for session in theirs.iter().filter(|session| !session.is_killed()) {
             session.end(link, what, until).await?;
         }
-        if Instant::now() + OBSERVE_AGAIN_INTERVAL >= until {
+        if Instant::now() + POLL_INTERVAL >= until {
             let after_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
             return Err(SqlError::Timeout { what: what.to_owned(), after_ms });
         }
-        tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

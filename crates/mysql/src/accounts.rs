@@ -89,7 +89,7 @@ impl MysqlClient {
     pub async fn accounts(&self, deadline: Duration) -> Result<Vec<AccountRow>, SqlError> {
         let statement =
             |dialect: &Dialect| if dialect.is_mariadb() { ACCOUNTS_MARIADB } else { ACCOUNTS }.to_owned();
-        let sets = self.ask_in_dialect("listing accounts", statement, deadline).await?;
+        let sets = self.query_in_dialect("listing accounts", statement, deadline).await?;
         Ok(sets.iter().flatten().take(LISTED).map(account_of).collect())
     }
 
@@ -166,7 +166,7 @@ impl MysqlClient {
         let mut link = self.open(Purpose::Changing, until).await?;
         let more = if link.dialect().has_super_read_only() { " OR @@global.super_read_only" } else { "" };
         let sql = format!("SELECT @@global.read_only{more}, @@session.sql_log_bin, @@global.log_bin");
-        let sets = link.ask(what, sql, until).await?;
+        let sets = link.query(what, sql, until).await?;
         let row = sets.first().and_then(|rows| rows.first());
         let is = |index: usize| {
             row.and_then(|row| text(row, index)).is_some_and(|value| crate::observe::is_on(&value))
@@ -209,7 +209,7 @@ async fn exists(
     let host = account.host.to_lowercase();
     let (user, host) = (quoted_line(what, account.user)?, quoted_line(what, &host)?);
     let sql = format!("SELECT 1 FROM mysql.user WHERE User = {user} AND Host = {host}");
-    let sets = link.ask(what, sql, until).await?;
+    let sets = link.query(what, sql, until).await?;
     Ok(sets.first().is_some_and(|rows| !rows.is_empty()))
 }
 
@@ -232,7 +232,7 @@ async fn grant(
         }
         AccountRights::Some { privileges, database, table } => (privileges, database, table),
     };
-    if is_mariadb && let Some(name) = privileges.iter().find(|name| is_of_mysql(name)) {
+    if is_mariadb && let Some(name) = privileges.iter().find(|name| is_dynamic_privilege(name)) {
         return Err(SqlError::unsupported(
             what,
             format!("MariaDB has no privilege {name}; see SHOW PRIVILEGES"),
@@ -242,7 +242,7 @@ async fn grant(
         (None, _) => "*.*".to_owned(),
         (Some(database), None) => {
             // In database-level grants, _ and % are wildcards unless partial_revokes is on.
-            let sets = link.ask(what, "SELECT @@global.partial_revokes", until).await;
+            let sets = link.query(what, "SELECT @@global.partial_revokes", until).await;
             let literal = sets.is_ok_and(|sets| {
                 sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref()
                     == Some("1")
@@ -258,7 +258,7 @@ async fn grant(
 }
 
 /// Recognizes MySQL's dynamic privileges. MariaDB's privilege names contain spaces.
-fn is_of_mysql(privilege: &str) -> bool {
+fn is_dynamic_privilege(privilege: &str) -> bool {
     privilege.contains('_') && !privilege.contains(' ')
 }
 

@@ -32,7 +32,7 @@ impl MysqlClient {
         let query = |dialect: &Dialect| {
             if dialect.is_mariadb() { LOCKED_ON_MARIADB } else { LOCKED_ON_MYSQL }.to_owned()
         };
-        let sets = self.ask_in_dialect("listing the applier's tables", query, deadline).await?;
+        let sets = self.query_in_dialect("listing the applier's tables", query, deadline).await?;
         Ok(sets.iter().flatten().filter_map(|row| text(row, 0)).collect())
     }
 
@@ -54,7 +54,7 @@ impl MysqlClient {
                WHERE NON_UNIQUE = 0 GROUP BY TABLE_SCHEMA, TABLE_NAME, INDEX_NAME HAVING SUM(NULLABLE = 'YES') = 0) \
              AND TABLE_ROWS >= {rows_min} ORDER BY 2 DESC, 1 LIMIT 10000"
         );
-        let sets = self.ask_once("listing tables without a primary key", |_| query, deadline).await?;
+        let sets = self.query_once("listing tables without a primary key", |_| query, deadline).await?;
         Ok(sets
             .iter()
             .flatten()

@@ -11,10 +11,10 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::SqlError;
 use xenon_plan::observation::ServerState;
 
-use crate::abandoned::{Abandoned, end_predecessors};
+use crate::abandoned::{Abandoned, kill_predecessors};
 use crate::control::{KnownPasswords, PausedChannels};
-use crate::link::{Link, Login, Over, Purpose, Rows, until};
-use crate::mariadb::Notes;
+use crate::link::{Link, Login, Purpose, Rows, Transport, until};
+use crate::mariadb::MariaDbCache;
 use crate::{Control, MysqlClientOptions, observe};
 
 /// `require_secure_transport` is on.
@@ -25,7 +25,7 @@ const PROBES: usize = 8;
 /// Probe connections kept open between probes.
 const IDLE_PROBES: usize = 2;
 /// Limits the abandoned observations that can pile up behind a stuck server lock.
-const LEFT_BEHIND: usize = 8;
+const ABANDONED_OBSERVATIONS_MAX: usize = 8;
 /// After a timeout, this many observations skip the queries that need the binlog lock.
 const SHORT_OBSERVATIONS: u32 = 30;
 /// A connection that answered this recently needs no ping, because no server restarts so fast.
@@ -61,37 +61,37 @@ struct Inner {
     /// The number of observations that will still skip the binlog position.
     short_observations: AtomicU32,
     /// No session of an earlier agent is left.
-    alone: AtomicBool,
+    predecessors_killed: AtomicBool,
     known_passwords: KnownPasswords,
-    resting: PausedChannels,
-    notes: Arc<Notes>,
-    observers: Lane,
+    paused_channels: PausedChannels,
+    mariadb_cache: Arc<MariaDbCache>,
+    observers: Pool,
     /// Occasional queries, such as scans of all tables, which must not delay observations.
-    occasional: Lane,
-    probes: Lane,
-    controls: Lane,
+    occasional: Pool,
+    probes: Pool,
+    controls: Pool,
 }
 
 /// A bounded connection pool for one purpose.
-struct Lane {
-    turns: Arc<Semaphore>,
+struct Pool {
+    permits: Arc<Semaphore>,
     idle: Mutex<Vec<Link>>,
     keep: usize,
 }
 
-impl Lane {
+impl Pool {
     fn new(at_once: usize, keep: usize) -> Self {
-        Self { turns: Arc::new(Semaphore::new(at_once)), idle: Mutex::default(), keep }
+        Self { permits: Arc::new(Semaphore::new(at_once)), idle: Mutex::default(), keep }
     }
 
-    async fn turn(
+    async fn permit(
         &self,
         what: &str,
         deadline: Duration,
         until: Instant,
     ) -> Result<OwnedSemaphorePermit, SqlError> {
-        match timeout_at(until, Arc::clone(&self.turns).acquire_owned()).await {
-            Ok(Ok(turn)) => Ok(turn),
+        match timeout_at(until, Arc::clone(&self.permits).acquire_owned()).await {
+            Ok(Ok(permit)) => Ok(permit),
             Ok(Err(_)) => Err(SqlError::lost(what, "the client is closed")),
             Err(_) => Err(SqlError::Timeout {
                 what: format!("{what}: waiting for earlier calls"),
@@ -134,20 +134,20 @@ impl MysqlClient {
                 abandoned: Arc::new(Abandoned::new()),
                 admin: Mutex::default(),
                 short_observations: AtomicU32::new(0),
-                alone: AtomicBool::new(false),
+                predecessors_killed: AtomicBool::new(false),
                 known_passwords: KnownPasswords::default(),
-                resting: PausedChannels::default(),
-                notes: Arc::default(),
-                observers: Lane::new(OBSERVERS, 1),
-                occasional: Lane::new(OCCASIONAL, 0),
-                probes: Lane::new(PROBES, IDLE_PROBES),
-                controls: Lane::new(1, 1),
+                paused_channels: PausedChannels::default(),
+                mariadb_cache: Arc::default(),
+                observers: Pool::new(OBSERVERS, 1),
+                occasional: Pool::new(OCCASIONAL, 0),
+                probes: Pool::new(PROBES, IDLE_PROBES),
+                controls: Pool::new(1, 1),
             }),
         }
     }
 
-    pub(crate) fn resting(&self) -> &PausedChannels {
-        &self.inner.resting
+    pub(crate) fn paused_channels(&self) -> &PausedChannels {
+        &self.inner.paused_channels
     }
 
     /// Closes the pooled connections. A shutdown waits up to ten seconds for idle sessions (seen on 9.7.4).
@@ -169,10 +169,10 @@ impl MysqlClient {
     /// observations therefore report an empty position.
     pub async fn observe(&self, deadline: Duration) -> Result<ServerState, SqlError> {
         let until = until(deadline);
-        let _turn = self.inner.observers.turn("observing mysqld", deadline, until).await?;
-        if self.inner.abandoned.count() >= LEFT_BEHIND {
+        let _permit = self.inner.observers.permit("observing mysqld", deadline, until).await?;
+        if self.inner.abandoned.count() >= ABANDONED_OBSERVATIONS_MAX {
             self.end_abandoned(until).await?;
-            if self.inner.abandoned.count() >= LEFT_BEHIND {
+            if self.inner.abandoned.count() >= ABANDONED_OBSERVATIONS_MAX {
                 return Err(SqlError::Timeout {
                     what: "observing mysqld: earlier observations are still stuck in it".to_owned(),
                     after_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX),
@@ -208,39 +208,39 @@ impl MysqlClient {
     }
 
     /// Runs dialect-specific statements on a temporary connection.
-    pub async fn ask_once(
+    pub async fn query_once(
         &self,
         what: &str,
         statements: impl FnOnce(&Dialect) -> String,
         deadline: Duration,
     ) -> Result<Vec<Rows>, SqlError> {
         let until = until(deadline);
-        let _turn = self.inner.occasional.turn(what, deadline, until).await?;
+        let _permit = self.inner.occasional.permit(what, deadline, until).await?;
         let mut link = self.open(Purpose::Reading, until).await?;
         let sql = statements(&link.dialect());
-        link.ask(what, sql, until).await
+        link.query(what, sql, until).await
     }
 
     /// Runs a query on the observer's connection, because connecting costs more than most queries.
-    pub async fn ask(&self, what: &str, sql: &str, deadline: Duration) -> Result<Rows, SqlError> {
-        let sets = self.ask_in_dialect(what, |_| sql.to_owned(), deadline).await?;
+    pub async fn query(&self, what: &str, sql: &str, deadline: Duration) -> Result<Rows, SqlError> {
+        let sets = self.query_in_dialect(what, |_| sql.to_owned(), deadline).await?;
         Ok(sets.into_iter().next().unwrap_or_default())
     }
 
     /// Runs dialect-specific queries on the observer's connection, and returns each result set.
-    pub(crate) async fn ask_in_dialect(
+    pub(crate) async fn query_in_dialect(
         &self,
         what: &str,
         statements: impl FnOnce(&Dialect) -> String,
         deadline: Duration,
     ) -> Result<Vec<Rows>, SqlError> {
         let until = until(deadline);
-        let _turn = self.inner.observers.turn(what, deadline, until).await?;
+        let _permit = self.inner.observers.permit(what, deadline, until).await?;
         let mut link = match self.inner.observers.take_idle() {
             Some(link) => link,
             None => self.open(Purpose::Reading, until).await?,
         };
-        let outcome = link.ask(what, statements(&link.dialect()), until).await;
+        let outcome = link.query(what, statements(&link.dialect()), until).await;
         self.inner.observers.put_back(link);
         outcome
     }
@@ -249,7 +249,7 @@ impl MysqlClient {
     pub async fn probe(&self, deadline: Duration) -> Result<(), SqlError> {
         let what = "probing mysqld";
         let until = until(deadline);
-        let _turn = self.inner.probes.turn(what, deadline, until).await?;
+        let _permit = self.inner.probes.permit(what, deadline, until).await?;
         while let Some(mut link) = self.inner.probes.take_idle() {
             match link.run(what, "DO 1", until).await {
                 Err(SqlError::Lost { .. }) => {}
@@ -271,31 +271,31 @@ impl MysqlClient {
     /// # Errors
     /// [`SqlError::Timeout`] if an abandoned statement cannot be killed. No change is allowed until it is gone.
     pub async fn control(&self, deadline: Duration) -> Result<Control, SqlError> {
-        self.control_heard_within(ALIVE_WINDOW, deadline).await
+        self.acquire_control(ALIVE_WINDOW, deadline).await
     }
 
     /// Acquires the control connection without the ping, for when clients are waiting. The first statement may fail
     /// with [`SqlError::Lost`] on a healthy server.
     pub async fn unchecked_control(&self, deadline: Duration) -> Result<Control, SqlError> {
-        self.control_heard_within(Duration::MAX, deadline).await
+        self.acquire_control(Duration::MAX, deadline).await
     }
 
-    async fn control_heard_within(&self, window: Duration, deadline: Duration) -> Result<Control, SqlError> {
+    async fn acquire_control(&self, window: Duration, deadline: Duration) -> Result<Control, SqlError> {
         let what = "opening the control connection";
         let until = until(deadline);
-        let turn = self.inner.controls.turn(what, deadline, until).await?;
+        let permit = self.inner.controls.permit(what, deadline, until).await?;
         self.end_abandoned(until).await?;
         if let Some(mut link) = self.inner.controls.take_idle()
-            && (link.quiet_for() < window || link.run(what, "DO 1", until).await.is_ok())
+            && (link.idle_time() < window || link.run(what, "DO 1", until).await.is_ok())
         {
-            return Ok(Control::new(self.clone(), link, turn));
+            return Ok(Control::new(self.clone(), link, permit));
         }
         let mut link = self.open(Purpose::Changing, until).await?;
-        if !self.inner.alone.load(Ordering::Relaxed) {
-            end_predecessors(&mut link, self.inner.abandoned.token(), until).await?;
-            self.inner.alone.store(true, Ordering::Relaxed);
+        if !self.inner.predecessors_killed.load(Ordering::Relaxed) {
+            kill_predecessors(&mut link, self.inner.abandoned.token(), until).await?;
+            self.inner.predecessors_killed.store(true, Ordering::Relaxed);
         }
-        Ok(Control::new(self.clone(), link, turn))
+        Ok(Control::new(self.clone(), link, permit))
     }
 
     /// Kills the server threads of abandoned calls, and waits until none can change the server. A killed thread that
@@ -309,36 +309,37 @@ impl MysqlClient {
             return Ok(());
         }
         let mut link = self.open(Purpose::Reading, until).await?;
-        self.inner.abandoned.end_all(&mut link, until).await
+        self.inner.abandoned.kill_all(&mut link, until).await
     }
 
     /// Sets the cluster UUID, under which MariaDB's term markers appear in GTID sets.
     pub fn set_cluster(&self, cluster: Option<Uuid>) {
-        self.inner.notes.set_markers(cluster);
+        self.inner.mariadb_cache.set_markers(cluster);
     }
 
     /// Adds the term markers implied by MariaDB sequence numbers. A MySQL set is returned unchanged.
     #[must_use]
     pub fn with_terms(&self, set: GtidSet) -> GtidSet {
-        self.inner.notes.with_terms(set)
+        self.inner.mariadb_cache.with_terms(set)
     }
 
     /// Opens a new connection with the administrative account.
     pub async fn open(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
         let mut link = self.log_in(purpose, until).await?;
-        link.notes = Arc::clone(&self.inner.notes);
+        link.mariadb_cache = Arc::clone(&self.inner.mariadb_cache);
         link.client = WeakClient(Arc::downgrade(&self.inner));
         Ok(link)
     }
 
     async fn log_in(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
         let options = &self.inner.options;
-        let over = if self.inner.needs_tls.load(Ordering::Relaxed) { Over::Tls } else { Over::Plain };
-        let mut login = Login { user: options.user.clone(), password: options.password.clone(), over };
+        let transport =
+            if self.inner.needs_tls.load(Ordering::Relaxed) { Transport::Tls } else { Transport::Plain };
+        let mut login = Login { user: options.user.clone(), password: options.password.clone(), transport };
         let mut outcome = Link::open(options, &login, purpose, &self.inner.abandoned, until).await;
         if let Err(error @ SqlError::Unreachable { .. }) = &outcome
             && options.socket.is_some()
-            && login.over == Over::Plain
+            && login.transport == Transport::Plain
         {
             // A cleanup job may have removed a healthy server's socket file. Try TCP.
             let options = MysqlClientOptions { socket: None, ..options.clone() };
@@ -350,8 +351,8 @@ impl MysqlClient {
             }
         }
         match outcome {
-            Err(error) if error.is_code(TLS_REQUIRED) && login.over == Over::Plain => {
-                login.over = Over::Tls;
+            Err(error) if error.is_code(TLS_REQUIRED) && login.transport == Transport::Plain => {
+                login.transport = Transport::Tls;
                 let link = Link::open(options, &login, purpose, &self.inner.abandoned, until).await?;
                 self.inner.needs_tls.store(true, Ordering::Relaxed);
                 Ok(link)
@@ -366,7 +367,7 @@ impl MysqlClient {
         }
     }
 
-    pub(crate) fn note_admin_interface(&self, admin: Option<(String, u16)>) {
+    pub(crate) fn set_admin_interface(&self, admin: Option<(String, u16)>) {
         *self.inner.admin.lock().unwrap_or_else(PoisonError::into_inner) = admin;
     }
 
@@ -386,7 +387,7 @@ impl MysqlClient {
         &self.inner.abandoned
     }
 
-    pub(crate) fn give_back_control(&self, link: Link) {
+    pub(crate) fn release_control(&self, link: Link) {
         self.inner.controls.put_back(link);
     }
 }

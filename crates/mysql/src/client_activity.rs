@@ -32,14 +32,14 @@ impl MysqlClient {
         deadline: Duration,
     ) -> Result<BTreeSet<String>, SqlError> {
         let statement = |dialect: &Dialect| if applies(dialect) { "XA RECOVER" } else { "DO 0" }.to_owned();
-        let sets = self.ask_in_dialect("listing prepared XA transactions", statement, deadline).await?;
+        let sets = self.query_in_dialect("listing prepared XA transactions", statement, deadline).await?;
         Ok(sets.iter().flatten().filter_map(xid_of).collect())
     }
 
     /// Returns the tables that are named like the working copy of an online schema change tool.
     pub async fn shadow_tables(&self, deadline: Duration) -> Result<Vec<String>, SqlError> {
         let sets = self
-            .ask_once("looking for online schema changes", |_| SHADOW_TABLES.to_owned(), deadline)
+            .query_once("looking for online schema changes", |_| SHADOW_TABLES.to_owned(), deadline)
             .await?;
         Ok(sets.iter().flatten().filter_map(|row| text(row, 0)).collect())
     }

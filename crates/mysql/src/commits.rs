@@ -25,7 +25,7 @@ impl MysqlClient {
     pub async fn committing_sessions(&self, deadline: Duration) -> Result<Committing, SqlError> {
         let statement =
             |dialect: &Dialect| if dialect.is_mariadb() { COMMITTING_MARIADB } else { COMMITTING }.to_owned();
-        let sets = self.ask_in_dialect(WHAT, statement, deadline).await?;
+        let sets = self.query_in_dialect(WHAT, statement, deadline).await?;
         let rows = sets.into_iter().next().unwrap_or_default();
         let commits = |row: &&mysql_async::Row| text(row, 1).as_deref() == Some("1");
         Ok(Committing {

@@ -13,7 +13,7 @@ impl MysqlClient {
     /// Returns the connection limit and usage. Uses an existing connection, because a new one may be refused.
     pub async fn connections(&self, deadline: Duration) -> Result<Connections, SqlError> {
         let sql = "SELECT @@GLOBAL.max_connections; SHOW GLOBAL STATUS LIKE 'Threads_connected'";
-        let sets = self.ask_in_dialect(WHAT, |_| sql.to_owned(), deadline).await?;
+        let sets = self.query_in_dialect(WHAT, |_| sql.to_owned(), deadline).await?;
         let number = |set: usize, column| text(sets.get(set)?.first()?, column)?.parse().ok();
         match (number(0, 0), number(1, 1)) {
             (Some(limit), Some(used)) => Ok(Connections { limit, used }),
@@ -24,6 +24,6 @@ impl MysqlClient {
     /// Sets `max_connections` until the next restart. Lowering it closes no existing connection.
     pub async fn set_max_connections(&self, limit: u32, deadline: Duration) -> Result<(), SqlError> {
         let sql = format!("SET GLOBAL max_connections = {limit}");
-        self.ask("setting max_connections", &sql, deadline).await.map(drop)
+        self.query("setting max_connections", &sql, deadline).await.map(drop)
     }
 }

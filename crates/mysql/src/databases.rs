@@ -39,7 +39,7 @@ impl MysqlClient {
              JOIN performance_schema.threads t ON t.THREAD_ID = v.THREAD_ID \
              WHERE NOT @@global.read_only AND v.VARIABLE_NAME = 'sql_log_bin' AND v.VARIABLE_VALUE = 'OFF' \
              AND t.CONNECTION_TYPE IS NOT NULL LIMIT 1";
-        match self.ask_once("looking for a running import", |_| sql.to_owned(), deadline).await {
+        match self.query_once("looking for a running import", |_| sql.to_owned(), deadline).await {
             Ok(sets) => Ok(sets.iter().flatten().find_map(|row| text(row, 0)?.parse().ok())),
             Err(SqlError::Server { .. }) => Ok(None),
             Err(error) => Err(error),
@@ -62,7 +62,7 @@ impl MysqlClient {
              ) ORDER BY SCHEMA_NAME LIMIT {}",
             most.saturating_add(1)
         );
-        let rows = link.ask("listing databases", sql, until).await?.into_iter().next().unwrap_or_default();
+        let rows = link.query("listing databases", sql, until).await?.into_iter().next().unwrap_or_default();
         let names = rows.iter().take(most).filter_map(|row| text(row, 0)).collect();
         Ok(Databases { names, more: rows.len() > most })
     }
@@ -83,7 +83,7 @@ impl MysqlClient {
              WHERE LOWER(CONVERT(TABLE_SCHEMA USING utf8mb4)) NOT IN ({SYSTEM}) LIMIT {}",
             most.saturating_add(1)
         );
-        let rows = link.ask("listing tables", sql, until).await?.into_iter().next().unwrap_or_default();
+        let rows = link.query("listing tables", sql, until).await?.into_iter().next().unwrap_or_default();
         Ok((rows.len() <= most).then(|| Tables {
             names: rows.iter().filter_map(|row| text(row, 0)).collect(),
             since: rows.iter().filter_map(|row| text(row, 1)).min(),

@@ -10,7 +10,7 @@ const ACCESS_DENIED: u16 = 1045;
 /// `max_connections` and its relatives.
 const TOO_MANY: [u16; 3] = [1040, 1203, 1226];
 /// The server closed the session: shutdown, KILL or idle timeout.
-const GOODBYE: [u16; 4] = [1053, 1927, 3169, 4031];
+const SESSION_CLOSED: [u16; 4] = [1053, 1927, 3169, 4031];
 
 /// Translates an error of the driver.
 pub trait FromDriver {
@@ -55,7 +55,7 @@ impl FromDriver for SqlError {
             Error::Server(e) if TOO_MANY.contains(&e.code) => {
                 Self::TooManyConnections { what: what_owned, code: e.code }
             }
-            Error::Server(e) if GOODBYE.contains(&e.code) => Self::lost(what, e.message),
+            Error::Server(e) if SESSION_CLOSED.contains(&e.code) => Self::lost(what, e.message),
             Error::Server(e) => {
                 Self::Server { what: what_owned, code: e.code, state: e.state, message: e.message }
             }
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_account_that_is_not_there_is_no_lost_connection() {
+    fn unknown_auth_plugin_means_access_denied() {
         let error = Error::Driver(DriverError::UnknownAuthPlugin { name: "sha256_password".to_owned() });
         let error = SqlError::from_connect("connecting", "10.0.0.1:3306", error);
         assert!(matches!(error, SqlError::AccessDenied { .. }), "{error}");

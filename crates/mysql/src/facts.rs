@@ -42,7 +42,7 @@ impl MysqlClient {
              AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema'))"
             )
         };
-        let sets = self.ask_once(what, sql, deadline).await?;
+        let sets = self.query_once(what, sql, deadline).await?;
         let row =
             sets.first().and_then(|rows| rows.first()).ok_or_else(|| SqlError::decode(what, "no row"))?;
         let column = |index| text(row, index).unwrap_or_default();

@@ -46,9 +46,9 @@ pub(crate) async fn measure(
         replication.lag_us = replication.seconds_behind.map(mysql57::behind_us);
         return Ok(());
     }
-    let told = replication.seconds_behind.map(|seconds| seconds.saturating_mul(1_000_000));
+    let reported = replication.seconds_behind.map(|seconds| seconds.saturating_mul(1_000_000));
     if short || !link.dialect().has_commit_timestamps() {
-        replication.lag_us = told;
+        replication.lag_us = reported;
         return Ok(());
     }
     // Observations that follow each other within milliseconds, as in a handover, do not measure again.
@@ -56,7 +56,7 @@ pub(crate) async fn measure(
         replication.lag_us = Some(lag);
         return Ok(());
     }
-    let measured = match link.ask(WHAT, STATEMENTS, until).await {
+    let measured = match link.query(WHAT, STATEMENTS, until).await {
         Ok(sets) => {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             behind(&Times::of(&sets), u64::try_from(now.as_micros()).unwrap_or(u64::MAX))
@@ -66,7 +66,7 @@ pub(crate) async fn measure(
         Err(error) => return Err(error),
     };
     link.lag = measured.map(|lag| (Instant::now(), lag));
-    replication.lag_us = measured.or(told);
+    replication.lag_us = measured.or(reported);
     Ok(())
 }
 
@@ -74,7 +74,7 @@ pub(crate) async fn measure(
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Times {
     /// Commit times of the transactions being applied.
-    in_hand: Vec<u64>,
+    in_progress: Vec<u64>,
     /// Local apply time and original commit time of each worker's last transaction.
     done: Vec<(u64, u64)>,
 }
@@ -85,17 +85,17 @@ impl Times {
         let rows = |index: usize| sets.get(index).into_iter().flatten();
         for row in rows(0) {
             let at = |column: usize| text(row, column).and_then(|text| micros(&text));
-            times.in_hand.extend(at(0));
+            times.in_progress.extend(at(0));
             times.done.extend(at(2).zip(at(1)));
         }
-        times.in_hand.extend(rows(1).filter_map(|row| micros(&text(row, 0)?)));
+        times.in_progress.extend(rows(1).filter_map(|row| micros(&text(row, 0)?)));
         times
     }
 }
 
 /// Returns the age of the oldest transaction in progress, or else the delay of the last applied one.
 fn behind(times: &Times, now: u64) -> Option<u64> {
-    let oldest = times.in_hand.iter().min().map(|committed| now.saturating_sub(*committed));
+    let oldest = times.in_progress.iter().min().map(|committed| now.saturating_sub(*committed));
     let newest = || times.done.iter().max().map(|(applied, committed)| applied.saturating_sub(*committed));
     oldest.or_else(newest)
 }
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_of_the_server() {
+    fn parses_timestamps() {
         assert_eq!(micros("1732783405.123456"), Some(1_732_783_405_123_456));
         assert_eq!(micros("1732783405.5"), Some(1_732_783_405_500_000));
         assert_eq!(micros("1732783405"), Some(1_732_783_405_000_000));
@@ -123,13 +123,13 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_in_hand_counts_else_the_newest_that_is_done() {
-        let both = Times { in_hand: vec![900, 400, 700], done: vec![(800, 100)] };
+    fn lag_prefers_oldest_transaction_in_progress() {
+        let both = Times { in_progress: vec![900, 400, 700], done: vec![(800, 100)] };
         assert_eq!(behind(&both, 1000), Some(600));
-        let between = Times { in_hand: vec![], done: vec![(500, 100), (900, 650), (0, 0)] };
+        let between = Times { in_progress: vec![], done: vec![(500, 100), (900, 650), (0, 0)] };
         assert_eq!(behind(&between, 1000), Some(250), "of the one applied last");
         assert_eq!(behind(&Times::default(), 1000), None);
-        let ahead = Times { in_hand: vec![2000], done: vec![] };
+        let ahead = Times { in_progress: vec![2000], done: vec![] };
         assert_eq!(behind(&ahead, 1000), Some(0), "a clock that is ahead makes nothing negative");
     }
 }

@@ -8,7 +8,7 @@
 //! | Purge binary logs | [`MysqlClient::purge_binlogs`] |
 //! | Compare the tables of two servers | [`MysqlClient::snapshot`], [`Control::apply_until`] |
 //! | Manage accounts and variables | [`MysqlClient::create_account`], [`MysqlClient::set_globals`] |
-//! | Check settings and other servers | [`MysqlClient::settings`], [`rights_at`], [`source_at`] |
+//! | Check settings and other servers | [`MysqlClient::settings`], [`peer_grants`], [`source_at`] |
 //!
 //! Where SQL does not expose a fact, as with MariaDB's relay logs, the client reads it through `xenon-mysqld`.
 
@@ -61,12 +61,12 @@ pub use control::{
 pub use databases::{Databases, Tables};
 pub use error::FromDriver;
 pub use facts::ServerFacts;
-pub use mariadb::copy_position::{note_applied, written_at};
+pub use mariadb::copy_position::{mariadb_set_position_sql, written_at};
 pub use mariadb::definers::PrivilegedObject;
-pub use mysql57::note_executed;
+pub use mysql57::mysql57_set_position_sql;
 pub use options::{MysqlClientOptions, Secret};
-pub use peer_login::{is_encrypted_at, log_in, rights_at, source_at};
+pub use peer_login::{is_encrypted_at, log_in, peer_grants, source_at};
 pub use peer_tls::PeerTls;
-pub use set_globals::{GlobalFound, GlobalTo, GlobalValue};
+pub use set_globals::{AssignedValue, CheckedVariable, GlobalAssignment};
 pub use settings::{ServerSettings, ServerThread};
 pub use snapshot::Snapshot;

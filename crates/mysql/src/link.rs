@@ -17,7 +17,7 @@ use xenon_plan::SqlError;
 use crate::abandoned::{Abandoned, Opened};
 use crate::client::WeakClient;
 use crate::error::FromDriver;
-use crate::mariadb::Notes;
+use crate::mariadb::MariaDbCache;
 use crate::{MysqlClientOptions, Secret};
 
 /// Set first on every link. `sql_mode` fixes how literals are read (no NO_BACKSLASH_ESCAPES, no ANSI_QUOTES); the
@@ -50,11 +50,11 @@ pub enum Purpose {
 pub(crate) struct Login {
     pub(crate) user: String,
     pub(crate) password: Secret,
-    pub(crate) over: Over,
+    pub(crate) transport: Transport,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Over {
+pub(crate) enum Transport {
     /// The socket, or TCP without TLS where no socket is given.
     Plain,
     /// TCP with TLS; the certificate is not checked (the server's own is self-signed, and the server is this
@@ -81,11 +81,11 @@ pub struct Link {
     /// The semi-sync variables of this server, once both sides are known to be loaded; see `observe.rs`.
     pub(crate) semi_sync_variables: Vec<String>,
     /// Whether `replica_net_timeout` was already checked on this link.
-    pub(crate) silence_is_bounded: bool,
+    pub(crate) is_net_timeout_checked: bool,
     /// The prepared XA branches of this server match its binary log; see `control/xa_recovery.rs`.
     pub(crate) is_xa_recovered: bool,
     /// Cached MariaDB state, shared with the client's other links.
-    pub(crate) notes: Arc<Notes>,
+    pub(crate) mariadb_cache: Arc<MariaDbCache>,
     /// The client that opened this link, for work that needs another connection.
     pub(crate) client: WeakClient,
     /// The cached binary log filters of a MariaDB server.
@@ -106,7 +106,8 @@ impl Link {
         until: Instant,
     ) -> Result<Self, SqlError> {
         let what = "connecting";
-        let address = if login.over == Over::Plain { options.address() } else { options.tcp_address() };
+        let address =
+            if login.transport == Transport::Plain { options.address() } else { options.tcp_address() };
         let started = Instant::now();
         let until = until.min(started + options.connect_deadline);
         let mut connecting =
@@ -128,16 +129,16 @@ impl Link {
             abandoned: Arc::clone(abandoned),
             answered: Instant::now(),
             semi_sync_variables: Vec::new(),
-            silence_is_bounded: false,
+            is_net_timeout_checked: false,
             is_xa_recovered: false,
-            notes: Arc::default(),
+            mariadb_cache: Arc::default(),
             client: WeakClient::default(),
             unlogged: None,
             folder: None,
             lag: None,
         };
         // Asked first and alone: an unsupported server gets a clear refusal and none of our session settings.
-        let sets = link.ask("asking for the server's version", "SELECT @@version", until).await?;
+        let sets = link.query("asking for the server's version", "SELECT @@version", until).await?;
         let version =
             sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).unwrap_or_default();
         link.dialect = Dialect::of(&version)?;
@@ -162,7 +163,7 @@ impl Link {
     }
 
     /// How long ago the server answered on this link.
-    pub(crate) fn quiet_for(&self) -> Duration {
+    pub(crate) fn idle_time(&self) -> Duration {
         self.answered.elapsed()
     }
 
@@ -175,7 +176,7 @@ impl Link {
     ///
     /// The text is never logged, since it may hold a password. After a timeout, a lost connection, or when this future
     /// is dropped, the link is unusable and its server thread is on the list of abandoned ones.
-    pub async fn ask(
+    pub async fn query(
         &mut self,
         what: &str,
         sql: impl Into<String>,
@@ -215,9 +216,9 @@ impl Link {
         result
     }
 
-    /// Runs statements like [`Link::ask`], and discards their rows.
+    /// Runs statements like [`Link::query`], and discards their rows.
     pub async fn run(&mut self, what: &str, sql: impl Into<String>, until: Instant) -> Result<(), SqlError> {
-        self.ask(what, sql, until).await.map(drop)
+        self.query(what, sql, until).await.map(drop)
     }
 
     /// Closes an idle connection.
@@ -229,9 +230,9 @@ impl Link {
     }
 
     /// Closes the connection, and records that its statement may still be running.
-    fn give_up(&mut self) {
+    fn abandon(&mut self) {
         if let Some(conn) = self.conn.take() {
-            self.abandoned.give_up(self.opened, self.purpose);
+            self.abandoned.abandon(self.opened, self.purpose);
             drop(OffRuntime::new(conn));
         }
     }
@@ -252,7 +253,7 @@ struct Call<'a> {
 impl Drop for Call<'_> {
     fn drop(&mut self) {
         if !self.answered {
-            self.link.give_up();
+            self.link.abandon();
         }
     }
 }
@@ -301,13 +302,13 @@ fn connection_options(options: &MysqlClientOptions, login: &Login, mysql_client:
         .max_allowed_packet(Some(MAX_PACKET_BYTES))
         .wait_timeout(Some(2_592_000))
         .stmt_cache_size(0);
-    match (&login.over, &options.socket) {
-        (Over::Plain, Some(path)) => builder.socket(Some(path.to_string_lossy().into_owned())),
-        (Over::Plain | Over::PlainTcp, _) => builder,
-        (Over::VerifiedTls(ca), _) => builder.ssl_opts(
+    match (&login.transport, &options.socket) {
+        (Transport::Plain, Some(path)) => builder.socket(Some(path.to_string_lossy().into_owned())),
+        (Transport::Plain | Transport::PlainTcp, _) => builder,
+        (Transport::VerifiedTls(ca), _) => builder.ssl_opts(
             SslOpts::default().with_root_certs(vec![ca.clone().into()]).with_disable_built_in_roots(true),
         ),
-        (Over::Tls, _) => builder.ssl_opts(
+        (Transport::Tls, _) => builder.ssl_opts(
             SslOpts::default()
                 .with_danger_accept_invalid_certs(true)
                 .with_danger_skip_domain_validation(true),

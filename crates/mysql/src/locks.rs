@@ -13,7 +13,7 @@ use crate::{Ended, MysqlClient, mariadb};
 const WHAT: &str = "looking for locks that are waited for";
 
 /// Selects the appliers, their workers, and the sessions of agents.
-const OURS: &str = "(SELECT t.THREAD_ID, t.PROCESSLIST_STATE FROM performance_schema.threads AS t \
+const APPLIER_AND_AGENT_THREADS: &str = "(SELECT t.THREAD_ID, t.PROCESSLIST_STATE FROM performance_schema.threads AS t \
      LEFT JOIN performance_schema.session_connect_attrs AS a \
        ON a.PROCESSLIST_ID = t.PROCESSLIST_ID AND a.ATTR_NAME = 'program_name' \
      WHERE a.ATTR_VALUE = 'xenon' OR t.NAME REGEXP '^thread/sql/(replica|slave)_(sql|worker)$')";
@@ -37,7 +37,7 @@ fn waits_query(dialect: &Dialect) -> String {
     let waits = format!(
         "(SELECT DISTINCT o.THREAD_ID IS NOT NULL AS ours, m.OBJECT_TYPE, m.OBJECT_SCHEMA, m.OBJECT_NAME, \
            IF(m.LOCK_STATUS = 'PENDING', m.LOCK_TYPE, 'FLUSH') AS wanted \
-         FROM performance_schema.metadata_locks AS m LEFT JOIN {OURS} AS o ON o.THREAD_ID = m.OWNER_THREAD_ID \
+         FROM performance_schema.metadata_locks AS m LEFT JOIN {APPLIER_AND_AGENT_THREADS} AS o ON o.THREAD_ID = m.OWNER_THREAD_ID \
          WHERE m.LOCK_STATUS = 'PENDING' OR o.PROCESSLIST_STATE = 'Waiting for table flush' AND m.OBJECT_TYPE = 'TABLE')"
     );
     let found = format!(
@@ -47,7 +47,7 @@ fn waits_query(dialect: &Dialect) -> String {
            AND h.OBJECT_SCHEMA <=> w.OBJECT_SCHEMA AND h.OBJECT_NAME <=> w.OBJECT_NAME \
          WHERE h.LOCK_TYPE <> 'INTENTION_EXCLUSIVE' \
          UNION SELECT 1, 'ROW', '', 'ROW', 'ROW', 1, r.BLOCKING_THREAD_ID FROM {row_waits} AS r \
-         WHERE r.REQUESTING_THREAD_ID IN (SELECT THREAD_ID FROM {OURS} AS o) \
+         WHERE r.REQUESTING_THREAD_ID IN (SELECT THREAD_ID FROM {APPLIER_AND_AGENT_THREADS} AS o) \
          UNION SELECT 1, b.OBJECT_TYPE, '', 'STOP', b.LOCK_TYPE, 1, b.OWNER_THREAD_ID FROM performance_schema.metadata_locks AS b \
          WHERE b.OBJECT_TYPE = 'BACKUP LOCK' AND b.LOCK_TYPE = 'SHARED' AND b.LOCK_STATUS = 'GRANTED' \
            AND EXISTS (SELECT 1 FROM performance_schema.threads WHERE NAME REGEXP '^thread/sql/(replica|slave)_sql$'))"
@@ -58,7 +58,7 @@ fn waits_query(dialect: &Dialect) -> String {
          FROM {found} AS f JOIN performance_schema.threads AS t ON t.THREAD_ID = f.holder \
          WHERE t.TYPE = 'FOREGROUND' AND t.PROCESSLIST_ID IS NOT NULL \
            AND t.PROCESSLIST_COMMAND NOT IN ('Daemon', 'Binlog Dump', 'Binlog Dump GTID') \
-           AND t.THREAD_ID NOT IN (SELECT THREAD_ID FROM {OURS} AS o) LIMIT 1000"
+           AND t.THREAD_ID NOT IN (SELECT THREAD_ID FROM {APPLIER_AND_AGENT_THREADS} AS o) LIMIT 1000"
     )
 }
 
@@ -71,7 +71,7 @@ impl MysqlClient {
             is_mariadb = dialect.is_mariadb();
             if is_mariadb { mariadb::locks::SESSIONS.to_owned() } else { waits_query(dialect) }
         };
-        let sets = self.ask_in_dialect(WHAT, statements, deadline).await?;
+        let sets = self.query_in_dialect(WHAT, statements, deadline).await?;
         if is_mariadb {
             let held = self.held_locks(deadline).await?;
             return Ok(mariadb::locks::waits(&sets, &held, |session| self.abandoned().is_open(session)));

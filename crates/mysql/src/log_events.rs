@@ -29,7 +29,7 @@ impl MysqlClient {
                     none => none.insert(client.open(Purpose::Reading, until).await?),
                 };
                 let events: Option<_> =
-                    link.ask(WHAT, sql, until).await?.iter().flatten().map(listed_event).collect();
+                    link.query(WHAT, sql, until).await?.iter().flatten().map(listed_event).collect();
                 events.ok_or_else(|| SqlError::decode(WHAT, "a row has an unexpected format"))
             })
         })

@@ -16,7 +16,7 @@ impl MysqlClient {
     /// Queries the log paths, which are needed later when the server is down. Opens a new connection, so call this
     /// rarely.
     pub async fn log_paths(&self, deadline: Duration) -> Result<LogPaths, SqlError> {
-        let rows = self.ask_once(WHAT, statements, deadline).await?;
+        let rows = self.query_once(WHAT, statements, deadline).await?;
         decode(&rows)
     }
 }

@@ -7,7 +7,7 @@ use xenon_gtid::GtidSet;
 use crate::literal::quoted;
 
 /// Treats any value except the default as the operator's choice.
-pub(crate) const CHOSEN_SILENCE: &str = "SELECT @@GLOBAL.slave_net_timeout <> 60, @@skip_name_resolve";
+pub(crate) const NET_TIMEOUT_QUERY: &str = "SELECT @@GLOBAL.slave_net_timeout <> 60, @@skip_name_resolve";
 
 /// Returns a lower bound on the lag. The server counts second boundaries, so a fresh transaction can appear a second
 /// old, which must not delay a switchover.
@@ -16,7 +16,7 @@ pub(crate) fn behind_us(seconds: u64) -> u64 {
 }
 
 /// Returns the SQL that records `position` as executed.
-pub fn note_executed(position: &GtidSet) -> String {
+pub fn mysql57_set_position_sql(position: &GtidSet) -> String {
     format!(
         "SET @had = @@GLOBAL.gtid_executed; RESET MASTER; SET GLOBAL gtid_purged = CONCAT(@had, ',', {})",
         quoted(&position.to_string())
@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_that_has_just_begun_is_no_lag() {
+    fn lag_is_a_lower_bound() {
         assert_eq!([0, 1, 2, 61].map(behind_us), [0, 0, 1_000_000, 60_000_000]);
     }
 
@@ -36,7 +36,7 @@ mod tests {
     fn a_position_is_set_as_a_whole() {
         let set = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5".parse().expect("a set");
         assert_eq!(
-            note_executed(&set),
+            mysql57_set_position_sql(&set),
             "SET @had = @@GLOBAL.gtid_executed; RESET MASTER; SET GLOBAL gtid_purged = CONCAT(@had, ',', \
              '3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5')"
         );

@@ -37,10 +37,10 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         return mariadb::observe(link, short, until).await;
     }
     let (dialect, known) = (link.dialect(), std::mem::take(&mut link.semi_sync_variables));
-    let sets = match link.ask(WHAT, statements(&dialect, &known, short), until).await {
+    let sets = match link.query(WHAT, statements(&dialect, &known, short), until).await {
         // A plugin was unloaded since.
         Err(error) if !known.is_empty() && error.is_code(UNKNOWN_VARIABLE) => {
-            link.ask(WHAT, statements(&dialect, &[], short), until).await?
+            link.query(WHAT, statements(&dialect, &[], short), until).await?
         }
         outcome => outcome?,
     };
@@ -104,7 +104,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         Some(row) => (
             named(row, &["File"]).unwrap_or_default(),
             number(row, &["Position"])?,
-            leaves_out(|name| named(row, &[name]), &UNLOGGED),
+            describe_filters(|name| named(row, &[name]), &UNLOGGED),
         ),
         None => (String::new(), 0, String::new()),
     };
@@ -169,7 +169,7 @@ async fn read_worker_error(link: &mut Link, state: &mut ServerState, until: Inst
     let sql = "SELECT LAST_ERROR_NUMBER, LAST_ERROR_MESSAGE FROM performance_schema.replication_applier_status_by_worker \
          WHERE CHANNEL_NAME = '' AND LAST_ERROR_NUMBER > 0 ORDER BY LAST_ERROR_NUMBER = 3030, LAST_ERROR_TIMESTAMP DESC \
          LIMIT 1";
-    let rows = match link.ask(WHAT, sql, until).await {
+    let rows = match link.query(WHAT, sql, until).await {
         Ok(sets) => sets.into_iter().next().unwrap_or_default(),
         // The privilege or the performance_schema table is missing.
         Err(error) if error.code().is_some() => return Ok(()),
@@ -183,7 +183,7 @@ async fn read_worker_error(link: &mut Link, state: &mut ServerState, until: Inst
 }
 
 /// ER_MTA_INCONSISTENT_DATA.
-const ENDED_IN_THE_MIDDLE: &str = "1756";
+const APPLIER_INTERRUPTED: &str = "1756";
 
 /// A row of `SHOW REPLICA STATUS`; `None` when no source is configured.
 pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError> {
@@ -218,14 +218,14 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
         applier_errno: get(&["Last_SQL_Errno"]).parse().unwrap_or(0),
         // The agent causes this error when it kills the applier. The transaction is retried from its start.
         applier_error: match get(&["Last_SQL_Errno"]).as_str() {
-            ENDED_IN_THE_MIDDLE => String::new(),
+            APPLIER_INTERRUPTED => String::new(),
             _ => without_credentials(&get(&["Last_SQL_Error"])),
         },
         seconds_behind: named(row, &["Seconds_Behind_Source", "Seconds_Behind_Master"])
             .map(|text| parse("the delay", &text))
             .transpose()?,
         lag_us: None,
-        left_out: leaves_out(|name| named(row, &[name]), &FILTERS),
+        left_out: describe_filters(|name| named(row, &[name]), &FILTERS),
         // Old servers say NULL before the applier has ever run.
         delay_s: named(row, &["SQL_Delay"]).and_then(|text| text.parse().ok()).unwrap_or(0),
         source_log_file: get(&["Source_Log_File", "Master_Log_File"]),
@@ -252,10 +252,10 @@ pub(crate) const FILTERS: Filters = (
 pub(crate) const UNLOGGED: Filters = (&["Binlog_Do_DB"], &["Binlog_Ignore_DB"]);
 
 /// Describes the active filters. Ignoring system schemas is common and loses no application rows, so it is omitted.
-pub(crate) fn leaves_out(value: impl Fn(&str) -> Option<String>, (only, not): &Filters) -> String {
+pub(crate) fn describe_filters(value: impl Fn(&str) -> Option<String>, (only, not): &Filters) -> String {
     let of = |name: &&'static str| value(name).filter(|value| !value.is_empty()).map(|value| (*name, value));
     let not =
-        not.iter().filter_map(of).filter(|(_, value)| value.split(',').any(|name| !is_of_the_server(name)));
+        not.iter().filter_map(of).filter(|(_, value)| value.split(',').any(|name| !is_system_object(name)));
     only.iter()
         .filter_map(of)
         .chain(not)
@@ -274,7 +274,7 @@ pub(crate) fn skipped_errors(skip_errors: &str, exec_mode: &str) -> String {
 }
 
 /// Returns whether a schema, table or pattern belongs to a system schema.
-fn is_of_the_server(name: &str) -> bool {
+fn is_system_object(name: &str) -> bool {
     let schema = name.trim().split('.').next().unwrap_or_default().replace('\\', "");
     ["mysql", "sys", "performance_schema", "information_schema"].contains(&schema.as_str())
 }
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_of_the_servers_own_schemas() {
+    fn ignores_system_schema_filters() {
         for (name, own) in [
             ("mysql", true),
             (" mysql.user", true),
@@ -372,12 +372,12 @@ mod tests {
             ("mysql%.%", false),
             ("shop.cache", false),
         ] {
-            assert_eq!(is_of_the_server(name), own, "{name}");
+            assert_eq!(is_system_object(name), own, "{name}");
         }
     }
 
     #[test]
-    fn errors_that_are_passed_over() {
+    fn describes_error_skipping_settings() {
         assert_eq!(skipped_errors("OFF", "STRICT"), "");
         assert_eq!(skipped_errors("", ""), "");
         assert_eq!(

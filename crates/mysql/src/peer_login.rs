@@ -8,13 +8,13 @@ use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication};
 
 use crate::greeting::Greeting;
-use crate::link::{Link, Login, Over, Purpose, text, until};
+use crate::link::{Link, Login, Purpose, Transport, text, until};
 use crate::observe::replication_of;
 use crate::settings::grants_of;
 use crate::{MysqlClient, MysqlClientOptions, PeerTls, Secret};
 
 /// Logs in to a server over TCP and returns the account's GRANT statements.
-pub async fn rights_at(
+pub async fn peer_grants(
     host: &str,
     port: u16,
     user: &str,
@@ -24,7 +24,7 @@ pub async fn rights_at(
 ) -> Result<Vec<String>, SqlError> {
     let until = until(deadline);
     let mut link = log_in(host, port, user, password, tls, until).await?;
-    let sets = link.ask("reading the account's privileges", "SHOW GRANTS", until).await?;
+    let sets = link.query("reading the account's privileges", "SHOW GRANTS", until).await?;
     Ok(grants_of(sets.first()))
 }
 
@@ -40,7 +40,7 @@ pub async fn is_encrypted_at(
     let until = until(deadline);
     let mut link = log_in(host, port, user, password, tls, until).await?;
     let sets =
-        link.ask("asking for the session's cipher", "SHOW SESSION STATUS LIKE 'Ssl_cipher'", until).await?;
+        link.query("asking for the session's cipher", "SHOW SESSION STATUS LIKE 'Ssl_cipher'", until).await?;
     Ok(sets.iter().flatten().filter_map(|row| text(row, 1)).any(|cipher| !cipher.is_empty()))
 }
 
@@ -57,7 +57,7 @@ pub async fn source_at(
     let until = until(deadline);
     let mut link = log_in(host, port, user, password, tls, until).await?;
     let sql = format!("SHOW {} STATUS FOR CHANNEL ''", link.dialect().keywords().replica);
-    let sets = link.ask("asking a server for its source", sql, until).await?;
+    let sets = link.query("asking a server for its source", sql, until).await?;
     let replication = sets.first().and_then(|rows| rows.first()).map(replication_of).transpose()?.flatten();
     let runs = |it: &Replication| it.receiver == ReceiverState::Running && it.applier_running;
     Ok(replication.filter(runs).and_then(|replication| replication.source_uuid))
@@ -81,8 +81,8 @@ pub async fn log_in(
         connect_deadline: until.saturating_duration_since(Instant::now()),
     };
     let mysql_client = MysqlClient::new(options.clone());
-    let over = tls.over();
-    let mut login = Login { user: user.to_owned(), password: password.clone(), over };
+    let transport = tls.transport();
+    let mut login = Login { user: user.to_owned(), password: password.clone(), transport };
     let opened = Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await;
     let may_be_tls_failure = matches!(
         opened,
@@ -101,6 +101,6 @@ pub async fn log_in(
         return opened;
     }
     // These logins read no rows of applications, and the password is not sent in clear text.
-    login.over = Over::PlainTcp;
+    login.transport = Transport::PlainTcp;
     Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await
 }

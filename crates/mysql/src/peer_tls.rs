@@ -6,7 +6,7 @@ use std::time::Duration;
 use xenon_plan::SqlError;
 
 use crate::greeting::Greeting;
-use crate::link::Over;
+use crate::link::Transport;
 use crate::literal::quoted_line;
 
 /// A source that does not greet within this is assumed to offer TLS.
@@ -59,11 +59,11 @@ impl PeerTls {
     }
 
     /// Returns the transport of the agent's own login.
-    pub(crate) fn over(&self) -> Over {
+    pub(crate) fn transport(&self) -> Transport {
         match self {
-            Self::Off => Over::PlainTcp,
-            Self::Preferred | Self::Unverified => Over::Tls,
-            Self::Verified(ca) => Over::VerifiedTls(ca.clone()),
+            Self::Off => Transport::PlainTcp,
+            Self::Preferred | Self::Unverified => Transport::Tls,
+            Self::Verified(ca) => Transport::VerifiedTls(ca.clone()),
         }
     }
 

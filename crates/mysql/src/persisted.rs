@@ -16,7 +16,7 @@ impl MysqlClient {
     /// logs. Returns the changed variables. This is not logged, and works under `super_read_only`.
     ///
     /// The statement is harmless if it runs late, so it uses a separate connection that fencing does not wait for.
-    pub async fn persist_closed_start(&self, deadline: Duration) -> Result<Vec<ToPersist>, SqlError> {
+    pub async fn persist_read_only_start(&self, deadline: Duration) -> Result<Vec<ToPersist>, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
         if !link.dialect().has_set_persist() {
@@ -29,7 +29,7 @@ impl MysqlClient {
              LEFT JOIN performance_schema.persisted_variables p USING (VARIABLE_NAME) WHERE VARIABLE_NAME IN ({})",
             names.join(", ")
         );
-        let sets = link.ask(WHAT, sql, until).await?;
+        let sets = link.query(WHAT, sql, until).await?;
         let persisted: BTreeMap<String, Option<String>> = sets
             .first()
             .map(|rows| rows.iter().filter_map(|row| Some((text(row, 0)?, text(row, 1)))).collect())

@@ -7,7 +7,7 @@ use xenon_plan::SqlError;
 
 use crate::link::{Link, MYSQL_CLIENT_ATTRIBUTE, PROGRAM, PROGRAM_ATTRIBUTE, Rows, named, text};
 use crate::literal::quoted;
-use crate::mariadb::NOTHING;
+use crate::mariadb::NO_OP_PREFIX;
 
 const NO_SUCH_THREAD: u16 = 1094;
 
@@ -39,7 +39,7 @@ pub(crate) struct Session {
 impl Session {
     /// Kills an agent's session.
     pub(crate) async fn end(&self, link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
-        if !link.dialect().has_empty_transactions() && self.statement.contains(NOTHING) {
+        if !link.dialect().has_empty_transactions() && self.statement.contains(NO_OP_PREFIX) {
             // L3: this commits the unacknowledged marker locally. A waiting marker blocks backups, and thus the rebuild
             // of a replica that could acknowledge the next one.
             return kill_by(link, "KILL HARD", self.id, what, until).await;
@@ -94,7 +94,7 @@ impl Session {
 
 /// Reads the process list with SHOW, which works in every version and without performance_schema.
 pub(crate) async fn sessions(link: &mut Link, what: &str, until: Instant) -> Result<Vec<Session>, SqlError> {
-    let sets = link.ask(what, "SHOW PROCESSLIST", until).await?;
+    let sets = link.query(what, "SHOW PROCESSLIST", until).await?;
     let rows: Rows = sets.into_iter().next().unwrap_or_default();
     Ok(rows
         .iter()
@@ -110,7 +110,7 @@ pub(crate) async fn sessions(link: &mut Link, what: &str, until: Instant) -> Res
         .collect())
 }
 
-/// Extracts the client token from the comment that [`Link::ask`] puts before a statement.
+/// Extracts the client token from the comment that [`Link::query`] puts before a statement.
 fn token_in(statement: &str) -> Option<&str> {
     statement.strip_prefix("/*")?.strip_prefix(PROGRAM)?.trim_start().split_once("*/").map(|(token, _)| token)
 }
@@ -118,7 +118,7 @@ fn token_in(statement: &str) -> Option<&str> {
 /// Identifies the sessions of agents by their connection attributes, or on MariaDB by a statement comment.
 pub(crate) struct Owners {
     programs: HashSet<u32>,
-    pub(crate) doors: HashMap<u32, String>,
+    pub(crate) tokens: HashMap<u32, String>,
     /// Whether connection attributes are visible, judged by our own. False without performance_schema.
     usable: bool,
 }
@@ -131,17 +131,17 @@ impl Owners {
             quoted(PROGRAM_ATTRIBUTE),
             quoted(MYSQL_CLIENT_ATTRIBUTE)
         );
-        let mut owners = Self { programs: HashSet::new(), doors: HashMap::new(), usable: false };
+        let mut owners = Self { programs: HashSet::new(), tokens: HashMap::new(), usable: false };
         if link.dialect().is_mariadb() {
             for session in sessions(link, what, until).await? {
                 if let Some(token) = token_in(&session.statement) {
                     owners.programs.insert(session.id);
-                    owners.doors.insert(session.id, token.to_owned());
+                    owners.tokens.insert(session.id, token.to_owned());
                 }
             }
             return Ok(owners);
         }
-        let rows = match link.ask(what, sql, until).await {
+        let rows = match link.query(what, sql, until).await {
             Ok(sets) => sets.into_iter().next().unwrap_or_default(),
             // The privilege or the performance_schema table is missing.
             Err(error) if error.code().is_some() => return Ok(owners),
@@ -155,12 +155,12 @@ impl Owners {
             };
             let Ok(id) = id.parse::<u32>() else { continue };
             if name == MYSQL_CLIENT_ATTRIBUTE {
-                owners.doors.insert(id, value);
+                owners.tokens.insert(id, value);
             } else if value == PROGRAM {
                 owners.programs.insert(id);
             }
         }
-        owners.usable = owners.doors.contains_key(&link.id());
+        owners.usable = owners.tokens.contains_key(&link.id());
         Ok(owners)
     }
 
@@ -170,7 +170,7 @@ impl Owners {
     }
 
     /// Returns whether the session may belong to the client with this token.
-    pub(crate) fn may_be_of(&self, session: &Session, token: &str) -> bool {
-        !self.usable || self.doors.get(&session.id).is_some_and(|mysql_client| mysql_client == token)
+    pub(crate) fn may_belong_to(&self, session: &Session, token: &str) -> bool {
+        !self.usable || self.tokens.get(&session.id).is_some_and(|mysql_client| mysql_client == token)
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
 use xenon_gtid::GtidSet;
-use xenon_mysqld::{DiskError, LogFile, before_file, log_files};
+use xenon_mysqld::{DiskError, LogFile, gtids_before_file, log_files};
 use xenon_plan::purge::FileSearch;
 use xenon_plan::{Purged, SqlError};
 
@@ -20,16 +20,16 @@ use crate::log_events::listed_event;
 
 const WHAT: &str = "purging binary logs";
 /// The server locks the index during a purge, which blocks a commit that rotates the log.
-const FILES_AT_ONCE: usize = 4;
+const FILES_PER_STATEMENT: usize = 4;
 /// The pause between two PURGE statements.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of files per call.
-const FILES_AT_MOST: usize = 200;
+const FILES_PER_CALL: usize = 200;
 /// The Previous_gtids event is the second of a file, behind at most one other.
 const EVENTS: u32 = 3;
 
 /// Selects the retention period and its source, which shows whether an operator has set it.
-const CHOSEN_AGE: &str = "SELECT @@global.log_bin_basename, @@global.binlog_expire_logs_seconds, \
+const RETENTION_QUERY: &str = "SELECT @@global.log_bin_basename, @@global.binlog_expire_logs_seconds, \
      (SELECT VARIABLE_SOURCE FROM performance_schema.variables_info WHERE VARIABLE_NAME = 'binlog_expire_logs_seconds')";
 
 /// A file of the server's list.
@@ -62,9 +62,9 @@ impl MysqlClient {
             purged.blocked = blocked;
             let candidates = files.get(..found).unwrap_or_default();
             let configured = (!has_switch).then_some(configured_age_s);
-            let (found, young) = old_enough(&mut link, candidates, configured, until).await?;
+            let (found, young) = count_expired(&mut link, candidates, configured, until).await?;
             purged.young = young;
-            for to in steps(found.min(FILES_AT_MOST)) {
+            for to in steps(found.min(FILES_PER_CALL)) {
                 let Some(file) = files.get(to) else { break };
                 let sql = format!("PURGE BINARY LOGS TO {}", quoted(&file.name));
                 link.run(WHAT, sql, until).await?;
@@ -88,14 +88,14 @@ impl MysqlClient {
 
 /// Returns the file index for each `PURGE BINARY LOGS TO` that is needed to remove `count` files.
 fn steps(count: usize) -> impl Iterator<Item = usize> {
-    (1..=count).filter(move |to| to % FILES_AT_ONCE == 0 || *to == count)
+    (1..=count).filter(move |to| to % FILES_PER_STATEMENT == 0 || *to == count)
 }
 
 /// Disables expiry. Returns whether it was enabled, and whether the server has `binlog_expire_logs_auto_purge`.
 async fn stop_expiry(link: &mut Link, until: Instant) -> Result<(bool, bool), SqlError> {
     let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
          ('binlog_expire_logs_auto_purge', 'binlog_expire_logs_seconds', 'expire_logs_days')";
-    let sets = link.ask(WHAT, sql, until).await?;
+    let sets = link.query(WHAT, sql, until).await?;
     let rows = sets.into_iter().next().unwrap_or_default();
     let value = |name: &str| {
         rows.iter()
@@ -122,7 +122,7 @@ async fn stop_expiry(link: &mut Link, until: Instant) -> Result<(bool, bool), Sq
 }
 
 /// Counts the files that are past the retention period. Also returns the period if it protects a file.
-async fn old_enough(
+async fn count_expired(
     link: &mut Link,
     files: &[File],
     configured_s: Option<u64>,
@@ -131,8 +131,8 @@ async fn old_enough(
     if files.is_empty() || configured_s == Some(0) {
         return Ok((files.len(), None));
     }
-    let asked = if configured_s.is_some() { "SELECT @@global.log_bin_basename" } else { CHOSEN_AGE };
-    let sets = match link.ask(WHAT, asked, until).await {
+    let asked = if configured_s.is_some() { "SELECT @@global.log_bin_basename" } else { RETENTION_QUERY };
+    let sets = match link.query(WHAT, asked, until).await {
         Ok(sets) => sets,
         // Without performance_schema, no retention period is known.
         Err(error) if error.code().is_some() => return Ok((files.len(), None)),
@@ -163,7 +163,7 @@ async fn list(link: &mut Link, until: Instant) -> Result<Vec<File>, SqlError> {
     if link.dialect().is_mariadb() {
         return list_on_disk(link, until).await;
     }
-    let sets = link.ask(WHAT, "SHOW BINARY LOGS", until).await?;
+    let sets = link.query(WHAT, "SHOW BINARY LOGS", until).await?;
     let rows: Rows = sets.into_iter().next().unwrap_or_default();
     let bad = || SqlError::decode(WHAT, "the list of binary logs cannot be parsed");
     rows.iter()
@@ -175,7 +175,7 @@ async fn list(link: &mut Link, until: Instant) -> Result<Vec<File>, SqlError> {
 }
 
 async fn list_on_disk(link: &mut Link, until: Instant) -> Result<Vec<File>, SqlError> {
-    let sets = link.ask(WHAT, "SELECT @@log_bin_index, @@datadir", until).await?;
+    let sets = link.query(WHAT, "SELECT @@log_bin_index, @@datadir", until).await?;
     let row = sets.first().and_then(|rows| rows.first());
     let path = |column: usize| row.and_then(|row| text(row, column)).map(PathBuf::from).unwrap_or_default();
     let files = log_files(&path(0), &path(1), until.saturating_duration_since(Instant::now())).await;
@@ -217,13 +217,13 @@ async fn previous(link: &mut Link, file: &File, until: Instant) -> Result<GtidSe
     let bad =
         |why: &str| SqlError::decode(WHAT, format!("cannot read the previous GTIDs of {}: {why}", file.name));
     if let Some(path) = &file.path {
-        match before_file(path, until.saturating_duration_since(Instant::now())).await {
+        match gtids_before_file(path, until.saturating_duration_since(Instant::now())).await {
             Err(error) if error.is_encrypted() => {}
             before => return before.map_err(unreadable)?.ok_or_else(|| bad("no list of GTIDs")),
         }
     }
     let sql = format!("SHOW BINLOG EVENTS IN {} LIMIT {EVENTS}", quoted(&file.name));
-    let sets = link.ask(WHAT, sql, until).await?;
+    let sets = link.query(WHAT, sql, until).await?;
     let rows = sets.into_iter().next().unwrap_or_default();
     rows.iter().find_map(|row| listed_event(row)?.previous_gtids()).ok_or_else(|| bad("no list of GTIDs"))
 }
@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn few_at_a_time() {
+    fn purges_in_batches() {
         let of = |count| steps(count).collect::<Vec<_>>();
         assert_eq!(of(0), Vec::<usize>::new());
         assert_eq!(of(1), [1]);

@@ -18,7 +18,7 @@ const SESSIONS: usize = 1_000;
 ///
 /// Start times are whole seconds, so a new statement can look one second old. One second is subtracted, so that it does
 /// not prevent a switchover.
-const ASK: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
+const STATEMENTS: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
        IF(t.PROCESSLIST_COMMAND = 'Sleep', '', COALESCE(LEFT(t.PROCESSLIST_INFO, 200), '')), \
        GREATEST(CAST(COALESCE(t.PROCESSLIST_TIME, 0) AS SIGNED) - 1, 0), \
        (SELECT MAX(m.LOCK_TYPE) FROM performance_schema.metadata_locks AS m \
@@ -34,7 +34,7 @@ const ASK: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
        AND t.PROCESSLIST_COMMAND NOT IN ('Daemon', 'Binlog Dump', 'Binlog Dump GTID') LIMIT 1000";
 
 /// MariaDB reports milliseconds, and its locks need a separate query.
-const ASK_MARIADB: &str = "SELECT p.ID, p.USER, IF(p.COMMAND = 'Sleep', '', COALESCE(LEFT(p.INFO, 200), '')), \
+const STATEMENTS_MARIADB: &str = "SELECT p.ID, p.USER, IF(p.COMMAND = 'Sleep', '', COALESCE(LEFT(p.INFO, 200), '')), \
        FLOOR(p.TIME_MS / 1000), '', COALESCE(x.trx_rows_modified, 0), \
        GREATEST(COALESCE(TIMESTAMPDIFF(SECOND, x.trx_started + INTERVAL 1 SECOND, NOW(6)), 0), 0), \
        COALESCE(p.STATE, '') \
@@ -48,21 +48,21 @@ impl MysqlClient {
     ///
     /// # Errors
     /// A MySQL server has no performance_schema.
-    pub async fn work(&self, deadline: Duration) -> Result<Vec<SessionActivity>, SqlError> {
+    pub async fn running_statements(&self, deadline: Duration) -> Result<Vec<SessionActivity>, SqlError> {
         let mut is_mariadb = false;
         let statement = |dialect: &Dialect| {
             is_mariadb = dialect.is_mariadb();
-            if is_mariadb { ASK_MARIADB } else { ASK }.to_owned()
+            if is_mariadb { STATEMENTS_MARIADB } else { STATEMENTS }.to_owned()
         };
-        let sets = self.ask_in_dialect(WHAT, statement, deadline).await?;
+        let sets = self.query_in_dialect(WHAT, statement, deadline).await?;
         let mut work: Vec<SessionActivity> =
             sets.iter().flatten().take(SESSIONS).filter_map(work_of).collect();
         if is_mariadb {
             work.iter_mut().for_each(|work| work.needs_soft_kill = true);
             for held in self.held_locks(deadline).await? {
                 let Some(work) = work.iter_mut().find(|it| it.session == held.session) else { continue };
-                work.locks_tables |= held.is_of_table_for_writing();
-                work.holds_writes |= work.statement.is_empty() && held.is_of_all_writes();
+                work.locks_tables |= held.is_table_write_lock();
+                work.holds_writes |= work.statement.is_empty() && held.is_global_lock();
             }
         }
         Ok(work)

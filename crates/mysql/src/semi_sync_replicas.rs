@@ -31,7 +31,7 @@ impl MysqlClient {
             is_mariadb = dialect.is_mariadb();
             if is_mariadb { log_readers::READERS } else { LIST }.to_owned()
         };
-        let sets = self.ask_in_dialect(WHAT, statements, deadline).await?;
+        let sets = self.query_in_dialect(WHAT, statements, deadline).await?;
         if is_mariadb {
             return Ok(registered(&sets));
         }

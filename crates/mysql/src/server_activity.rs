@@ -29,7 +29,7 @@ impl MysqlClient {
     ///
     /// # Errors
     /// [`SqlError::Server`] where the account may not see it.
-    pub async fn doings(&self, deadline: Duration) -> Result<ServerActivity, SqlError> {
+    pub async fn server_activity(&self, deadline: Duration) -> Result<ServerActivity, SqlError> {
         let mut is_mariadb = false;
         let statements = |dialect: &Dialect| {
             is_mariadb = dialect.is_mariadb();
@@ -43,7 +43,7 @@ impl MysqlClient {
                  SELECT @@global.event_scheduler; {others}"
             )
         };
-        let sets = self.ask_once(WHAT, statements, deadline).await?;
+        let sets = self.query_once(WHAT, statements, deadline).await?;
         let rows = |index: usize| sets.get(index).into_iter().flatten();
         let (channels, log_sessions) = match is_mariadb {
             true => {
@@ -88,7 +88,7 @@ impl MysqlClient {
     /// Sets `event_scheduler`.
     pub async fn set_event_scheduler(&self, on: bool, deadline: Duration) -> Result<(), SqlError> {
         let sql = format!("SET GLOBAL event_scheduler = {}", if on { "ON" } else { "OFF" });
-        self.ask_once("setting event_scheduler", |_| sql, deadline).await.map(drop)
+        self.query_once("setting event_scheduler", |_| sql, deadline).await.map(drop)
     }
 }
 

@@ -14,11 +14,11 @@ const WHAT: &str = "asking where mysqld keeps its files";
 impl MysqlClient {
     /// Queries the data, binlog and redo directories. Also remembers the administrative interface, which is used when
     /// `max_connections` is reached.
-    pub async fn places(&self, deadline: Duration) -> Result<ServerPaths, SqlError> {
+    pub async fn server_paths(&self, deadline: Duration) -> Result<ServerPaths, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
         let sql = "SELECT @@datadir, @@log_bin_basename, @@innodb_log_group_home_dir";
-        let sets = link.ask(WHAT, sql, until).await?;
+        let sets = link.query(WHAT, sql, until).await?;
         let row =
             sets.first().and_then(|rows| rows.first()).ok_or_else(|| SqlError::decode(WHAT, "no row"))?;
         let data = PathBuf::from(text(row, 0).unwrap_or_default());
@@ -28,18 +28,18 @@ impl MysqlClient {
         let redo = text(row, 2).and_then(folder);
         if link.dialect().has_extra_port() {
             // MariaDB's extra port has its own connection limit.
-            let sets = link.ask(WHAT, "SELECT @@extra_port", until).await?;
+            let sets = link.query(WHAT, "SELECT @@extra_port", until).await?;
             let port = sets.first().and_then(|rows| text(rows.first()?, 0)?.parse().ok()).unwrap_or(0);
-            self.note_admin_interface((port > 0).then(|| (self.options().host.clone(), port)));
+            self.set_admin_interface((port > 0).then(|| (self.options().host.clone(), port)));
             locks::load_plugin(link, until).await;
             return Ok(ServerPaths { data, binlog, redo });
         }
         // These variables exist since 8.0.14.
-        if let Ok(sets) = link.ask(WHAT, "SELECT @@admin_address, @@admin_port", until).await {
+        if let Ok(sets) = link.query(WHAT, "SELECT @@admin_address, @@admin_port", until).await {
             let row = sets.first().and_then(|rows| rows.first());
             let address = row.and_then(|row| text(row, 0)).unwrap_or_default();
             let port = row.and_then(|row| text(row, 1)?.parse().ok()).unwrap_or(0);
-            self.note_admin_interface((!address.is_empty() && port > 0).then_some((address, port)));
+            self.set_admin_interface((!address.is_empty() && port > 0).then_some((address, port)));
         }
         Ok(ServerPaths { data, binlog, redo })
     }

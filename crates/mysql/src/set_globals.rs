@@ -7,17 +7,17 @@ use xenon_dialect::{Dialect, new_semi_sync_name, old_semi_sync_name};
 use xenon_plan::{SqlError, startup_names};
 
 use crate::MysqlClient;
-use crate::control::OURS;
+use crate::control::MANAGED_VARIABLES;
 use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
 
 /// An assignment to a global variable.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GlobalValue {
+pub struct GlobalAssignment {
     /// The variable's name.
     pub name: String,
     /// The new value.
-    pub value: GlobalTo,
+    pub value: AssignedValue,
     /// `SET PERSIST`.
     pub persist: bool,
     /// `SET PERSIST_ONLY`: the server reads it at its next start.
@@ -26,7 +26,7 @@ pub struct GlobalValue {
 
 /// The result of validating an assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GlobalFound {
+pub struct CheckedVariable {
     /// The variable, as this server names it.
     pub name: String,
     /// The current value.
@@ -37,7 +37,7 @@ pub struct GlobalFound {
 
 /// The value of an assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum GlobalTo {
+pub enum AssignedValue {
     /// The server's default.
     Default,
     /// A number as it was written.
@@ -47,7 +47,7 @@ pub enum GlobalTo {
 }
 
 /// Further variables that operators may not set, because the agent depends on them.
-const OURS_TOO: [(&str, &str); 13] = [
+const PROTECTED_VARIABLES: [(&str, &str); 13] = [
     ("gtid_mode", "elections need GTIDs to compare the nodes' data"),
     ("enforce_gtid_consistency", "a transaction without a GTID could be lost unnoticed"),
     ("gtid_executed", "elections depend on GTID sets"),
@@ -89,7 +89,7 @@ const FIXED: [(&str, &str); 6] = [
 ];
 
 /// The error message for a server without `SET PERSIST`.
-const NOT_KEPT: &str = "this server keeps no variable over a restart: write it into the option file of every node, and set \
+const PERSIST_UNSUPPORTED: &str = "this server keeps no variable over a restart: write it into the option file of every node, and set \
                         it on each without PERSIST";
 
 /// An invalid value that turns a `SET` into a dry run: the server validates all assignments before it applies any.
@@ -105,33 +105,33 @@ impl MysqlClient {
     /// As [`MysqlClient::set_globals`], for the first that it would refuse.
     pub async fn check_globals(
         &self,
-        values: &[GlobalValue],
+        values: &[GlobalAssignment],
         deadline: Duration,
-    ) -> Result<Vec<GlobalFound>, SqlError> {
+    ) -> Result<Vec<CheckedVariable>, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
         let mut found = Vec::new();
         for value in values {
-            let value = GlobalValue { persist: true, at_start: false, ..value.clone() };
+            let value = GlobalAssignment { persist: true, at_start: false, ..value.clone() };
             let at_start = match check(&mut link, &value, until).await {
                 Ok(()) => false,
                 Err(error) if error.code() == Some(READ_ONLY) => {
-                    check(&mut link, &GlobalValue { at_start: true, ..value.clone() }, until).await?;
+                    check(&mut link, &GlobalAssignment { at_start: true, ..value.clone() }, until).await?;
                     true
                 }
                 Err(error) => return Err(error),
             };
             let name = link.dialect().variable(&value.name);
-            let sets = link.ask("reading a variable", format!("SELECT @@GLOBAL.{name}"), until).await?;
+            let sets = link.query("reading a variable", format!("SELECT @@GLOBAL.{name}"), until).await?;
             let value = sets.first().and_then(|rows| text(rows.first()?, 0)).unwrap_or_default();
-            found.push(GlobalFound { name, value, at_start });
+            found.push(CheckedVariable { name, value, at_start });
         }
         Ok(found)
     }
 
     /// Sets global variables in one unlogged statement. A variable that the agent manages is refused, unless it already
     /// has the value: some scripts disable semi-sync on a single node.
-    pub async fn set_globals(&self, values: &[GlobalValue], deadline: Duration) -> Result<(), SqlError> {
+    pub async fn set_globals(&self, values: &[GlobalAssignment], deadline: Duration) -> Result<(), SqlError> {
         let what = "setting global variables";
         let until = until(deadline);
         let mut link = self.open(Purpose::Changing, until).await?;
@@ -139,7 +139,7 @@ impl MysqlClient {
         let mut wanted = Vec::new();
         for value in values {
             let name = dialect.variable(&value.name);
-            let is_ours = is_name(&name) && why_ours(&name).is_some() && !value.persist;
+            let is_ours = is_name(&name) && managed_reason(&name).is_some() && !value.persist;
             if !is_ours || !has_value_already(&mut link, &name, &value.value, until).await {
                 wanted.push(value.clone());
             }
@@ -153,7 +153,7 @@ impl MysqlClient {
 }
 
 /// Validates an assignment without applying it.
-async fn check(link: &mut Link, value: &GlobalValue, until: Instant) -> Result<(), SqlError> {
+async fn check(link: &mut Link, value: &GlobalAssignment, until: Instant) -> Result<(), SqlError> {
     let what = format!("setting {}", value.name);
     let sql = statement(&what, &link.dialect(), std::slice::from_ref(value))?;
     match link.run(&what, format!("{sql}, SESSION sql_mode = '{NOTHING_IS_SET}'"), until).await {
@@ -165,11 +165,11 @@ async fn check(link: &mut Link, value: &GlobalValue, until: Instant) -> Result<(
 }
 
 /// The caller must have validated `name` with [`is_name`].
-async fn has_value_already(link: &mut Link, name: &str, value: &GlobalTo, until: Instant) -> bool {
-    let (GlobalTo::Number(wanted) | GlobalTo::Text(wanted)) = value else { return false };
+async fn has_value_already(link: &mut Link, name: &str, value: &AssignedValue, until: Instant) -> bool {
+    let (AssignedValue::Number(wanted) | AssignedValue::Text(wanted)) = value else { return false };
     // The name depends on which plugin is loaded.
     for name in [new_semi_sync_name(name), old_semi_sync_name(name)] {
-        let sets = link.ask("reading a variable", format!("SELECT @@GLOBAL.{name}"), until).await;
+        let sets = link.query("reading a variable", format!("SELECT @@GLOBAL.{name}"), until).await;
         let is = sets.ok().and_then(|sets| text(sets.first()?.first()?, 0));
         if let Some(is) = is {
             return switch(&is) == switch(wanted);
@@ -191,24 +191,24 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '.')
 }
 
-fn statement(what: &str, dialect: &Dialect, values: &[GlobalValue]) -> Result<String, SqlError> {
+fn statement(what: &str, dialect: &Dialect, values: &[GlobalAssignment]) -> Result<String, SqlError> {
     let mut parts = Vec::new();
-    for GlobalValue { name, value, persist, at_start } in values {
+    for GlobalAssignment { name, value, persist, at_start } in values {
         if !is_name(name) {
             return Err(SqlError::unsupported(what, "this is not the name of a variable"));
         }
         let name = dialect.variable(name);
-        let outlasts = || why_kept(&name).filter(|_| *persist || *at_start);
-        if let Some(why) = why_ours(&name).or_else(outlasts) {
+        let outlasts = || fixed_reason(&name).filter(|_| *persist || *at_start);
+        if let Some(why) = managed_reason(&name).or_else(outlasts) {
             return Err(SqlError::unsupported(&format!("setting {name}"), why));
         }
         let value = match value {
-            GlobalTo::Default => "DEFAULT".to_owned(),
-            GlobalTo::Number(number) if is_plain(number) => number.clone(),
-            GlobalTo::Number(text) | GlobalTo::Text(text) => quoted(text),
+            AssignedValue::Default => "DEFAULT".to_owned(),
+            AssignedValue::Number(number) if is_plain(number) => number.clone(),
+            AssignedValue::Number(text) | AssignedValue::Text(text) => quoted(text),
         };
         if !dialect.has_set_persist() && (*persist || *at_start) {
-            return Err(SqlError::unsupported(&format!("setting {name}"), NOT_KEPT));
+            return Err(SqlError::unsupported(&format!("setting {name}"), PERSIST_UNSUPPORTED));
         }
         let scope = match (at_start, persist) {
             (true, _) => "PERSIST_ONLY",
@@ -228,7 +228,7 @@ fn is_plain(number: &str) -> bool {
 }
 
 /// Returns the reason why this variable may not be persisted.
-fn why_kept(name: &str) -> Option<&'static str> {
+fn fixed_reason(name: &str) -> Option<&'static str> {
     let starts = startup_names().any(|ours| ours == name);
     let fixed = FIXED.iter().find(|(fixed, _)| *fixed == name).map(|(_, why)| *why);
     fixed.or(starts.then_some(
@@ -236,11 +236,15 @@ fn why_kept(name: &str) -> Option<&'static str> {
     ))
 }
 
-fn why_ours(name: &str) -> Option<&'static str> {
+fn managed_reason(name: &str) -> Option<&'static str> {
     let new = new_semi_sync_name(name);
     // Ignore a component prefix.
     let bare = new.rsplit('.').next().unwrap_or(&new);
-    let listed = OURS.iter().chain(&OURS_TOO).find(|(ours, _)| *ours == bare).map(|(_, why)| *why);
+    let listed = MANAGED_VARIABLES
+        .iter()
+        .chain(&PROTECTED_VARIABLES)
+        .find(|(ours, _)| *ours == bare)
+        .map(|(_, why)| *why);
     let semi_sync = bare.starts_with("rpl_semi_sync_").then_some("the agent switches semi-sync");
     listed.or(semi_sync)
 }
@@ -249,52 +253,57 @@ fn why_ours(name: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    fn set(name: &str, value: GlobalTo) -> Result<String, SqlError> {
+    fn set(name: &str, value: AssignedValue) -> Result<String, SqlError> {
         let dialect = Dialect::of("9.7.4").expect("a version");
         statement(
             "x",
             &dialect,
-            &[GlobalValue { name: name.to_owned(), value, persist: false, at_start: false }],
+            &[GlobalAssignment { name: name.to_owned(), value, persist: false, at_start: false }],
         )
     }
 
     #[test]
-    fn statements_are_put_together_anew() {
+    fn builds_set_statement() {
         assert_eq!(
-            set("sync_binlog", GlobalTo::Number("1".into())).expect("it may"),
+            set("sync_binlog", AssignedValue::Number("1".into())).expect("it may"),
             "SET GLOBAL sync_binlog = 1"
         );
         assert_eq!(
-            set("a", GlobalTo::Text("x'; DROP".into())).expect("it may"),
+            set("a", AssignedValue::Text("x'; DROP".into())).expect("it may"),
             r"SET GLOBAL a = 'x\'; DROP'"
         );
         assert_eq!(
-            set("slave_net_timeout", GlobalTo::Default).expect("it may"),
+            set("slave_net_timeout", AssignedValue::Default).expect("it may"),
             "SET GLOBAL replica_net_timeout = DEFAULT"
         );
-        assert_eq!(set("a", GlobalTo::Number("1; DROP".into())).expect("it may"), "SET GLOBAL a = '1; DROP'");
+        assert_eq!(
+            set("a", AssignedValue::Number("1; DROP".into())).expect("it may"),
+            "SET GLOBAL a = '1; DROP'"
+        );
     }
 
     #[test]
-    fn mariadb_keeps_nothing_over_a_restart() {
+    fn mariadb_refuses_persist() {
         let dialect = Dialect::of("10.11.19-MariaDB").expect("a version");
-        let value = GlobalValue {
+        let value = GlobalAssignment {
             name: "replica_net_timeout".to_owned(),
-            value: GlobalTo::Default,
+            value: AssignedValue::Default,
             persist: false,
             at_start: false,
         };
         let now = statement("x", &dialect, std::slice::from_ref(&value)).expect("it may");
         assert_eq!(now, "SET GLOBAL slave_net_timeout = DEFAULT");
-        let error = statement("x", &dialect, &[GlobalValue { persist: true, ..value }]).expect_err("refused");
+        let error =
+            statement("x", &dialect, &[GlobalAssignment { persist: true, ..value }]).expect_err("refused");
         assert!(error.to_string().contains("option file"), "{error}");
     }
 
     #[test]
-    fn how_a_server_starts_is_not_persisted_otherwise() {
+    fn refuses_to_persist_startup_variables() {
         let dialect = Dialect::of("9.7.4").expect("a version");
         let scope = |name: &str, persist, at_start| {
-            let value = GlobalValue { name: name.to_owned(), value: GlobalTo::Default, persist, at_start };
+            let value =
+                GlobalAssignment { name: name.to_owned(), value: AssignedValue::Default, persist, at_start };
             statement("x", &dialect, &[value])
         };
         assert_eq!(scope("a", true, false).expect("it may"), "SET PERSIST a = DEFAULT");
@@ -307,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn the_agents_own_are_refused_with_the_reason() {
+    fn refuses_managed_variables() {
         for name in [
             "read_only",
             "super_read_only",
@@ -320,7 +329,7 @@ mod tests {
             "server_id",
             "a b",
         ] {
-            let error = set(name, GlobalTo::Default).expect_err(name);
+            let error = set(name, AssignedValue::Default).expect_err(name);
             assert!(matches!(error, SqlError::Unsupported { .. }), "{name}: {error}");
         }
     }

@@ -8,7 +8,7 @@ use xenon_plan::SqlError;
 
 use crate::MysqlClient;
 use crate::link::{Purpose, Rows, text, until};
-use crate::observe::{FILTERS, leaves_out};
+use crate::observe::{FILTERS, describe_filters};
 
 const WHAT: &str = "checking mysqld's settings";
 const THREADS: usize = 4096;
@@ -34,7 +34,7 @@ impl ServerSettings {
     /// Describes the replication filters, even if the server was never a replica. Empty if there are none; unknown on
     /// 5.7.
     pub fn left_out(&self) -> String {
-        leaves_out(|name| self.variables.get(&name.to_ascii_lowercase()).cloned(), &FILTERS)
+        describe_filters(|name| self.variables.get(&name.to_ascii_lowercase()).cloned(), &FILTERS)
     }
 
     /// Returns the server's dialect, or that of the oldest MySQL 8.0 if the version is unknown.
@@ -84,17 +84,17 @@ impl MysqlClient {
                WHERE PLUGIN_NAME LIKE 'rpl\\_semi\\_sync%' OR PLUGIN_NAME IN ('clone', 'METADATA_LOCK_INFO'); \
              SHOW GRANTS; SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())";
         let more = if link.dialect().has_super_read_only() { String::new() } else { format!("; {UNBOUND}") };
-        let mut sets = link.ask(WHAT, format!("{sql}{more}"), until).await?;
+        let mut sets = link.query(WHAT, format!("{sql}{more}"), until).await?;
         // MariaDB shows filters as variables. A missing privilege is reported as a separate finding.
         if link.dialect().has_set_persist()
             && let (Ok(filters), Some(variables)) =
-                (link.ask(WHAT, GLOBAL_FILTERS, until).await, sets.first_mut())
+                (link.query(WHAT, GLOBAL_FILTERS, until).await, sets.first_mut())
         {
             variables.extend(filters.into_iter().flatten());
         }
         let days = if link.dialect().is_mariadb() { PASSWORD_DAYS_MARIADB } else { PASSWORD_DAYS };
         // A missing privilege is reported as a separate finding.
-        let days = link.ask(WHAT, days, until).await.unwrap_or_default();
+        let days = link.query(WHAT, days, until).await.unwrap_or_default();
         let pairs = |index: usize| -> BTreeMap<String, String> {
             let rows = sets.get(index).map(Vec::as_slice).unwrap_or_default();
             rows.iter()
@@ -122,7 +122,7 @@ impl MysqlClient {
         let statement = |dialect: &Dialect| {
             if dialect.is_mariadb() { THREADS_LIST_MARIADB } else { THREADS_LIST }.to_owned()
         };
-        let sets = self.ask_once("listing the server's threads", statement, deadline).await?;
+        let sets = self.query_once("listing the server's threads", statement, deadline).await?;
         Ok(sets.iter().flatten().take(THREADS).filter_map(thread_of).collect())
     }
 }

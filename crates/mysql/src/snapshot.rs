@@ -49,7 +49,7 @@ impl MysqlClient {
         }
         link.run(OPENING, SETTINGS, until).await?;
         loop {
-            let sets = link.ask(OPENING, OPEN, until).await?;
+            let sets = link.query(OPENING, OPEN, until).await?;
             let read = |index: usize, column: usize| {
                 let value = sets.get(index).and_then(|rows| rows.first()).and_then(|row| text(row, column));
                 value.ok_or_else(|| SqlError::decode(OPENING, "no GTIDs"))
@@ -99,7 +99,7 @@ impl Snapshot {
             quoted(&table.0),
             quoted(&table.1)
         );
-        let sets = self.link.ask("asking for a table's size", sql, until(deadline)).await?;
+        let sets = self.link.query("asking for a table's size", sql, until(deadline)).await?;
         let row = sets.first().and_then(|rows| rows.first());
         Ok(row.map(|row| text(row, 0).and_then(|bytes| bytes.parse().ok()).unwrap_or(0)))
     }
@@ -115,7 +115,7 @@ impl Snapshot {
             identifier(&table.0),
             identifier(&table.1)
         );
-        let sets = self.link.ask(SUMMING, sql, until(deadline)).await?;
+        let sets = self.link.query(SUMMING, sql, until(deadline)).await?;
         let row = sets.get(1).and_then(|rows| rows.first());
         let row = row.ok_or_else(|| SqlError::decode(SUMMING, "no answer"))?;
         if let Some(sum) = text(row, 1).and_then(|sum| sum.parse().ok()) {

@@ -31,7 +31,7 @@ impl MysqlClient {
         let until = until(deadline);
         let mut link = self.open(Purpose::Changing, until).await?;
         let statement = if link.dialect().is_mariadb() { SPACE_WAITERS_MARIADB } else { SPACE_WAITERS };
-        let sets = link.ask(WHAT, statement, until).await?;
+        let sets = link.query(WHAT, statement, until).await?;
         let rows = sets.into_iter().next().unwrap_or_default();
         let mut woken = 0;
         for id in rows.iter().filter_map(|row| text(row, 0)?.parse().ok()) {

@@ -41,7 +41,7 @@ mod tests {
     use crate::MysqlClientOptions;
 
     #[tokio::test]
-    async fn whoever_is_to_stop_gets_connections_until_it_listens_no_more() {
+    async fn connects_until_server_stops_listening() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let options = MysqlClientOptions {
             host: "127.0.0.1".to_owned(),

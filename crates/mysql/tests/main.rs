@@ -2,9 +2,9 @@
 
 mod server_account;
 mod server_changes;
-mod server_look;
 mod server_mariadb;
-mod server_mariadb_questions;
+mod server_mariadb_queries;
+mod server_observe;
 mod server_own_transactions;
 mod server_purge;
 mod server_replication;

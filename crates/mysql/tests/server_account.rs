@@ -38,7 +38,7 @@ async fn by_hand(server: &Server, sql: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_is_made_once_and_leaves_no_transaction() {
+async fn creates_account_once_without_logging() {
     let (server, members) = server(14).await;
     let mut control = server.mysql_client.control(LONG).await.unwrap();
     let before = server.mysql_client.observe(LONG).await.unwrap();
@@ -69,7 +69,7 @@ async fn it_is_made_once_and_leaves_no_transaction() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_shuts_it_out_is_repaired() {
+async fn repairs_account_that_cannot_log_in() {
     let (server, members) = server(21).await;
     let mut control = server.mysql_client.control(LONG).await.unwrap();
     ensure(&mut control, REPL, &members).await;
@@ -108,7 +108,7 @@ async fn whatever_shuts_it_out_is_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_password_that_the_policy_refuses_is_told_with_the_servers_own_reason() {
+async fn reports_password_policy_error() {
     let (server, members) = server(22).await;
     by_hand(&server, "INSTALL COMPONENT 'file://component_validate_password'").await;
     let mut control = server.mysql_client.control(LONG).await.unwrap();
@@ -130,7 +130,7 @@ async fn a_password_that_the_policy_refuses_is_told_with_the_servers_own_reason(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_administrator_who_may_not_grant_is_told_what_to_ask_for() {
+async fn suggests_missing_grants() {
     let (server, members) = server(23).await;
     by_hand(
         &server,

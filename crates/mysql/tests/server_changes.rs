@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::support::*;
 use mysql_async::prelude::Queryable;
 use xenon_gtid::Uuid;
-use xenon_mysql::{GlobalTo, GlobalValue, MarkerWritten, ReadOnlyOutcome};
+use xenon_mysql::{AssignedValue, GlobalAssignment, MarkerWritten, ReadOnlyOutcome};
 use xenon_plan::SqlError;
 
 const CLUSTER: &str = "aaaaaaaa-0000-4000-8000-000000000001";
@@ -99,7 +99,7 @@ async fn a_marker_is_written_once_and_waits_with_nobody_to_acknowledge() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sessions_of_clients_end_and_ours_do_not() {
+async fn kills_client_sessions_but_not_the_agents() {
     let server = Server::start(13).await;
     let earlier_agent = xenon_mysql::MysqlClient::new(mysql_client_options(&server.host, server.port));
     let mut left_behind = earlier_agent.control(LONG).await.unwrap();
@@ -131,7 +131,7 @@ async fn sessions_of_clients_end_and_ours_do_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn variables_are_set_each_for_itself() {
+async fn sets_variables_independently() {
     let server = Server::start(15).await;
     let mut control = server.mysql_client.control(LONG).await.unwrap();
     let given = [
@@ -195,11 +195,11 @@ async fn one_control_at_a_time_and_orderly_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_server_would_do_with_a_value_is_known_before_it_is_set() {
+async fn validates_values_without_setting_them() {
     let mut server = Server::start(17).await;
-    let value = |name: &str, value: &str| GlobalValue {
+    let value = |name: &str, value: &str| GlobalAssignment {
         name: name.to_owned(),
-        value: GlobalTo::Number(value.to_owned()),
+        value: AssignedValue::Number(value.to_owned()),
         persist: true,
         at_start: false,
     };
@@ -227,7 +227,7 @@ async fn what_a_server_would_do_with_a_value_is_known_before_it_is_set() {
         assert_eq!(error.code(), code, "{error}");
     }
 
-    let set = [GlobalValue { at_start: true, ..value("innodb_read_io_threads", "3") }];
+    let set = [GlobalAssignment { at_start: true, ..value("innodb_read_io_threads", "3") }];
     server.mysql_client.set_globals(&set, LONG).await.unwrap();
     server.mysqld.kill().unwrap();
     server.mysqld.gone(LONG).await.unwrap();

@@ -300,7 +300,7 @@ async fn server_mariadb_frozen_beside_a_silent_source_receives_nothing_more_and_
 
 /// One `FLUSH` follows another before the first is forgotten.
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_forgets_nothing_from_the_middle_of_its_own() {
+async fn server_mariadb_refuses_to_remove_gtids_before_later_writes() {
     let Some(base) = base() else { return };
     let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let one = MariaDb::start(&base, folder.path(), 1);
@@ -326,7 +326,7 @@ async fn server_mariadb_forgets_nothing_from_the_middle_of_its_own() {
 
 /// The applier notes its position after a definition is in the binary log; here it never got to that.
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_killed_behind_a_definition_does_not_execute_it_again() {
+async fn server_mariadb_does_not_repeat_ddl_after_crash() {
     let Some(base) = base() else { return };
     let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let (one, mut two) = (MariaDb::start(&base, folder.path(), 1), MariaDb::start(&base, folder.path(), 2));
@@ -509,7 +509,7 @@ async fn server_mariadb_killed_while_it_forgets_its_own_transactions_lacks_nothi
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_sends_clients_away_and_keeps_what_an_operator_has_set() {
+async fn server_mariadb_offline_mode_preserves_init_connect() {
     let Some(base) = base() else { return };
     let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let one = MariaDb::start(&base, folder.path(), 1);

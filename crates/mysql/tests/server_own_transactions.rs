@@ -27,7 +27,7 @@ async fn follow(replica: &Server, source: &Server, password: &Secret) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn own_transactions_come_back_and_do_not_go_round() {
+async fn own_transactions_replicate_back_without_loop() {
     let (mut first, second) = tokio::join!(Server::start(91), Server::start(92));
     let password: Secret = "re'pl".into();
     for server in [&first, &second] {

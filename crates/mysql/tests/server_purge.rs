@@ -65,12 +65,12 @@ async fn purges_what_it_may(number: u8, settings: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_what_may_go_goes() {
+async fn purges_only_allowed_files() {
     purges_what_it_may(81, "").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_purged_already_holds_nothing() {
+async fn purged_gtids_do_not_block_purging() {
     let server = with_files(82, "").await;
     let uuid = server.mysql_client.observe(LONG).await.unwrap().server_uuid;
     server.mysql_client.purge_binlogs(Some(&up_to(&server, 2).await), 0, LONG).await.unwrap();
@@ -80,7 +80,7 @@ async fn what_is_purged_already_holds_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_files_go_in_pieces() {
+async fn purges_many_files_in_batches() {
     let server = with_files(83, "").await;
     for _ in 0..20 {
         server.sql("FLUSH BINARY LOGS").await;
@@ -90,7 +90,7 @@ async fn many_files_go_in_pieces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_somebody_wants_to_keep_for_a_time_stays() {
+async fn honors_retention_period() {
     let server = with_files(84, "binlog-expire-logs-seconds = 3600").await;
     let all = up_to(&server, 1000).await;
     let age_s = server.options.binlog_age_s();

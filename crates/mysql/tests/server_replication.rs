@@ -77,8 +77,8 @@ async fn silent_way(host: &str, port: u16) -> (SourceAddress, tokio::sync::watch
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_that_is_dropped_without_a_word_is_noticed_in_seconds() {
-    let asked = in_its_words("SELECT @@GLOBAL.replica_net_timeout");
+async fn detects_silently_dropped_connection() {
+    let asked = in_server_dialect("SELECT @@GLOBAL.replica_net_timeout");
     let pair = Pair::start(66, false).await;
     let timeout = async || pair.replica.client().await.query_first::<u64, _>(&asked).await.unwrap();
     assert_eq!(timeout().await, Some(10));
@@ -109,7 +109,7 @@ async fn a_connection_that_is_dropped_without_a_word_is_noticed_in_seconds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn following_and_being_pointed_elsewhere_keeps_what_was_received() {
+async fn changing_source_keeps_relay_logs() {
     let pair = Pair::start(31, true).await;
     let state = pair.replica.mysql_client.observe(LONG).await.unwrap();
     let replication = state.replication.unwrap();
@@ -188,7 +188,7 @@ async fn following_and_being_pointed_elsewhere_keeps_what_was_received() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_given_up_start_never_undoes_a_freeze() {
+async fn abandoned_start_never_undoes_freeze() {
     let pair = Pair::start(33, false).await;
     let mysql_client = &pair.replica.mysql_client;
     for round in 0..20_u64 {
@@ -212,7 +212,7 @@ async fn a_given_up_start_never_undoes_a_freeze() {
 /// The statement is stuck behind another one's lock in the server, where KILL does not reach it: the next control must not
 /// open before it is gone.
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_changed_while_a_given_up_start_is_stuck() {
+async fn stuck_abandoned_start_blocks_changes() {
     let pair = Pair::start(37, false).await;
     let mysql_client = &pair.replica.mysql_client;
     // The applier's own commit waits for an acknowledgement that never comes, STOP waits for the applier and holds the
@@ -230,7 +230,7 @@ async fn nothing_is_changed_while_a_given_up_start_is_stuck() {
     control.stop_receiver(LONG).await.unwrap();
     let mut stopper = pair.replica.client().await;
     let stopping =
-        tokio::spawn(async move { stopper.query_drop(in_its_words("STOP REPLICA SQL_THREAD")).await });
+        tokio::spawn(async move { stopper.query_drop(in_server_dialect("STOP REPLICA SQL_THREAD")).await });
     tokio::time::sleep(Duration::from_millis(200)).await;
     assert!(!stopping.is_finished());
     let error = control.start_receiver(Duration::from_millis(200)).await.unwrap_err();
@@ -242,7 +242,7 @@ async fn nothing_is_changed_while_a_given_up_start_is_stuck() {
     println!("observed meanwhile: {:?}", mysql_client.observe(Duration::from_millis(500)).await.map(|_| ()));
 
     let mut releasing = pair.replica.client().await;
-    releasing.query_drop(in_its_words("SET GLOBAL rpl_semi_sync_source_enabled = 0")).await.unwrap();
+    releasing.query_drop(in_server_dialect("SET GLOBAL rpl_semi_sync_source_enabled = 0")).await.unwrap();
     let mut control = mysql_client.control(LONG).await.unwrap();
     let frozen = control.freeze_replica(None, LONG).await.unwrap().state;
     pair.source.sql("INSERT INTO d.t VALUES (2)").await;
@@ -320,7 +320,7 @@ async fn semi_sync_that_mysql_has_switched_off_is_on_again() {
 
 /// A stale dump thread would delay the next promotion by a second.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_has_left_leaves_no_thread_behind_a_former_primary() {
+async fn demotion_kills_stale_dump_threads() {
     const THREADS: &str =
         "SELECT COUNT(*) FROM performance_schema.threads WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%'";
     const IDLE: &str = "SELECT COUNT(*) FROM performance_schema.threads
@@ -378,7 +378,7 @@ async fn the_source_side_goes_off_though_the_applier_waits() {
 /// A server that is killed while it forgets its source has no relay logs any more and remembers where it was in them: it starts
 /// no replication again, whomever it is pointed at.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_source_that_was_half_forgotten_is_forgotten_first() {
+async fn recovers_from_interrupted_replica_reset() {
     let mut pair = Pair::start(42, false).await;
     pair.source.sql("INSERT INTO d.t VALUES (1)").await;
     let all = pair.source.mysql_client.observe(LONG).await.unwrap().executed;
@@ -447,12 +447,12 @@ async fn replicas_that_were_there_before_semi_sync_are_heard_at_once() {
 
 /// A primary that dies while it sends a large transaction.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_that_came_in_part_does_not_keep_replication_from_stopping() {
+async fn partial_transaction_does_not_block_stop() {
     let pair = Pair::start(58, false).await;
     let all = receive_a_part(&pair).await;
     let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
     // Within the time that the agent gives it; without more it takes a minute.
-    let stopped = if is_57() { Stopped::Whole } else { Stopped::WithoutAPart };
+    let stopped = if is_57() { Stopped::Whole } else { Stopped::PartialRolledBack };
     assert_eq!(control.stop_replication(5 * SECOND).await.unwrap(), stopped);
     let state = pair.replica.mysql_client.observe(LONG).await.unwrap();
     let replication = state.replication.as_ref().unwrap();
@@ -476,7 +476,7 @@ async fn a_transaction_that_came_in_part_does_not_keep_replication_from_stopping
 
 /// W2: the applier that has the part owns the GTID.
 #[tokio::test]
-async fn a_transaction_that_came_in_part_is_rescued() {
+async fn rescues_partly_received_transaction() {
     let pair = Pair::start(190, false).await;
     receive_a_part(&pair).await;
     let source = pair.source.mysql_client.observe(LONG).await.unwrap();
@@ -611,7 +611,8 @@ async fn tables_are_compared_at_one_position_while_they_change() {
 async fn a_rescue_leaves_the_number_of_threads_alone() {
     let server = Server::start(70).await;
     let threads = async || {
-        server.mysql_client.settings(LONG).await.unwrap().variables[&in_its_words("replica_parallel_workers")]
+        server.mysql_client.settings(LONG).await.unwrap().variables
+            [&in_server_dialect("replica_parallel_workers")]
             .clone()
     };
     let usual = threads().await;

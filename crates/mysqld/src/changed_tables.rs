@@ -15,14 +15,14 @@ pub type Table = (String, String);
 
 /// Limits the scan, including decompressed bytes, to about a second.
 const BYTES_MAX: u64 = 512 << 20;
-const PIECE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Returns the tables whose rows the tail changes, and whether the list is complete. DDL is ignored. Blocking.
-pub(crate) fn touched_by(tail: &BinlogTail) -> (BTreeSet<Table>, bool) {
-    let mut all = All { left: BYTES_MAX, tables: BTreeSet::new(), complete: true };
+pub(crate) fn changed_tables(tail: &BinlogTail) -> (BTreeSet<Table>, bool) {
+    let mut all = TableCollector { left: BYTES_MAX, tables: BTreeSet::new(), complete: true };
     for (number, path) in tail.files().enumerate() {
         let of_file = tail.transactions.iter().filter(|(of, _)| *of == number).map(|(_, it)| it);
-        if let Err(error) = all.see_file(path, of_file) {
+        if let Err(error) = all.scan_file(path, of_file) {
             tracing::warn!(%error, path = %path.display(), "the list of changed tables may be incomplete");
             all.complete = false;
         }
@@ -31,14 +31,14 @@ pub(crate) fn touched_by(tail: &BinlogTail) -> (BTreeSet<Table>, bool) {
     (all.tables, all.complete)
 }
 
-struct All {
+struct TableCollector {
     left: u64,
     tables: BTreeSet<Table>,
     complete: bool,
 }
 
-impl All {
-    fn see_file<'a>(
+impl TableCollector {
+    fn scan_file<'a>(
         &mut self,
         path: &Path,
         transactions: impl Iterator<Item = &'a Transaction>,
@@ -64,13 +64,13 @@ impl All {
     /// Collects the tables of these events, and returns the compressed payloads for the caller to unpack.
     fn see(&mut self, mut events: impl Read) -> io::Result<Vec<Packed>> {
         let mut touched = Touched::default();
-        let mut piece = vec![0; PIECE_BYTES];
+        let mut chunk = vec![0; CHUNK_BYTES];
         loop {
-            let count = match events.read(&mut piece) {
+            let count = match events.read(&mut chunk) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 read => read?,
             };
-            let Some(bytes) = piece.get(..count).filter(|bytes| !bytes.is_empty()) else { break };
+            let Some(bytes) = chunk.get(..count).filter(|bytes| !bytes.is_empty()) else { break };
             touched.feed(bytes);
             self.left = self.left.saturating_sub(count as u64);
             if self.left == 0 {

@@ -5,7 +5,7 @@
 //! | Start, find, watch or stop the process | [`Mysqld`] |
 //! | Read the option file | [`Defaults`] |
 //! | Read the GTID position of a stopped server | [`position_on_disk`] |
-//! | Remove transactions that only a crashed primary has | [`binlog_tail_outside`], [`keep_tail`], [`Rewind`] |
+//! | Remove transactions that only a crashed primary has | [`binlog_tail_outside`], [`quarantine_tail`], [`Rewind`] |
 
 mod changed_tables;
 mod logs;
@@ -17,34 +17,34 @@ mod rewind;
 
 pub use changed_tables::Table;
 pub use logs::DiskLimits;
-pub use logs::classify::judge_transactions;
+pub use logs::classify::classify_transactions;
 pub use logs::continuity::{is_applied, last_in_domain};
 pub use logs::encrypted::EventLister;
 pub use logs::error::DiskError;
-pub use logs::live::{LogFile, before_file, log_files};
-pub use logs::position::{DiskPosition, FileSeen, position_on_disk, server_uuid_in};
+pub use logs::live::{LogFile, gtids_before_file, log_files};
+pub use logs::position::{DiskPosition, LastLogFile, position_on_disk, server_uuid_in};
 pub use logs::ranges::{FileRange, relay_ranges};
-pub use logs::relay_backlog::{RelayRest, relay_rest};
+pub use logs::relay_backlog::{RelayBacklog, relay_backlog};
 pub use logs::replica_tail::{ReplicaTail, first_unapplied, replica_tail, save_relay_logs};
 pub use logs::shutdown::{ended_cleanly, has_shut_down};
 pub use logs::tail::{BinlogTail, binlog_tail_outside, errant_tail};
 pub use logs::xa::{LoggedPrepare, XaRepair, XaRepairs, XaState};
-pub use mount_record::{disk_missing, forget_disk, note_disk};
+pub use mount_record::{disk_missing, record_mount, remove_mount_record};
 pub use options::Defaults;
-pub use options::mysqld_safe::{SafeSection, left_to_mysqld_safe};
-pub use options::persisted::close_at_start;
-pub use options::safe_start::open_start;
+pub use options::mysqld_safe::{SafeSection, ignored_mysqld_safe_options};
+pub use options::persisted::persist_read_only;
+pub use options::safe_start::missing_safe_start_options;
 pub use process::arguments::has_memory_for_appliers;
 pub use process::data_dir::folder_of;
 pub use process::error::StartError;
 pub use process::exit::{ExitRecord, shutdown_had_begun};
-pub use process::find::{hold_all_below, hold_by_folder, works_in_folder};
+pub use process::find::{find_all_below, find_in_data_dir, pid_in_data_dir};
 pub use process::mysql57::renew_server_id;
-pub use process::program::{joined, spawn, version_of};
-pub use process::start::user;
-pub use process::watch::{ExitSeen, Mysqld, SeenBy};
+pub use process::program::{path_option, program_dialect, spawn};
+pub use process::start::run_as_user;
+pub use process::watch::{DetectedBy, DetectedExit, Mysqld};
 pub use process::{MysqldOptions, find_mysqld};
-pub use quarantine::summary::{Dropped, DroppedTransaction, QuarantineSummary, kind_in_words};
-pub use quarantine::{QuarantineError, keep_tail, kept_bytes, quarantine_of, read_summary};
-pub use rewind::identity::{keep_server_id, rename_server};
+pub use quarantine::summary::{Dropped, DroppedTransaction, QuarantineSummary, describe_kind};
+pub use quarantine::{QuarantineError, quarantine_root, quarantine_tail, quarantine_usage, read_summary};
+pub use rewind::identity::{rename_server, save_server_id};
 pub use rewind::{REWIND_STEPS, Rewind, RewindError, start_options};

@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::BinlogTail;
-use crate::changed_tables::touched_by;
+use crate::changed_tables::changed_tables;
 use crate::quarantine::summary::{
-    Dropped, DroppedTransaction, QuarantineSummary, compact, kind_in_words, readable, text,
+    Dropped, DroppedTransaction, QuarantineSummary, compact_time, describe_kind, readable, text,
 };
 
 const FOLDER: &str = "quarantine";
@@ -51,7 +51,7 @@ pub fn read_summary(folder: &Path) -> io::Result<QuarantineSummary> {
 }
 
 /// Returns the quarantine's root directory.
-pub fn quarantine_of(meta_dir: &Path) -> PathBuf {
+pub fn quarantine_root(meta_dir: &Path) -> PathBuf {
     meta_dir.join(FOLDER)
 }
 
@@ -59,12 +59,16 @@ pub fn quarantine_of(meta_dir: &Path) -> PathBuf {
 ///
 /// The first file holds the format description followed by the unchanged tail, which `mysqlbinlog` can read. Its events
 /// keep their original positions.
-pub fn keep_tail(meta_dir: &Path, tail: &BinlogTail, dropped: Dropped) -> Result<PathBuf, QuarantineError> {
-    let root = quarantine_of(meta_dir);
+pub fn quarantine_tail(
+    meta_dir: &Path,
+    tail: &BinlogTail,
+    dropped: Dropped,
+) -> Result<PathBuf, QuarantineError> {
+    let root = quarantine_root(meta_dir);
     make_folder(&root)?;
     remove_parts(&root);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let (part, folder) = name_free(&root, &format!("{}-{}", compact(now), dropped.reason))?;
+    let (part, folder) = unused_name(&root, &format!("{}-{}", compact_time(now), dropped.reason))?;
     make_folder(&part)?;
     let kept = fill(&part, tail, dropped, now);
     if let Err(error) = kept.and_then(|()| sync_folder(&part)) {
@@ -78,10 +82,10 @@ pub fn keep_tail(meta_dir: &Path, tail: &BinlogTail, dropped: Dropped) -> Result
 }
 
 /// Returns the quarantine's disk usage and its number of directories. Blocking.
-pub fn kept_bytes(meta_dir: &Path) -> (u64, usize) {
+pub fn quarantine_usage(meta_dir: &Path) -> (u64, usize) {
     use std::os::unix::fs::MetadataExt;
     let mut sum = (0_u64, 0);
-    let Ok(folders) = std::fs::read_dir(quarantine_of(meta_dir)) else { return sum };
+    let Ok(folders) = std::fs::read_dir(quarantine_root(meta_dir)) else { return sum };
     for folder in folders.flatten().take(FOLDERS_MAX) {
         let Ok(files) = std::fs::read_dir(folder.path()) else { continue };
         sum.1 += 1;
@@ -112,7 +116,7 @@ fn fill(folder: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<
         .map(|(file, transaction)| (file, transaction, if *file == 0 { moved } else { 0 }))
         .map(|(file, transaction, moved)| DroppedTransaction {
             gtid: transaction.gtid,
-            kind: kind_in_words(transaction).to_owned(),
+            kind: describe_kind(transaction).to_owned(),
             compressed: transaction.compressed,
             file: names.get(*file).cloned().unwrap_or_default(),
             start: transaction.start.saturating_sub(moved),
@@ -120,7 +124,7 @@ fn fill(folder: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<
             written_us: transaction.original_commit_us,
         })
         .collect();
-    let (tables, complete) = touched_by(tail);
+    let (tables, complete) = changed_tables(tail);
     let summary = QuarantineSummary {
         version: 1,
         kept_at: readable(now),
@@ -202,7 +206,7 @@ fn remove_parts(root: &Path) {
 }
 
 /// Returns an unused directory name, with and without `.part`.
-fn name_free(root: &Path, name: &str) -> Result<(PathBuf, PathBuf), QuarantineError> {
+fn unused_name(root: &Path, name: &str) -> Result<(PathBuf, PathBuf), QuarantineError> {
     for number in 1..100 {
         let name = if number == 1 { name.to_owned() } else { format!("{name}-{number}") };
         let folder = root.join(&name);

@@ -28,10 +28,10 @@ use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_host::{remove_if_exists, replace_file};
 use xenon_plan::LogPaths;
 
-use crate::logs::files::{beginning, listed};
+use crate::logs::files::{read_head, read_index};
 use crate::logs::position::{server_uuid_in, trusted_binlog};
-use crate::process::not_running::must_be_dead;
-use crate::rewind::identity::{AUTO_CNF, SERVER_ID, keep_server_id, name_server};
+use crate::process::not_running::require_not_running;
+use crate::rewind::identity::{AUTO_CNF, SERVER_ID, save_server_id, write_server_uuid};
 use crate::{BinlogTail, DiskError};
 
 /// The plan's name in the agent's state directory.
@@ -43,7 +43,7 @@ const RECOVERIES_MAX: u32 = 2;
 const FLAGS_AT: u64 = 4 + 4 + 1 + 4 + 4 + 4;
 /// `LOG_EVENT_BINLOG_IN_USE_F`.
 const IN_USE: u8 = 1;
-type CutStep = fn(&Rewind) -> Result<(), RewindError>;
+type RewindStep = fn(&Rewind) -> Result<(), RewindError>;
 /// The number of steps of a rewind.
 pub const REWIND_STEPS: usize = 5;
 
@@ -104,7 +104,7 @@ fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Rewin
 impl Rewind {
     /// Plans the truncation of `tail` without changing anything. Blocking.
     pub fn of(
-        places: &LogPaths,
+        log_paths: &LogPaths,
         tail: &BinlogTail,
         old_server_uuid: Uuid,
         new_server_uuid: Uuid,
@@ -123,8 +123,8 @@ impl Rewind {
         let meta = std::fs::metadata(file).map_err(io_error("read", file))?;
         Ok(Rewind {
             version: VERSION,
-            data_dir: places.data_dir.clone(),
-            index: trusted_binlog(places)?.to_owned(),
+            data_dir: log_paths.data_dir.clone(),
+            index: trusted_binlog(log_paths)?.to_owned(),
             file: file.clone(),
             start,
             file_bytes: meta.len(),
@@ -158,7 +158,7 @@ impl Rewind {
     /// Persists the plan, which commits the agent to completing it. This must precede the first step. Blocking.
     pub fn save(&self, meta_dir: &Path) -> Result<(), RewindError> {
         if let Some((_, server_id)) = mariadb::server_of(&self.new_server_uuid) {
-            keep_server_id(meta_dir, server_id)?;
+            save_server_id(meta_dir, server_id)?;
         }
         let path = meta_dir.join(FILE);
         let text =
@@ -181,29 +181,29 @@ impl Rewind {
 
     /// Runs or resumes the steps. May be retried after [`RewindError::Io`]. Blocking.
     pub fn carry_out(&self) -> Result<(), RewindError> {
-        self.carry_out_first(REWIND_STEPS)
+        self.run_first_steps(REWIND_STEPS)
     }
 
     /// Runs only the first steps, so that tests can simulate a crash.
-    pub fn carry_out_first(&self, steps: usize) -> Result<(), RewindError> {
-        must_be_dead(&self.data_dir)?;
-        self.must_be_unchanged()?;
-        let all: [CutStep; REWIND_STEPS] =
+    pub fn run_first_steps(&self, steps: usize) -> Result<(), RewindError> {
+        require_not_running(&self.data_dir)?;
+        self.require_unchanged()?;
+        let all: [RewindStep; REWIND_STEPS] =
             [Self::rename_server, Self::flag, Self::shorten_index, Self::cut, Self::remove_later];
         all.iter().take(steps).try_for_each(|step| step(self))
     }
 
-    fn must_be_unchanged(&self) -> Result<(), RewindError> {
+    fn require_unchanged(&self) -> Result<(), RewindError> {
         let changed = |path: &Path, what| Err(RewindError::Changed { path: path.to_owned(), what });
         let uuid = match mariadb::server_of(&self.old_server_uuid) {
-            Some((domain, _)) => written_by(&beginning(&self.file).map_err(io_error("read", &self.file))?)
+            Some((domain, _)) => written_by(&read_head(&self.file).map_err(io_error("read", &self.file))?)
                 .map(|server_id| mariadb::uuid_of(domain, server_id)),
             None => server_uuid_in(&self.data_dir)?,
         };
         if uuid != Some(self.old_server_uuid) && uuid != Some(self.new_server_uuid) {
             return changed(&self.data_dir.join(AUTO_CNF), "it has another server_uuid");
         }
-        let files = listed(&self.index, &self.data_dir)?;
+        let files = read_index(&self.index, &self.data_dir)?;
         let behind = files.iter().position(|path| *path == self.file).and_then(|at| files.get(at + 1..));
         match behind {
             Some([]) => {}
@@ -221,7 +221,7 @@ impl Rewind {
         match is_mariadb(&self.new_server_uuid) {
             // MariaDB gets its new server_id on the command line at each start.
             true => Ok(()),
-            false => name_server(&self.data_dir, self.new_server_uuid),
+            false => write_server_uuid(&self.data_dir, self.new_server_uuid),
         }
     }
 
@@ -246,7 +246,7 @@ impl Rewind {
         }
         let path = &self.index;
         let text = std::fs::read_to_string(path).map_err(io_error("read", path))?;
-        let files = listed(path, &self.data_dir)?;
+        let files = read_index(path, &self.data_dir)?;
         let keep = files.iter().position(|file| *file == self.file).map_or(0, |at| at + 1);
         // Keep the lines exactly as the server wrote them.
         let shortened: String = text.lines().take(keep).map(|line| format!("{line}\n")).collect();
@@ -264,20 +264,20 @@ impl Rewind {
             file.sync_all()
         };
         cut().map_err(io_error("cut", &self.file))?;
-        remove_positions(&self.file)
+        remove_gtid_index(&self.file)
     }
 
     fn remove_later(&self) -> Result<(), RewindError> {
         for path in &self.later_files {
             remove_if_exists(path).map_err(io_error("remove", path))?;
             sync_parent(path)?;
-            remove_positions(path)?;
+            remove_gtid_index(path)?;
         }
         Ok(())
     }
 }
 
-/// Returns the arguments to append for MariaDB or MySQL 5.7: the `server_id` from [`keep_server_id`], and the recovery
+/// Returns the arguments to append for MariaDB or MySQL 5.7: the `server_id` from [`save_server_id`], and the recovery
 /// mode during a rewind. Blocking.
 ///
 /// # Errors
@@ -307,7 +307,7 @@ fn is_mariadb(server_uuid: &Uuid) -> bool {
 }
 
 /// Removes the GTID index that MariaDB 11 keeps next to a binary log.
-fn remove_positions(binlog: &Path) -> Result<(), RewindError> {
+fn remove_gtid_index(binlog: &Path) -> Result<(), RewindError> {
     let mut path = binlog.as_os_str().to_owned();
     path.push(".idx");
     let path = PathBuf::from(path);

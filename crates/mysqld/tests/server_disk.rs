@@ -175,7 +175,7 @@ async fn nightly_server_killed_under_writes_again_and_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_a_stopped_one_and_what_is_refused() {
+async fn server_reads_stopped_server_and_rejects_bad_logs() {
     let mut server = Server::start(86).await;
     server
         .sql("SET GLOBAL super_read_only = 0; CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)")

@@ -8,9 +8,9 @@ use mysql_async::prelude::Queryable;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{first_number, last_of_domains, set_of, uuid_of};
 use xenon_mysqld::{
-    DiskError, DiskLimits, Dropped, RelayRest, Rewind, binlog_tail_outside, ended_cleanly, has_shut_down,
-    judge_transactions, keep_server_id, keep_tail, position_on_disk, read_summary, relay_ranges, relay_rest,
-    start_options,
+    DiskError, DiskLimits, Dropped, RelayBacklog, Rewind, binlog_tail_outside, classify_transactions,
+    ended_cleanly, has_shut_down, position_on_disk, quarantine_tail, read_summary, relay_backlog,
+    relay_ranges, save_server_id, start_options,
 };
 use xenon_plan::{BinlogPosition, LogPaths, Search};
 
@@ -68,7 +68,7 @@ fn last_of(set: &GtidSet) -> String {
 }
 
 /// Applies what is left of the relay logs.
-async fn apply(replica: &Server, left: &RelayRest) {
+async fn apply(replica: &Server, left: &RelayBacklog) {
     let until = left
         .until
         .as_ref()
@@ -156,12 +156,12 @@ async fn server_mariadb_dead_replica_has_what_its_relay_logs_have() {
     // The server itself says nothing of them any more, and applies them from where they are found.
     restart(&mut replica).await;
     assert_eq!(status(&replica, "Gtid_IO_Pos").await, "");
-    let rest = || relay_rest(&places.relay_log_index, &begun, LIMITS, None).unwrap();
+    let rest = || relay_backlog(&places.relay_log_index, &begun, LIMITS, None).unwrap();
     let left = rest().expect("something is left");
     assert_eq!(left.received, whole);
     assert!(left.until.as_ref().is_some_and(|(file, _)| *file != left.file), "{left:?}");
-    assert_eq!(relay_rest(&logs.path().join("got"), &begun, LIMITS, None).unwrap(), Some(left.clone()));
-    assert_eq!(relay_rest(&places.relay_log_index, &whole, LIMITS, None).unwrap(), None);
+    assert_eq!(relay_backlog(&logs.path().join("got"), &begun, LIMITS, None).unwrap(), Some(left.clone()));
+    assert_eq!(relay_backlog(&places.relay_log_index, &whole, LIMITS, None).unwrap(), None);
     apply(&replica, &left).await;
     assert_eq!(position(&replica, "@@gtid_slave_pos").await, whole);
     assert_eq!(value(&replica, "(SELECT COUNT(*) FROM d.t)").await, "8");
@@ -254,11 +254,12 @@ async fn server_mariadb_own_transactions_are_told_apart() {
         set.insert_range(uuid_of(0, 57), None, first, last);
         set
     };
-    let judged = judge_transactions(&places, &range(5, 40), Search::Everywhere, LIMITS, None).await.unwrap();
+    let judged =
+        classify_transactions(&places, &range(5, 40), Search::Everywhere, LIMITS, None).await.unwrap();
     assert_eq!(judged.harmless, range(1, 10).union(&range(21, 30)));
     assert_eq!(judged.others, range(11, 20).union(&range(31, 40)));
     let since = Search::Since(BinlogPosition { file: "binlog.000001".to_owned(), position: 700 });
-    let again = judge_transactions(&places, &range(5, 40), since, LIMITS, None).await.unwrap();
+    let again = classify_transactions(&places, &range(5, 40), since, LIMITS, None).await.unwrap();
     assert_eq!((again.harmless, again.others), (judged.harmless, judged.others));
 }
 
@@ -301,7 +302,7 @@ async fn server_mariadb_crashed_primary_comes_back_without_its_tail() {
         server_uuid: uuid_of(0, 58).to_string(),
         told_ok: "None was acknowledged to a client".to_owned(),
     };
-    let folder = keep_tail(&meta, &tail, dropped).unwrap();
+    let folder = quarantine_tail(&meta, &tail, dropped).unwrap();
     assert_eq!(read_summary(&folder).unwrap().tables, [("d".to_owned(), "t".to_owned())]);
     let (old, new) = (uuid_of(0, 58), uuid_of(0, 1058));
     let refused = Rewind::of(&places, &tail, old, [7; 16].into(), folder.clone()).unwrap_err();
@@ -405,7 +406,7 @@ async fn nightly_server_mariadb_killed_under_writes_again_and_again() {
         assert_eq!(dead.executed, had_at_start(&replica).await.union(&applied), "round {round}: {dead:?}");
 
         // All that was received whole is applied from where it is found, without an error.
-        if let Some(left) = relay_rest(&places.relay_log_index, &applied, LIMITS, None).unwrap() {
+        if let Some(left) = relay_backlog(&places.relay_log_index, &applied, LIMITS, None).unwrap() {
             left_some += 1;
             assert_eq!(
                 dead.received(),
@@ -433,11 +434,11 @@ async fn nightly_server_mariadb_killed_under_writes_again_and_again() {
 }
 
 #[test]
-fn a_server_keeps_the_number_that_it_was_given() {
+fn saved_server_id_is_passed_at_start() {
     let folder = tempfile::tempdir().unwrap();
     let meta = folder.path();
     assert_eq!(start_options(meta).unwrap(), [""; 0]);
-    keep_server_id(meta, 7).unwrap();
+    save_server_id(meta, 7).unwrap();
     assert_eq!(start_options(meta).unwrap(), ["--server-id=7"]);
     std::fs::write(meta.join("mysqld.server-id"), "seven").unwrap();
     assert!(start_options(meta).is_err());

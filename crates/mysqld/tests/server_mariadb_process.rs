@@ -4,14 +4,14 @@
 use crate::support::*;
 use mysql_async::prelude::Queryable;
 use xenon_mysql::MysqlClient;
-use xenon_mysqld::{Mysqld, StartError, version_of};
+use xenon_mysqld::{Mysqld, StartError, program_dialect};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_starts_closed_whatever_its_option_file_says() {
     let settings = "read-only = OFF\nrelay-log-recovery = ON\ngtid-strict-mode = OFF\ninit-rpl-role = SLAVE\n\
                     rpl-semi-sync-slave-enabled = OFF\nbinlog-expire-logs-seconds = 60\nperformance-schema = ON";
     let Some(mut server) = Server::start_mariadb(51, settings).await else { return };
-    let version = version_of(&server.options.mysqld).await.expect("a version").version;
+    let version = program_dialect(&server.options.mysqld).await.expect("a version").version;
     assert!((version.major, version.minor) >= (10, 6), "{version}");
     let variables = "SELECT CONCAT_WS(' ', @@read_only, @@relay_log_recovery, @@gtid_strict_mode, \
                      @@rpl_semi_sync_slave_enabled, @@log_slave_updates, @@rpl_semi_sync_master_wait_point, \

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::*;
 use xenon_mysql::MysqlClient;
-use xenon_mysqld::{Mysqld, SeenBy, StartError};
+use xenon_mysqld::{DetectedBy, Mysqld, StartError};
 use xenon_plan::{RestartDecision, RestartPolicy, SqlError};
 
 fn linux_is_at_least(major: u32, minor: u32) -> bool {
@@ -63,9 +63,9 @@ async fn a_kill_is_seen_at_once_and_the_process_is_found_again() {
     }
     println!("kill to seen (by looks every 1 ms in every other one): {seen:?}; gone after {gone:?}");
     // Threads tell since Linux 6.9.
-    let by_threads = seen.iter().filter(|(how, _)| *how == SeenBy::Thread).count();
+    let by_threads = seen.iter().filter(|(how, _)| *how == DetectedBy::Thread).count();
     assert!(by_threads >= 1 || !linux_is_at_least(6, 9), "{seen:?}");
-    assert!(seen.iter().any(|(how, _)| *how == SeenBy::ProcStat));
+    assert!(seen.iter().any(|(how, _)| *how == DetectedBy::ProcStat));
     // One that was found, not started here: no exit status, all the rest.
     let found = Mysqld::find(&server.options, server.mysql_client.observe(SECOND)).await.unwrap();
     server.mysql_client.terminate(&found).unwrap();
@@ -76,7 +76,7 @@ async fn a_kill_is_seen_at_once_and_the_process_is_found_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crash_loop_shows_the_servers_last_words() {
+async fn crash_loop_reports_error_log() {
     let folder = tempfile::tempdir().unwrap();
     // What looks like data.
     std::fs::create_dir_all(folder.path().join("data/mysql")).unwrap();
@@ -101,7 +101,7 @@ async fn a_crash_loop_shows_the_servers_last_words() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_started_says_why() {
+async fn explains_start_failures() {
     let folder = tempfile::tempdir().unwrap();
     let mut options = write_defaults(folder.path(), "127.0.71.23", 1, 23, "");
     options.mysqld = folder.path().join("nothing/mysqld");
@@ -121,7 +121,7 @@ async fn what_cannot_be_started_says_why() {
 }
 
 #[tokio::test]
-async fn a_lost_data_folder_is_told_by_its_name() {
+async fn names_missing_data_dir() {
     let folder = tempfile::tempdir().unwrap();
     let mut options = write_defaults(folder.path(), "127.0.71.24", 1, 24, "");
     options.user = Some("root".to_owned());
@@ -135,7 +135,7 @@ async fn a_lost_data_folder_is_told_by_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn its_own_config_cannot_open_it_and_plugins_are_not_loaded_twice() {
+async fn starts_read_only_and_loads_plugins_once() {
     let settings = "read-only = OFF\nsuper-read-only = OFF\nskip-replica-start = OFF\nplugin-load-add = semisync_source.so";
     let mut server = Server::start_with(24, settings).await;
     let state = server.mysql_client.observe(LONG).await.unwrap();
@@ -189,7 +189,7 @@ async fn semi_sync_plugins_that_were_installed_by_hand_survive_restarts() {
 
 /// A server numbers its connections from the start again, and a kept one is found dead only when it is used.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_of_before_a_restart_does_not_take_down_the_one_that_has_its_number_now() {
+async fn stale_connection_does_not_kill_reused_id() {
     // The next one gets the number after this.
     const NUMBER: u32 = 40;
     let use_up_numbers = async |server: &Server| while server.client().await.id() < NUMBER {};
@@ -218,7 +218,7 @@ async fn settings_of_the_old_semi_sync_plugins_are_understood() {
 
 /// Several servers that share one option file are told apart so.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_of_its_own_is_named_before_all_else() {
+async fn group_suffix_argument_comes_first() {
     let mut server = Server::start_with(27, "[mysqld@b]\nreplica-parallel-workers = 9").await;
     let mut control = server.mysql_client.control(LONG).await.unwrap();
     control.shutdown(LONG).await.unwrap();
@@ -227,13 +227,13 @@ async fn a_group_of_its_own_is_named_before_all_else() {
         vec!["--max-connections=41".to_owned(), "--defaults-group-suffix=@b".to_owned()];
     server.restart().await;
     let variables = server.mysql_client.settings(LONG).await.unwrap().variables;
-    let workers = &*variables[&in_its_words("replica_parallel_workers")];
+    let workers = &*variables[&in_server_dialect("replica_parallel_workers")];
     assert_eq!((workers, &*variables["max_connections"]), ("9", "41"));
 }
 
 /// The agent raises the worker count unless the operator has set it.
 #[tokio::test(flavor = "multi_thread")]
-async fn applier_threads_are_enough_unless_somebody_has_chosen() {
+async fn raises_applier_workers_unless_configured() {
     let usual = match xenon_mysqld::has_memory_for_appliers() {
         _ if is_57() => "0",
         true => "32",
@@ -242,6 +242,6 @@ async fn applier_threads_are_enough_unless_somebody_has_chosen() {
     for (address, settings, threads) in [(25, "", usual), (26, "replica-parallel-workers = 7", "7")] {
         let server = Server::start_with(address, settings).await;
         let settings = server.mysql_client.settings(LONG).await.unwrap();
-        assert_eq!(settings.variables[&in_its_words("replica_parallel_workers")], threads);
+        assert_eq!(settings.variables[&in_server_dialect("replica_parallel_workers")], threads);
     }
 }

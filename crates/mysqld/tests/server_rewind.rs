@@ -11,7 +11,7 @@ use xenon_dialect::{Dialect, ServerVersion};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysqld::{
     BinlogTail, DiskLimits, Dropped, QuarantineSummary, REWIND_STEPS, Rewind, RewindError,
-    binlog_tail_outside, keep_tail, kept_bytes, kind_in_words, quarantine_of,
+    binlog_tail_outside, describe_kind, quarantine_root, quarantine_tail, quarantine_usage,
 };
 use xenon_plan::LogPaths;
 use xenon_plan::rewind::{Decision, Facts, RunHistory, Tail, TransactionLabel, decide};
@@ -272,7 +272,7 @@ async fn tail_of(places: &LogPaths, set: &GtidSet) -> BinlogTail {
 fn facts(places: &LogPaths, tail: &BinlogTail) -> Facts {
     let named = |first: &xenon_binlog::Transaction| TransactionLabel {
         gtid: first.gtid,
-        what: kind_in_words(first).to_owned(),
+        what: describe_kind(first).to_owned(),
     };
     Facts {
         tail: Ok(Tail {
@@ -305,7 +305,7 @@ fn dropped(places: &LogPaths) -> Dropped {
 }
 
 fn kept(places: &LogPaths, tail: &BinlogTail, meta: &Path, number: usize) -> Rewind {
-    let folder = keep_tail(meta, tail, dropped(places)).unwrap();
+    let folder = quarantine_tail(meta, tail, dropped(places)).unwrap();
     let new: Uuid = format!("{NEW}{number:012}").parse().unwrap();
     Rewind::of(places, tail, places.server_uuid.unwrap(), new, folder).unwrap()
 }
@@ -378,7 +378,7 @@ async fn undone_or_refused(cases: Vec<&Case>) {
         check_quarantine(&rewind, &tail);
         rewind.save(meta.path()).unwrap();
         // The agent is killed behind each of the steps in turn, and the next one goes on.
-        rewind.carry_out_first(number % (REWIND_STEPS + 1)).unwrap();
+        rewind.run_first_steps(number % (REWIND_STEPS + 1)).unwrap();
         let again = Rewind::load(meta.path()).unwrap().unwrap();
         assert_eq!(again, rewind);
         again.carry_out().unwrap();
@@ -392,7 +392,7 @@ async fn undone_or_refused(cases: Vec<&Case>) {
         assert_eq!(state.server_uuid, rewind.new_server_uuid, "{name}");
         assert_eq!(everything(&server).await, before, "{name}");
     }
-    let (bytes, folders) = kept_bytes(meta.path());
+    let (bytes, folders) = quarantine_usage(meta.path());
     assert_eq!(folders, cases.iter().filter(|case| case.refused().is_none()).count());
     assert!(bytes < 40_000_000, "{bytes}");
     assert_eq!(Rewind::load(meta.path()).unwrap(), None);
@@ -412,7 +412,7 @@ async fn nightly_server_a_rewind_that_ends_half_way_harms_nothing() {
         let tail = tail_of(&places, &acknowledged).await;
         let rewind = kept(&places, &tail, meta.path(), 100 + steps);
         rewind.save(meta.path()).unwrap();
-        rewind.carry_out_first(steps).unwrap();
+        rewind.run_first_steps(steps).unwrap();
         server.restart().await;
         let state = server.mysql_client.observe(LONG).await.unwrap();
         let is_cut = steps >= 4;
@@ -490,7 +490,7 @@ async fn server_tails_in_several_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_ended_in_order_or_with_a_torn_end() {
+async fn server_rewind_after_shutdown_or_torn_write() {
     let mut server = Server::start(94).await;
     server.sql("SET GLOBAL super_read_only = 0; SET GLOBAL read_only = 0; CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").await;
     let meta = tempfile::tempdir().unwrap();
@@ -540,7 +540,7 @@ async fn server_ended_in_order_or_with_a_torn_end() {
 
     // A failed quarantine prevents the rewind.
     let blocked = tempfile::tempdir().unwrap();
-    std::fs::write(quarantine_of(blocked.path()), "").unwrap();
-    let error = keep_tail(blocked.path(), &tail, dropped(&places)).unwrap_err();
+    std::fs::write(quarantine_root(blocked.path()), "").unwrap();
+    let error = quarantine_tail(blocked.path(), &tail, dropped(&places)).unwrap_err();
     assert!(error.to_string().contains("cannot be kept"), "{error}");
 }

@@ -50,7 +50,7 @@ impl World {
                 self.classify(at, reading, &wanted, &search)
             }
             Action::FindTail { set, .. } => self.find_tail(at, &set),
-            Action::QuarantineTail { new, .. } => self.keep_tail(at, new),
+            Action::QuarantineTail { new, .. } => self.quarantine_tail(at, new),
             Action::TruncateBinlog => self.cut_tail(at),
             Action::ForgetRewind => self.nodes[at].rewind_state.rewind = None,
             Action::CheckLastShutdown(_) => self.ask_end(at),

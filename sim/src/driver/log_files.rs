@@ -86,7 +86,7 @@ impl World {
     }
 
     /// W3: quarantines the tail.
-    pub(super) fn keep_tail(&mut self, at: usize, new_server_uuid: Uuid) {
+    pub(super) fn quarantine_tail(&mut self, at: usize, new_server_uuid: Uuid) {
         let more = usize::from(self.setup.mutant == Some(Mutant::CutOneTooMany));
         let node = &self.nodes[at];
         let tail = node.rewind_state.tail.map(|first| first.saturating_sub(more));

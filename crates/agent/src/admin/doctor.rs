@@ -21,7 +21,7 @@ use xenon_backup::{Tool, find_backup_tools};
 use xenon_channel::ChannelError;
 use xenon_config::{Config, Endpoint};
 use xenon_election::NodeId;
-use xenon_mysql::{Secret, ServerSettings, rights_at};
+use xenon_mysql::{Secret, ServerSettings, peer_grants};
 use xenon_mysqld::MysqldOptions;
 use xenon_node::Snapshot;
 use xenon_plan::SqlError;
@@ -234,7 +234,7 @@ impl DoctorRun {
         }
         let account = &self.context.config.replication;
         let password = Secret::from(account.passwd.expose());
-        rights_at(host, port, &account.user, &password, &self.context.replication_tls, SERVER_TIMEOUT).await
+        peer_grants(host, port, &account.user, &password, &self.context.replication_tls, SERVER_TIMEOUT).await
     }
 
     async fn host(&self, settings: Option<&ServerSettings>) -> Result<host_facts::Host, String> {

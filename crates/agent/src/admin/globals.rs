@@ -4,7 +4,7 @@ use super::QUERY_TIMEOUT;
 use crate::io::Context;
 use xenon_api::{Assignment, CheckedGlobal, Reply, Response, Value};
 use xenon_config::{Config, SysVars};
-use xenon_mysql::{GlobalTo, GlobalValue};
+use xenon_mysql::{AssignedValue, GlobalAssignment};
 use xenon_plan::SqlError;
 
 /// Errors whose message does not quote the value: unknown variable, wrong kind of variable, missing privilege, or
@@ -60,8 +60,8 @@ pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Re
 
 /// Refuses a value that `xenoncli doctor` reports as an error. `DEFAULT` passes: the variables whose default is an error
 /// belong to the agent, and the SQL client refuses every value for them.
-fn fails_doctor(value: &GlobalValue) -> Option<Reply> {
-    let (GlobalTo::Number(to) | GlobalTo::Text(to)) = &value.value else { return None };
+fn fails_doctor(value: &GlobalAssignment) -> Option<Reply> {
+    let (AssignedValue::Number(to) | AssignedValue::Text(to)) = &value.value else { return None };
     let setting = xenon_options::error_for(&value.name, to)?;
     Some(Reply::refused(
         format!("with this value of {}, {}", value.name, setting.risk),
@@ -70,7 +70,7 @@ fn fails_doctor(value: &GlobalValue) -> Option<Reply> {
 }
 
 /// Refuses a value that the next role change would overwrite, or that would lock replicas out.
-fn config_conflict(config: &Config, value: &GlobalValue) -> Option<Reply> {
+fn config_conflict(config: &Config, value: &GlobalAssignment) -> Option<Reply> {
     let by_role =
         [("master-sysvars", &config.mysql.master_sysvars), ("slave-sysvars", &config.mysql.slave_sysvars)];
     let names = |list: &SysVars| list.iter().any(|one| one.name.eq_ignore_ascii_case(&value.name));
@@ -81,8 +81,8 @@ fn config_conflict(config: &Config, value: &GlobalValue) -> Option<Reply> {
         ));
     }
     let is_off = match &value.value {
-        GlobalTo::Default => true,
-        GlobalTo::Number(to) | GlobalTo::Text(to) => {
+        AssignedValue::Default => true,
+        AssignedValue::Number(to) | AssignedValue::Text(to) => {
             ["0", "OFF", "FALSE"].iter().any(|off| to.eq_ignore_ascii_case(off))
         }
     };
@@ -95,18 +95,19 @@ fn config_conflict(config: &Config, value: &GlobalValue) -> Option<Reply> {
     })
 }
 
-fn to_global_values(assignments: Vec<Assignment>) -> (Vec<String>, Vec<GlobalValue>) {
+fn to_global_values(assignments: Vec<Assignment>) -> (Vec<String>, Vec<GlobalAssignment>) {
     let names = assignments.iter().map(|assignment| assignment.name.clone()).collect();
-    let values = assignments.into_iter().map(|Assignment { name, value, persist, at_start }| GlobalValue {
-        name,
-        persist,
-        at_start,
-        value: match value {
-            Value::Default => GlobalTo::Default,
-            Value::Number(number) => GlobalTo::Number(number),
-            Value::Text(text) => GlobalTo::Text(text),
-        },
-    });
+    let values =
+        assignments.into_iter().map(|Assignment { name, value, persist, at_start }| GlobalAssignment {
+            name,
+            persist,
+            at_start,
+            value: match value {
+                Value::Default => AssignedValue::Default,
+                Value::Number(number) => AssignedValue::Number(number),
+                Value::Text(text) => AssignedValue::Text(text),
+            },
+        });
     (names, values.collect())
 }
 
@@ -146,11 +147,19 @@ mod tests {
             ("binlog_error_action", "ABORT_SERVER", "IGNORE_ERROR"),
         ] {
             let is_refused = |value| {
-                fails_doctor(&GlobalValue { name: name.to_owned(), value, persist: true, at_start: false })
-                    .is_some()
+                fails_doctor(&GlobalAssignment {
+                    name: name.to_owned(),
+                    value,
+                    persist: true,
+                    at_start: false,
+                })
+                .is_some()
             };
-            assert!(is_refused(GlobalTo::Text(risky.to_owned())), "{name}");
-            assert!(!is_refused(GlobalTo::Text(safe.to_owned())) && !is_refused(GlobalTo::Default), "{name}");
+            assert!(is_refused(AssignedValue::Text(risky.to_owned())), "{name}");
+            assert!(
+                !is_refused(AssignedValue::Text(safe.to_owned())) && !is_refused(AssignedValue::Default),
+                "{name}"
+            );
         }
     }
 
@@ -158,8 +167,8 @@ mod tests {
     fn refuses_values_that_conflict_with_the_config() {
         let mut config = Config::default();
         let found = |config: &Config, name: &str, value: &str| {
-            let value = GlobalTo::Text(value.to_owned());
-            let value = GlobalValue { name: name.to_owned(), value, persist: true, at_start: false };
+            let value = AssignedValue::Text(value.to_owned());
+            let value = GlobalAssignment { name: name.to_owned(), value, persist: true, at_start: false };
             config_conflict(config, &value).is_some()
         };
         assert!(config.replication.ssl && !found(&config, "require_secure_transport", "ON"));

@@ -4,7 +4,7 @@ use super::apparmor;
 use std::net::ToSocketAddrs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use xenon_mysqld::{MysqldOptions, left_to_mysqld_safe, writable_start};
+use xenon_mysqld::{MysqldOptions, ignored_mysqld_safe_options, writable_start};
 
 /// The content of a directory whose disk is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,7 +107,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
         places,
         open_files: open_files(&limits),
         config_mode: std::fs::metadata(&at.config).ok().map(|meta| meta.mode() & 0o777),
-        ignored_wrapper_options: at.mysqld.as_ref().map(left_to_mysqld_safe).unwrap_or_default(),
+        ignored_wrapper_options: at.mysqld.as_ref().map(ignored_mysqld_safe_options).unwrap_or_default(),
         lost_socket: at.socket.clone().filter(|path| !path.exists()),
         services: services(Path::new("/etc/systemd/system")),
         unresolved,

@@ -9,7 +9,7 @@ use xenon_api::{Reply, Request, Response};
 use xenon_channel::ChannelError;
 use xenon_election::{GroupConfig, NodeId};
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_mysql::{rights_at, source_at};
+use xenon_mysql::{peer_grants, source_at};
 use xenon_node::{
     ClientActivity, FollowUp, ForceMajorityRequest, Input, Preflight, SurvivorAnswer, purge_answer,
 };
@@ -53,7 +53,7 @@ pub(super) async fn list_blockers(
     tokio::time::sleep(pause).await;
     let (activity, work, purged, login) = tokio::join!(
         Box::pin(client_activity(&context, dry_run_ports)),
-        context.mysql_client.work(STATUS_TIMEOUT),
+        context.mysql_client.running_statements(STATUS_TIMEOUT),
         async {
             match history {
                 Some(node) => purged_at(&context, &node).await,
@@ -63,7 +63,7 @@ pub(super) async fn list_blockers(
         async {
             let (host, port) = target?;
             let (user, password) = (&context.replication_user, &context.replication_password);
-            rights_at(&host, port, user, password, &context.replication_tls, STATUS_TIMEOUT).await.err()
+            peer_grants(&host, port, user, password, &context.replication_tls, STATUS_TIMEOUT).await.err()
         }
     );
     context.report(Input::Preflight(Box::new(Preflight { work, login, purged, activity }))).await;

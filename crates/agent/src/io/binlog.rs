@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use xenon_binlog::Transaction;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysqld::{
-    BinlogTail, DiskError, DiskLimits, Dropped, Rewind, RewindError, binlog_tail_outside, ended_cleanly,
-    judge_transactions, kept_bytes, kind_in_words, position_on_disk, quarantine_tail, rename_server,
-    shutdown_had_begun,
+    BinlogTail, DiskError, DiskLimits, Dropped, Rewind, RewindError, binlog_tail_outside,
+    classify_transactions, describe_kind, ended_cleanly, position_on_disk, quarantine_tail, quarantine_usage,
+    rename_server, shutdown_had_begun,
 };
 use xenon_node::{GtidReuseOutcome, Input, RewindOutcome, ScanScope, TailFound, TruncateError};
 use xenon_plan::rewind::{Tail, TransactionLabel};
@@ -80,7 +80,7 @@ impl DeadServer {
             let tail = tail.ok_or("the tail of the binary log is not known any more")?;
             let folder = quarantine_tail(&meta, &tail, dropped).map_err(error_text)?;
             let rewind = Rewind::of(&places, &tail, old, new, folder).map_err(error_text)?;
-            let known = known(&rewind, kept_bytes(&meta));
+            let known = known(&rewind, quarantine_usage(&meta));
             *kept.lock().unwrap_or_else(PoisonError::into_inner) = Some(rewind);
             Ok::<_, String>(Box::new(known))
         };
@@ -157,7 +157,7 @@ async fn read_after_exit<T, F: Future<Output = Result<T, DiskError>>>(
 fn tail_summary(tail: &BinlogTail) -> Tail {
     let named = |first: &TailTransaction| TransactionLabel {
         gtid: first.gtid,
-        what: kind_in_words(first).to_owned(),
+        what: describe_kind(first).to_owned(),
     };
     Tail {
         gtids: tail.gtids.clone(),
@@ -190,7 +190,8 @@ pub(super) async fn judge(
         ScanScope::Full => FULL_SCAN_LIMITS,
     };
     let judged =
-        judge_transactions(&places, &wanted, search, limits, Some(context.mysql_client.event_lister())).await;
+        classify_transactions(&places, &wanted, search, limits, Some(context.mysql_client.event_lister()))
+            .await;
     context.report(Input::Classified { reading, judged: judged.map_err(error_text) }).await;
 }
 

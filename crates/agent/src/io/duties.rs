@@ -42,7 +42,7 @@ async fn observe_as_primary(context: &Context, known: Option<KnownTasks>) -> Tas
     let (mysql_client, me) = (&context.mysql_client, context.me.clone());
     let mut outcome = TasksOutcome::default();
     let former = known.filter(|known| known.of != me);
-    let mut here = match mysql_client.doings(STATEMENT_TIMEOUT).await {
+    let mut here = match mysql_client.server_activity(STATEMENT_TIMEOUT).await {
         Ok(here) => here,
         Err(error) => {
             // `known` stays unset, so the next observation retries.
@@ -95,7 +95,7 @@ async fn observe_as_primary(context: &Context, known: Option<KnownTasks>) -> Tas
         }
         if enabled > 0 {
             outcome.done.push(format!("{enabled} scheduled event(s) enabled that ran on the former primary"));
-            if let Ok(now) = mysql_client.doings(STATEMENT_TIMEOUT).await {
+            if let Ok(now) = mysql_client.server_activity(STATEMENT_TIMEOUT).await {
                 here = now;
             }
         }

@@ -11,7 +11,7 @@ use xenon_api::{Call, DonorFacts, PATH_CALL, PROTOCOL_VERSION, Reply, Request};
 use xenon_channel::ChannelError;
 use xenon_election::NodeId;
 use xenon_gtid::{Gtid, GtidSet, SourceInterval};
-use xenon_mysql::rights_at;
+use xenon_mysql::peer_grants;
 use xenon_mysqld::MysqldOptions;
 use xenon_node::{CallError, CallResult, DiskSpace, Host, KnownCluster, Newcomers};
 use xenon_plan::SqlError;
@@ -88,7 +88,7 @@ impl Host for RealHost<'_> {
     async fn grants_at(&self, donor: &DonorFacts) -> Result<Vec<String>, SqlError> {
         let Context { replication_user: user, replication_password: password, replication_tls, .. } =
             self.context;
-        rights_at(&donor.host, donor.port, user, password, replication_tls, SQL_TIMEOUT).await
+        peer_grants(&donor.host, donor.port, user, password, replication_tls, SQL_TIMEOUT).await
     }
 
     async fn write_empty_transactions(&self, gtids: &GtidSet) -> Result<(), SqlError> {

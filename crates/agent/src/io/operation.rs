@@ -191,7 +191,7 @@ async fn run_step(
             let note = "a partly received transaction is rolled back";
             return Ok(match control.stop_replication(STATEMENT_TIMEOUT).await? {
                 Stopped::Whole => StepOutcome::Done(None),
-                Stopped::WithoutAPart => StepOutcome::Done(Some(note.to_owned())),
+                Stopped::PartialRolledBack => StepOutcome::Done(Some(note.to_owned())),
                 Stopped::RollsBack => StepOutcome::NotYet,
             });
         }

@@ -1,7 +1,7 @@
 //! On-demand queries of the server and its files, as opposed to the periodic observation.
 
 use super::Context;
-use super::copy::note_disk;
+use super::copy::record_mount;
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ const PURGE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) async fn ask(context: Arc<Context>, question: Query, pid: Option<i32>) {
     let (mysql_client, began) = (&context.mysql_client, Instant::now());
     let answer = match question {
-        Query::ServerPaths => match mysql_client.places(ASK_TIMEOUT).await {
+        Query::ServerPaths => match mysql_client.server_paths(ASK_TIMEOUT).await {
             Ok(paths) => locate_disks(&context, paths, pid).await,
             Err(error) => {
                 return tracing::debug!(%error, "the server's file paths are not known yet; retrying");
@@ -41,7 +41,7 @@ pub(super) async fn ask(context: Arc<Context>, question: Query, pid: Option<i32>
         }
         Query::SpaceWaiters => Input::Woken(mysql_client.wake_space_waiters(ASK_TIMEOUT).await),
         Query::PersistStartup => {
-            Input::StartupPersisted(mysql_client.persist_closed_start(PERSIST_TIMEOUT).await)
+            Input::StartupPersisted(mysql_client.persist_read_only_start(PERSIST_TIMEOUT).await)
         }
         Query::SemiSyncReplicas => {
             let result = mysql_client.acknowledging_replicas(ASK_TIMEOUT).await;
@@ -70,7 +70,7 @@ pub(super) async fn ask(context: Arc<Context>, question: Query, pid: Option<i32>
 /// Finds one directory per disk and whether mysqld runs as root. Also records which disk holds the data.
 async fn locate_disks(context: &Context, paths: ServerPaths, pid: Option<i32>) -> Input {
     let options = context.mysqld_options(Some(paths.data.clone()).filter(|data| data.is_absolute()));
-    tokio::spawn(note_disk(options));
+    tokio::spawn(record_mount(options));
     let asked = paths.clone();
     let found = tokio::task::spawn_blocking(move || (disks(&asked), pid.is_some_and(runs_as_root)));
     let (disks, as_root) = found.await.unwrap_or_default();

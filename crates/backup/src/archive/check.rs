@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bad_folders_are_told_before_it_starts() {
+    fn rejects_bad_targets() {
         let folder = tempfile::tempdir().expect("folder");
         let root = std::fs::canonicalize(folder.path()).expect("canonical");
         let data = root.join("data");
@@ -158,9 +158,12 @@ mod tests {
         }
         std::fs::create_dir(root.join("empty")).expect("create");
         for name in ["new", "empty"] {
-            let room = check_target(&root.join(name), &layout).expect("room");
-            assert_eq!((room.incomplete, room.parent.clone()), (format!("{name}.incomplete"), root.clone()));
-            assert!(room.data_bytes >= 100_000 && room.data_bytes < 200_000);
+            let destination = check_target(&root.join(name), &layout).expect("room");
+            assert_eq!(
+                (destination.incomplete, destination.parent.clone()),
+                (format!("{name}.incomplete"), root.clone())
+            );
+            assert!(destination.data_bytes >= 100_000 && destination.data_bytes < 200_000);
         }
     }
 }

@@ -9,13 +9,13 @@ use tokio::sync::watch;
 
 use super::manifest::hex;
 use super::pages::PageCheck;
-use crate::data_dir::{is_of_57, is_of_mariadb, walk};
+use crate::data_dir::{is_mariadb_data, is_mysql57_data, walk};
 use crate::{BackupFile, CopyError};
 
-pub(super) const PIECE_BYTES: usize = 1024 * 1024;
+pub(super) const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// Files that the server recreates at startup.
-const LEFT_BEHIND: [&str; 3] = ["#innodb_temp", "ibtmp1", PERFORMANCE_SCHEMA];
+const RECREATED_FILES: [&str; 3] = ["#innodb_temp", "ibtmp1", PERFORMANCE_SCHEMA];
 
 /// The server recreates the files in this directory, but not the directory. Without it, plugins such as CLONE fail to
 /// load (error 1123 on 9.7.4), and the node can be neither rebuilt nor a donor.
@@ -43,8 +43,8 @@ pub(super) fn list(data: &Path) -> Result<Vec<(PathBuf, u64)>, CopyError> {
 /// Removes the files that the server recreates. Blocking.
 pub(super) fn tidy(data: &Path) -> Result<(), CopyError> {
     // MariaDB and MySQL 5.7 do not recreate the files in performance_schema.
-    let is_kept = |name: &str| name == PERFORMANCE_SCHEMA && (is_of_mariadb(data) || is_of_57(data));
-    for name in LEFT_BEHIND.into_iter().filter(|name| !is_kept(name)) {
+    let is_kept = |name: &str| name == PERFORMANCE_SCHEMA && (is_mariadb_data(data) || is_mysql57_data(data));
+    for name in RECREATED_FILES.into_iter().filter(|name| !is_kept(name)) {
         let path = data.join(name);
         let removed =
             if path.is_dir() { std::fs::remove_dir_all(&path) } else { std::fs::remove_file(&path) };
@@ -69,11 +69,11 @@ pub(super) fn digest(
     let cannot = |error| CopyError::io("cannot read", path, error);
     let mut file = File::open(path).map_err(cannot)?;
     let mut pages = PageCheck::new(path);
-    let (mut sum, mut bytes, mut piece) = (Sha256::new(), 0, vec![0; PIECE_BYTES]);
+    let (mut sum, mut bytes, mut chunk) = (Sha256::new(), 0, vec![0; CHUNK_BYTES]);
     loop {
         stop_if_cancelled(cancel)?;
-        let count = fill(&mut file, &mut piece).map_err(cannot)?;
-        let Some(read) = piece.get(..count).filter(|read| !read.is_empty()) else { break };
+        let count = fill(&mut file, &mut chunk).map_err(cannot)?;
+        let Some(read) = chunk.get(..count).filter(|read| !read.is_empty()) else { break };
         sum.update(read);
         pages.feed(read).map_err(|why| CopyError::incomplete(path, why))?;
         bytes += count as u64;
@@ -83,9 +83,9 @@ pub(super) fn digest(
 }
 
 /// Reads until the buffer is full or the file ends.
-pub(super) fn fill(file: &mut File, piece: &mut [u8]) -> std::io::Result<usize> {
+pub(super) fn fill(file: &mut File, chunk: &mut [u8]) -> std::io::Result<usize> {
     let mut filled = 0;
-    while let Some(rest) = piece.get_mut(filled..).filter(|rest| !rest.is_empty()) {
+    while let Some(rest) = chunk.get_mut(filled..).filter(|rest| !rest.is_empty()) {
         match file.read(rest) {
             Ok(0) => break,
             Ok(count) => filled += count,

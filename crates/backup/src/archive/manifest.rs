@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comes_back_and_any_change_is_noticed() {
+    fn round_trips_and_detects_changes() {
         let folder = tempfile::tempdir().expect("folder");
         let says = |what: &str| {
             let error = Manifest::read(folder.path()).expect_err(what).to_string();

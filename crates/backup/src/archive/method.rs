@@ -26,7 +26,7 @@ pub async fn backup_method(client: &MysqlClient, places: &BackupToolPaths) -> Re
         _ => CopyMethod::Xtrabackup,
     };
     let obstacle = match physical_copy_obstacle(client, physical, QUERY_TIMEOUT).await? {
-        None if physical != CopyMethod::Clone => super::stream::kit(places, &version).await.err(),
+        None if physical != CopyMethod::Clone => super::stream::matching_tools(places, &version).await.err(),
         obstacle => obstacle,
     };
     let Some(obstacle) = obstacle else { return Ok(physical) };
@@ -48,7 +48,7 @@ async fn encryption_obstacle(client: &MysqlClient) -> Result<Option<String>, Sql
             if dialect.has_data_dictionary() { "INNODB_TABLESPACES" } else { "INNODB_SYS_TABLESPACES" };
         format!("SELECT NAME FROM information_schema.{table} WHERE FLAG & {ENCRYPTED_FLAG} LIMIT 1")
     };
-    let sets = client.ask_once("looking for encrypted tablespaces", sql, QUERY_TIMEOUT).await?;
+    let sets = client.query_once("looking for encrypted tablespaces", sql, QUERY_TIMEOUT).await?;
     let name = sets.iter().flatten().find_map(|row| xenon_mysql::link::text(row, 0));
     Ok(name.map(|name| format!("the tablespace {name} is encrypted")))
 }

@@ -11,10 +11,10 @@ const TRAILER_BYTES: usize = 8;
 /// Tablespace flags in the first page.
 const FLAGS_AT: usize = 38 + 16;
 /// Page types that are transformed after checksumming: compressed, encrypted, both, and encrypted R-tree.
-const STORED_OTHERWISE: [u16; 4] = [14, 15, 16, 17];
+const TRANSFORMED_PAGE_TYPES: [u16; 4] = [14, 15, 16, 17];
 /// The flag for MariaDB's `full_crc32` format, which ends each page with its checksum. The classic format never sets
 /// this bit, which is the top bit of a size field there.
-const OF_WHOLE_PAGE: u32 = 1 << 4;
+const FULL_CRC32: u32 = 1 << 4;
 /// The page type bit that marks a compressed, shorter page in the `full_crc32` format.
 const COMPRESSED: u16 = 1 << 15;
 
@@ -28,16 +28,16 @@ enum State {
     /// The page format has not been read yet.
     Beginning,
     Pages {
-        form: Form,
+        form: PageFormat,
         number: u64,
     },
 }
 
 /// The page size and checksum format of a tablespace.
 #[derive(Clone, Copy)]
-struct Form {
+struct PageFormat {
     page_bytes: usize,
-    of_whole_page: bool,
+    is_full_crc32: bool,
 }
 
 impl PageCheck {
@@ -54,12 +54,13 @@ impl PageCheck {
         if let Some(State::Beginning) = self.state {
             self.state = form(bytes).map(|form| State::Pages { form, number: 0 });
         }
-        let Some(State::Pages { form: Form { page_bytes, of_whole_page }, number }) = &mut self.state else {
+        let Some(State::Pages { form: PageFormat { page_bytes, is_full_crc32 }, number }) = &mut self.state
+        else {
             return Ok(());
         };
         for page in bytes.chunks(*page_bytes) {
-            let is_sound = if *of_whole_page { is_sound_as_whole } else { is_sound };
-            if page.len() == *page_bytes && !is_sound(page) {
+            let has_valid_checksum = if *is_full_crc32 { has_valid_full_crc32 } else { has_valid_checksum };
+            if page.len() == *page_bytes && !has_valid_checksum(page) {
                 return Err(format!(
                     "page {number} is damaged: its checksum is wrong; the source's disk may be at fault (CHECK \
                      TABLE there identifies the table)"
@@ -73,11 +74,11 @@ impl PageCheck {
 
 /// Reads the page format from the tablespace flags. Returns `None` for ROW_FORMAT=COMPRESSED and for encrypted
 /// tablespaces, whose pages are stored differently.
-fn form(first: &[u8]) -> Option<Form> {
+fn form(first: &[u8]) -> Option<PageFormat> {
     let flags = u32::from_be_bytes(first.get(FLAGS_AT..FLAGS_AT + 4)?.try_into().ok()?);
-    if flags & OF_WHOLE_PAGE != 0 {
+    if flags & FULL_CRC32 != 0 {
         let page_bytes = Some(flags & 0xf).filter(|size| (3..=7).contains(size)).map(|size| 512 << size)?;
-        return Some(Form { page_bytes, of_whole_page: true });
+        return Some(PageFormat { page_bytes, is_full_crc32: true });
     }
     let (compressed, size, encrypted) = (flags >> 1 & 0xf, flags >> 6 & 0xf, flags >> 13 & 1);
     if compressed != 0 || encrypted != 0 {
@@ -89,10 +90,10 @@ fn form(first: &[u8]) -> Option<Form> {
         3..=7 => 512 << size,
         _ => return None,
     };
-    Some(Form { page_bytes, of_whole_page: false })
+    Some(PageFormat { page_bytes, is_full_crc32: false })
 }
 
-fn is_sound_as_whole(page: &[u8]) -> bool {
+fn has_valid_full_crc32(page: &[u8]) -> bool {
     let Some((body, stored)) = page.split_last_chunk::<4>() else { return true };
     let kind = page.get(24..26).map_or(0, |bytes| u16::from_be_bytes([bytes[0], bytes[1]]));
     kind & COMPRESSED != 0
@@ -100,11 +101,11 @@ fn is_sound_as_whole(page: &[u8]) -> bool {
         || page.iter().all(|byte| *byte == 0)
 }
 
-fn is_sound(page: &[u8]) -> bool {
+fn has_valid_checksum(page: &[u8]) -> bool {
     let number =
         |at: usize| -> Option<u32> { Some(u32::from_be_bytes(page.get(at..at + 4)?.try_into().ok()?)) };
     let kind = page.get(24..26).map(|bytes| u16::from_be_bytes([bytes[0], bytes[1]]));
-    if kind.is_some_and(|kind| STORED_OTHERWISE.contains(&kind)) {
+    if kind.is_some_and(|kind| TRANSFORMED_PAGE_TYPES.contains(&kind)) {
         return true;
     }
     let (Some(stored), Some(header), Some(body)) =
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn mariadbs_form_has_the_checksum_at_the_end() {
+    fn verifies_full_crc32_pages() {
         let page = |number: u8| {
             let mut page = vec![number; 16384];
             page[24..26].copy_from_slice(&[0, 2]);

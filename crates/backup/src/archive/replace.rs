@@ -48,8 +48,8 @@ pub(super) fn may_replace(old: &BackupOrigin, new: &BackupOrigin, to: &Path) -> 
 }
 
 /// Gives the new backup the name of the old one, and removes the old one. Blocking.
-pub(super) fn replace(made: &Path, room: &BackupDestination) -> Result<(), CopyError> {
-    let to = &room.to;
+pub(super) fn replace(made: &Path, destination: &BackupDestination) -> Result<(), CopyError> {
+    let to = &destination.to;
     // Mark the old backup, so that cleanup after a power loss may remove it.
     WorkFolder::adopt(to)?;
     let old = match renameat_with(CWD, made, CWD, to, RenameFlags::EXCHANGE) {
@@ -57,9 +57,9 @@ pub(super) fn replace(made: &Path, room: &BackupDestination) -> Result<(), CopyE
         // Some file systems, such as NFS, lack RENAME_EXCHANGE.
         Err(_) => in_two_steps(made, to)?,
     };
-    sync_folder(&room.parent)?;
+    sync_folder(&destination.parent)?;
     let name = old.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    if let Some(old) = WorkFolder::find(&room.parent, name)
+    if let Some(old) = WorkFolder::find(&destination.parent, name)
         && let Err(error) = old.remove()
     {
         tracing::warn!(%error, "the new backup is complete, but the old one could not be removed");
@@ -129,10 +129,10 @@ mod tests {
     }
 
     #[test]
-    fn the_new_one_takes_the_place_of_the_old_one_and_of_nothing_else() {
+    fn replaces_only_a_backup() {
         let parent = tempfile::tempdir().expect("folder");
         let (to, made) = (parent.path().join("nightly"), parent.path().join("nightly.incomplete"));
-        let room = BackupDestination {
+        let destination = BackupDestination {
             to: to.clone(),
             parent: parent.path().to_owned(),
             incomplete: "nightly.incomplete".to_owned(),
@@ -144,7 +144,7 @@ mod tests {
         for night in ["first", "second"] {
             backup(&made, night);
             assert_eq!(replaceable(&to).expect("a backup"), origin(None));
-            replace(&made, &room).expect("replaced");
+            replace(&made, &destination).expect("replaced");
             assert_eq!(holds(&to), night);
             assert_eq!(std::fs::read_dir(parent.path()).expect("read").count(), 1, "nothing else is left");
         }

@@ -7,10 +7,10 @@ use std::path::Path;
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use xenon_dialect::{Dialect, Flavor, ServerVersion};
-use xenon_mysqld::version_of;
+use xenon_mysqld::program_dialect;
 
 use super::DATA;
-use super::files::{PERFORMANCE_SCHEMA, PIECE_BYTES, digest, fill, list, stop_if_cancelled};
+use super::files::{CHUNK_BYTES, PERFORMANCE_SCHEMA, digest, fill, list, stop_if_cancelled};
 use super::manifest::hex;
 use crate::task::blocking;
 use crate::work_dir::sync_folder;
@@ -64,7 +64,7 @@ fn compare(manifest: &Manifest, data: &Path) -> Result<(), CopyError> {
 impl Manifest {
     /// Checks that this mysqld program can start on the backup.
     pub async fn suits(&self, program: &Path) -> Result<(), String> {
-        self.suits_server(&version_of(program).await.map_err(|error| error.to_string())?)
+        self.suits_server(&program_dialect(program).await.map_err(|error| error.to_string())?)
     }
 
     /// Requires the same flavor and release series, and at least the backup's patch version.
@@ -109,7 +109,7 @@ pub async fn check_backup(
         for file in &manifest.files {
             let path = data.join(&file.path);
             let found = digest(&path, file.path.clone(), &cancel, &mut each)?;
-            same(&path, file, &found)?;
+            require_same_checksum(&path, file, &found)?;
         }
         Ok(())
     })
@@ -171,22 +171,26 @@ fn copy(
         .mode(0o640)
         .open(to)
         .map_err(cannot_write)?;
-    let (mut sum, mut bytes, mut piece) = (Sha256::new(), 0, vec![0; PIECE_BYTES]);
+    let (mut sum, mut bytes, mut chunk) = (Sha256::new(), 0, vec![0; CHUNK_BYTES]);
     loop {
         stop_if_cancelled(cancel)?;
         let count =
-            fill(&mut source, &mut piece).map_err(|error| CopyError::io("cannot read", from, error))?;
-        let Some(read) = piece.get(..count).filter(|read| !read.is_empty()) else { break };
+            fill(&mut source, &mut chunk).map_err(|error| CopyError::io("cannot read", from, error))?;
+        let Some(read) = chunk.get(..count).filter(|read| !read.is_empty()) else { break };
         sum.update(read);
         target.write_all(read).map_err(cannot_write)?;
         bytes += count as u64;
         each(count as u64);
     }
     target.sync_all().map_err(cannot_write)?;
-    same(from, wanted, &BackupFile { path: wanted.path.clone(), bytes, sha256: hex(&sum.finalize()) })
+    require_same_checksum(
+        from,
+        wanted,
+        &BackupFile { path: wanted.path.clone(), bytes, sha256: hex(&sum.finalize()) },
+    )
 }
 
-fn same(path: &Path, wanted: &BackupFile, found: &BackupFile) -> Result<(), CopyError> {
+fn require_same_checksum(path: &Path, wanted: &BackupFile, found: &BackupFile) -> Result<(), CopyError> {
     if wanted == found {
         return Ok(());
     }
@@ -221,7 +225,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_backup_comes_back_whole_or_not_at_all() {
+    async fn restore_detects_damage() {
         let (folder, manifest) = backup();
         let to = tempfile::tempdir().expect("folder");
         let to = to.path().join("data");
@@ -266,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_own_series_and_not_an_older_server() {
+    fn requires_same_series_and_no_downgrade() {
         let of = |backup: &str, program: &str| {
             let manifest = Manifest { server_version: backup.to_owned(), ..example() };
             manifest.suits_server(&Dialect::of(program).expect("version")).is_ok()

@@ -5,12 +5,13 @@ use std::path::Path;
 use tokio::sync::watch;
 use xenon_dialect::{Dialect, ServerVersion};
 
-use super::take::tell;
+use super::receiver::report_progress;
 use crate::task::blocking;
 use crate::{
     BackupPhase, BackupProgress, BackupReceiver, BackupRequest, BackupSender, BackupToolPaths, BackupTools,
     CopyError, CopyPosition, Export, Load, ScratchOptions, ServeRequest, StreamLimits, Tool, WorkFolder,
-    find_backup_tools, forget_given, memory_bytes, own_like, prepare_copy, read_position, tidy_copy,
+    chown_like, clean_up_sender, find_backup_tools, memory_bytes, prepare_copy, read_position,
+    remove_non_data_files,
 };
 
 const WHAT: &str = "making a backup";
@@ -18,70 +19,72 @@ const WHAT: &str = "making a backup";
 const FOLDER: &str = "stream-backup";
 
 /// Finds the local backup tool and checks that it matches the server's release series.
-pub(super) async fn kit(places: &BackupToolPaths, server: &str) -> Result<BackupTools, String> {
+pub(super) async fn matching_tools(places: &BackupToolPaths, server: &str) -> Result<BackupTools, String> {
     let is_57 = Dialect::of(server).is_ok_and(|dialect| dialect.is_mysql57());
     let tool = if is_57 { Tool::Xtrabackup } else { Tool::Mariabackup };
-    let kit = find_backup_tools(tool, places).await?;
+    let tools = find_backup_tools(tool, places).await?;
     let series = |text: &str| ServerVersion::parse(text).map(ServerVersion::series);
-    if series(&kit.version) == if is_57 { Some((2, 4)) } else { series(server) } {
-        return Ok(kit);
+    if series(&tools.version) == if is_57 { Some((2, 4)) } else { series(server) } {
+        return Ok(tools);
     }
     if is_57 {
         let why = format!(
             "{} is {}, and the server is {server}: install XtraBackup 2.4",
-            kit.program.display(),
-            kit.version
+            tools.program.display(),
+            tools.version
         );
         return Err(why);
     }
     let why = format!(
         "{} is {}, and the server is {server}: install mariadb-backup of the server's series",
-        kit.program.display(),
-        kit.version
+        tools.program.display(),
+        tools.version
     );
     Err(why)
 }
 
 /// Streams a backup into `to`, prepares it, and returns its position. Dropping the future kills the tools.
-pub(super) async fn copy_itself(
-    order: &BackupRequest,
+pub(super) async fn copy_with_tool(
+    request: &BackupRequest,
     version: &str,
     data_dir: &Path,
     (work, to): (&WorkFolder, &Path),
     (progress, estimate): (&watch::Sender<BackupProgress>, u64),
 ) -> Result<CopyPosition, CopyError> {
-    let kit = &kit(&order.stream.places, version).await.map_err(|why| CopyError::impossible(WHAT, why))?;
-    let meta = order.mysqld.meta_dir.clone();
+    let tools = &matching_tools(&request.stream.places, version)
+        .await
+        .map_err(|why| CopyError::impossible(WHAT, why))?;
+    let meta = request.mysqld.meta_dir.clone();
     let own = blocking(move || WorkFolder::open(&meta, FOLDER, &meta)).await?;
     let limits = StreamLimits::default();
     let serve = ServeRequest {
-        mysql_client: order.mysql_client.clone(),
-        defaults_file: order.mysqld.defaults_file.clone(),
+        mysql_client: request.mysql_client.clone(),
+        defaults_file: request.mysqld.defaults_file.clone(),
         data_dir: data_dir.to_owned(),
         parent: own.path().to_owned(),
-        parallel: order.stream.parallel,
-        iops: order.stream.iops,
-        throttle_mib_s: order.throttle_mib_per_s,
+        parallel: request.stream.parallel,
+        iops: request.stream.iops,
+        throttle_mib_s: request.throttle_mib_per_s,
     };
-    let mut give = BackupSender::start(kit, &serve, limits).await?;
-    let mut take = BackupReceiver::start(kit, to, work.path(), limits)?;
+    let mut sender = BackupSender::start(tools, &serve, limits).await?;
+    let mut receiver = BackupReceiver::start(tools, to, work.path(), limits)?;
     let mut done = 0;
-    while let Some(piece) = give.next().await? {
-        done += piece.len() as u64;
-        take.write(&piece).await?;
-        tell(progress, BackupPhase::Copy, done, estimate.max(done));
+    while let Some(chunk) = sender.next().await? {
+        done += chunk.len() as u64;
+        receiver.write(&chunk).await?;
+        report_progress(progress, BackupPhase::Copy, done, estimate.max(done));
     }
-    give.finish().await?;
-    take.finish().await?;
-    forget_stream(&order.mysqld.meta_dir).await?;
-    let (mysqld, copy) = (order.mysqld.clone(), to.to_owned());
+    sender.finish().await?;
+    receiver.finish().await?;
+    clean_up_stream(&request.mysqld.meta_dir).await?;
+    let (mysqld, copy) = (request.mysqld.clone(), to.to_owned());
     blocking(move || crate::Keyring::of(&mysqld)?.configure_prepare(&copy)).await?;
-    prepare_copy(kit, to, work.path(), memory_bytes(&order.stream.memory)?, limits).await?;
+    prepare_copy(tools, to, work.path(), memory_bytes(&request.stream.memory)?, limits).await?;
     let (copy, like) = (to.to_owned(), data_dir.to_owned());
     blocking(move || {
         let position = read_position(&copy)?;
-        tidy_copy(&copy)?;
-        own_like(&copy, &like)?;
+        remove_non_data_files(&copy)?;
+        chown_like(&copy, &like)?;
         Ok(position)
     })
     .await
@@ -89,27 +92,27 @@ pub(super) async fn copy_itself(
 
 /// Loads a logical copy of the server into `to`.
 pub(super) async fn copy_logically(
-    order: &BackupRequest,
+    request: &BackupRequest,
     scratch: &ScratchOptions,
     to: &Path,
     (progress, estimate): (&watch::Sender<BackupProgress>, u64),
 ) -> Result<CopyPosition, CopyError> {
     let mut load = Load::start(scratch, to).await?;
-    let mut export = Export::start(&order.mysql_client, order.throttle_mib_per_s).await?;
+    let mut export = Export::start(&request.mysql_client, request.throttle_mib_per_s).await?;
     let mut done = 0;
-    while let Some(piece) = export.next().await? {
-        done += piece.len() as u64;
-        load.write(piece).await?;
-        tell(progress, BackupPhase::Copy, done, estimate.max(done));
+    while let Some(chunk) = export.next().await? {
+        done += chunk.len() as u64;
+        load.write(chunk).await?;
+        report_progress(progress, BackupPhase::Copy, done, estimate.max(done));
     }
     load.finish().await?;
     Ok(CopyPosition::of_logical_copy(to))
 }
 
 /// Kills the tool of a streamed backup, and removes its files from the agent's state directory.
-pub(super) async fn forget_stream(meta: &Path) -> Result<(), CopyError> {
+pub(super) async fn clean_up_stream(meta: &Path) -> Result<(), CopyError> {
     let parent = meta.to_owned();
     let Some(own) = blocking(move || Ok(WorkFolder::find(&parent, FOLDER))).await? else { return Ok(()) };
-    forget_given(own.path()).await?;
+    clean_up_sender(own.path()).await?;
     blocking(move || own.remove()).await
 }

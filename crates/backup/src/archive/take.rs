@@ -23,8 +23,8 @@ use crate::task::blocking;
 use crate::work_dir::sync_folder;
 use crate::{
     BackupDestination, BackupOrigin, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Layout,
-    Manifest, Scratch, ScratchOptions, StreamSettings, WorkFolder, backup_method, check_complete, end_marked,
-    finalize_copy, strip_identity, sync_all,
+    Manifest, Scratch, ScratchOptions, StreamSettings, WorkFolder, backup_method, check_complete,
+    finalize_copy, kill_tools_of, strip_identity, sync_all,
 };
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Stopping includes flushing dirty pages.
 const STOP_TIMEOUT: Duration = Duration::from_secs(600);
 /// The buffer pool size of the server that verifies a backup.
-const PROVE_MIB: u32 = 128;
+const VERIFY_BUFFER_POOL_MIB: u32 = 128;
 
 /// The source, target and settings of a backup.
 #[derive(Debug, Clone)]
@@ -80,14 +80,15 @@ pub enum BackupPhase {
 }
 
 /// Checks the target directory, the free space and the copy method, without changing anything.
-pub async fn check_backup_target(order: &BackupRequest) -> Result<BackupDestination, CopyError> {
-    let (layout, _) = check_backup_source(&order.mysqld, &order.mysql_client, &order.stream.places).await?;
-    let to = order.to.clone();
-    let room = blocking(move || check_target(&to, &layout)).await?;
-    if let Some(old) = &room.replaces {
-        may_replace(old, &order.origin, &room.to)?;
+pub async fn check_backup_target(request: &BackupRequest) -> Result<BackupDestination, CopyError> {
+    let (layout, _) =
+        check_backup_source(&request.mysqld, &request.mysql_client, &request.stream.places).await?;
+    let to = request.to.clone();
+    let destination = blocking(move || check_target(&to, &layout)).await?;
+    if let Some(old) = &destination.replaces {
+        may_replace(old, &request.origin, &destination.to)?;
     }
-    Ok(room)
+    Ok(destination)
 }
 
 /// Runs the checks that do not depend on the target directory. Returns the server's layout and the copy method.
@@ -105,16 +106,16 @@ pub async fn check_backup_source(
 
 /// Creates a backup. Removes the partial backup on failure or cancellation.
 pub async fn take_backup(
-    order: &BackupRequest,
+    request: &BackupRequest,
     progress: &watch::Sender<BackupProgress>,
     cancel: watch::Receiver<bool>,
 ) -> Result<Manifest, CopyError> {
-    let room = check_backup_target(order).await?;
-    let meta = &order.mysqld.meta_dir;
-    abandon_backup(&room.to, meta).await?;
-    let outcome = make(order, &room, progress, cancel).await;
+    let destination = check_backup_target(request).await?;
+    let meta = &request.mysqld.meta_dir;
+    abandon_backup(&destination.to, meta).await?;
+    let outcome = create_backup(request, &destination, progress, cancel).await;
     if outcome.is_err()
-        && let Err(error) = abandon_backup(&room.to, meta).await
+        && let Err(error) = abandon_backup(&destination.to, meta).await
     {
         tracing::warn!(%error, "the incomplete backup could not be removed");
     }
@@ -124,61 +125,65 @@ pub async fn take_backup(
 /// Kills the processes and removes the files of any unfinished backup to `to`, even one of a killed agent. `meta` is
 /// the agent's state directory.
 pub async fn abandon_backup(to: &Path, meta: &Path) -> Result<(), CopyError> {
-    stream::forget_stream(meta).await?;
+    stream::clean_up_stream(meta).await?;
     let (Some(parent), Some(name)) = (to.parent(), to.file_name()) else { return Ok(()) };
     let name = format!("{}.incomplete", name.to_string_lossy());
     let Some(work) = WorkFolder::find(parent, &name) else { return Ok(()) };
-    end_marked(work.path()).await?;
-    Scratch::end_stale(work.path()).await?;
+    kill_tools_of(work.path()).await?;
+    Scratch::kill_stale(work.path()).await?;
     blocking(move || work.remove()).await
 }
 
-async fn make(
-    order: &BackupRequest,
-    room: &BackupDestination,
+async fn create_backup(
+    request: &BackupRequest,
+    destination: &BackupDestination,
     progress: &watch::Sender<BackupProgress>,
     cancel: watch::Receiver<bool>,
 ) -> Result<Manifest, CopyError> {
     let started_unix_ms = unix_ms();
-    let before = order.mysql_client.facts(QUERY_TIMEOUT).await?;
+    let before = request.mysql_client.facts(QUERY_TIMEOUT).await?;
     let dialect = Dialect::of(&before.version).map_err(xenon_plan::SqlError::from)?;
     let server = dialect.flavor;
     let server_uuid =
         before.server_uuid.ok_or_else(|| SqlError::decode("making a backup", "no server_uuid"))?;
-    let (parent, name, mysqld) = (room.parent.clone(), room.incomplete.clone(), order.mysqld.clone());
+    let (parent, name, mysqld) =
+        (destination.parent.clone(), destination.incomplete.clone(), request.mysqld.clone());
     let (work, data_dir) = blocking(move || {
         let data_dir = Layout::of(&mysqld)?.data;
         Ok((WorkFolder::open(&parent, &name, &data_dir)?, data_dir))
     })
     .await?;
     let data = work.path().join(DATA);
-    let options =
-        ScratchOptions { mysqld: order.mysqld.clone(), work: work.clone(), buffer_pool_mib: PROVE_MIB };
+    let options = ScratchOptions {
+        mysqld: request.mysqld.clone(),
+        work: work.clone(),
+        buffer_pool_mib: VERIFY_BUFFER_POOL_MIB,
+    };
 
-    tell(progress, BackupPhase::Copy, 0, room.data_bytes);
-    let method = backup_method(&order.mysql_client, &order.stream.places).await?;
+    report_progress(progress, BackupPhase::Copy, 0, destination.data_bytes);
+    let method = backup_method(&request.mysql_client, &request.stream.places).await?;
     let facts = match method {
         CopyMethod::Clone => {
-            clone_itself(order, &data, progress, cancel.clone()).await?;
+            clone_locally(request, &data, progress, cancel.clone()).await?;
             check_complete(&data)?;
-            tell(progress, BackupPhase::Prove, 0, 0);
-            unless_cancelled(cancel.clone(), prove(&options, &data)).await?
+            report_progress(progress, BackupPhase::Prove, 0, 0);
+            unless_cancelled(cancel.clone(), verify(&options, &data)).await?
         }
         _ => {
-            let (to, told) = ((&work, data.as_path()), (progress, room.data_bytes));
+            let (to, reporter) = ((&work, data.as_path()), (progress, destination.data_bytes));
             let copied = Box::pin(async {
                 match method {
-                    CopyMethod::Logical => stream::copy_logically(order, &options, &data, told).await,
-                    _ => stream::copy_itself(order, &before.version, &data_dir, to, told).await,
+                    CopyMethod::Logical => stream::copy_logically(request, &options, &data, reporter).await,
+                    _ => stream::copy_with_tool(request, &before.version, &data_dir, to, reporter).await,
                 }
             });
             let position = unless_cancelled(cancel.clone(), copied).await?;
-            tell(progress, BackupPhase::Prove, 0, 0);
+            report_progress(progress, BackupPhase::Prove, 0, 0);
             let proved = async { Ok(finalize_copy(&options, &data, &position).await?) };
             let facts = unless_cancelled(cancel.clone(), proved).await?;
             check_complete(&data)?;
             // A MariaDB copy does not record which server wrote which earlier transactions.
-            let after = order.mysql_client.facts(QUERY_TIMEOUT).await?;
+            let after = request.mysql_client.facts(QUERY_TIMEOUT).await?;
             let executed = match server {
                 Flavor::MySql => facts.executed.clone(),
                 Flavor::MariaDb => written_at(&facts.executed, &[&before.executed, &after.executed]),
@@ -194,18 +199,18 @@ async fn make(
         return Err(CopyError::incomplete(&data, why));
     }
 
-    let (summed, told) = (data.clone(), progress.clone());
+    let (summed, reporter) = (data.clone(), progress.clone());
     let files = blocking(move || {
         strip_identity(&summed)?;
         tidy(&summed)?;
-        sum(&summed, &told, &cancel)
+        checksum_files(&summed, &reporter, &cancel)
     })
     .await?;
     let keys = blocking(move || crate::data_dir::required_keys::required_keys(&data)).await?;
-    tell(progress, BackupPhase::Keep, 0, 0);
+    report_progress(progress, BackupPhase::Keep, 0, 0);
     let manifest = Manifest {
         format: Manifest::FORMAT,
-        origin: order.origin.clone(),
+        origin: request.origin.clone(),
         method: method.word().to_owned(),
         server,
         server_version: facts.version,
@@ -216,23 +221,23 @@ async fn make(
         keys,
         started_unix_ms,
         ended_unix_ms: unix_ms(),
-        bytes: files.iter().map(|file| file.bytes).sum(),
+        bytes: files.iter().map(|file| file.bytes).checksum_files(),
         files,
     };
-    let (kept, room) = (manifest.clone(), room.clone());
-    blocking(move || keep(&kept, work, &room)).await?;
+    let (kept, destination) = (manifest.clone(), destination.clone());
+    blocking(move || publish(&kept, work, &destination)).await?;
     Ok(manifest)
 }
 
-async fn prove(options: &ScratchOptions, data: &Path) -> Result<ServerFacts, CopyError> {
+async fn verify(options: &ScratchOptions, data: &Path) -> Result<ServerFacts, CopyError> {
     let scratch = Scratch::start_on(options, data, START_TIMEOUT).await?;
     let facts = scratch.facts(QUERY_TIMEOUT).await?;
     scratch.stop(STOP_TIMEOUT).await?;
     Ok(facts)
 }
 
-async fn clone_itself(
-    order: &BackupRequest,
+async fn clone_locally(
+    request: &BackupRequest,
     data: &Path,
     progress: &watch::Sender<BackupProgress>,
     mut cancel: watch::Receiver<bool>,
@@ -241,21 +246,21 @@ async fn clone_itself(
         from: CloneFrom::Local,
         to: data.to_owned(),
         limits: CloneLimits {
-            data_mib_per_s: order.throttle_mib_per_s,
-            network_mib_per_s: order.throttle_mib_per_s,
+            data_mib_per_s: request.throttle_mib_per_s,
+            network_mib_per_s: request.throttle_mib_per_s,
             ..CloneLimits::default()
         },
     };
-    load_plugin(&order.mysql_client).await?;
+    load_plugin(&request.mysql_client).await?;
     let (copied, mut seen) = watch::channel(CopyProgress::default());
     let relay = async {
         while seen.changed().await.is_ok() {
             let now = seen.borrow_and_update().clone();
-            tell(progress, BackupPhase::Copy, now.copied_bytes, now.estimate_bytes);
+            report_progress(progress, BackupPhase::Copy, now.copied_bytes, now.estimate_bytes);
         }
         std::future::pending::<()>().await
     };
-    let copy = clone_data(&order.mysql_client, &clone, &copied, async move {
+    let copy = clone_data(&request.mysql_client, &clone, &copied, async move {
         let _ = cancel.wait_for(|cancel| *cancel).await;
     });
     tokio::select! {
@@ -284,15 +289,15 @@ async fn unless_cancelled<T>(
     }
 }
 
-fn sum(
+fn checksum_files(
     data: &Path,
     progress: &watch::Sender<BackupProgress>,
     cancel: &watch::Receiver<bool>,
 ) -> Result<Vec<crate::BackupFile>, CopyError> {
     let files = list(data)?;
-    let total: u64 = files.iter().map(|(_, bytes)| bytes).sum();
+    let total: u64 = files.iter().map(|(_, bytes)| bytes).checksum_files();
     let mut done = 0;
-    tell(progress, BackupPhase::Sum, 0, total);
+    report_progress(progress, BackupPhase::Sum, 0, total);
     let mut summed = Vec::with_capacity(files.len());
     for (path, _) in files {
         let name = path.strip_prefix(data).ok().and_then(Path::to_str).map(str::to_owned);
@@ -304,25 +309,25 @@ fn sum(
         };
         summed.push(digest(&path, name, cancel, &mut |bytes| {
             done += bytes;
-            tell(progress, BackupPhase::Sum, done, total);
+            report_progress(progress, BackupPhase::Sum, done, total);
         })?);
     }
     Ok(summed)
 }
 
 /// Writes the manifest, syncs all files, and then renames the backup into place.
-fn keep(manifest: &Manifest, work: WorkFolder, room: &BackupDestination) -> Result<(), CopyError> {
+fn publish(manifest: &Manifest, work: WorkFolder, destination: &BackupDestination) -> Result<(), CopyError> {
     manifest.write(work.path())?;
     sync_all(work.path())?;
     let made = work.keep_only(&[DATA, MANIFEST, MANIFEST_SUM])?;
-    if room.replaces.is_some() {
-        return replace(&made, room);
+    if destination.replaces.is_some() {
+        return replace(&made, destination);
     }
-    std::fs::rename(&made, &room.to).map_err(|error| CopyError::io("cannot rename", &made, error))?;
-    sync_folder(&room.parent)
+    std::fs::rename(&made, &destination.to).map_err(|error| CopyError::io("cannot rename", &made, error))?;
+    sync_folder(&destination.parent)
 }
 
-pub(super) fn tell(
+pub(super) fn report_progress(
     progress: &watch::Sender<BackupProgress>,
     phase: BackupPhase,
     done_bytes: u64,

@@ -42,6 +42,6 @@ impl Scratch {
 async fn active_plugins(link: &mut Link, until: Instant) -> Result<BTreeSet<(String, String)>, SqlError> {
     let sql =
         "SELECT PLUGIN_NAME, PLUGIN_LIBRARY FROM information_schema.PLUGINS WHERE PLUGIN_STATUS = 'ACTIVE'";
-    let sets = link.ask("listing plugins", sql, until).await?;
+    let sets = link.query("listing plugins", sql, until).await?;
     Ok(sets.iter().flatten().filter_map(|row| text(row, 0).zip(text(row, 1))).collect())
 }

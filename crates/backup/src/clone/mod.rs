@@ -23,7 +23,7 @@ use crate::clone::progress::clone_progress;
 use crate::{CopyError, CopyProgress};
 
 /// The interval between progress queries.
-const OBSERVE_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(5);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for a killed CLONE to end. Up to 0.7 s has been observed.
@@ -77,7 +77,7 @@ pub struct CloneLimits {
     pub network_mib_per_s: u32,
     /// The timeout without progress, because a recipient retries a dead donor for minutes. The sync stage reports no
     /// progress, and gets ten times as long.
-    pub stalled_after: Duration,
+    pub stall_timeout: Duration,
     /// The timeout for the whole copy.
     pub deadline: Duration,
 }
@@ -87,7 +87,7 @@ impl Default for CloneLimits {
         Self {
             data_mib_per_s: 0,
             network_mib_per_s: 0,
-            stalled_after: Duration::from_secs(60),
+            stall_timeout: Duration::from_secs(60),
             deadline: Duration::from_secs(86_400),
         }
     }
@@ -104,10 +104,10 @@ pub struct Cloned {
 
 /// Why a running CLONE is being ended.
 #[derive(Debug, Clone, Copy)]
-enum Ending {
+enum AbortReason {
     Cancelled,
     Stalled,
-    Late,
+    TimedOut,
 }
 
 /// Copies all data into a new directory. This server runs the statement: it is the recipient, or copies itself.
@@ -117,37 +117,37 @@ enum Ending {
 /// a failure, the caller must remove any partial directory.
 pub async fn clone_data(
     client: &MysqlClient,
-    order: &CloneRequest,
+    request: &CloneRequest,
     progress: &watch::Sender<CopyProgress>,
     cancel: impl Future<Output = ()> + Send,
 ) -> Result<Cloned, CopyError> {
-    let what = order.what();
-    let statement = order.statement(&what)?;
+    let what = request.what();
+    let statement = request.statement(&what)?;
     let mut link = client.open(Purpose::Reading, until(QUERY_TIMEOUT)).await?;
-    let before = match set_limits(&mut link, order).await {
+    let before = match set_limits(&mut link, request).await {
         // A server that the agent did not start may lack the plugin.
         Err(CopyError::Sql(error)) if error.is_code(UNKNOWN_VARIABLE) => {
             client.control(QUERY_TIMEOUT).await?.load_clone_plugin(QUERY_TIMEOUT).await?;
-            set_limits(&mut link, order).await?
+            set_limits(&mut link, request).await?
         }
         outcome => outcome?,
     };
     let (started, id) = (Instant::now(), link.id());
-    let limits = order.limits;
-    let mut ending: Option<Ending> = None;
+    let limits = request.limits;
+    let mut ending: Option<AbortReason> = None;
     let outcome = {
         // The statement's timeout is longer than the copy's, so that the KILL comes first.
         let mut run = pin!(link.run(&what, statement, until(limits.deadline + QUERY_TIMEOUT + END_TIMEOUT)));
         let mut cancel = pin!(cancel);
-        let mut ticks = interval(OBSERVE_INTERVAL);
+        let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut moved = (Instant::now(), CopyProgress::default());
-        let mut give_up_at: Option<Instant> = None;
+        let mut abandon_at: Option<Instant> = None;
         loop {
             let end = tokio::select! {
                 biased;
                 outcome = &mut run => break Some(outcome),
-                () = &mut cancel, if ending.is_none() => Some(Ending::Cancelled),
+                () = &mut cancel, if ending.is_none() => Some(AbortReason::Cancelled),
                 _ = ticks.tick() => {
                     if let Ok(now) = clone_progress(client, Some(id), OBSERVE_TIMEOUT).await
                         && now != moved.1
@@ -157,21 +157,21 @@ pub async fn clone_data(
                     }
                     match () {
                         () if ending.is_some() => None,
-                        () if started.elapsed() >= limits.deadline => Some(Ending::Late),
-                        () if moved.0.elapsed() >= patience(&limits, &moved.1) => Some(Ending::Stalled),
+                        () if started.elapsed() >= limits.deadline => Some(AbortReason::TimedOut),
+                        () if moved.0.elapsed() >= stall_limit(&limits, &moved.1) => Some(AbortReason::Stalled),
                         () => None,
                     }
                 }
             };
             if let Some(end) = end {
                 ending = Some(end);
-                give_up_at = Some(Instant::now() + END_TIMEOUT);
+                abandon_at = Some(Instant::now() + END_TIMEOUT);
                 // If the KILL fails, the statement is abandoned below.
-                if let Err(error) = end_query(client, id).await {
+                if let Err(error) = kill_query(client, id).await {
                     tracing::warn!(%error, "cannot end CLONE");
                 }
             }
-            if give_up_at.is_some_and(|at| Instant::now() >= at) {
+            if abandon_at.is_some_and(|at| Instant::now() >= at) {
                 break None;
             }
         }
@@ -185,15 +185,17 @@ pub async fn clone_data(
             progress.send_replace(last.clone());
             Ok(Cloned { progress: last, took })
         }
-        (_, Some(Ending::Cancelled)) => Err(CopyError::Cancelled { what }),
-        (_, Some(Ending::Stalled)) => Err(too_slow(what, "no data was transferred", limits.stalled_after)),
-        (_, Some(Ending::Late)) => Err(too_slow(what, "it is not finished", limits.deadline)),
-        (Some(Err(error)), None) => Err(explained(what, error)),
+        (_, Some(AbortReason::Cancelled)) => Err(CopyError::Cancelled { what }),
+        (_, Some(AbortReason::Stalled)) => {
+            Err(too_slow(what, "no data was transferred", limits.stall_timeout))
+        }
+        (_, Some(AbortReason::TimedOut)) => Err(too_slow(what, "it is not finished", limits.deadline)),
+        (Some(Err(error)), None) => Err(classify_error(what, error)),
         (None, None) => Err(too_slow(what, "it does not end", took)),
     }
 }
 
-async fn end_query(client: &MysqlClient, id: u32) -> Result<(), SqlError> {
+async fn kill_query(client: &MysqlClient, id: u32) -> Result<(), SqlError> {
     let until = until(QUERY_TIMEOUT);
     let mut link = client.open(Purpose::Reading, until).await?;
     link.run("ending CLONE", format!("KILL QUERY {id}"), until).await
@@ -246,11 +248,11 @@ fn check_host(what: &str, host: &str) -> Result<(), CopyError> {
 }
 
 /// Sets the `clone_*` variables and returns the statement for [`restore_limits`].
-async fn set_limits(link: &mut Link, order: &CloneRequest) -> Result<String, CopyError> {
+async fn set_limits(link: &mut Link, request: &CloneRequest) -> Result<String, CopyError> {
     let what = "setting the limits of CLONE";
     let sql = "SELECT @@global.clone_max_data_bandwidth, @@global.clone_max_network_bandwidth, \
                @@global.clone_valid_donor_list, @@global.clone_ssl_ca";
-    let sets = link.ask(what, sql, until(QUERY_TIMEOUT)).await?;
+    let sets = link.query(what, sql, until(QUERY_TIMEOUT)).await?;
     let row = sets.first().and_then(|rows| rows.first());
     let column = |index| row.and_then(|row| text(row, index)).unwrap_or_default();
     let number = |index| column(index).parse::<u64>().unwrap_or(0);
@@ -266,12 +268,12 @@ async fn set_limits(link: &mut Link, order: &CloneRequest) -> Result<String, Cop
              GLOBAL clone_valid_donor_list = {donors}, GLOBAL clone_ssl_ca = {ca}"
         )
     };
-    let (donors, ca) = match &order.from {
+    let (donors, ca) = match &request.from {
         CloneFrom::Local => (before.clone(), None),
         CloneFrom::Donor(donor) => (quoted(&format!("{}:{}", donor.host, donor.port)), donor.tls.ca()),
     };
     let ca = ca.map_or_else(|| ca_before.clone(), |ca| quoted(&ca.to_string_lossy()));
-    let limits = order.limits;
+    let limits = request.limits;
     let wanted = set(limits.data_mib_per_s.into(), limits.network_mib_per_s.into(), &donors, &ca);
     link.run(what, wanted, until(QUERY_TIMEOUT)).await?;
     Ok(set(number(0), number(1), &before, &ca_before))
@@ -286,8 +288,8 @@ async fn restore_limits(link: &mut Link, before: &str) {
     }
 }
 
-fn patience(limits: &CloneLimits, now: &CopyProgress) -> Duration {
-    if now.stage == SYNCING { limits.stalled_after.saturating_mul(10) } else { limits.stalled_after }
+fn stall_limit(limits: &CloneLimits, now: &CopyProgress) -> Duration {
+    if now.stage == SYNCING { limits.stall_timeout.saturating_mul(10) } else { limits.stall_timeout }
 }
 
 fn too_slow(what: String, state: &'static str, after: Duration) -> CopyError {
@@ -298,20 +300,20 @@ fn too_slow(what: String, state: &'static str, after: Duration) -> CopyError {
 const UNKNOWN_VARIABLE: u16 = 1193;
 const FOLDER_EXISTS: u16 = 1007;
 const WRONG_VALUE: u16 = 1525;
-const WITHIN_DATA: u16 = 3632;
+const INSIDE_DATA_DIR: u16 = 3632;
 const DDL_IN_PROGRESS: u16 = 3633;
 const TOO_MANY: u16 = 3634;
 const DONOR: u16 = 3862;
 const PROTOCOL: u16 = 3863;
 /// Errors for incompatible servers: version, OS, platform, character set, settings, plugins, self-clone, encryption.
-const NOT_ALIKE: [u16; 9] = [3864, 3865, 3866, 3867, 3868, 3869, 3870, 3871, 3872];
+const INCOMPATIBLE: [u16; 9] = [3864, 3865, 3866, 3867, 3868, 3869, 3870, 3871, 3872];
 const DISK_SPACE: u16 = 3873;
 const IN_PROGRESS: u16 = 3874;
 /// Errors of the file system, among them a full disk.
 const FILE_ERRORS: [u16; 6] = [3, 1004, 1006, 1021, 1026, 1030];
 
 /// The server's error as a [`CopyError`].
-fn explained(what: String, error: SqlError) -> CopyError {
+fn classify_error(what: String, error: SqlError) -> CopyError {
     let SqlError::Server { code, message, .. } = &error else {
         return match &error {
             // The donor's refusal arrives as an error of its own (3862), so this one is the recipient's.
@@ -330,7 +332,7 @@ fn explained(what: String, error: SqlError) -> CopyError {
             CopyError::impossible(&what, "the folder is there already; remove it or name another")
         }
         WRONG_VALUE => CopyError::impossible(&what, format!("{cause}; the folder must be an absolute path")),
-        WITHIN_DATA => CopyError::impossible(
+        INSIDE_DATA_DIR => CopyError::impossible(
             &what,
             "the folder is inside the data folder of the server that copies; name one outside",
         ),
@@ -345,17 +347,19 @@ fn explained(what: String, error: SqlError) -> CopyError {
             CopyError::DonorBusy { what, cause }
         }
         DONOR | PROTOCOL => CopyError::Donor { what, cause },
-        code if NOT_ALIKE.contains(&code) => CopyError::impossible(
+        code if INCOMPATIBLE.contains(&code) => CopyError::impossible(
             &what,
             format!(
                 "{cause} (error {code}); try a streamed copy (xenoncli mysql rebuildme --method xtrabackup, with \
                  Percona XtraBackup on both hosts), or another donor"
             ),
         ),
-        code if FILE_ERRORS.contains(&code) && (tells(&cause, NO_SPACE) || cause.starts_with("Disk ")) => {
+        code if FILE_ERRORS.contains(&code)
+            && (mentions_errno(&cause, NO_SPACE) || cause.starts_with("Disk ")) =>
+        {
             CopyError::NoSpace { what, cause }
         }
-        code if tells(&cause, NOT_ALLOWED) => CopyError::impossible(
+        code if mentions_errno(&cause, NOT_ALLOWED) => CopyError::impossible(
             &what,
             format!(
                 "mysqld answered error {code}: {cause}; its user must be allowed to write there, and so must \
@@ -371,7 +375,7 @@ const NO_SPACE: u16 = 28;
 const NOT_ALLOWED: u16 = 13;
 
 /// Matches `OS errno 28 - No space left on device` in any language. A bare number could be part of a path.
-fn tells(message: &str, errno: u16) -> bool {
+fn mentions_errno(message: &str, errno: u16) -> bool {
     ["errno ", "errno: ", "Errcode: "].iter().any(|word| message.contains(&format!("{word}{errno} ")))
 }
 
@@ -379,7 +383,7 @@ fn tells(message: &str, errno: u16) -> bool {
 mod tests {
     use super::*;
 
-    fn order(host: &str, to: &str) -> CloneRequest {
+    fn request(host: &str, to: &str) -> CloneRequest {
         let from = CloneFrom::Donor(Donor {
             host: host.to_owned(),
             port: 3306,
@@ -391,8 +395,8 @@ mod tests {
     }
 
     #[test]
-    fn statements_are_quoted_and_bad_input_is_told() {
-        let statement = order("10.0.0.1", "/data/it's").statement("x").expect("statement");
+    fn quotes_statement_and_rejects_bad_input() {
+        let statement = request("10.0.0.1", "/data/it's").statement("x").expect("statement");
         assert_eq!(
             statement,
             r"CLONE INSTANCE FROM 're\'pl'@'10.0.0.1':3306 IDENTIFIED BY 'p\'\\s' DATA DIRECTORY = '/data/it\'s' REQUIRE SSL"
@@ -404,18 +408,18 @@ mod tests {
             ("", "/data", "name of a host"),
             ("h", "/data\n", "line break"),
         ] {
-            let error = order(host, to).statement("x").expect_err(says).to_string();
+            let error = request(host, to).statement("x").expect_err(says).to_string();
             assert!(error.contains(says) && !error.contains("p'"), "{error}");
         }
-        assert!(!format!("{:?}", order("h", "/data")).contains("p'"), "no password in Debug");
+        assert!(!format!("{:?}", request("h", "/data")).contains("p'"), "no password in Debug");
     }
 
     #[test]
-    fn errors_are_sorted() {
+    fn classifies_server_errors() {
         let sorted = |code: u16, message: &str| {
             let error =
                 SqlError::Server { what: "x".into(), code, state: "HY000".into(), message: message.into() };
-            explained("x".into(), error)
+            classify_error("x".into(), error)
         };
         assert!(matches!(sorted(3862, "Connect failed: 1045 : Access denied"), CopyError::Donor { .. }));
         assert!(matches!(

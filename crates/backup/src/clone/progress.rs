@@ -48,7 +48,7 @@ pub(super) async fn clone_progress(
         // Not a join, which may change the order of the stages.
         sql += &format!(" WHERE (SELECT MAX(PID) FROM performance_schema.clone_status) = {session}");
     }
-    Ok(decode(&client.ask(WHAT, &sql, deadline).await?))
+    Ok(decode(&client.query(WHAT, &sql, deadline).await?))
 }
 
 fn decode(rows: &Rows) -> CopyProgress {

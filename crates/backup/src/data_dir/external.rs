@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 use serde::{Deserialize, Serialize};
-use xenon_mysqld::{Defaults, MysqldOptions, works_in_folder};
+use xenon_mysqld::{Defaults, MysqldOptions, pid_in_data_dir};
 
 use super::walk;
 use crate::CopyError;
@@ -54,7 +54,7 @@ impl ExternalFiles {
         recorded.extend(in_dictionary(data, &files).unwrap_or_default());
         let server = match Lock::on(&data.join("ibdata1")) {
             Lock::HeldBy(pid) => Some(pid),
-            Lock::Free | Lock::Unknown => works_in_folder(data),
+            Lock::Free | Lock::Unknown => pid_in_data_dir(data),
         };
         let (own, others): (Vec<PathBuf>, Vec<PathBuf>) =
             files.into_iter().partition(|file| is_own(Lock::on(file), server, recorded.contains(file)));

@@ -128,7 +128,7 @@ impl Keyring {
     }
 
     /// Copies key files that are stored in the data directory into the copy that replaces it. Blocking.
-    pub fn keep_key_files(&self, copy: &Path) -> Result<(), CopyError> {
+    pub fn copy_key_files(&self, copy: &Path) -> Result<(), CopyError> {
         let Ok(data) = self.data.canonicalize() else { return Ok(()) };
         for file in self.key_files.iter().filter(|file| file.is_file()) {
             let parent = file.parent().and_then(|parent| parent.canonicalize().ok()).unwrap_or_default();

@@ -108,7 +108,7 @@ impl Layout {
     pub fn check_writable(&self) -> Result<(), CopyError> {
         let logs = self.logs.iter().map(|log| log.folder.as_path());
         let engine = self.engine_outside().map(|files| files.directory.as_path());
-        logs.chain(engine).chain([self.beside()]).try_for_each(|directory| {
+        logs.chain(engine).chain([self.work_parent()]).try_for_each(|directory| {
             write_access(directory)
                 .map_err(|error| CopyError::io("the agent cannot write to", directory, error))
         })
@@ -133,33 +133,34 @@ impl Layout {
     ///
     /// This is the parent, or the data directory itself if it cannot be renamed. CLONE refuses a target inside its own
     /// data directory, so a [`crate::Scratch`] server then receives the copy.
-    pub fn beside(&self) -> &Path {
+    pub fn work_parent(&self) -> &Path {
         if self.inside { &self.data } else { self.data.parent().unwrap_or(&self.data) }
     }
 
-    /// Names an entry in [`Layout::beside`]. The name starts with the data directory's, because other nodes may share
+    /// Names an entry in [`Layout::work_parent`]. The name starts with the data directory's, because other nodes may share
     /// the parent. Inside the data directory it starts with a dot, which hides it from the server.
-    pub fn own_name(&self, word: &str) -> String {
+    pub fn entry_name(&self, word: &str) -> String {
         let name = self.data.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
         if self.inside { format!(".{word}") } else { format!("{name}.{word}") }
     }
 
     /// Counts this node's old data directories. Blocking.
     pub fn kept(&self) -> usize {
-        let begins = self.own_name(&format!("{OLD}-"));
-        let entries = std::fs::read_dir(self.beside()).into_iter().flatten().flatten();
+        let begins = self.entry_name(&format!("{OLD}-"));
+        let entries = std::fs::read_dir(self.work_parent()).into_iter().flatten().flatten();
         entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&begins)).count()
     }
 
     /// Returns whether no other server appears to have its data in the same parent directory. Blocking.
-    pub fn is_alone(&self) -> bool {
-        let own = self.own_name("xenon-");
+    pub fn is_only_instance(&self) -> bool {
+        let own = self.entry_name("xenon-");
         let is_other = |entry: std::fs::DirEntry| {
             let is_own = entry.path() == self.data || entry.file_name().to_string_lossy().starts_with(&own);
             let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
             !is_own && is_folder && entry.path().join("ibdata1").try_exists().unwrap_or(true)
         };
-        self.inside || std::fs::read_dir(self.beside()).is_ok_and(|entries| !entries.flatten().any(is_other))
+        self.inside
+            || std::fs::read_dir(self.work_parent()).is_ok_and(|entries| !entries.flatten().any(is_other))
     }
 }
 
@@ -293,7 +294,7 @@ mod tests {
 
     /// Ubuntu's option file leaves it to the program.
     #[test]
-    fn a_folder_that_no_file_names_is_the_one_that_the_server_said() {
+    fn falls_back_to_reported_data_dir() {
         let folder = tempfile::tempdir().expect("folder");
         let root = std::fs::canonicalize(folder.path()).expect("canonical");
         let why = of("log-bin = binlog", &root).expect_err("nobody knows it");
@@ -324,7 +325,7 @@ mod tests {
             layout,
             Layout { data: data.clone(), inside: false, logs: vec![], subfolders: vec![], engine: vec![] }
         );
-        assert_eq!(layout.beside(), root);
+        assert_eq!(layout.work_parent(), root);
         let above = of(&format!("{datadir}\nlog-bin=../logs/binlog"), &root).expect("layout").logs;
         assert_eq!(above, [LogsOutside { folder: logs.clone(), base: "binlog".to_owned() }]);
         std::fs::create_dir(&data).expect("create");

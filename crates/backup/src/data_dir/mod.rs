@@ -22,7 +22,7 @@ const DEPTH_MAX: u32 = 16;
 
 /// The size of a directory tree.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct FolderFacts {
+pub struct DirectorySize {
     /// The total length of all files.
     pub bytes: u64,
     /// Allocated disk space, which is less for sparse files and shared blocks.
@@ -32,8 +32,8 @@ pub struct FolderFacts {
 }
 
 /// Measures a directory tree without following symlinks. Blocking.
-pub fn folder_facts(folder: &Path) -> Result<FolderFacts, CopyError> {
-    let mut facts = FolderFacts::default();
+pub fn folder_facts(folder: &Path) -> Result<DirectorySize, CopyError> {
+    let mut facts = DirectorySize::default();
     walk(folder, &mut |_, meta| {
         if meta.is_file() {
             facts.bytes += meta.len();
@@ -59,8 +59,8 @@ pub fn check_complete(data: &Path) -> Result<(), CopyError> {
     }
     let is_filled =
         |path: PathBuf| std::fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.len() > 0);
-    let is_mariadb = is_of_mariadb(data);
-    let is_57 = is_of_57(data);
+    let is_mariadb = is_mariadb_data(data);
+    let is_57 = is_mysql57_data(data);
     let wanted: &[&str] = match is_mariadb {
         true => &["ibdata1", "ib_logfile0", "mysql/global_priv.frm"],
         false if is_57 => &["ibdata1", "ib_logfile0", "mysql/user.frm"],
@@ -89,13 +89,13 @@ pub fn check_complete(data: &Path) -> Result<(), CopyError> {
 }
 
 /// Recognizes MariaDB data by two files that MySQL never has. Blocking.
-pub(crate) fn is_of_mariadb(data: &Path) -> bool {
+pub(crate) fn is_mariadb_data(data: &Path) -> bool {
     data.join("aria_log_control").exists() || data.join("mysql/global_priv.frm").exists()
 }
 
 /// Recognizes MySQL 5.7 data by its `.frm` dictionary. Blocking.
-pub(crate) fn is_of_57(data: &Path) -> bool {
-    !is_of_mariadb(data) && data.join("mysql/user.frm").exists()
+pub(crate) fn is_mysql57_data(data: &Path) -> bool {
+    !is_mariadb_data(data) && data.join("mysql/user.frm").exists()
 }
 
 /// Removes `auto.cnf` and persisted variables, so that the copy generates its own `server_uuid` (I4). Blocking.
@@ -109,7 +109,7 @@ pub fn strip_identity(data: &Path) -> Result<(), CopyError> {
 
 /// Gives a tree the owner and group of `model`, as far as permitted, and gives its root the model's mode. Skips
 /// symlinks. Blocking.
-pub fn own_like(folder: &Path, model: &Path) -> Result<(), CopyError> {
+pub fn chown_like(folder: &Path, model: &Path) -> Result<(), CopyError> {
     let like = std::fs::metadata(model).map_err(|error| CopyError::io("cannot access", model, error))?;
     let give = |path: &Path, meta: &std::fs::Metadata| {
         if meta.is_symlink() || (meta.uid(), meta.gid()) == (like.uid(), like.gid()) {
@@ -141,7 +141,7 @@ pub fn sync_all(folder: &Path) -> Result<(), CopyError> {
 
 /// Syncs the `auto.cnf` and key files that mysqld creates at its first start without syncing them. An empty key file
 /// would prevent the next start. Blocking.
-pub fn sync_made_at_start(data: &Path) -> Result<(), CopyError> {
+pub fn sync_generated_files(data: &Path) -> Result<(), CopyError> {
     let cannot = |path: &Path| {
         let path = path.to_owned();
         move |error| CopyError::io("cannot sync", &path, error)
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_is_named() {
+    fn error_names_the_missing_file() {
         let folder = tempfile::tempdir().expect("folder");
         let data = folder.path();
         let says = |what: &str| {
@@ -228,11 +228,11 @@ mod tests {
         assert_eq!(folder_facts(data).expect("facts").files, 6);
         sync_all(data).expect("synced");
         std::fs::write(data.join("auto.cnf"), "").expect("write");
-        sync_made_at_start(data).expect("synced");
+        sync_generated_files(data).expect("synced");
     }
 
     #[test]
-    fn mariadb_has_other_parts() {
+    fn checks_mariadb_system_files() {
         let folder = tempfile::tempdir().expect("folder");
         let data = folder.path();
         std::fs::create_dir(data.join("mysql")).expect("create");

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use xenon_host::remove_if_exists;
-use xenon_mysqld::close_at_start;
+use xenon_mysqld::persist_read_only;
 
 use super::keyring::is_component_file;
-use super::{is_of_57, is_of_mariadb};
+use super::{is_mariadb_data, is_mysql57_data};
 use crate::CopyError;
 use crate::work_dir::sync_folder;
 
@@ -14,30 +14,30 @@ use crate::work_dir::sync_folder;
 pub(crate) const PERSISTED: &str = "mysqld-auto.cnf";
 
 /// Returns whether this file of the data directory is specific to the node.
-fn is_the_nodes_own(name: &Path) -> bool {
+fn is_node_file(name: &Path) -> bool {
     let (text, extension) = (name.to_string_lossy(), name.extension().unwrap_or_default());
     text == PERSISTED || extension == "pem" || is_component_file(&text)
 }
 
 /// Copies persisted variables, component configurations and certificates, which clients may have pinned, from `old` to
 /// `copy`. Blocking.
-pub fn keep_settings(old: &Path, copy: &Path) -> Result<(), CopyError> {
+pub fn copy_node_files(old: &Path, copy: &Path) -> Result<(), CopyError> {
     let entries = match std::fs::read_dir(old) {
         Ok(entries) => entries,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return close_copy(copy),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return make_start_read_only(copy),
         Err(error) => return Err(CopyError::io("cannot read", old, error)),
     };
     let is_file =
         |entry: &std::fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_file() || kind.is_symlink());
     let mut names: Vec<PathBuf> =
         entries.flatten().filter(is_file).map(|entry| PathBuf::from(entry.file_name())).collect();
-    names.retain(|name| is_the_nodes_own(name));
+    names.retain(|name| is_node_file(name));
     for name in names {
         let (path, to) = (old.join(&name), copy.join(&name));
         let copied = remove_if_exists(&to).and_then(|()| copy_entry(&path, &to));
         copied.map_err(|error| CopyError::io("cannot copy", &path, error))?;
     }
-    close_copy(copy)?;
+    make_start_read_only(copy)?;
     sync_folder(copy)
 }
 
@@ -50,16 +50,16 @@ pub(crate) fn copy_entry(from: &Path, to: &Path) -> std::io::Result<()> {
 }
 
 /// Persists `read_only` in the copy (L5). MariaDB and MySQL 5.7 have no persisted variables.
-fn close_copy(copy: &Path) -> Result<(), CopyError> {
-    if is_of_mariadb(copy) || is_of_57(copy) {
+fn make_start_read_only(copy: &Path) -> Result<(), CopyError> {
+    if is_mariadb_data(copy) || is_mysql57_data(copy) {
         return Ok(());
     }
-    let Err(error) = close_at_start(copy) else { return Ok(()) };
+    let Err(error) = persist_read_only(copy) else { return Ok(()) };
     // mysqld cannot start with a damaged file, and this rebuild may be meant to repair that.
     tracing::warn!(%error, "the copy omits the variables saved by SET PERSIST");
     let path = copy.join(PERSISTED);
     std::fs::remove_file(&path).map_err(|error| CopyError::io("cannot remove", &path, error))?;
-    Ok(close_at_start(copy)?)
+    Ok(persist_read_only(copy)?)
 }
 
 #[cfg(test)]
@@ -72,7 +72,7 @@ mod tests {
         let root = tempfile::tempdir().expect("folder");
         let (old, copy) = (root.path().join("old"), root.path().join("copy"));
         std::fs::create_dir(&copy).expect("create");
-        keep_settings(&old, &copy).expect("the data folder was lost");
+        copy_node_files(&old, &copy).expect("the data folder was lost");
         let text = |name: &str| std::fs::read_to_string(copy.join(name)).unwrap_or_default();
         assert!(text("mysqld-auto.cnf").contains("super_read_only"), "nobody has persisted it there");
         std::fs::create_dir(&old).expect("create");
@@ -88,7 +88,7 @@ mod tests {
             .expect("mode");
         std::fs::write(copy.join("server-key.pem"), "new").expect("write");
         std::fs::write(copy.join("ibdata1"), "new").expect("write");
-        keep_settings(&old, &copy).expect("kept");
+        copy_node_files(&old, &copy).expect("kept");
         let kept = text("mysqld-auto.cnf");
         assert!(kept.contains(r#""max_connections":{"Value":"9"}"#) && !kept.contains("OFF"), "{kept}");
         assert_eq!(text("server-key.pem"), "old");
@@ -98,7 +98,7 @@ mod tests {
         let mode = std::fs::metadata(copy.join("server-key.pem")).expect("there").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         std::fs::write(old.join("mysqld-auto.cnf"), "torn").expect("write");
-        keep_settings(&old, &copy).expect("a damaged one is left out");
+        copy_node_files(&old, &copy).expect("a damaged one is left out");
         assert!(text("mysqld-auto.cnf").contains("super_read_only"));
     }
 }

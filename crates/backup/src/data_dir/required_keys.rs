@@ -100,7 +100,7 @@ pub async fn check_keys(options: &ScratchOptions, copy: &Path) -> Result<(), Cop
         return Ok(());
     }
     let scratch = match Scratch::start_on(options, copy, SERVER_TIMEOUT).await {
-        Err(CopyError::Scratch { said, .. }) => return Err(CopyError::Keys { keys, cause: said }),
+        Err(CopyError::Scratch { output, .. }) => return Err(CopyError::Keys { keys, cause: output }),
         started => started?,
     };
     let Err(error) = read_tables(&scratch).await else { return scratch.stop(SERVER_TIMEOUT).await };
@@ -114,10 +114,10 @@ async fn read_tables(scratch: &Scratch) -> Result<(), SqlError> {
     let list = "SELECT CONCAT('`', REPLACE(TABLE_SCHEMA, '`', '``'), '`.`', REPLACE(TABLE_NAME, '`', '``'), '`') \
                 FROM information_schema.TABLES WHERE TABLE_TYPE NOT LIKE '%VIEW' \
                 AND TABLE_SCHEMA <> 'performance_schema' AND IFNULL(ENGINE, 'InnoDB') IN ('InnoDB', 'Aria')";
-    let sets = link.ask(WHAT, list, until(QUERY_TIMEOUT)).await?;
+    let sets = link.query(WHAT, list, until(QUERY_TIMEOUT)).await?;
     for table in sets.iter().flatten().filter_map(|row| text(row, 0)) {
         let read = format!("SELECT 1 FROM {table} LIMIT 1");
-        match link.ask(&format!("reading {table}"), read, until(QUERY_TIMEOUT)).await {
+        match link.query(&format!("reading {table}"), read, until(QUERY_TIMEOUT)).await {
             Err(error) if !UNRELATED_ERRORS.iter().any(|code| error.is_code(*code)) => return Err(error),
             _ => {}
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use xenon_mysql::literal::quoted;
-use xenon_mysql::{MysqlClient, note_applied};
+use xenon_mysql::{MysqlClient, mariadb_set_position_sql};
 
 use super::WHAT;
 use super::catalog::{Access, Table};
@@ -18,9 +18,9 @@ use super::worker::{Worker, cancelled};
 use crate::{CopyError, StreamLimits};
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
-const PIECE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 /// Small non-transactional tables fit into the queue, so their locks do not depend on the recipient's speed.
-const QUEUE_PIECES: usize = 256;
+const QUEUED_CHUNKS_MAX: usize = 256;
 /// An INSERT statement ends with the row that exceeds this size.
 const STATEMENT_BYTES: usize = 512 << 10;
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ const BLOCKED_CLIENTS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHE
 /// A logical copy that is being read from a server. Dropping it releases its locks.
 #[derive(Debug)]
 pub struct Export {
-    pieces: mpsc::Receiver<Vec<u8>>,
+    chunks: mpsc::Receiver<Vec<u8>>,
     worker: Worker,
 }
 
@@ -45,16 +45,16 @@ impl Export {
             return Err(CopyError::impossible(WHAT, why));
         }
         let server = Server::of(client).await?;
-        let (sender, pieces) = mpsc::channel(QUEUE_PIECES);
+        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS_MAX);
         let output =
-            Output { sender, buffer: Vec::new(), piece_interval: Duration::ZERO, due: Instant::now() };
-        Ok(Self { pieces, worker: Worker::spawn(move || export(server, output, throttle_mib_s))? })
+            Output { sender, buffer: Vec::new(), chunk_interval: Duration::ZERO, due: Instant::now() };
+        Ok(Self { chunks, worker: Worker::spawn(move || export(server, output, throttle_mib_s))? })
     }
 
     /// Returns the next bytes, or `None` once the whole copy has been returned.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, CopyError> {
-        match self.pieces.recv().await {
-            Some(piece) => Ok(Some(piece)),
+        match self.chunks.recv().await {
+            Some(chunk) => Ok(Some(chunk)),
             None => self.worker.join().await.map(|()| None),
         }
     }
@@ -75,7 +75,7 @@ async fn export(server: Server, mut output: Output, throttle_mib_s: u32) -> Resu
     }
     output.send(objects.after_tables).await?;
     let set_position = match server.dialect.has_gtid_sets() {
-        false => note_applied(&position),
+        false => mariadb_set_position_sql(&position),
         true => format!("SET GLOBAL gtid_purged = {}", quoted(&position.to_string())),
     };
     let name = Frame::new(Kind::Name, "the GTID position");
@@ -157,14 +157,14 @@ fn without_archive_counter(definition: &[u8]) -> Vec<u8> {
 struct Output {
     sender: mpsc::Sender<Vec<u8>>,
     buffer: Vec<u8>,
-    piece_interval: Duration,
+    chunk_interval: Duration,
     due: Instant,
 }
 
 impl Output {
     fn throttle(&mut self, mib_s: u32) {
-        let at_one_mib_s = Duration::from_micros((PIECE_BYTES as u64 * 1_000_000) >> 20);
-        self.piece_interval = at_one_mib_s.checked_div(mib_s).unwrap_or_default();
+        let at_one_mib_s = Duration::from_micros((CHUNK_BYTES as u64 * 1_000_000) >> 20);
+        self.chunk_interval = at_one_mib_s.checked_div(mib_s).unwrap_or_default();
         self.due = Instant::now();
     }
 
@@ -178,10 +178,10 @@ impl Output {
 
     async fn write(&mut self, mut bytes: &[u8]) -> Result<(), CopyError> {
         while !bytes.is_empty() {
-            if self.buffer.len() == PIECE_BYTES {
+            if self.buffer.len() == CHUNK_BYTES {
                 self.flush().await?;
             }
-            let (head, rest) = bytes.split_at(bytes.len().min(PIECE_BYTES - self.buffer.len()));
+            let (head, rest) = bytes.split_at(bytes.len().min(CHUNK_BYTES - self.buffer.len()));
             self.buffer.extend_from_slice(head);
             bytes = rest;
         }
@@ -189,7 +189,7 @@ impl Output {
     }
 
     async fn flush(&mut self) -> Result<(), CopyError> {
-        self.due += self.piece_interval;
+        self.due += self.chunk_interval;
         if self.due > Instant::now() {
             sleep_until(self.due).await;
         }

@@ -15,17 +15,17 @@ use crate::{CopyError, Scratch, ScratchOptions};
 
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 const STOP_TIMEOUT: Duration = Duration::from_secs(600);
-const QUEUE_PIECES: usize = 16;
+const QUEUED_CHUNKS_MAX: usize = 16;
 const NO_SUCH_TABLE: u16 = 1146;
 /// The donor's tables are accepted as they are, and in any order.
 const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, lock_wait_timeout = 300 \
      /*M! , check_constraint_checks = 0 */";
 
-/// A logical copy that is being loaded. After a failure, [`Scratch::end_stale`] ends its server.
+/// A logical copy that is being loaded. After a failure, [`Scratch::kill_stale`] ends its server.
 #[derive(Debug)]
 pub struct Load {
     scratch: Scratch,
-    pieces: mpsc::Sender<Vec<u8>>,
+    chunks: mpsc::Sender<Vec<u8>>,
     worker: Worker,
 }
 
@@ -34,16 +34,16 @@ impl Load {
     pub async fn start(options: &ScratchOptions, data: &Path) -> Result<Self, CopyError> {
         let scratch = Scratch::start_blank(options, data, START_TIMEOUT).await?;
         let server = Server::of(scratch.mysql_client()).await?;
-        let (pieces, receiver) = mpsc::channel(QUEUE_PIECES);
-        Ok(Self { scratch, pieces, worker: Worker::spawn(move || load(server, receiver))? })
+        let (chunks, receiver) = mpsc::channel(QUEUED_CHUNKS_MAX);
+        Ok(Self { scratch, chunks, worker: Worker::spawn(move || load(server, receiver))? })
     }
 
     /// Loads the next bytes of the stream.
     ///
     /// # Errors
     /// An earlier statement has failed.
-    pub async fn write(&mut self, piece: Vec<u8>) -> Result<(), CopyError> {
-        match self.pieces.send(piece).await {
+    pub async fn write(&mut self, chunk: Vec<u8>) -> Result<(), CopyError> {
+        match self.chunks.send(chunk).await {
             Ok(()) => Ok(()),
             Err(_) => self.worker.join().await.and(Err(malformed())),
         }
@@ -54,13 +54,13 @@ impl Load {
     /// # Errors
     /// The stream was truncated, a statement has failed, or a table differs from the donor's.
     pub async fn finish(mut self) -> Result<(), CopyError> {
-        drop(self.pieces);
+        drop(self.chunks);
         self.worker.join().await?;
         self.scratch.stop(STOP_TIMEOUT).await
     }
 }
 
-async fn load(server: Server, mut pieces: mpsc::Receiver<Vec<u8>>) -> Result<(), CopyError> {
+async fn load(server: Server, mut chunks: mpsc::Receiver<Vec<u8>>) -> Result<(), CopyError> {
     let mut connection = server.connect().await?;
     connection.run(NO_CHECKS).await?;
     if !server.dialect.has_initialize() {
@@ -74,8 +74,8 @@ async fn load(server: Server, mut pieces: mpsc::Receiver<Vec<u8>>) -> Result<(),
         checks: Vec::new(),
     };
     let mut buffer = Vec::new();
-    while let Some(piece) = pieces.recv().await {
-        buffer.extend(piece);
+    while let Some(chunk) = chunks.recv().await {
+        buffer.extend(chunk);
         while let Some(frame) = Frame::take(&mut buffer)? {
             let is_last = frame.kind == Kind::End;
             loader.apply(frame).await?;

@@ -25,7 +25,7 @@ pub async fn logical_copy_obstacle(
          WHERE TABLE_SCHEMA NOT IN {VIRTUAL_SCHEMAS} AND (TABLE_TYPE = 'SYSTEM VERSIONED' \
          OR ENGINE NOT IN ('InnoDB', 'MyISAM', 'MRG_MYISAM', 'MEMORY', 'CSV', {engines})) LIMIT 20"
     );
-    let sets = link.ask("checking whether a logical copy is possible", sql, until).await?;
+    let sets = link.query("checking whether a logical copy is possible", sql, until).await?;
     let [grants, tables]: [Vec<String>; 2] =
         [0, 1].map(|index| sets.get(index).into_iter().flatten().filter_map(|row| text(row, 0)).collect());
     if !can_read_everything(&grants) {

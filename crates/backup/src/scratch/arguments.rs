@@ -5,14 +5,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use xenon_dialect::Dialect;
-use xenon_mysqld::{Defaults, joined, user, version_of};
+use xenon_mysqld::{Defaults, path_option, program_dialect, run_as_user};
 
 use super::ScratchOptions;
 use crate::task::blocking;
 use crate::{CopyError, Keyring};
 
 /// Options that must match the node's own for the data to be readable and for CLONE to work.
-const PASSED_ON: [&str; 12] = [
+const INHERITED_OPTIONS: [&str; 12] = [
     "basedir",
     "plugin_dir",
     "lc_messages_dir",
@@ -46,8 +46,11 @@ pub(crate) fn socket(options: &ScratchOptions) -> Result<PathBuf, CopyError> {
 }
 
 /// Returns the arguments that all scratch servers share.
-pub(crate) async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<OsString>, CopyError> {
-    let dialect: Dialect = version_of(&options.mysqld.mysqld).await?;
+pub(crate) async fn common_arguments(
+    options: &ScratchOptions,
+    data: &Path,
+) -> Result<Vec<OsString>, CopyError> {
+    let dialect: Dialect = program_dialect(&options.mysqld.mysqld).await?;
     let (mysqld, work) = (options.mysqld.clone(), options.work.path().to_owned());
     let (passed, user) = blocking(move || {
         let tmp = work.join("tmp");
@@ -57,12 +60,12 @@ pub(crate) async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<
             }
             _ => {}
         }
-        crate::own_like(&tmp, &work)?;
+        crate::chown_like(&tmp, &work)?;
         let defaults = Defaults::of(&mysqld).map_err(|source| xenon_mysqld::StartError::DefaultsFile {
             path: mysqld.defaults_file.clone(),
             source,
         })?;
-        let user = match user(&mysqld, &defaults)? {
+        let user = match run_as_user(&mysqld, &defaults)? {
             Some(user) => Some(user),
             None => defaults.value("user").map(str::to_owned),
         };
@@ -71,7 +74,7 @@ pub(crate) async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<
             true => vec![format!("--defaults-file={}", keyring.display())],
             false => vec!["--no-defaults".to_owned()],
         };
-        passed.extend(defaults.arguments(&PASSED_ON));
+        passed.extend(defaults.arguments(&INHERITED_OPTIONS));
         if dialect.is_mysql57() {
             passed.extend(defaults.arguments(&["innodb_undo_tablespaces"]));
         }
@@ -83,11 +86,11 @@ pub(crate) async fn common(options: &ScratchOptions, data: &Path) -> Result<Vec<
     .await?;
     let work = options.work.path();
     let mut arguments = passed.into_iter().map(OsString::from).collect::<Vec<_>>();
-    arguments.push(joined("--datadir=", data));
-    arguments.push(joined("--socket=", &socket(options)?));
-    arguments.push(joined("--pid-file=", &work.join("scratch.pid")));
-    arguments.push(joined("--log-error=", &work.join("scratch.err")));
-    arguments.push(joined("--tmpdir=", &work.join("tmp")));
+    arguments.push(path_option("--datadir=", data));
+    arguments.push(path_option("--socket=", &socket(options)?));
+    arguments.push(path_option("--pid-file=", &work.join("scratch.pid")));
+    arguments.push(path_option("--log-error=", &work.join("scratch.err")));
+    arguments.push(path_option("--tmpdir=", &work.join("tmp")));
     arguments.push(format!("--innodb-buffer-pool-size={}M", options.buffer_pool_mib).into());
     arguments.push(format!("{}=ON", dialect.keywords().skip_start_option).into());
     arguments.extend(

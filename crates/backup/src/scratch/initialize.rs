@@ -5,11 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use xenon_mysqld::{Defaults, version_of};
+use xenon_mysqld::{Defaults, program_dialect};
 
-use super::QUICK;
+use super::NO_DURABILITY_OPTIONS;
 use crate::task::blocking;
-use crate::{CopyError, Scratch, ScratchOptions, own_like};
+use crate::{CopyError, Scratch, ScratchOptions, chown_like};
 
 /// Options of the node that decide how new tables and their indexes are stored.
 const STORAGE_OPTIONS: [&str; 12] = [
@@ -46,14 +46,14 @@ impl Scratch {
         let storage = blocking(move || {
             let created = std::fs::DirBuilder::new().mode(0o700).create(&directory);
             created.map_err(|error| CopyError::io("cannot create", &directory, error))?;
-            own_like(&directory, work.path())?;
+            chown_like(&directory, work.path())?;
             let defaults = Defaults::of(&mysqld)
                 .map_err(|error| CopyError::io("cannot read", &mysqld.defaults_file, error))?;
             Ok(defaults.arguments(&STORAGE_OPTIONS))
         })
         .await?;
-        let mut arguments: Vec<_> = storage.iter().map(String::as_str).chain(QUICK).collect();
-        if version_of(&options.mysqld.mysqld).await?.has_initialize() {
+        let mut arguments: Vec<_> = storage.iter().map(String::as_str).chain(NO_DURABILITY_OPTIONS).collect();
+        if program_dialect(&options.mysqld.mysqld).await?.has_initialize() {
             Self::initialize(options, data, &arguments, until, deadline).await?;
         }
         arguments.extend(LOAD_OPTIONS);

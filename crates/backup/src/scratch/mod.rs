@@ -14,19 +14,20 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use xenon_mysql::{MysqlClient, MysqlClientOptions, Secret, ServerFacts};
-use xenon_mysqld::{Mysqld, MysqldOptions, SafeSection, hold_all_below, spawn, user};
+use xenon_mysqld::{Mysqld, MysqldOptions, SafeSection, find_all_below, run_as_user, spawn};
 
-use crate::scratch::arguments::{common, socket};
+use crate::scratch::arguments::{common_arguments, socket};
 use crate::task::blocking;
 use crate::work_dir::sync_folder;
 use crate::{CopyError, Keyring, WorkFolder};
 
 /// Disables durability for disposable data. CLONE still syncs its copy.
-pub(crate) const QUICK: [&str; 2] = ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF"];
+pub(crate) const NO_DURABILITY_OPTIONS: [&str; 2] =
+    ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF"];
 
-const TRY_INTERVAL: Duration = Duration::from_millis(50);
-const TRY_TIMEOUT: Duration = Duration::from_secs(2);
-const GONE_TIMEOUT: Duration = Duration::from_secs(30);
+const CONNECT_INTERVAL: Duration = Duration::from_millis(50);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The settings of a scratch server.
 #[derive(Debug, Clone)]
@@ -39,7 +40,7 @@ pub struct ScratchOptions {
     pub buffer_pool_mib: u32,
 }
 
-/// A running scratch server. Dropping it leaves it running: [`Scratch::end_stale`] finds it.
+/// A running scratch server. Dropping it leaves it running: [`Scratch::kill_stale`] finds it.
 #[derive(Debug)]
 pub struct Scratch {
     mysqld: Mysqld,
@@ -58,7 +59,7 @@ impl Scratch {
     pub async fn start_empty(options: &ScratchOptions, deadline: Duration) -> Result<Self, CopyError> {
         let until = Instant::now() + deadline;
         let data = options.work.path().join("scratch-data");
-        Self::end_stale(options.work.path()).await?;
+        Self::kill_stale(options.work.path()).await?;
         let (work, clear) = (options.work.clone(), data.clone());
         blocking(move || {
             work.clear("scratch-data")?;
@@ -66,8 +67,8 @@ impl Scratch {
             sync_folder(clear.parent().unwrap_or(&clear))
         })
         .await?;
-        Self::initialize(options, &data, &QUICK, until, deadline).await?;
-        let more = [&QUICK[..], &["--plugin-load-add=mysql_clone.so"]].concat();
+        Self::initialize(options, &data, &NO_DURABILITY_OPTIONS, until, deadline).await?;
+        let more = [&NO_DURABILITY_OPTIONS[..], &["--plugin-load-add=mysql_clone.so"]].concat();
         Self::start(options, data, &more, until, deadline).await
     }
 
@@ -79,7 +80,7 @@ impl Scratch {
         until: Instant,
         deadline: Duration,
     ) -> Result<(), CopyError> {
-        let mut arguments = common(options, data).await?;
+        let mut arguments = common_arguments(options, data).await?;
         arguments.extend(more.iter().map(OsString::from));
         arguments.push("--initialize-insecure".into());
         let what = "initialising a scratch mysqld";
@@ -90,7 +91,7 @@ impl Scratch {
         }
         let record = mysqld.exit_record().await;
         if record.code != Some(0) {
-            return Err(CopyError::Scratch { what: what.to_owned(), said: record.to_string() });
+            return Err(CopyError::Scratch { what: what.to_owned(), output: record.to_string() });
         }
         Ok(())
     }
@@ -105,7 +106,7 @@ impl Scratch {
         deadline: Duration,
     ) -> Result<Self, CopyError> {
         let until = Instant::now() + deadline;
-        Self::end_stale(data).await?;
+        Self::kill_stale(data).await?;
         // --skip-grant-tables also skips the plugins, functions and events in the copy's system tables.
         let more = ["--skip-grant-tables", "--read-only=ON", "--loose-super-read-only=ON"];
         Self::start(options, data.to_owned(), &more, until, deadline).await
@@ -138,7 +139,7 @@ impl Scratch {
         deadline: Duration,
     ) -> Result<Self, CopyError> {
         let what = "starting a scratch mysqld";
-        let mut arguments = common(options, &data).await?;
+        let mut arguments = common_arguments(options, &data).await?;
         arguments.extend(more.iter().map(OsString::from));
         let mysqld = run(options, &arguments)?;
         let mysql_client = MysqlClient::new(MysqlClientOptions {
@@ -147,23 +148,23 @@ impl Scratch {
             socket: Some(socket(options)?),
             user: "root".to_owned(),
             password: Secret::default(),
-            connect_deadline: TRY_TIMEOUT,
+            connect_deadline: CONNECT_TIMEOUT,
         });
         let scratch = Self { mysqld, mysql_client, data };
         loop {
-            if scratch.mysql_client.probe(TRY_TIMEOUT).await.is_ok() {
+            if scratch.mysql_client.probe(CONNECT_TIMEOUT).await.is_ok() {
                 return Ok(scratch);
             }
             if !scratch.mysqld.is_alive() {
-                let _ = scratch.mysqld.gone(GONE_TIMEOUT).await;
-                let said = scratch.mysqld.exit_record().await.to_string();
-                return Err(CopyError::Scratch { what: what.to_owned(), said });
+                let _ = scratch.mysqld.gone(EXIT_TIMEOUT).await;
+                let output = scratch.mysqld.exit_record().await.to_string();
+                return Err(CopyError::Scratch { what: what.to_owned(), output });
             }
             if Instant::now() >= until {
                 scratch.kill().await?;
                 return Err(too_slow(what, deadline));
             }
-            sleep(TRY_INTERVAL).await;
+            sleep(CONNECT_INTERVAL).await;
         }
     }
 
@@ -195,7 +196,7 @@ impl Scratch {
         let record = self.mysqld.exit_record().await;
         match record.code {
             Some(0) => Ok(()),
-            _ => Err(CopyError::Scratch { what: what.to_owned(), said: record.to_string() }),
+            _ => Err(CopyError::Scratch { what: what.to_owned(), output: record.to_string() }),
         }
     }
 
@@ -205,9 +206,9 @@ impl Scratch {
     }
 
     /// Kills every mysqld that a crashed agent has left below `folder`. Returns whether there was one.
-    pub async fn end_stale(folder: &Path) -> Result<bool, CopyError> {
+    pub async fn kill_stale(folder: &Path) -> Result<bool, CopyError> {
         let below = folder.to_owned();
-        let stale = blocking(move || Ok(hold_all_below(&below))).await?;
+        let stale = blocking(move || Ok(find_all_below(&below))).await?;
         for mysqld in &stale {
             tracing::warn!(pid = mysqld.pid(), folder = %folder.display(), "stopping a leftover mysqld");
             kill(mysqld).await?;
@@ -219,7 +220,7 @@ impl Scratch {
 async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
     let path = PathBuf::from(format!("/proc/{}", mysqld.pid()));
     mysqld.kill().map_err(|error| CopyError::io("cannot kill", &path, error))?;
-    mysqld.gone(GONE_TIMEOUT).await.map_err(|error| CopyError::io("cannot end", &path, error))
+    mysqld.gone(EXIT_TIMEOUT).await.map_err(|error| CopyError::io("cannot end", &path, error))
 }
 
 fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyError> {

@@ -19,20 +19,20 @@ use xenon_mysql::Secret;
 use crate::{BackupTools, StreamError};
 
 /// The environment variable that identifies a tool and its descendants. Its value is the work directory.
-const MARK: &str = "XENON_STREAM";
-const KEPT: usize = 16 << 10;
+const WORK_DIR_VARIABLE: &str = "XENON_STREAM";
+const OUTPUT_BYTES_MAX: usize = 16 << 10;
 const MESSAGE_CHARS_MAX: usize = 600;
 /// The last output can arrive shortly after the exit.
 const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
-const GONE_TIMEOUT: Duration = Duration::from_secs(10);
-const OBSERVE_INTERVAL: Duration = Duration::from_millis(10);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const ENVIRONMENT_MAX: usize = 1 << 20;
 /// The tools' final message on success.
 const COMPLETED: &str = "completed OK!";
 
 /// The end of a program's output.
 #[derive(Debug)]
-struct Said {
+struct CapturedOutput {
     bytes: VecDeque<u8>,
     /// The first line that reports an error. The last lines often show only its consequences.
     first_error: Option<String>,
@@ -41,30 +41,30 @@ struct Said {
 
 /// A running tool. Dropping it kills its process group.
 #[derive(Debug)]
-pub(super) struct Running {
+pub(super) struct ToolProcess {
     name: String,
     pub(super) child: Child,
     group: Option<Pid>,
-    said: Arc<Mutex<Said>>,
-    listening: JoinHandle<()>,
-    hidden: Option<Secret>,
+    output: Arc<Mutex<CapturedOutput>>,
+    capture_task: JoinHandle<()>,
+    secret_to_redact: Option<Secret>,
 }
 
-pub(super) struct Start<'a> {
+pub(super) struct ToolCommand<'a> {
     pub(super) program: &'a Path,
     pub(super) arguments: Vec<OsString>,
     pub(super) stdin: Stdio,
     pub(super) stdout: Stdio,
-    /// The work directory, by which [`end_marked`] finds the process.
-    pub(super) mark: &'a Path,
+    /// The work directory, by which [`kill_tools_of`] finds the process.
+    pub(super) job_dir: &'a Path,
     /// A password to redact from the output.
-    pub(super) hidden: Option<Secret>,
+    pub(super) secret_to_redact: Option<Secret>,
 }
 
-impl Running {
-    pub(super) fn start(kit: &BackupTools, start: Start<'_>) -> Result<Self, StreamError> {
-        let Start { program, arguments, stdin, stdout, mark, hidden } = start;
-        let mut command = match &kit.guard {
+impl ToolProcess {
+    pub(super) fn start(tools: &BackupTools, start: ToolCommand<'_>) -> Result<Self, StreamError> {
+        let ToolCommand { program, arguments, stdin, stdout, job_dir, secret_to_redact } = start;
+        let mut command = match &tools.guard {
             // setpriv kills the tool when the agent dies. Calling prctl after fork would need `unsafe`.
             Some(guard) => {
                 let mut command = Command::new(guard);
@@ -73,16 +73,23 @@ impl Running {
             }
             None => Command::new(program),
         };
-        command.args(arguments).env(MARK, mark).env("LC_ALL", "C").env_remove("NOTIFY_SOCKET");
+        command
+            .args(arguments)
+            .env(WORK_DIR_VARIABLE, job_dir)
+            .env("LC_ALL", "C")
+            .env_remove("NOTIFY_SOCKET");
         command.stdin(stdin).stdout(stdout).stderr(Stdio::piped()).process_group(0).kill_on_drop(true);
         let run = |source| StreamError::Run { program: program.to_owned(), source };
         let mut child = command.spawn().map_err(run)?;
         let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-        let said =
-            Arc::new(Mutex::new(Said { bytes: VecDeque::new(), first_error: None, last: Instant::now() }));
-        let listening = tokio::spawn(listen(child.stderr.take(), said.clone()));
+        let output = Arc::new(Mutex::new(CapturedOutput {
+            bytes: VecDeque::new(),
+            first_error: None,
+            last: Instant::now(),
+        }));
+        let capture_task = tokio::spawn(capture_stderr(child.stderr.take(), output.clone()));
         let name = program.file_name().unwrap_or(program.as_os_str()).to_string_lossy().into_owned();
-        Ok(Self { name, child, group, said, listening, hidden })
+        Ok(Self { name, child, group, output, capture_task, secret_to_redact })
     }
 
     pub(super) fn name(&self) -> String {
@@ -91,17 +98,17 @@ impl Running {
 
     /// Returns the time since the last output.
     pub(super) fn silent_for(&self) -> Duration {
-        self.said.lock().unwrap_or_else(PoisonError::into_inner).last.elapsed()
+        self.output.lock().unwrap_or_else(PoisonError::into_inner).last.elapsed()
     }
 
     /// Returns the last lines of the output and the first error, for a message.
-    pub(super) fn said(&self) -> String {
+    pub(super) fn output(&self) -> String {
         let text = self.text();
         let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         let last = lines.get(lines.len().saturating_sub(3)..).unwrap_or_default().join(" | ");
         let skip = last.chars().count().saturating_sub(MESSAGE_CHARS_MAX);
         let last: String = last.chars().skip(skip).filter(|c| !c.is_control()).collect();
-        let first = self.said.lock().unwrap_or_else(PoisonError::into_inner).first_error.clone();
+        let first = self.output.lock().unwrap_or_else(PoisonError::into_inner).first_error.clone();
         let first = self.redact(&first.unwrap_or_default());
         let first: String =
             first.trim().chars().filter(|c| !c.is_control()).take(MESSAGE_CHARS_MAX).collect();
@@ -113,21 +120,21 @@ impl Running {
 
     fn text(&self) -> String {
         let bytes: Vec<u8> = {
-            let said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-            said.bytes.iter().copied().collect()
+            let output = self.output.lock().unwrap_or_else(PoisonError::into_inner);
+            output.bytes.iter().copied().collect()
         };
         self.redact(&String::from_utf8_lossy(&bytes))
     }
 
     fn redact(&self, text: &str) -> String {
         let text = text.lines().map(without_hash).collect::<Vec<_>>().join("\n");
-        match self.hidden.as_ref().filter(|secret| !secret.is_empty()) {
+        match self.secret_to_redact.as_ref().filter(|secret| !secret.is_empty()) {
             Some(secret) => text.replace(secret.reveal(), "***"),
             None => text,
         }
     }
 
-    fn says_completed(&self) -> bool {
+    fn reports_completed(&self) -> bool {
         self.text()
             .lines()
             .rev()
@@ -136,37 +143,43 @@ impl Running {
     }
 
     /// Kills the stalled program and returns the error to report.
-    pub(super) fn hangs(&mut self, state: &'static str, after: Duration) -> StreamError {
+    pub(super) fn kill_stalled(&mut self, state: &'static str, after: Duration) -> StreamError {
         self.kill();
         StreamError::Hangs {
             program: self.name(),
             state,
             after_ms: u64::try_from(after.as_millis()).unwrap_or(u64::MAX),
-            said: self.said(),
+            output: self.output(),
         }
     }
 
-    /// Waits for a successful exit. `must_say` also requires the final "completed OK!".
-    pub(super) async fn ended(&mut self, within: Duration, must_say: bool) -> Result<(), StreamError> {
+    /// Waits for a successful exit. `needs_completed` also requires the final "completed OK!".
+    pub(super) async fn wait_for_success(
+        &mut self,
+        within: Duration,
+        needs_completed: bool,
+    ) -> Result<(), StreamError> {
         let status = match timeout(within, self.child.wait()).await {
             Ok(Ok(status)) => status,
             Ok(Err(source)) => {
-                let (program, said) = (self.name(), self.said());
-                return Err(StreamError::Pipe { doing: "wait for", program, source, said });
+                let (program, output) = (self.name(), self.output());
+                return Err(StreamError::Pipe { doing: "wait for", program, source, output });
             }
-            Err(_) => return Err(self.hangs("did not end", within)),
+            Err(_) => return Err(self.kill_stalled("did not end", within)),
         };
         // The PID of a reaped process may be reused.
         self.group = None;
-        let _ = timeout(FINAL_OUTPUT_TIMEOUT, &mut self.listening).await;
-        self.judge(status, must_say)
+        let _ = timeout(FINAL_OUTPUT_TIMEOUT, &mut self.capture_task).await;
+        self.check_exit(status, needs_completed)
     }
 
-    fn judge(&self, status: ExitStatus, must_say: bool) -> Result<(), StreamError> {
-        let (program, said) = (self.name(), self.said());
+    fn check_exit(&self, status: ExitStatus, needs_completed: bool) -> Result<(), StreamError> {
+        let (program, output) = (self.name(), self.output());
         match status.success() {
-            false => Err(StreamError::Ended { program, status: status.to_string(), said }),
-            true if must_say && !self.says_completed() => Err(StreamError::NotCompleted { program, said }),
+            false => Err(StreamError::Ended { program, status: status.to_string(), output }),
+            true if needs_completed && !self.reports_completed() => {
+                Err(StreamError::NotCompleted { program, output })
+            }
             true => Ok(()),
         }
     }
@@ -179,10 +192,10 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for ToolProcess {
     fn drop(&mut self) {
         self.kill();
-        self.listening.abort();
+        self.capture_task.abort();
     }
 }
 
@@ -199,37 +212,37 @@ fn reports_error(line: &str) -> bool {
         && !line.contains("[Warning]")
 }
 
-async fn listen(stderr: Option<ChildStderr>, said: Arc<Mutex<Said>>) {
+async fn capture_stderr(stderr: Option<ChildStderr>, output: Arc<Mutex<CapturedOutput>>) {
     let Some(mut stderr) = stderr else { return };
-    let mut piece = [0_u8; 4096];
+    let mut chunk = [0_u8; 4096];
     let mut line = Vec::new();
-    while let Ok(read @ 1..) = stderr.read(&mut piece).await {
-        let mut said = said.lock().unwrap_or_else(PoisonError::into_inner);
-        said.bytes.extend(piece.iter().take(read));
-        for byte in piece.iter().take(if said.first_error.is_none() { read } else { 0 }) {
+    while let Ok(read @ 1..) = stderr.read(&mut chunk).await {
+        let mut output = output.lock().unwrap_or_else(PoisonError::into_inner);
+        output.bytes.extend(chunk.iter().take(read));
+        for byte in chunk.iter().take(if output.first_error.is_none() { read } else { 0 }) {
             if *byte == b'\n' {
                 let text = String::from_utf8_lossy(&line);
                 if reports_error(&text) {
-                    said.first_error = Some(text.into_owned());
+                    output.first_error = Some(text.into_owned());
                     break;
                 }
                 line.clear();
-            } else if line.len() < KEPT {
+            } else if line.len() < OUTPUT_BYTES_MAX {
                 line.push(*byte);
             }
         }
-        let over = said.bytes.len().saturating_sub(KEPT);
-        said.bytes.drain(..over);
-        said.last = Instant::now();
+        let over = output.bytes.len().saturating_sub(OUTPUT_BYTES_MAX);
+        output.bytes.drain(..over);
+        output.last = Instant::now();
     }
 }
 
 /// Kills the tools that were started for this directory, with their descendants, and waits until they have exited.
-pub async fn end_marked(folder: &Path) -> Result<(), StreamError> {
-    let until = Instant::now() + GONE_TIMEOUT;
+pub async fn kill_tools_of(folder: &Path) -> Result<(), StreamError> {
+    let until = Instant::now() + EXIT_TIMEOUT;
     loop {
-        let mark = folder.to_owned();
-        let found = tokio::task::spawn_blocking(move || marked(&mark)).await.unwrap_or_default();
+        let job_dir = folder.to_owned();
+        let found = tokio::task::spawn_blocking(move || find_tools_of(&job_dir)).await.unwrap_or_default();
         if found.is_empty() {
             return Ok(());
         }
@@ -242,13 +255,13 @@ pub async fn end_marked(folder: &Path) -> Result<(), StreamError> {
             // It may have ended by itself.
             let _ = pidfd_send_signal(&process, Signal::KILL);
         }
-        sleep(OBSERVE_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Finds the tools of a directory. The pidfd is opened before the check, which guards against PID reuse. Blocking.
-fn marked(folder: &Path) -> Vec<(Pid, OwnedFd)> {
-    let wanted = [MARK.as_bytes(), b"=", folder.as_os_str().as_bytes()].concat();
+fn find_tools_of(folder: &Path) -> Vec<(Pid, OwnedFd)> {
+    let wanted = [WORK_DIR_VARIABLE.as_bytes(), b"=", folder.as_os_str().as_bytes()].concat();
     xenon_host::processes()
         .filter_map(|pid| Some((pid, pidfd_open(pid, PidfdFlags::empty()).ok()?)))
         .filter(|(pid, _)| {

@@ -13,23 +13,23 @@ pub enum StreamError {
     #[error("cannot run {program}: {source}; check backup.xtrabackup-bindir, and that this user may run it")]
     Run { program: PathBuf, source: io::Error },
     /// A program ended with an error, or was killed.
-    #[error("{program} ended with {status}; its last output: {said}")]
-    Ended { program: String, status: String, said: String },
+    #[error("{program} ended with {status}; its last output: {output}")]
+    Ended { program: String, status: String, output: String },
     /// The program exited with status 0 but did not report completion.
     #[error(
         "{program} ended without an error, but its last output is not \"completed OK!\", so its result is not used: \
-         {said}"
+         {output}"
     )]
-    NotCompleted { program: String, said: String },
+    NotCompleted { program: String, output: String },
     /// The program stalled or did not exit.
     #[error(
         "{program} {state} for {after_ms} ms and was ended; is its disk slow, or does a statement hold a lock that it \
-         waits for? Its last output: {said}"
+         waits for? Its last output: {output}"
     )]
-    Hangs { program: String, state: &'static str, after_ms: u64, said: String },
+    Hangs { program: String, state: &'static str, after_ms: u64, output: String },
     /// A pipe to the program broke.
-    #[error("cannot {doing} {program}: {source}; its last output: {said}")]
-    Pipe { doing: &'static str, program: String, source: io::Error, said: String },
+    #[error("cannot {doing} {program}: {source}; its last output: {output}")]
+    Pipe { doing: &'static str, program: String, source: io::Error, output: String },
     /// The copy's position is missing or not understood.
     #[error("{path}: {why}; the donor must write a binary log and use GTIDs")]
     Position { path: PathBuf, why: String },

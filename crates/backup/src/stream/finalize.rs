@@ -8,8 +8,8 @@ use xenon_gtid::GtidSet;
 use xenon_host::remove_if_exists;
 use xenon_mysql::link::{Purpose, until};
 use xenon_mysql::literal::quoted;
-use xenon_mysql::{MysqlClient, ServerFacts, note_applied, note_executed};
-use xenon_mysqld::version_of;
+use xenon_mysql::{MysqlClient, ServerFacts, mariadb_set_position_sql, mysql57_set_position_sql};
+use xenon_mysqld::program_dialect;
 use xenon_plan::SqlError;
 
 use crate::work_dir::sync_folder;
@@ -23,7 +23,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Removes the tool's reports, the donor's identity, and the donor's logs, which a server would mistake for its own.
 /// Blocking.
-pub fn tidy_copy(folder: &Path) -> Result<(), StreamError> {
+pub fn remove_non_data_files(folder: &Path) -> Result<(), StreamError> {
     let entries = std::fs::read_dir(folder).map_err(|error| StreamError::io("cannot read", folder, error))?;
     for entry in entries {
         let entry = entry.map_err(|error| StreamError::io("cannot read", folder, error))?;
@@ -59,7 +59,7 @@ pub async fn finalize_copy(
     copy: &Path,
     position: &CopyPosition,
 ) -> Result<ServerFacts, StreamError> {
-    let program = version_of(&options.mysqld.mysqld).await.map_err(CopyError::from)?;
+    let program = program_dialect(&options.mysqld.mysqld).await.map_err(CopyError::from)?;
     let (is_of, position) = match position {
         CopyPosition::Gtids(set) => (Flavor::MySql, set),
         CopyPosition::MariaDb(set) => (Flavor::MariaDb, set),
@@ -72,7 +72,7 @@ pub async fn finalize_copy(
         return Err(CopyError::incomplete(copy, why).into());
     }
     let scratch = Scratch::start_on(options, copy, START_TIMEOUT).await?;
-    let settled = settle(&scratch, copy, position).await;
+    let settled = set_position(&scratch, copy, position).await;
     match settled {
         Ok(facts) => {
             scratch.stop(STOP_TIMEOUT).await?;
@@ -85,7 +85,11 @@ pub async fn finalize_copy(
     }
 }
 
-async fn settle(scratch: &Scratch, copy: &Path, position: &GtidSet) -> Result<ServerFacts, StreamError> {
+async fn set_position(
+    scratch: &Scratch,
+    copy: &Path,
+    position: &GtidSet,
+) -> Result<ServerFacts, StreamError> {
     let facts = scratch.facts(QUERY_TIMEOUT).await?;
     let lacks = position.subtract(&facts.executed);
     if lacks.is_empty() {
@@ -111,8 +115,8 @@ async fn add_executed(
     let until = until(deadline);
     let mut link = client.open(Purpose::Reading, until).await?;
     let sql = match link.dialect().flavor {
-        Flavor::MariaDb => note_applied(position),
-        Flavor::MySql if link.dialect().is_mysql57() => note_executed(position),
+        Flavor::MariaDb => mariadb_set_position_sql(position),
+        Flavor::MySql if link.dialect().is_mysql57() => mysql57_set_position_sql(position),
         Flavor::MySql => {
             format!("SET GLOBAL gtid_purged = {}", quoted(&format!("+{lacks}")))
         }
@@ -143,7 +147,7 @@ mod tests {
             std::fs::write(folder.path().join(name), "x").expect("write");
         }
         std::fs::create_dir(folder.path().join("xtrabackup_of_an_application")).expect("create");
-        tidy_copy(folder.path()).expect("tidied");
+        remove_non_data_files(folder.path()).expect("tidied");
         assert!(gone.iter().all(|name| !folder.path().join(name).exists()));
         assert!(stays.iter().all(|name| folder.path().join(name).exists()));
         assert!(folder.path().join("xtrabackup_of_an_application").exists(), "a schema of that name");

@@ -40,9 +40,9 @@ pub struct StreamLimits {
     /// The timeout for reading or writing the next bytes.
     pub idle: Duration,
     /// The timeout for a tool to exit after its stream has ended.
-    pub ends_within: Duration,
+    pub exit_timeout: Duration,
     /// The timeout for the next progress message of `--prepare`.
-    pub prepare_silence: Duration,
+    pub prepare_idle_timeout: Duration,
     /// The overall timeout, applied separately to copying and to preparing.
     pub total: Duration,
 }
@@ -51,8 +51,8 @@ impl Default for StreamLimits {
     fn default() -> Self {
         Self {
             idle: Duration::from_secs(60),
-            ends_within: Duration::from_secs(120),
-            prepare_silence: Duration::from_secs(1800),
+            exit_timeout: Duration::from_secs(120),
+            prepare_idle_timeout: Duration::from_secs(1800),
             total: Duration::from_secs(86_400),
         }
     }

@@ -4,7 +4,7 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use xenon_mysqld::{Defaults, MysqldOptions, user};
+use xenon_mysqld::{Defaults, MysqldOptions, run_as_user};
 
 use crate::data_dir::walk;
 use crate::{CopyError, StreamError};
@@ -13,21 +13,21 @@ const USERS_MAX: u64 = 16 << 20;
 
 /// Gives a copy the owner of the old data directory `model`, or the configured user if that directory is lost.
 /// Blocking.
-pub fn give_to_server(
+pub fn chown_to_server(
     options: &MysqldOptions,
     copy: &Path,
     model: &Path,
     had_data: bool,
 ) -> Result<(), StreamError> {
     if had_data {
-        return Ok(crate::own_like(copy, model)?);
+        return Ok(crate::chown_like(copy, model)?);
     }
     if !rustix::process::geteuid().is_root() {
         return Ok(());
     }
     let defaults =
         Defaults::of(options).map_err(|error| CopyError::io("cannot read", &options.defaults_file, error))?;
-    let named = user(options, &defaults).ok().flatten();
+    let named = run_as_user(options, &defaults).ok().flatten();
     let Some(name) = named.or_else(|| defaults.value("user").map(str::to_owned)) else {
         let why = format!("put user=mysql into [mysqld] of {}", options.defaults_file.display());
         return Err(CopyError::impossible("giving the copy to mysqld's user", why).into());
@@ -35,7 +35,7 @@ pub fn give_to_server(
     let (uid, gid) = ids(&name).ok_or_else(|| {
         CopyError::impossible("giving the copy to mysqld's user", format!("this host has no user {name}"))
     })?;
-    let give = |path: &Path, meta: &std::fs::Metadata| {
+    let chown = |path: &Path, meta: &std::fs::Metadata| {
         if meta.is_symlink() || (meta.uid(), meta.gid()) == (uid, gid) {
             return Ok(());
         }
@@ -43,10 +43,10 @@ pub fn give_to_server(
         std::os::unix::fs::lchown(path, Some(uid), Some(gid))
             .map_err(|error| CopyError::io("cannot change the owner of", path, error))
     };
-    walk(copy, &mut |path, meta| give(path, meta))?;
+    walk(copy, &mut |path, meta| chown(path, meta))?;
     let meta =
         std::fs::symlink_metadata(copy).map_err(|error| CopyError::io("cannot access", copy, error))?;
-    Ok(give(copy, &meta)?)
+    Ok(chown(copy, &meta)?)
 }
 
 /// Looks up the UID and GID of a user name or number in `/etc/passwd`.

@@ -24,7 +24,7 @@ pub enum CopyPosition {
 impl CopyPosition {
     /// Returns the empty position of a logical copy, whose data holds its GTIDs already. Blocking.
     pub fn of_logical_copy(folder: &Path) -> Self {
-        if crate::data_dir::is_of_mariadb(folder) {
+        if crate::data_dir::is_mariadb_data(folder) {
             Self::MariaDb(GtidSet::new())
         } else {
             Self::Gtids(GtidSet::new())
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_without_one_is_refused() {
+    fn rejects_copy_without_position() {
         let folder = tempfile::tempdir().expect("folder");
         let error = read_position(folder.path()).expect_err("none").to_string();
         assert!(error.contains("xtrabackup_binlog_info") && error.contains("binary log"), "{error}");

@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::child::{Running, Start, option};
+use super::child::{ToolCommand, ToolProcess, option};
 use crate::{BackupTools, StreamError, StreamLimits};
 
-const OBSERVE_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MEMORY_MIN: u64 = 16 << 20;
 const MEMORY_MAX: u64 = 1 << 40;
 
-/// Prepares a copy. [`crate::end_marked`] finds the tool by `mark`. Dropping the future kills the tool.
+/// Prepares a copy. [`crate::kill_tools_of`] finds the tool by `job_dir`. Dropping the future kills the tool.
 pub async fn prepare_copy(
-    kit: &BackupTools,
+    tools: &BackupTools,
     folder: &Path,
-    mark: &Path,
+    job_dir: &Path,
     memory_bytes: u64,
     limits: StreamLimits,
 ) -> Result<(), StreamError> {
-    let start = Start {
-        program: &kit.program,
+    let start = ToolCommand {
+        program: &tools.program,
         arguments: vec![
             // The tools read the copy's backup-my.cnf instead of the host's option files. --no-defaults would skip it.
             "--prepare".into(),
@@ -31,23 +31,23 @@ pub async fn prepare_copy(
         ],
         stdin: Stdio::null(),
         stdout: Stdio::null(),
-        mark,
-        hidden: None,
+        job_dir,
+        secret_to_redact: None,
     };
-    let mut running = Running::start(kit, start)?;
+    let mut running = ToolProcess::start(tools, start)?;
     let began = Instant::now();
     loop {
-        let silent = running.silent_for() >= limits.prepare_silence;
+        let silent = running.silent_for() >= limits.prepare_idle_timeout;
         if silent {
-            return Err(running.hangs("has printed nothing", limits.prepare_silence));
+            return Err(running.kill_stalled("has printed nothing", limits.prepare_idle_timeout));
         }
         if began.elapsed() >= limits.total {
-            return Err(running.hangs("has not finished", limits.total));
+            return Err(running.kill_stalled("has not finished", limits.total));
         }
         tokio::select! {
             // `wait` is cancel-safe.
-            _ = running.child.wait() => return running.ended(limits.ends_within, true).await,
-            () = sleep(OBSERVE_INTERVAL) => {}
+            _ = running.child.wait() => return running.wait_for_success(limits.exit_timeout, true).await,
+            () = sleep(POLL_INTERVAL) => {}
         }
     }
 }

@@ -7,36 +7,36 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::ChildStdin;
 use tokio::time::timeout;
 
-use super::child::{Running, Start};
+use super::child::{ToolCommand, ToolProcess};
 use crate::{BackupTools, StreamError, StreamLimits};
 
 /// Unpacks a stream. Dropping it kills the tool, and leaves the files for the caller to remove.
 #[derive(Debug)]
 pub struct BackupReceiver {
-    running: Running,
+    running: ToolProcess,
     stdin: Option<ChildStdin>,
     to: PathBuf,
     limits: StreamLimits,
 }
 
 impl BackupReceiver {
-    /// Creates the directory `to` and starts the tool. [`crate::end_marked`] finds the tool by `mark`.
+    /// Creates the directory `to` and starts the tool. [`crate::kill_tools_of`] finds the tool by `job_dir`.
     pub fn start(
-        kit: &BackupTools,
+        tools: &BackupTools,
         to: &Path,
-        mark: &Path,
+        job_dir: &Path,
         limits: StreamLimits,
     ) -> Result<Self, StreamError> {
         std::fs::create_dir(to).map_err(|error| StreamError::io("cannot create", to, error))?;
-        let start = Start {
-            program: &kit.unpacker,
+        let start = ToolCommand {
+            program: &tools.unpacker,
             arguments: vec!["-x".into(), "-C".into(), to.into()],
             stdin: Stdio::piped(),
             stdout: Stdio::null(),
-            mark,
-            hidden: None,
+            job_dir,
+            secret_to_redact: None,
         };
-        let mut running = Running::start(kit, start)?;
+        let mut running = ToolProcess::start(tools, start)?;
         let stdin = running.child.stdin.take();
         Ok(Self { running, stdin, to: to.to_owned(), limits })
     }
@@ -52,17 +52,17 @@ impl BackupReceiver {
             Ok(Err(_)) => {
                 self.stdin = None;
                 // The exit status explains why the tool closed its input.
-                self.running.ended(self.limits.ends_within, false).await?;
+                self.running.wait_for_success(self.limits.exit_timeout, false).await?;
                 let early = "it exited without an error before the end of the stream";
                 Err(self.broken(std::io::Error::other(early)))
             }
-            Err(_) => Err(self.running.hangs("has read no data", self.limits.idle)),
+            Err(_) => Err(self.running.kill_stalled("has read no data", self.limits.idle)),
         }
     }
 
     fn broken(&self, source: std::io::Error) -> StreamError {
-        let (program, said) = (self.running.name(), self.running.said());
-        StreamError::Pipe { doing: "write to", program, source, said }
+        let (program, output) = (self.running.name(), self.running.output());
+        StreamError::Pipe { doing: "write to", program, source, output }
     }
 
     /// Ends the stream and waits for the tool. Fails if nothing was unpacked.
@@ -71,7 +71,7 @@ impl BackupReceiver {
             // The pipe is unbuffered, and dropping it closes it.
             let _ = timeout(self.limits.idle, stdin.shutdown()).await;
         }
-        self.running.ended(self.limits.ends_within, false).await?;
+        self.running.wait_for_success(self.limits.exit_timeout, false).await?;
         let mut entries =
             std::fs::read_dir(&self.to).map_err(|error| StreamError::io("cannot read", &self.to, error))?;
         if entries.next().is_none() {

@@ -11,12 +11,12 @@ use xenon_dialect::ServerVersion;
 use xenon_mysql::MysqlClient;
 use xenon_mysql::link::{Purpose, until};
 
-use super::child::{Running, Start, option};
+use super::child::{ToolCommand, ToolProcess, option};
 use super::option_file::OptionFile;
 use crate::task::blocking;
-use crate::{BackupTools, StreamError, StreamLimits, Tool, WorkFolder, end_marked};
+use crate::{BackupTools, StreamError, StreamLimits, Tool, WorkFolder, kill_tools_of};
 
-const PIECE: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 /// One unit of xtrabackup's `--throttle` is one chunk of this size per second.
 const CHUNK_MIB: u32 = 10;
 /// Time for a statement before the tool starts. The recipient waits for the first byte meanwhile.
@@ -44,7 +44,7 @@ pub struct ServeRequest {
 /// A backup that is being made. Dropping it ends the program, and removes the file with the password.
 #[derive(Debug)]
 pub struct BackupSender {
-    running: Running,
+    running: ToolProcess,
     stdout: ChildStdout,
     folder: PathBuf,
     bytes: u64,
@@ -57,45 +57,45 @@ pub struct BackupSender {
 impl BackupSender {
     /// Kills any tool of a previous agent and starts a new one. The tool's own failures surface in later calls.
     pub async fn start(
-        kit: &BackupTools,
-        order: &ServeRequest,
+        tools: &BackupTools,
+        request: &ServeRequest,
         limits: StreamLimits,
     ) -> Result<Self, StreamError> {
-        let folder = work_folder(&order.parent);
-        end_marked(&folder).await?;
-        let (parent, server) = (order.parent.clone(), order.defaults_file.clone());
-        let password = order.mysql_client.options().password.clone();
-        let hidden = password.clone();
+        let folder = work_folder(&request.parent);
+        kill_tools_of(&folder).await?;
+        let (parent, server) = (request.parent.clone(), request.defaults_file.clone());
+        let password = request.mysql_client.options().password.clone();
+        let secret_to_redact = password.clone();
         let login = blocking(move || {
             let work = WorkFolder::open(&parent, FOLDER, &parent)?;
             work.clear(TARGET)?;
             Ok(OptionFile::write(work.path(), &server, &password))
         })
         .await??;
-        let mut arguments = arguments(kit.tool, order, login.path(), &folder.join(TARGET));
-        match kit.tool {
-            Tool::Mariabackup => checkpoint(&order.mysql_client).await,
+        let mut arguments = arguments(tools.tool, request, login.path(), &folder.join(TARGET));
+        match tools.tool {
+            Tool::Mariabackup => checkpoint(&request.mysql_client).await,
             Tool::Xtrabackup => {
                 let has_backup_locks =
-                    kit.version.starts_with("2.") && has_backup_locks(&order.mysql_client).await;
+                    tools.version.starts_with("2.") && has_backup_locks(&request.mysql_client).await;
                 arguments
-                    .extend(xtrabackup_flags(&kit.version, has_backup_locks).into_iter().map(Into::into));
+                    .extend(xtrabackup_flags(&tools.version, has_backup_locks).into_iter().map(Into::into));
             }
         }
-        let start = Start {
-            program: &kit.program,
+        let start = ToolCommand {
+            program: &tools.program,
             arguments,
             stdin: Stdio::null(),
             stdout: Stdio::piped(),
-            mark: &folder,
-            hidden: Some(hidden),
+            job_dir: &folder,
+            secret_to_redact: Some(secret_to_redact),
         };
-        let mut running = Running::start(kit, start)?;
+        let mut running = ToolProcess::start(tools, start)?;
         let Some(stdout) = running.child.stdout.take() else {
             let source = std::io::Error::other("it has no standard output");
-            return Err(StreamError::Run { program: kit.program.clone(), source });
+            return Err(StreamError::Run { program: tools.program.clone(), source });
         };
-        let (began, mib_s) = (Instant::now(), order.throttle_mib_s);
+        let (began, mib_s) = (Instant::now(), request.throttle_mib_s);
         Ok(Self { running, stdout, folder, bytes: 0, began, mib_s, limits, _login: login })
     }
 
@@ -103,27 +103,27 @@ impl BackupSender {
     /// [`BackupSender::finish`]. A timeout kills the tool.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, StreamError> {
         if self.began.elapsed() >= self.limits.total {
-            return Err(self.running.hangs("has not finished", self.limits.total));
+            return Err(self.running.kill_stalled("has not finished", self.limits.total));
         }
-        sleep(self.ahead()).await;
-        let mut piece = vec![0; PIECE];
-        match timeout(self.limits.idle, self.stdout.read(&mut piece)).await {
+        sleep(self.throttle_delay()).await;
+        let mut chunk = vec![0; CHUNK_BYTES];
+        match timeout(self.limits.idle, self.stdout.read(&mut chunk)).await {
             Ok(Ok(0)) => Ok(None),
             Ok(Ok(read)) => {
-                piece.truncate(read);
+                chunk.truncate(read);
                 self.bytes += read as u64;
-                Ok(Some(piece))
+                Ok(Some(chunk))
             }
             Ok(Err(source)) => {
-                let (program, said) = (self.running.name(), self.running.said());
-                Err(StreamError::Pipe { doing: "read from", program, source, said })
+                let (program, output) = (self.running.name(), self.running.output());
+                Err(StreamError::Pipe { doing: "read from", program, source, output })
             }
-            Err(_) => Err(self.running.hangs("has written no data", self.limits.idle)),
+            Err(_) => Err(self.running.kill_stalled("has written no data", self.limits.idle)),
         }
     }
 
     /// Returns the delay needed to stay within the bandwidth limit.
-    fn ahead(&self) -> Duration {
+    fn throttle_delay(&self) -> Duration {
         if self.mib_s == 0 {
             return Duration::ZERO;
         }
@@ -137,10 +137,10 @@ impl BackupSender {
     /// # Errors
     /// The program has ended with an error, does not say that it is done, or does not end.
     pub async fn finish(mut self) -> Result<u64, StreamError> {
-        self.running.ended(self.limits.ends_within, true).await?;
+        self.running.wait_for_success(self.limits.exit_timeout, true).await?;
         let (bytes, folder) = (self.bytes, self.folder.clone());
         drop(self);
-        end_marked(&folder).await?;
+        kill_tools_of(&folder).await?;
         Ok(bytes)
     }
 }
@@ -151,10 +151,10 @@ const FOLDER: &str = "stream-give";
 const TARGET: &str = "target";
 
 /// Kills the tool and removes the password file that a crashed agent has left below `parent`.
-pub async fn forget_given(parent: &Path) -> Result<(), StreamError> {
+pub async fn clean_up_sender(parent: &Path) -> Result<(), StreamError> {
     let found = parent.to_owned();
     let Some(work) = blocking(move || Ok(WorkFolder::find(&found, FOLDER))).await? else { return Ok(()) };
-    end_marked(work.path()).await?;
+    kill_tools_of(work.path()).await?;
     Ok(blocking(move || work.remove()).await?)
 }
 
@@ -163,12 +163,12 @@ fn work_folder(parent: &Path) -> PathBuf {
 }
 
 /// Builds the tool's arguments. `--defaults-file` must come first, and later arguments override the file.
-fn arguments(tool: Tool, order: &ServeRequest, login: &Path, target: &Path) -> Vec<std::ffi::OsString> {
-    let at = order.mysql_client.options();
+fn arguments(tool: Tool, request: &ServeRequest, login: &Path, target: &Path) -> Vec<std::ffi::OsString> {
+    let at = request.mysql_client.options();
     let mut all = vec![option("defaults-file", login)];
     all.extend(["--backup".into(), "--stream=xbstream".into()]);
     all.push(option("target-dir", target));
-    all.push(option("datadir", &order.data_dir));
+    all.push(option("datadir", &request.data_dir));
     all.push(option("user", &at.user));
     match &at.socket {
         Some(socket) if socket.exists() => all.push(option("socket", socket)),
@@ -181,8 +181,8 @@ fn arguments(tool: Tool, order: &ServeRequest, login: &Path, target: &Path) -> V
         // Since 11.4 the tool verifies the certificate even over the socket. The server is local.
         all.push(option("ssl-verify-server-cert", "0"));
     }
-    all.push(option("parallel", order.parallel.clamp(1, 64).to_string()));
-    if let Some(throttle) = throttle(tool, order.iops, order.throttle_mib_s) {
+    all.push(option("parallel", request.parallel.clamp(1, 64).to_string()));
+    if let Some(throttle) = throttle(tool, request.iops, request.throttle_mib_s) {
         all.push(option("throttle", throttle.to_string()));
     }
     all
@@ -209,7 +209,10 @@ async fn checkpoint(client: &MysqlClient) {
 /// Returns whether the server has Percona's `LOCK TABLES FOR BACKUP`. The tool reports an unreachable server itself.
 async fn has_backup_locks(client: &MysqlClient) -> bool {
     let query = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'have_backup_locks' AND Value = 'YES'";
-    client.ask("looking for backup locks", query, STATEMENT_TIMEOUT).await.is_ok_and(|rows| !rows.is_empty())
+    client
+        .query("looking for backup locks", query, STATEMENT_TIMEOUT)
+        .await
+        .is_ok_and(|rows| !rows.is_empty())
 }
 
 /// Returns the flags that depend on the version of XtraBackup.

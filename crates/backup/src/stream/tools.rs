@@ -11,7 +11,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
-const ANSWER_MAX: u64 = 64 << 10;
+const OUTPUT_BYTES_MAX: u64 = 64 << 10;
 /// The default value of `backup.xtrabackup-bindir`.
 const NOT_SET: &str = ".";
 
@@ -106,13 +106,13 @@ pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<B
     let program = tool.programs().iter().find_map(|name| find(&folders, name));
     let program = program.ok_or_else(|| lacks(tool.programs().first().copied().unwrap_or_default()))?;
     let unpacker = find(&folders, tool.unpacker()).ok_or_else(|| lacks(tool.unpacker()))?;
-    let said = capture_output(&program, &["--no-defaults", "--version"]).await?;
-    let version = version_in(tool, &said).ok_or_else(|| {
-        let said: String = said.chars().filter(|c| !c.is_control()).take(200).collect();
-        format!("{} does not report a version of {}: {said}", program.display(), tool.word())
+    let output = capture_output(&program, &["--no-defaults", "--version"]).await?;
+    let version = version_in(tool, &output).ok_or_else(|| {
+        let output: String = output.chars().filter(|c| !c.is_control()).take(200).collect();
+        format!("{} does not report a version of {}: {output}", program.display(), tool.word())
     })?;
     let guard = match find(&[], "setpriv") {
-        Some(setpriv) if runs(&setpriv).await => Some(setpriv),
+        Some(setpriv) if supports_pdeathsig(&setpriv).await => Some(setpriv),
         _ => None,
     };
     Ok(BackupTools { tool, program, unpacker, version, guard })
@@ -138,20 +138,20 @@ async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, St
             return Err(format!("{} has no output", program.display()));
         };
         let (mut out, mut err) = (Vec::new(), Vec::new());
-        let (mut stdout, mut stderr) = (stdout.take(ANSWER_MAX), stderr.take(ANSWER_MAX));
+        let (mut stdout, mut stderr) = (stdout.take(OUTPUT_BYTES_MAX), stderr.take(OUTPUT_BYTES_MAX));
         let (read_out, read_err) = tokio::join!(stdout.read_to_end(&mut out), stderr.read_to_end(&mut err));
         read_out.and(read_err).map_err(io)?;
         Ok([out, b"\n".to_vec(), err].concat())
     };
-    let said = timeout(QUERY_TIMEOUT, asked).await;
-    let said = said.map_err(|_| {
+    let output = timeout(QUERY_TIMEOUT, asked).await;
+    let output = output.map_err(|_| {
         format!("{} did not report its version within {} s", program.display(), QUERY_TIMEOUT.as_secs())
     })??;
-    Ok(String::from_utf8_lossy(&said).into_owned())
+    Ok(String::from_utf8_lossy(&output).into_owned())
 }
 
 /// Checks for `--pdeathsig`, which busybox lacks.
-async fn runs(setpriv: &Path) -> bool {
+async fn supports_pdeathsig(setpriv: &Path) -> bool {
     let mut command = Command::new(setpriv);
     command.args(["--pdeathsig", "KILL", "--", "true"]).kill_on_drop(true);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -159,13 +159,13 @@ async fn runs(setpriv: &Path) -> bool {
 }
 
 /// `xtrabackup version 8.4.0-1 based on MySQL server 8.4.0 …`, `mariadb-backup based on MariaDB server 10.11.19-MariaDB …`.
-fn version_in(tool: Tool, said: &str) -> Option<String> {
+fn version_in(tool: Tool, output: &str) -> Option<String> {
     let before = match tool {
-        Tool::Xtrabackup if Flavor::of(said) == Flavor::MariaDb => return None,
+        Tool::Xtrabackup if Flavor::of(output) == Flavor::MariaDb => return None,
         Tool::Xtrabackup => "xtrabackup version ",
         Tool::Mariabackup => "MariaDB server ",
     };
-    let word = said.split_once(before)?.1.split_ascii_whitespace().next()?;
+    let word = output.split_once(before)?.1.split_ascii_whitespace().next()?;
     let good = word.starts_with(|c: char| c.is_ascii_digit()) && word.len() <= 64;
     good.then(|| word.to_owned())
 }
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn mariadbs_tool_is_the_servers_own() {
+    fn prefers_tool_next_to_mariadbd() {
         let places = BackupToolPaths { bindir: NOT_SET.into(), mysqld: "/opt/m/sbin/mariadbd".into() };
         assert!(places.folders(Tool::Xtrabackup).is_empty());
         let beside = ["/opt/m/sbin", "/opt/m/sbin/../bin"].map(PathBuf::from);
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_missing_is_named() {
+    async fn error_names_the_missing_file() {
         let folder = tempfile::tempdir().expect("folder");
         let places = BackupToolPaths { bindir: folder.path().to_owned(), mysqld: "mysqld".into() };
         let why = find_backup_tools(Tool::Xtrabackup, &places).await.expect_err("none");

@@ -50,8 +50,8 @@ impl Swap {
         }
         // Rename the data first, so that it never looks complete without its logs.
         if self.old.exists() {
-            let name = self.layout.own_name(&format!("{REMOVED}-{}", self.stamp));
-            rename(&self.old, &self.layout.beside().join(name))?;
+            let name = self.layout.entry_name(&format!("{REMOVED}-{}", self.stamp));
+            rename(&self.old, &self.layout.work_parent().join(name))?;
         }
         for log in &self.layout.logs {
             let aside = self.log_aside(log);
@@ -69,7 +69,7 @@ impl Swap {
 impl Layout {
     /// Resumes an interrupted deletion of old data, and removes the staged files of an abandoned copy. Blocking.
     pub fn finish_removing(&self) -> Result<(), CopyError> {
-        let data = (self.beside(), self.own_name(&format!("{REMOVED}-")), String::new());
+        let data = (self.work_parent(), self.entry_name(&format!("{REMOVED}-")), String::new());
         let logs = self
             .logs
             .iter()

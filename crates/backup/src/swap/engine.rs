@@ -8,11 +8,11 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::ALL_ASIDE;
-use super::steps::{all_entries, make, make_like, mark, remove_empty, rename, unmark};
+use super::steps::{all_entries, create_dir, create_dir_like, mark, remove_empty, rename, unmark};
 use crate::data_dir::engine_files::EngineFiles;
 use crate::data_dir::layout::OLD;
 use crate::work_dir::sync_folder;
-use crate::{CopyError, Swap, own_like, sync_all};
+use crate::{CopyError, Swap, chown_like, sync_all};
 
 /// Part of the name of a staging directory. It exists whenever the copy's files are not all in place.
 pub(super) const STAGED: &str = "xenon-new";
@@ -33,13 +33,13 @@ impl Swap {
                 Ok(relative) => self.new.join(relative),
                 Err(_) => self.staged(files),
             };
-            make_like(&target, &self.new)?;
+            create_dir_like(&target, &self.new)?;
             for name in files.kind.names_in(&self.new)? {
                 let to = target.join(&name);
                 transfer(&self.new.join(&name), &to)
                     .map_err(|error| CopyError::io("cannot write", &to, error))?;
             }
-            own_like(&target, &self.new)?;
+            chown_like(&target, &self.new)?;
             sync_all(&target)?;
             sync_folder(target.parent().unwrap_or(&target))?;
         }
@@ -87,7 +87,7 @@ impl Swap {
 }
 
 fn move_out(files: &EngineFiles, hidden: &Path) -> Result<(), CopyError> {
-    make(hidden, &files.directory)?;
+    create_dir(hidden, &files.directory)?;
     let names = files.kind.names_in(&files.directory)?;
     names.iter().try_for_each(|name| rename(&files.directory.join(name), &hidden.join(name)))
 }

@@ -4,21 +4,21 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use xenon_mysqld::{hold_by_folder, works_in_folder};
+use xenon_mysqld::{find_in_data_dir, pid_in_data_dir};
 
 use crate::CopyError;
 
 /// A starting server opens its data files only after tens of milliseconds.
-const OBSERVE_INTERVAL: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// A killed process needs about 80 ms per GB of memory to exit.
-const GONE_TIMEOUT: Duration = Duration::from_secs(60);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `work` while killing every mysqld that enters `data` or `others`, before it opens any files. Then waits until
 /// none remains in `others`, where a rename may have taken it. Blocking.
 ///
 /// # Errors
 /// As `work`, or when a server does not go.
-pub fn while_kept_down<T>(
+pub fn with_mysqld_stopped<T>(
     data: &Path,
     others: &[&Path],
     work: impl Fn() -> Result<T, CopyError>,
@@ -26,7 +26,7 @@ pub fn while_kept_down<T>(
     let is_done = AtomicBool::new(false);
     let folders = || others.iter().chain([&data]);
     let kill_all = || {
-        for mysqld in folders().filter_map(|folder| hold_by_folder(folder)) {
+        for mysqld in folders().filter_map(|folder| find_in_data_dir(folder)) {
             if let Err(error) = mysqld.kill() {
                 tracing::warn!(%error, pid = mysqld.pid(), "cannot stop a mysqld that another program started");
             }
@@ -36,14 +36,14 @@ pub fn while_kept_down<T>(
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
                 kill_all();
-                std::thread::sleep(OBSERVE_INTERVAL);
+                std::thread::sleep(POLL_INTERVAL);
             }
         });
-        let until = Instant::now() + GONE_TIMEOUT;
-        let is_there = || folders().any(|folder| works_in_folder(folder).is_some());
+        let until = Instant::now() + EXIT_TIMEOUT;
+        let is_there = || folders().any(|folder| pid_in_data_dir(folder).is_some());
         let outcome = loop {
             while is_there() && Instant::now() < until {
-                std::thread::sleep(OBSERVE_INTERVAL);
+                std::thread::sleep(POLL_INTERVAL);
             }
             match work() {
                 // The swap refuses to run next to a mysqld that has just started; retry.
@@ -51,8 +51,8 @@ pub fn while_kept_down<T>(
                 outcome => break outcome,
             }
         };
-        while others.iter().any(|folder| works_in_folder(folder).is_some()) && Instant::now() < until {
-            std::thread::sleep(OBSERVE_INTERVAL);
+        while others.iter().any(|folder| pid_in_data_dir(folder).is_some()) && Instant::now() < until {
+            std::thread::sleep(POLL_INTERVAL);
         }
         is_done.store(true, Ordering::Relaxed);
         outcome

@@ -10,7 +10,7 @@ use rustix::fs::{CWD, RenameFlags};
 use rustix::io::Errno;
 use xenon_host::set_owner;
 
-use super::{OURS, step};
+use super::{AGENT_PREFIX, step};
 use crate::CopyError;
 use crate::data_dir::node_files::PERSISTED;
 use crate::work_dir::sync_folder;
@@ -21,7 +21,7 @@ const LOST_AND_FOUND: &str = "lost+found";
 const CANNOT_EXCHANGE: [Errno; 3] = [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP];
 
 /// Creates a directory with the owner and mode of the copy.
-pub(crate) fn make_like(folder: &Path, copy: &Path) -> Result<(), CopyError> {
+pub(crate) fn create_dir_like(folder: &Path, copy: &Path) -> Result<(), CopyError> {
     let made = std::fs::create_dir_all(folder).and_then(|()| std::fs::metadata(copy)).and_then(|like| {
         std::fs::set_permissions(folder, like.permissions())?;
         set_owner(folder, like.uid(), like.gid())
@@ -60,7 +60,7 @@ pub(crate) fn data_entries(data: &Path) -> Result<Vec<std::ffi::OsString>, CopyE
     let mut names = all_entries(data)?;
     names.retain(|name| {
         let name = name.to_string_lossy();
-        !name.starts_with(OURS) && name != LOST_AND_FOUND
+        !name.starts_with(AGENT_PREFIX) && name != LOST_AND_FOUND
     });
     Ok(names)
 }
@@ -75,19 +75,19 @@ pub(crate) fn all_entries(folder: &Path) -> Result<Vec<std::ffi::OsString>, Copy
     Ok(names)
 }
 
-pub(crate) fn make(folder: &Path, model: &Path) -> Result<(), CopyError> {
+pub(crate) fn create_dir(folder: &Path, model: &Path) -> Result<(), CopyError> {
     match step().and_then(|()| std::fs::create_dir(folder)) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
             return Err(CopyError::io("cannot create", folder, error));
         }
         _ => {}
     }
-    crate::own_like(folder, model)?;
+    crate::chown_like(folder, model)?;
     sync_folder(folder.parent().unwrap_or(folder))
 }
 
 /// Moves an entry out of the data directory. `mysqld-auto.cnf` is hard-linked instead, so starts stay read-only.
-pub(crate) fn take_out(data: &Path, name: &OsStr, to: &Path) -> Result<(), CopyError> {
+pub(crate) fn move_entry_out(data: &Path, name: &OsStr, to: &Path) -> Result<(), CopyError> {
     let (from, to) = (data.join(name), to.join(name));
     if name != PERSISTED {
         return rename(&from, &to);
@@ -101,7 +101,7 @@ pub(crate) fn take_out(data: &Path, name: &OsStr, to: &Path) -> Result<(), CopyE
 }
 
 /// Moves all entries of `from` into the data directory. `out` holds the previous entries.
-pub(crate) fn put_all_in(from: &Path, data: &Path, out: &Path) -> Result<(), CopyError> {
+pub(crate) fn move_entries_in(from: &Path, data: &Path, out: &Path) -> Result<(), CopyError> {
     for name in all_entries(from)? {
         rename(&from.join(&name), &data.join(&name))?;
     }

@@ -189,7 +189,7 @@ fn interrupted_swap_resumes_or_rolls_back() {
 
 /// A rollback is possible only while the old data still has its name.
 #[test]
-fn from_every_step_of_removing() {
+fn interrupted_removal_resumes() {
     for inside in [false, true] {
         let mut steps = 0;
         loop {
@@ -300,7 +300,7 @@ fn two_logs_in_one_folder() {
 
 /// The new data's server writes logs of the same names in the same places.
 #[test]
-fn the_old_datas_log_is_found_where_it_is_now() {
+fn finds_old_log_after_swap() {
     for with_data in [true, false] {
         let place = Place::made(false, with_data);
         if with_data {

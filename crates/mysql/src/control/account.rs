@@ -19,32 +19,32 @@ use crate::literal::{quoted, quoted_line};
 const READING: &str = "reading the replication account";
 const READ_ONLY: u16 = 1290;
 const ACCOUNTS: usize = 100;
-const KNOWN: usize = 100;
+const CACHED_PASSWORDS_MAX: usize = 100;
 /// The resource limit columns of `mysql.user`.
 const LIMITS: [&str; 4] = ["max_questions", "max_updates", "max_connections", "max_user_connections"];
 /// Options that keep an account from expiring or being limited.
-const LASTING: &str = "WITH MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0 \
+const UNLIMITED_OPTIONS: &str = "WITH MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0 \
                        MAX_USER_CONNECTIONS 0 PASSWORD EXPIRE NEVER ACCOUNT UNLOCK";
 
 const NATIVE_PLUGIN: &str = "SELECT 1 FROM information_schema.PLUGINS \
      WHERE PLUGIN_NAME = 'mysql_native_password' AND PLUGIN_STATUS = 'ACTIVE'";
 
 /// The accounts with the replication user's name, and the server settings that affect their repair.
-pub(crate) struct Found {
-    pub(crate) accounts: Vec<(Account, Kept)>,
+pub(crate) struct ReplicationAccounts {
+    pub(crate) accounts: Vec<(Account, StoredPassword)>,
     /// Host parts of the accounts that require a client certificate or a particular cipher.
     pub(crate) require_certificate: BTreeSet<String>,
     /// `super_read_only`: the tables of accounts cannot be written.
-    pub(crate) closed: bool,
+    pub(crate) super_read_only: bool,
     /// `skip_name_resolve` is on, so accounts with host names never match.
-    pub(crate) skips_names: bool,
+    pub(crate) skip_name_resolve: bool,
     /// An account uses `mysql_native_password`, which the server has not loaded.
     pub(crate) lacks_native: bool,
     pub(crate) is_mariadb: bool,
 }
 
 /// An account's authentication plugin and password hash.
-pub(crate) struct Kept {
+pub(crate) struct StoredPassword {
     pub(crate) plugin: String,
     pub(crate) hash: String,
 }
@@ -54,21 +54,22 @@ pub(crate) struct Kept {
 pub(crate) struct KnownPasswords(Mutex<BTreeSet<[u8; 32]>>);
 
 impl KnownPasswords {
-    pub(crate) fn fits(&self, kept: &Kept, password: &Secret) -> bool {
+    pub(crate) fn matches(&self, stored: &StoredPassword, password: &Secret) -> bool {
         let password = password.reveal();
-        let sum = Sha256::new().chain_update(&kept.hash).chain_update([0]).chain_update(password).finalize();
+        let sum =
+            Sha256::new().chain_update(&stored.hash).chain_update([0]).chain_update(password).finalize();
         if self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(sum.as_slice()) {
             return true;
         }
-        let fits = password::password_matches(&kept.plugin, &kept.hash, password).unwrap_or(true);
-        if fits {
+        let matches = password::password_matches(&stored.plugin, &stored.hash, password).unwrap_or(true);
+        if matches {
             let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            if known.len() >= KNOWN {
+            if known.len() >= CACHED_PASSWORDS_MAX {
                 known.clear();
             }
             known.insert(sum.into());
         }
-        fits
+        matches
     }
 }
 
@@ -91,7 +92,7 @@ impl Control {
         let until = until(deadline);
         let found = self.find_accounts(user, password, until).await?;
         let mut members = members.clone();
-        if found.skips_names {
+        if found.skip_name_resolve {
             let addresses = |names: &Vec<String>| {
                 names.iter().filter(|name| name.parse::<IpAddr>().is_ok()).cloned().collect()
             };
@@ -127,7 +128,7 @@ impl Control {
                 continue;
             }
             let statement = statement(&what, user, password, &repair, &found)?;
-            match self.write_account(&what, &statement, found.closed, until).await {
+            match self.write_account(&what, &statement, found.super_read_only, until).await {
                 Ok(()) => ensured.repaired.push(repair),
                 Err(error) => match error.answer() {
                     Some((code, answer)) => refused.push(Refused { repair, code, answer }),
@@ -152,7 +153,7 @@ impl Control {
         user: &str,
         password: &Secret,
         until: Instant,
-    ) -> Result<Found, SqlError> {
+    ) -> Result<ReplicationAccounts, SqlError> {
         if self.dialect()?.is_mariadb() {
             return self.mariadb_accounts(READING, user, password, until).await;
         }
@@ -172,7 +173,7 @@ impl Control {
                AND Db IN ('performance_schema', 'performance\\\\_schema'); \
              SELECT @@global.super_read_only, @@global.skip_name_resolve"
         );
-        let sets = self.link()?.ask(READING, sql, until).await?;
+        let sets = self.link()?.query(READING, sql, until).await?;
         let hosts = |index: usize| -> BTreeSet<String> {
             sets.get(index).into_iter().flatten().filter_map(|row| text(row, 0)).collect()
         };
@@ -180,7 +181,7 @@ impl Control {
         // From 8.4 on, this plugin is disabled or removed, and older accounts that use it cannot log in.
         let is_native = |row: &Row| named(row, &["plugin"]).as_deref() == Some("mysql_native_password");
         let lacks_native = sets.first().is_some_and(|rows| rows.iter().any(is_native))
-            && self.link()?.ask(READING, NATIVE_PLUGIN, until).await?.iter().all(Vec::is_empty);
+            && self.link()?.query(READING, NATIVE_PLUGIN, until).await?.iter().all(Vec::is_empty);
         let known = self.mysql_client.known_passwords();
         let accounts = sets.first().map(Rows::as_slice).unwrap_or_default().iter().map(|row| {
             let host = named(row, &["Host"]).unwrap_or_default();
@@ -191,14 +192,14 @@ impl Control {
                 Privilege::SelectPerformanceSchema => is_yes(row, "Select_priv") || seen.contains(&host),
             };
             let lacks = Privilege::ALL.into_iter().filter(|privilege| !has(*privilege)).collect();
-            let kept = Kept {
+            let stored = StoredPassword {
                 plugin: named(row, &["plugin"]).unwrap_or_default(),
                 hash: named(row, &["authentication_string"]).unwrap_or_default(),
             };
-            let password_matches = known.fits(&kept, password)
-                || second(row, &kept).is_some_and(|old| known.fits(&old, password));
+            let password_matches = known.matches(&stored, password)
+                || secondary_password(row, &stored).is_some_and(|old| known.matches(&old, password));
             let password_matches = password_matches && !(lacks_native && is_native(row));
-            (Account { password_matches, is_unrestricted: lasts(row), lacks, host }, kept)
+            (Account { password_matches, is_unrestricted: lasts(row), lacks, host }, stored)
         });
         let accounts = accounts.collect();
         let is_on = |index: usize| {
@@ -206,11 +207,11 @@ impl Control {
             row.and_then(|row| text(row, index)).as_deref() == Some("1")
         };
         let require_certificate = require_certificate(sets.first());
-        Ok(Found {
+        Ok(ReplicationAccounts {
             accounts,
             require_certificate,
-            closed: is_on(0),
-            skips_names: is_on(1),
+            super_read_only: is_on(0),
+            skip_name_resolve: is_on(1),
             lacks_native,
             is_mariadb: false,
         })
@@ -221,12 +222,12 @@ impl Control {
         &mut self,
         what: &str,
         statement: &str,
-        closed: bool,
+        super_read_only: bool,
         until: Instant,
     ) -> Result<(), SqlError> {
         let link = self.link()?;
         let outcome = link.run(what, statement, until).await;
-        if !closed || !matches!(&outcome, Err(error) if error.is_code(READ_ONLY)) {
+        if !super_read_only || !matches!(&outcome, Err(error) if error.is_code(READ_ONLY)) {
             return outcome;
         }
         let open = format!("SET GLOBAL super_read_only = 0; {statement}; SET GLOBAL super_read_only = 1");
@@ -246,7 +247,7 @@ pub(crate) fn require_certificate(rows: Option<&Rows>) -> BTreeSet<String> {
 }
 
 /// The requirement is an operator's security decision, so the agent reports it and does not remove it.
-fn certificate_warnings(user: &str, found: &Found, members: &Members) -> Vec<String> {
+fn certificate_warnings(user: &str, found: &ReplicationAccounts, members: &Members) -> Vec<String> {
     let accounts = found.accounts.iter().map(|(account, _)| account);
     accounts
         .filter(|account| found.require_certificate.contains(&account.host) && account.is_for_any_of(members))
@@ -275,10 +276,10 @@ fn lasts(row: &Row) -> bool {
 }
 
 /// Returns the secondary password (`RETAIN CURRENT PASSWORD`).
-fn second(row: &Row, kept: &Kept) -> Option<Kept> {
+fn secondary_password(row: &Row, stored: &StoredPassword) -> Option<StoredPassword> {
     let attributes: serde_json::Value = serde_json::from_str(&named(row, &["User_attributes"])?).ok()?;
     let hash = attributes.get("additional_password")?.as_str()?.to_owned();
-    Some(Kept { plugin: kept.plugin.clone(), hash })
+    Some(StoredPassword { plugin: stored.plugin.clone(), hash })
 }
 
 fn statement(
@@ -286,7 +287,7 @@ fn statement(
     user: &str,
     password: &Secret,
     repair: &Repair,
-    found: &Found,
+    found: &ReplicationAccounts,
 ) -> Result<String, SqlError> {
     let account = format!("{}@{}", quoted_line(what, user)?, quoted(repair.host()));
     Ok(match repair {
@@ -297,17 +298,17 @@ fn statement(
         Repair::SetPassword { .. } => {
             let with = if found.lacks_native { "WITH caching_sha2_password " } else { "" };
             format!(
-                "ALTER USER {account} IDENTIFIED {with}BY {} {LASTING}",
+                "ALTER USER {account} IDENTIFIED {with}BY {} {UNLIMITED_OPTIONS}",
                 quoted_line(what, password.reveal())?
             )
         }
         Repair::Unlock { host } => {
             // Setting the same hash again clears the expired flag.
-            let kept = found.accounts.iter().find(|(account, _)| account.host == *host);
-            let same = kept.map_or(String::new(), |(_, Kept { plugin, hash })| {
+            let stored = found.accounts.iter().find(|(account, _)| account.host == *host);
+            let same = stored.map_or(String::new(), |(_, StoredPassword { plugin, hash })| {
                 format!("IDENTIFIED WITH {} AS {}", quoted(plugin), quoted(hash))
             });
-            format!("ALTER USER {account} {same} {LASTING}")
+            format!("ALTER USER {account} {same} {UNLIMITED_OPTIONS}")
         }
         Repair::Grant { privilege, .. } => {
             let (privilege, scope) = match privilege {

@@ -10,7 +10,7 @@ use super::Control;
 use crate::link::named;
 use crate::literal::quoted;
 
-const OURS: [&str; 2] = ["", "xenon_rescue"];
+const AGENT_CHANNELS: [&str; 2] = ["", "xenon_rescue"];
 
 /// The paused channels. They resume if this server becomes writable again before it becomes a replica.
 #[derive(Default)]
@@ -34,11 +34,11 @@ impl Control {
             false => "SHOW ALL SLAVES STATUS".to_owned(),
             true => format!("SHOW {} STATUS", dialect.keywords().replica),
         };
-        for row in self.link()?.ask(what, sql, until).await?.iter().flatten() {
+        for row in self.link()?.query(what, sql, until).await?.iter().flatten() {
             let name = named(row, &["Channel_Name", "Connection_name"]).unwrap_or_default();
             let runs = named(row, &["Replica_SQL_Running", "Slave_SQL_Running"]).as_deref() == Some("Yes");
-            if runs && !OURS.contains(&name.as_str()) {
-                self.mysql_client.resting().add(&name);
+            if runs && !AGENT_CHANNELS.contains(&name.as_str()) {
+                self.mysql_client.paused_channels().add(&name);
                 self.switch_applier(what, "STOP", &name, until).await?;
             }
         }
@@ -46,7 +46,7 @@ impl Control {
     }
 
     pub(super) async fn resume_other_appliers(&mut self, until: Instant) -> Result<(), SqlError> {
-        for name in self.mysql_client.resting().take() {
+        for name in self.mysql_client.paused_channels().take() {
             self.switch_applier(
                 "starting the applier of a channel from another system",
                 "START",

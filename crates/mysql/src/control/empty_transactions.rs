@@ -9,7 +9,7 @@ use xenon_plan::SqlError;
 use super::Control;
 use crate::link::{Link, Rows, until};
 use crate::literal::quoted;
-use crate::mariadb::write_nothing;
+use crate::mariadb::write_no_op;
 use tokio::time::Instant;
 
 impl Control {
@@ -22,7 +22,7 @@ impl Control {
         let outcome = if self.dialect()?.has_empty_transactions() {
             write_empty(self.link()?, what, "", &gtid.to_string(), until).await.map(drop)
         } else {
-            write_nothing(self.link()?, what, gtid.number, until).await
+            write_no_op(self.link()?, what, gtid.number, until).await
         };
         if outcome.is_err() {
             // The session may still have this GTID set, and would use it for the next statement.
@@ -58,7 +58,7 @@ impl Control {
                 written += 1;
             }
             sql.push_str("SET SESSION gtid_next = 'AUTOMATIC'");
-            let outcome = self.link()?.ask(what, sql, until).await;
+            let outcome = self.link()?.query(what, sql, until).await;
             if outcome.is_err() {
                 self.retire();
             }
@@ -90,5 +90,5 @@ pub(super) async fn write_empty(
     let gtid = quoted(gtid);
     let sql =
         format!("{before}SET SESSION gtid_next = {gtid}; BEGIN; COMMIT; SET SESSION gtid_next = 'AUTOMATIC'");
-    link.ask(what, sql, until).await
+    link.query(what, sql, until).await
 }

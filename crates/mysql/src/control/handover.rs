@@ -138,7 +138,7 @@ impl Control {
     }
 
     async fn rows_of(&mut self, sql: &str) -> Result<Rows, SqlError> {
-        Ok(self.link()?.ask(WHAT, sql, until(QUERY_TIMEOUT)).await?.pop().unwrap_or_default())
+        Ok(self.link()?.query(WHAT, sql, until(QUERY_TIMEOUT)).await?.pop().unwrap_or_default())
     }
 
     /// Returns `None` if the server refuses the statement.

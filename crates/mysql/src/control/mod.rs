@@ -27,10 +27,10 @@ use xenon_plan::SqlError;
 use crate::MysqlClient;
 use crate::link::{Link, until};
 
-pub(crate) use variables::OURS;
+pub(crate) use variables::MANAGED_VARIABLES;
 pub(crate) use xa_recovery::XaRecovery;
 
-pub(crate) use account::{Found, Kept, KnownPasswords, require_certificate};
+pub(crate) use account::{KnownPasswords, ReplicationAccounts, StoredPassword, require_certificate};
 pub(crate) use channels::PausedChannels;
 pub use handover::StillWriting;
 pub use marker::MarkerWritten;
@@ -49,7 +49,7 @@ pub struct Control {
     mysql_client: MysqlClient,
     /// `None` only while it is being dropped.
     link: Option<Link>,
-    _turn: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl std::fmt::Debug for Control {
@@ -59,8 +59,8 @@ impl std::fmt::Debug for Control {
 }
 
 impl Control {
-    pub(crate) fn new(mysql_client: MysqlClient, link: Link, turn: OwnedSemaphorePermit) -> Self {
-        Self { mysql_client, link: Some(link), _turn: turn }
+    pub(crate) fn new(mysql_client: MysqlClient, link: Link, permit: OwnedSemaphorePermit) -> Self {
+        Self { mysql_client, link: Some(link), _permit: permit }
     }
 
     /// Returns whether the connection can still be used.
@@ -103,7 +103,7 @@ impl Control {
 impl Drop for Control {
     fn drop(&mut self) {
         if let Some(link) = self.link.take() {
-            self.mysql_client.give_back_control(link);
+            self.mysql_client.release_control(link);
         }
     }
 }

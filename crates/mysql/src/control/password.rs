@@ -12,22 +12,22 @@ const ROUNDS: u32 = 5_000;
 /// The server's own limit. It also bounds the CPU time of a check.
 const ROUNDS_MAX: u32 = 4_095_000;
 
-/// Checks `password` against `kept` (`authentication_string`). Returns `None` for an unknown plugin or hash format.
-pub(super) fn password_matches(plugin: &str, kept: &str, password: &str) -> Option<bool> {
-    if password.is_empty() || kept.is_empty() {
-        return Some(password.is_empty() && kept.is_empty());
+/// Checks `password` against `stored` (`authentication_string`). Returns `None` for an unknown plugin or hash format.
+pub(super) fn password_matches(plugin: &str, stored: &str, password: &str) -> Option<bool> {
+    if password.is_empty() || stored.is_empty() {
+        return Some(password.is_empty() && stored.is_empty());
     }
     let (rounds, rest) = match plugin {
         "mysql_native_password" => {
             let sum: String =
                 Sha1::digest(Sha1::digest(password)).iter().map(|byte| format!("{byte:02X}")).collect();
-            return Some(kept.strip_prefix('*')?.eq_ignore_ascii_case(&sum));
+            return Some(stored.strip_prefix('*')?.eq_ignore_ascii_case(&sum));
         }
         "caching_sha2_password" => {
-            let (thousands, rest) = kept.strip_prefix("$A$")?.split_once('$')?;
+            let (thousands, rest) = stored.strip_prefix("$A$")?.split_once('$')?;
             (u32::from_str_radix(thousands, 16).ok()?.checked_mul(1000)?, rest)
         }
-        "sha256_password" => (ROUNDS, kept.strip_prefix("$5$")?),
+        "sha256_password" => (ROUNDS, stored.strip_prefix("$5$")?),
         _ => return None,
     };
     if rounds > ROUNDS_MAX {
@@ -96,22 +96,22 @@ mod tests {
 
     /// The hashes come from a 9.7.4 server.
     #[test]
-    fn what_a_server_keeps_is_known_for_the_password() {
-        let kept = "$A$00A$,'}\u{4}\u{8}\u{7}_1,P\u{13}Fh\u{8}\u{1f}=M!Mi15CW8QF1cg9ufjszKlklhjGAZkkEFGphbNWDMI1/aV2";
+    fn matches_server_password_hashes() {
+        let stored = "$A$00A$,'}\u{4}\u{8}\u{7}_1,P\u{13}Fh\u{8}\u{1f}=M!Mi15CW8QF1cg9ufjszKlklhjGAZkkEFGphbNWDMI1/aV2";
         let older = "$5$\u{1b}U\u{c}n\u{5}\u{12}ITg~AB\u{14}!<+E\r\u{13}-$YSQUDBN5Wh3bQYbs7tY9Ki8rg9DDVEV/0SRRvO98y7B";
         let oldest = "*0D3CED9BEC10A777AEC23CCC353A8C08A633045E";
-        for (plugin, kept) in
-            [("caching_sha2_password", kept), ("sha256_password", older), ("mysql_native_password", oldest)]
+        for (plugin, stored) in
+            [("caching_sha2_password", stored), ("sha256_password", older), ("mysql_native_password", oldest)]
         {
-            assert_eq!(password_matches(plugin, kept, "abc"), Some(true), "{plugin}");
-            assert_eq!(password_matches(plugin, kept, "abd"), Some(false), "{plugin}");
-            assert_eq!(password_matches(plugin, kept, ""), Some(false), "{plugin}");
+            assert_eq!(password_matches(plugin, stored, "abc"), Some(true), "{plugin}");
+            assert_eq!(password_matches(plugin, stored, "abd"), Some(false), "{plugin}");
+            assert_eq!(password_matches(plugin, stored, ""), Some(false), "{plugin}");
         }
         assert_eq!(password_matches("caching_sha2_password", "", "abc"), Some(false));
-        for (plugin, kept) in
+        for (plugin, stored) in
             [("authentication_ldap_simple", "x"), ("caching_sha2_password", "$A$FFFFFFFFF$x")]
         {
-            assert_eq!(password_matches(plugin, kept, "abc"), None, "{plugin}");
+            assert_eq!(password_matches(plugin, stored, "abc"), None, "{plugin}");
         }
     }
 }

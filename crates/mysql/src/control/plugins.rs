@@ -64,7 +64,7 @@ impl Control {
         }
         let sql = "SELECT @@global.super_read_only, (SELECT COUNT(*) FROM information_schema.PLUGINS \
                    WHERE PLUGIN_NAME = 'clone' AND PLUGIN_STATUS = 'ACTIVE')";
-        let sets = link.ask(what, sql, until).await?;
+        let sets = link.query(what, sql, until).await?;
         let row = sets.first().and_then(|rows| rows.first());
         let column = |index| row.and_then(|row| text(row, index)).unwrap_or_default();
         if column(1) == "1" {

@@ -108,7 +108,7 @@ async fn break_deadlocks(client: &MysqlClient, closing: u32, end: Instant) -> Op
          AND STATE IN ('Waiting for global read lock', 'Waiting for backup lock')"
     );
     while Instant::now() < end {
-        let sets = side.ask(what, &sql, end).await.ok()?;
+        let sets = side.query(what, &sql, end).await.ok()?;
         if text(sets.first()?.first()?, 1)? != "0" {
             for id in sets.get(1)?.iter().filter_map(|row| text(row, 0)) {
                 // The session may have ended already.
@@ -133,7 +133,7 @@ async fn close(link: &mut Link, mysql_client: &MysqlClient, bound: Duration) -> 
         "SET SESSION lock_wait_timeout = {server_bound_s}; SET GLOBAL {variable} = 1; \
          SET SESSION lock_wait_timeout = 31536000"
     );
-    let closing = link.ask(what, sql, last);
+    let closing = link.query(what, sql, last);
     tokio::pin!(closing);
     tokio::select! {
         biased;

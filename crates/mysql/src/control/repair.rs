@@ -27,7 +27,7 @@ const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for reading one transaction, and again for restoring its rows.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(300);
 const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: RESTORE_TIMEOUT };
-const OBSERVE_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The outcome of one period of a repair.
 #[derive(Debug)]
@@ -80,7 +80,7 @@ impl Control {
             if Instant::now() >= end {
                 return Ok(RepairProgress::Running);
             }
-            sleep(OBSERVE_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -140,7 +140,7 @@ impl Control {
             return Ok(false);
         };
         let until = until(RESTORE_TIMEOUT);
-        let sets = self.link()?.ask(WHAT, "SELECT @@global.max_allowed_packet", until).await?;
+        let sets = self.link()?.query(WHAT, "SELECT @@global.max_allowed_packet", until).await?;
         let packet_bytes =
             sets.iter().flatten().find_map(|row| text(row, 0)?.parse().ok()).unwrap_or(usize::MAX);
         if statements.iter().any(|events| binlog_statement(events).len() >= packet_bytes) {

@@ -19,13 +19,13 @@ const NOT_CONFIGURED: [u16; 3] = [1200, 1617, 3074];
 
 const NO_SUCH_THREAD: u16 = 1094;
 
-const PARTS: &str = "checking for a partly received transaction";
+const CHECKING_PARTIAL: &str = "checking for a partly received transaction";
 /// Time that is reserved for a last answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// If the coordinator is inside a transaction, selects its ID, the receiver's state, and whether all completely
 /// received transactions are executed.
-const PART: &str = "SELECT t.PROCESSLIST_ID, s.SERVICE_STATE, \
+const PARTIAL_TRANSACTION_QUERY: &str = "SELECT t.PROCESSLIST_ID, s.SERVICE_STATE, \
      GTID_SUBSET(s.RECEIVED_TRANSACTION_SET, @@GLOBAL.gtid_executed) \
      FROM performance_schema.replication_connection_status s \
      JOIN performance_schema.replication_applier_status_by_coordinator c ON c.CHANNEL_NAME = s.CHANNEL_NAME \
@@ -52,7 +52,7 @@ const NET_TIMEOUT_WITH_DNS_S: u32 = 35;
 
 const FEW_WORKERS: u32 = 4;
 
-const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A replica whose receiver is stopped, with the position read after that.
 #[derive(Debug, Clone)]
@@ -67,7 +67,7 @@ pub enum Stopped {
     /// Replication stopped at a transaction boundary.
     Whole,
     /// Replication stopped, and a partial transaction was rolled back. The protocol does not count it as received.
-    WithoutAPart,
+    PartialRolledBack,
     /// A partial transaction is still rolling back. The caller must retry.
     RollsBack,
 }
@@ -111,7 +111,7 @@ impl Control {
         let stop = format!("STOP {} IO_THREAD FOR CHANNEL ''", link.dialect().keywords().replica);
         // A successful STOP returns after the thread has exited. After a timeout, the first observation that shows
         // "stopped" may have missed the last transaction, so a second one is needed.
-        let mut looks_wanted = match link.run(what, stop, until).await {
+        let mut observations_needed = match link.run(what, stop, until).await {
             Ok(()) => 1,
             Err(error) if NOT_CONFIGURED.iter().any(|code| error.is_code(*code)) => 1,
             Err(error) if error.is_code(STOP_TIMED_OUT) => 2,
@@ -121,21 +121,21 @@ impl Control {
             let state = observe::observe(link, true, until).await?;
             let receiver = state.replication.as_ref().map_or(ReceiverState::Stopped, |r| r.receiver);
             if receiver == ReceiverState::Stopped {
-                looks_wanted -= 1;
-                if looks_wanted == 0 {
+                observations_needed -= 1;
+                if observations_needed == 0 {
                     return Ok(Frozen { state });
                 }
                 continue;
             }
-            looks_wanted = 2;
-            if Instant::now() + OBSERVE_AGAIN_INTERVAL >= until {
+            observations_needed = 2;
+            if Instant::now() + POLL_INTERVAL >= until {
                 let after_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
                 return Err(SqlError::Timeout {
                     what: format!("{what}: it is still {receiver:?}"),
                     after_ms,
                 });
             }
-            tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -179,16 +179,16 @@ impl Control {
         }
         let until = until(deadline);
         loop {
-            let sets = self.link()?.ask(what, IN_PROGRESS_COUNT, until).await?;
+            let sets = self.link()?.query(what, IN_PROGRESS_COUNT, until).await?;
             if sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() == Some("0")
             {
                 break;
             }
-            if Instant::now() + OBSERVE_AGAIN_INTERVAL >= until {
+            if Instant::now() + POLL_INTERVAL >= until {
                 let after_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
                 return Err(SqlError::Timeout { what: what.to_owned(), after_ms });
             }
-            tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         // The server waits for the bound once more before it checks it.
         let until = Instant::now() + 2 * STOP_TIMEOUT + ANSWER_TIMEOUT;
@@ -221,15 +221,15 @@ impl Control {
     async fn limit_net_timeout(&mut self, until: Instant) -> Result<(), SqlError> {
         let what = "setting the receiver's network timeout";
         let link = self.link()?;
-        if std::mem::replace(&mut link.silence_is_bounded, true) {
+        if std::mem::replace(&mut link.is_net_timeout_checked, true) {
             return Ok(());
         }
         // Assume that the source has the same skip_name_resolve as this server.
         let chosen = "SELECT COUNT(*), @@skip_name_resolve FROM performance_schema.variables_info \
              WHERE VARIABLE_SOURCE <> 'COMPILED' \
              AND VARIABLE_NAME IN ('replica_net_timeout', 'slave_net_timeout')";
-        let chosen = if link.dialect().is_mysql57() { mysql57::CHOSEN_SILENCE } else { chosen };
-        let row = match link.ask(what, chosen, until).await {
+        let chosen = if link.dialect().is_mysql57() { mysql57::NET_TIMEOUT_QUERY } else { chosen };
+        let row = match link.query(what, chosen, until).await {
             Ok(sets) => sets.into_iter().next().and_then(|rows| rows.into_iter().next()),
             // Without the privilege to read the table, leave the timeout unchanged.
             Err(error) if error.code().is_some() => None,
@@ -258,21 +258,21 @@ impl Control {
             return self.mariadb_stop_replication(deadline).await.map(|()| Stopped::Whole);
         }
         let until = until(deadline);
-        let had_a_part = self.abort_partial_transaction(until).await?;
-        if had_a_part && !self.has_applier_ended(until).await? {
+        let had_partial = self.abort_partial_transaction(until).await?;
+        if had_partial && !self.has_applier_ended(until).await? {
             return Ok(Stopped::RollsBack);
         }
         let link = self.link()?;
         let sql = format!("STOP {} FOR CHANNEL ''", link.dialect().keywords().replica);
         link.run("stopping replication", sql, until).await?;
-        Ok(if had_a_part { Stopped::WithoutAPart } else { Stopped::Whole })
+        Ok(if had_partial { Stopped::PartialRolledBack } else { Stopped::Whole })
     }
 
     /// Kills the applier if it waits for the rest of a partial transaction. Returns whether it was killed.
     async fn abort_partial_transaction(&mut self, until: Instant) -> Result<bool, SqlError> {
         loop {
             let link = self.link()?;
-            let row = match link.ask(PARTS, PART, until).await {
+            let row = match link.query(CHECKING_PARTIAL, PARTIAL_TRANSACTION_QUERY, until).await {
                 Ok(sets) => sets.into_iter().next().and_then(|rows| rows.into_iter().next()),
                 // Older servers lack the column, and get a plain STOP. 5.7 would lose the positions of killed workers
                 // anyway.
@@ -287,14 +287,14 @@ impl Control {
                 self.stop_receiver(until.saturating_duration_since(Instant::now())).await?;
             } else if text(&row, 2).as_deref() == Some("1") {
                 // All completely received transactions are executed.
-                return match link.run(PARTS, format!("KILL {coordinator}"), until).await {
+                return match link.run(CHECKING_PARTIAL, format!("KILL {coordinator}"), until).await {
                     Err(error) if error.is_code(NO_SUCH_THREAD) => Ok(false),
                     outcome => outcome.map(|()| true),
                 };
-            } else if Instant::now() + OBSERVE_AGAIN_INTERVAL >= until {
+            } else if Instant::now() + POLL_INTERVAL >= until {
                 return Ok(false);
             } else {
-                tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     }
@@ -304,15 +304,15 @@ impl Control {
         // Reserve time for the last reply.
         let until = until.checked_sub(ANSWER_TIMEOUT).unwrap_or(until);
         loop {
-            let sets = self.link()?.ask(PARTS, APPLIER, until + ANSWER_TIMEOUT).await?;
+            let sets = self.link()?.query(CHECKING_PARTIAL, APPLIER, until + ANSWER_TIMEOUT).await?;
             let state = sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0));
             if state.as_deref() != Some("ON") {
                 return Ok(true);
             }
-            if Instant::now() + OBSERVE_AGAIN_INTERVAL >= until {
+            if Instant::now() + POLL_INTERVAL >= until {
                 return Ok(false);
             }
-            tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -341,7 +341,7 @@ impl Control {
         let link = self.link()?;
         let keywords = link.dialect().keywords();
         let status =
-            link.ask(what, format!("SHOW {} STATUS FOR CHANNEL ''", keywords.replica), until).await?;
+            link.query(what, format!("SHOW {} STATUS FOR CHANNEL ''", keywords.replica), until).await?;
         let delay_s = status.iter().flatten().find_map(|row| named(row, &["SQL_Delay"])?.parse::<u32>().ok());
         let mut sql = format!("RESET {} FOR CHANNEL ''", keywords.replica);
         if let Some(delay_s) = delay_s.filter(|delay_s| *delay_s > 0) {
@@ -376,7 +376,7 @@ impl Control {
     ) -> Result<(), SqlError> {
         let what = format!("following {source}");
         // Do not resume external channels later: another primary may have applied their transactions by then.
-        self.mysql_client.resting().take();
+        self.mysql_client.paused_channels().take();
         if self.dialect()?.is_mariadb() {
             return self.mariadb_point_at(source, user, password, tls, deadline).await;
         }
@@ -435,7 +435,7 @@ impl Control {
         // The server treats zero as no timeout.
         let seconds = timeout.as_secs_f64().max(0.001);
         let sql = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET({}, {seconds:.3})", quoted(&set.to_string()));
-        let sets = self.link()?.ask(what, sql, until(timeout + Duration::from_secs(1))).await?;
+        let sets = self.link()?.query(what, sql, until(timeout + Duration::from_secs(1))).await?;
         match sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() {
             Some("0") => Ok(Applied::Applied),
             Some("1") => Ok(Applied::TimedOut),
@@ -445,7 +445,7 @@ impl Control {
 
     /// Starts a new channel with few workers, because the server syncs a row for each: 12 ms for 4 workers and 75 ms
     /// for 32, on 9.7.4 with 2 ms syncs.
-    pub(super) async fn start_with_few(
+    pub(super) async fn start_with_few_workers(
         &mut self,
         what: &str,
         rest: &str,

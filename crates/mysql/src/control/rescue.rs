@@ -75,7 +75,7 @@ impl Control {
              'slave_preserve_commit_order') AND Value IN ('OFF', '0'); \
              SHOW GLOBAL VARIABLES WHERE Variable_name IN ('replica_parallel_workers', 'slave_parallel_workers') \
              AND Value > 1";
-        let sets = self.link()?.ask(what, sql, until(deadline)).await?;
+        let sets = self.link()?.query(what, sql, until(deadline)).await?;
         let rows = |number: usize| sets.get(number).map(Vec::as_slice).unwrap_or_default();
         if !rows(1).is_empty() && !rows(2).is_empty() {
             return Err(SqlError::unsupported(
@@ -149,7 +149,7 @@ impl Control {
             quoted(&name_of(&files.file(1)))
         );
         link.run(what, make, until).await?;
-        self.start_with_few(what, &format!("SQL_THREAD FOR CHANNEL '{CHANNEL}'"), until).await
+        self.start_with_few_workers(what, &format!("SQL_THREAD FOR CHANNEL '{CHANNEL}'"), until).await
     }
 
     /// Returns the reason why the channel's applier has stopped, or `None` while it runs.
@@ -161,7 +161,7 @@ impl Control {
         } else {
             format!("SHOW SLAVE '{CHANNEL}' STATUS")
         };
-        let sets = link.ask(what, sql, until(deadline)).await?;
+        let sets = link.query(what, sql, until(deadline)).await?;
         let Some(row) = sets.first().and_then(|rows| rows.first()) else {
             return Ok(Some("its channel is gone".to_owned()));
         };
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_stand_beside_the_servers_own_and_in_the_list_as_it_writes_them() {
+    fn derives_paths_and_index_entries() {
         let files = RescueFiles::new("/data/relay", "/data/relay.index", "relay");
         assert_eq!(files.index, Path::new("/data/relay-xenon_rescue.index"));
         assert_eq!(files.file(12), Path::new("/data/relay-xenon_rescue.000012"));

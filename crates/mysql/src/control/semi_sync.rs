@@ -14,7 +14,7 @@ use crate::observe;
 pub const SEMI_SYNC_TIMEOUT_MS: u64 = 1_000_000_000_000_000_000;
 
 /// The timeout for confirming `super_read_only` on a server that already reports it.
-const CLOSE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const READ_ONLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Replicas connect within 10 to 40 ms.
 const CLIENTS_CHECK_INTERVAL: Duration = Duration::from_millis(3);
 /// Extra time for the last check after the deadline.
@@ -113,7 +113,7 @@ impl Control {
         // The name depends on which plugin is loaded.
         let sql = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_source_status', \
                    'Rpl_semi_sync_master_status')";
-        let sets = self.link()?.ask(what, sql, until).await?;
+        let sets = self.link()?.query(what, sql, until).await?;
         let state = sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 1));
         Ok(state.is_none_or(|state| state.eq_ignore_ascii_case("ON")))
     }
@@ -126,7 +126,7 @@ impl Control {
         loop {
             // The name depends on which plugin is loaded.
             let sql = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_%\\_clients'";
-            let sets = link.ask(what, sql, until + CLOSE_GRACE).await?;
+            let sets = link.query(what, sql, until + CLOSE_GRACE).await?;
             let connected = sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 1));
             let connected = connected.and_then(|count| count.parse().ok()).unwrap_or(0);
             if connected >= count || Instant::now() + CLIENTS_CHECK_INTERVAL >= until {
@@ -157,7 +157,7 @@ impl Control {
             ));
         }
         // The variable also reads ON while a SET still waits for commits. Repeating it is instant if it is in force.
-        if self.set_read_only(CLOSE_RETRY_INTERVAL).await? == ReadOnlyOutcome::TimedOut {
+        if self.set_read_only(READ_ONLY_TIMEOUT).await? == ReadOnlyOutcome::TimedOut {
             return Err(SqlError::unsupported(
                 what,
                 "commits under way do not end, and would be acknowledged to clients though no replica has them",
@@ -203,7 +203,7 @@ impl Control {
         let keywords = link.dialect().keywords();
         let sql = "SELECT PLUGIN_NAME FROM information_schema.PLUGINS WHERE PLUGIN_NAME LIKE 'rpl\\_semi\\_sync\\_%' \
                    AND PLUGIN_STATUS = 'ACTIVE'";
-        let sets = link.ask(what, sql, until).await?;
+        let sets = link.query(what, sql, until).await?;
         let loaded: Vec<String> = sets
             .first()
             .map(|rows| {
@@ -239,11 +239,11 @@ impl Control {
         let old = old_semi_sync_name(new_words);
         let (first, second) =
             if link.dialect().keywords().semi_sync_source == "source" { (new, old) } else { (old, new) };
-        match link.ask(what, format!("SET {first}"), until).await {
+        match link.query(what, format!("SET {first}"), until).await {
             Err(error) if error.is_code(UNKNOWN_VARIABLE) => {}
             outcome => return outcome,
         }
-        match link.ask(what, format!("SET {second}"), until).await {
+        match link.query(what, format!("SET {second}"), until).await {
             Err(error) if error.is_code(UNKNOWN_VARIABLE) => Err(SqlError::unsupported(
                 what,
                 "the semi-sync plugins are not loaded; start mysqld with them (plugin-load-add)",

@@ -63,7 +63,7 @@ impl Control {
              JOIN performance_schema.user_variables_by_thread v ON v.THREAD_ID = t.THREAD_ID \
              WHERE t.PROCESSLIST_COMMAND LIKE 'Binlog Dump%' AND v.VARIABLE_VALUE = '1' \
              AND v.VARIABLE_NAME IN ('rpl_semi_sync_replica', 'rpl_semi_sync_slave') LIMIT 1000";
-        let rows = match link.ask(what, sql, until).await {
+        let rows = match link.query(what, sql, until).await {
             Ok(sets) => sets.into_iter().next().unwrap_or_default(),
             // Older servers lack the table and incur the one-second delay.
             Err(SqlError::Server { .. }) => return Ok(0),

@@ -39,7 +39,7 @@ impl MysqlClient {
                 String::new()
             }
         };
-        let sets = self.ask_in_dialect(what, |_| format!("{set}SELECT {DELAY}, {COUNT}"), deadline).await?;
+        let sets = self.query_in_dialect(what, |_| format!("{set}SELECT {DELAY}, {COUNT}"), deadline).await?;
         let number = |column| text(sets.iter().flatten().next()?, column)?.parse().ok();
         let (delay_us, count) =
             number(0).zip(number(1)).ok_or_else(|| SqlError::decode(what, "no numbers"))?;

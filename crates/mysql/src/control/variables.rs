@@ -9,7 +9,7 @@ use crate::link::until;
 use crate::literal::quoted;
 
 /// Variables that the agent manages, each with the reason why a configuration may not set it.
-pub(crate) const OURS: [(&str, &str); 8] = [
+pub(crate) const MANAGED_VARIABLES: [(&str, &str); 8] = [
     ("read_only", "the agent decides who may write"),
     ("super_read_only", "the agent decides who may write"),
     ("rpl_semi_sync_source_enabled", "the agent switches semi-sync"),
@@ -54,7 +54,9 @@ impl Control {
         let dialect = self.dialect()?;
         let name = dialect.variable(name);
         let in_new_words = xenon_dialect::new_semi_sync_name(&name);
-        if let Some((_, why)) = OURS.iter().find(|(ours, _)| *ours == name || *ours == in_new_words) {
+        if let Some((_, why)) =
+            MANAGED_VARIABLES.iter().find(|(ours, _)| *ours == name || *ours == in_new_words)
+        {
             return Err(SqlError::unsupported(what, format!("{why}; remove it from the config")));
         }
         Ok(format!("SET GLOBAL {name} = {}", literal(value)))
@@ -133,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn names_as_people_write_them() {
+    fn strips_scope_prefixes() {
         for (given, name) in
             [("sync_binlog", "sync_binlog"), ("@@GLOBAL.x", "x"), ("global  x", "x"), (" x ", "x")]
         {

@@ -127,5 +127,5 @@ async fn describes(
     let sql = format!(
         "SELECT 1 FROM information_schema.{view} WHERE TABLE_SCHEMA = {database} AND TABLE_NAME = {name} AND {condition}"
     );
-    Ok(link.ask(WHAT, sql, until).await?.iter().any(|rows| !rows.is_empty()))
+    Ok(link.query(WHAT, sql, until).await?.iter().any(|rows| !rows.is_empty()))
 }

@@ -26,7 +26,7 @@ const STATE: &str = "SHOW GLOBAL STATUS LIKE 'Binlog_snapshot_file'; XA RECOVER;
 
 /// Returns the state, and whether the server has committed anything since it started. `None` without a binary log.
 async fn read_state(link: &mut Link, until: Instant) -> Result<Option<(XaState, bool)>, SqlError> {
-    let sets = link.ask("listing prepared XA transactions", STATE, until).await?;
+    let sets = link.query("listing prepared XA transactions", STATE, until).await?;
     let value = |set: usize, column| text(sets.get(set)?.first()?, column);
     let parse = || {
         let prepared = sets.get(1)?.iter().filter_map(xid_of).collect();
@@ -86,11 +86,11 @@ impl XaRecovery {
         list: fn(&Self) -> &Mutex<BTreeSet<String>>,
         until: Instant,
     ) -> Result<BTreeSet<String>, SqlError> {
-        let is_empty = list(&link.notes.xa).lock().await.is_empty();
+        let is_empty = list(&link.mariadb_cache.xa).lock().await.is_empty();
         if !is_empty && let Some((state, _)) = read_state(link, until).await? {
-            list(&link.notes.xa).lock().await.retain(|xid| state.prepared.contains(xid));
+            list(&link.mariadb_cache.xa).lock().await.retain(|xid| state.prepared.contains(xid));
         }
-        Ok(list(&link.notes.xa).lock().await.clone())
+        Ok(list(&link.mariadb_cache.xa).lock().await.clone())
     }
 
     /// Saves a checkpoint in the background when a server that commits has begun another binary log file.
@@ -101,7 +101,7 @@ impl XaRecovery {
         until: Instant,
     ) -> Result<(), SqlError> {
         let before =
-            std::mem::replace(&mut *link.notes.xa.observed.lock().await, (file.to_owned(), position));
+            std::mem::replace(&mut *link.mariadb_cache.xa.observed.lock().await, (file.to_owned(), position));
         if (before.0 != file || before.1 > position)
             && let Some((state, true)) = read_state(link, until).await?
         {
@@ -139,7 +139,8 @@ impl Control {
         }
         require_decided(&XaRecovery::undecided(link, until).await?)?;
         if let Some((state, false)) = read_state(link, until).await? {
-            let scanned = timeout_at(until, link.notes.xa.repairs(&state)).await.map_err(failure)??;
+            let scanned =
+                timeout_at(until, link.mariadb_cache.xa.repairs(&state)).await.map_err(failure)??;
             if read_state(link, until).await? == Some((state.clone(), false)) {
                 self.repair_branches(&state, scanned, until).await?;
             }
@@ -181,7 +182,7 @@ impl Control {
         let undecided = repairs.iter().filter(|(_, repair)| matches!(repair, XaRepair::Undecided));
         let undecided: BTreeSet<String> = undecided.map(|(xid, _)| xid.clone()).collect();
         if !self.decide_branches(state, &undecided, tail, until).await? {
-            self.link()?.notes.xa.undecided.lock().await.clone_from(&undecided);
+            self.link()?.mariadb_cache.xa.undecided.lock().await.clone_from(&undecided);
             return require_decided(&undecided);
         }
         let mut repairs = Vec::from_iter(repairs);

@@ -6,7 +6,7 @@ use xenon_plan::SqlError;
 use xenon_plan::account::{Account, Privilege};
 
 use crate::Secret;
-use crate::control::{Control, Found, Kept, require_certificate};
+use crate::control::{Control, ReplicationAccounts, StoredPassword, require_certificate};
 use crate::link::{Rows, text};
 use crate::literal::quoted_line;
 
@@ -21,22 +21,23 @@ impl Control {
         user: &str,
         password: &Secret,
         until: Instant,
-    ) -> Result<Found, SqlError> {
+    ) -> Result<ReplicationAccounts, SqlError> {
         let user = quoted_line(what, user)?;
         let sql = format!(
             "SELECT u.Host, u.Repl_slave_priv, u.Repl_client_priv, g.Priv, u.ssl_type FROM mysql.user u \
              JOIN mysql.global_priv g ON g.User = u.User AND g.Host = u.Host WHERE u.User = {user} LIMIT {ACCOUNTS}; \
              SELECT @@global.skip_name_resolve"
         );
-        let sets = self.link()?.ask(what, sql, until).await?;
+        let sets = self.link()?.query(what, sql, until).await?;
         let known = self.known_passwords();
         let accounts = sets.first().map(Rows::as_slice).unwrap_or_default().iter().map(|row| {
             let is_yes = |index: usize| text(row, index).as_deref() == Some("Y");
-            let kept: Value = serde_json::from_str(&text(row, 3).unwrap_or_default()).unwrap_or_default();
-            let word = |name: &str| kept.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-            let password_kept = Kept { plugin: word("plugin"), hash: word("authentication_string") };
+            let stored: Value = serde_json::from_str(&text(row, 3).unwrap_or_default()).unwrap_or_default();
+            let word = |name: &str| stored.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
+            let password_kept =
+                StoredPassword { plugin: word("plugin"), hash: word("authentication_string") };
             let monitors =
-                kept.get("access").and_then(Value::as_u64).is_some_and(|bits| bits & SLAVE_MONITOR != 0);
+                stored.get("access").and_then(Value::as_u64).is_some_and(|bits| bits & SLAVE_MONITOR != 0);
             let mut lacks = Vec::new();
             if !is_yes(1) {
                 lacks.push(Privilege::ReplicationSlave);
@@ -46,21 +47,21 @@ impl Control {
             }
             let account = Account {
                 host: text(row, 0).unwrap_or_default(),
-                password_matches: known.fits(&password_kept, password),
-                is_unrestricted: lasts(&kept),
+                password_matches: known.matches(&password_kept, password),
+                is_unrestricted: lasts(&stored),
                 lacks,
             };
             (account, password_kept)
         });
         let accounts = accounts.collect();
-        let skips_names =
+        let skip_name_resolve =
             sets.get(1).and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() == Some("1");
         // The agent's own account may write on a server that is read-only.
-        Ok(Found {
+        Ok(ReplicationAccounts {
             accounts,
             require_certificate: require_certificate(sets.first()),
-            closed: false,
-            skips_names,
+            super_read_only: false,
+            skip_name_resolve,
             lacks_native: false,
             is_mariadb: true,
         })
@@ -68,12 +69,12 @@ impl Control {
 }
 
 /// Returns whether the account is unlocked, unlimited and never expires, regardless of default_password_lifetime.
-fn lasts(kept: &Value) -> bool {
-    let is_zero = |name: &str| kept.get(name).and_then(Value::as_i64).unwrap_or(0) == 0;
-    let is_true = |name: &str| kept.get(name).and_then(Value::as_bool).unwrap_or(false);
-    let never = kept.get("password_lifetime").and_then(Value::as_i64) == Some(0);
+fn lasts(stored: &Value) -> bool {
+    let is_zero = |name: &str| stored.get(name).and_then(Value::as_i64).unwrap_or(0) == 0;
+    let is_true = |name: &str| stored.get(name).and_then(Value::as_bool).unwrap_or(false);
+    let never = stored.get("password_lifetime").and_then(Value::as_i64) == Some(0);
     // 0 is the time of a password that has expired.
-    let expired = kept.get("password_last_changed").and_then(Value::as_i64) == Some(0);
+    let expired = stored.get("password_last_changed").and_then(Value::as_i64) == Some(0);
     let limits = ["max_questions", "max_updates", "max_connections", "max_user_connections"];
     never && !expired && !is_true("account_locked") && limits.into_iter().all(is_zero)
 }

@@ -11,7 +11,7 @@ use crate::control::XaRecovery;
 
 /// Shared by all connections of a client.
 #[derive(Default)]
-pub(crate) struct Notes {
+pub(crate) struct MariaDbCache {
     /// The UUID of the cluster, under which elections know the terms' markers.
     markers: Mutex<Option<Uuid>>,
     /// The last term whose marker was acknowledged here.
@@ -22,7 +22,7 @@ pub(crate) struct Notes {
     pub(crate) xa: XaRecovery,
 }
 
-impl Notes {
+impl MariaDbCache {
     pub(crate) fn set_markers(&self, markers: Option<Uuid>) {
         *self.markers.lock().unwrap_or_else(PoisonError::into_inner) = markers;
     }
@@ -70,13 +70,13 @@ mod tests {
     use xenon_gtid::mariadb::set_of;
 
     #[test]
-    fn what_was_received_of_an_earlier_source_counts_on() {
-        let notes = Notes::default();
+    fn retrieved_set_accumulates_across_sources() {
+        let mariadb_cache = MariaDbCache::default();
         let set = |text: &str| set_of(text).expect("positions");
-        assert_eq!(notes.retrieved(set("0-1-20")), set("0-1-20"));
-        assert_eq!(notes.retrieved(set("0-2-21")), set("0-1-20,0-2-21"));
+        assert_eq!(mariadb_cache.retrieved(set("0-1-20")), set("0-1-20"));
+        assert_eq!(mariadb_cache.retrieved(set("0-2-21")), set("0-1-20,0-2-21"));
         // Its relay logs were removed, and it begins anew.
-        assert_eq!(notes.retrieved(set("0-2-15")), set("0-2-15"));
-        assert_eq!(notes.retrieved(GtidSet::new()), GtidSet::new());
+        assert_eq!(mariadb_cache.retrieved(set("0-2-15")), set("0-2-15"));
+        assert_eq!(mariadb_cache.retrieved(GtidSet::new()), GtidSet::new());
     }
 }

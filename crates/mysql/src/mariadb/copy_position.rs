@@ -57,7 +57,7 @@ fn listed(positions: &[Position]) -> String {
 }
 
 /// Returns the SQL that records `position` as executed.
-pub fn note_applied(position: &GtidSet) -> String {
+pub fn mariadb_set_position_sql(position: &GtidSet) -> String {
     format!("SET GLOBAL gtid_slave_pos = {}", listed(&last_of_domains(position)))
 }
 
@@ -81,7 +81,7 @@ impl Control {
             return Ok(false);
         }
         let had = positions(had);
-        let sets = link.ask(CONTINUING, "SELECT @@global.gtid_binlog_state", until).await?;
+        let sets = link.query(CONTINUING, "SELECT @@global.gtid_binlog_state", until).await?;
         let state = sets.first().and_then(|rows| text(rows.first()?, 0)).and_then(|state| set_of(&state));
         let state =
             state.ok_or_else(|| SqlError::decode(CONTINUING, "gtid_binlog_state cannot be parsed"))?;
@@ -96,7 +96,7 @@ impl Control {
             "SET GLOBAL gtid_strict_mode = ON; SET GLOBAL rpl_semi_sync_slave_enabled = ON; RESET MASTER; \
              SET GLOBAL gtid_binlog_state = {}; {}",
             listed(&had),
-            note_applied(&wanted)
+            mariadb_set_position_sql(&wanted)
         );
         link.run(CONTINUING, sql, until).await?;
         Ok(true)
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_at_the_copys_moment_is_worked_out() {
+    fn reconstructs_binlog_state_of_copy() {
         // 2 led before, 1 leads.
         let at = |seen: &[&str]| {
             let seen: Vec<GtidSet> = seen.iter().map(|text| set(text)).collect();
@@ -132,6 +132,9 @@ mod tests {
     #[test]
     fn the_last_transaction_comes_last() {
         assert_eq!(listed(&positions(&set("0-1-195,0-2-50,3-9-1"))), "'0-2-50,0-1-195,3-9-1'");
-        assert_eq!(note_applied(&set("0-1-195,0-2-50,3-9-1")), "SET GLOBAL gtid_slave_pos = '0-1-195,3-9-1'");
+        assert_eq!(
+            mariadb_set_position_sql(&set("0-1-195,0-2-50,3-9-1")),
+            "SET GLOBAL gtid_slave_pos = '0-1-195,3-9-1'"
+        );
     }
 }

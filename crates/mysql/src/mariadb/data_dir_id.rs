@@ -9,39 +9,42 @@ use xenon_gtid::Uuid;
 use xenon_host::replace_file;
 use xenon_plan::SqlError;
 
-use super::reset_binlog::on_disk;
+use super::reset_binlog::run_blocking;
 
-const MARK: &str = "xenon-folder-id";
-const MARK_MAX: u64 = 64;
+const ID_FILE: &str = "xenon-folder-id";
+const ID_BYTES_MAX: u64 = 64;
 
 /// Returns the directory's ID, creating it if necessary. Returns the nil UUID if it cannot be written.
-pub(super) async fn mark(data_dir: &str) -> Result<Uuid, SqlError> {
+pub(super) async fn directory_id(data_dir: &str) -> Result<Uuid, SqlError> {
     let folder = PathBuf::from(data_dir);
     let failed = |why: String| SqlError::unsupported("reading the mark of the data folder", why);
-    match on_disk(move || read_or_write(&folder)).await {
-        Some(mark) => mark.map_err(|error| failed(format!("{MARK} in {data_dir}: {error}"))),
-        None => Err(SqlError::Timeout { what: format!("reading {MARK} in {data_dir}"), after_ms: 1_000 }),
+    match run_blocking(move || read_or_write(&folder)).await {
+        Some(directory_id) => {
+            directory_id.map_err(|error| failed(format!("{ID_FILE} in {data_dir}: {error}")))
+        }
+        None => Err(SqlError::Timeout { what: format!("reading {ID_FILE} in {data_dir}"), after_ms: 1_000 }),
     }
 }
 
 fn read_or_write(folder: &Path) -> io::Result<Uuid> {
     // Two connections that both find none must not each write their own.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    let (path, mut bytes) = (folder.join(MARK), Vec::new());
-    match std::fs::File::open(&path).and_then(|file| file.take(MARK_MAX).read_to_end(&mut bytes)) {
+    let _permit = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let (path, mut bytes) = (folder.join(ID_FILE), Vec::new());
+    match std::fs::File::open(&path).and_then(|file| file.take(ID_BYTES_MAX).read_to_end(&mut bytes)) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    if let Ok(mark) = String::from_utf8_lossy(&bytes).trim().parse() {
-        return Ok(mark);
+    if let Ok(directory_id) = String::from_utf8_lossy(&bytes).trim().parse() {
+        return Ok(directory_id);
     }
     let mut random = [0; 16];
     std::fs::File::open("/dev/urandom")?.read_exact(&mut random)?;
-    let mark = Uuid::from_bytes(random);
+    let directory_id = Uuid::from_bytes(random);
     let like = std::fs::metadata(folder).ok();
     // A full disk must not make observations fail. Callers treat the nil UUID as unknown.
-    Ok(replace_file(&path, format!("{mark}\n").as_bytes(), like.as_ref()).map_or(Uuid::default(), |()| mark))
+    Ok(replace_file(&path, format!("{directory_id}\n").as_bytes(), like.as_ref())
+        .map_or(Uuid::default(), |()| directory_id))
 }
 
 #[cfg(test)]
@@ -49,14 +52,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_keeps_its_mark_and_another_has_another() {
+    fn directory_id_is_stable_and_unique() {
         let [one, other] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
-        let mark = |folder: &Path| read_or_write(folder).expect("a mark");
-        let first = mark(one.path());
-        assert_eq!(mark(one.path()), first);
-        assert_ne!(mark(other.path()), first);
-        std::fs::write(one.path().join(MARK), b"\xff torn").expect("written");
-        assert!(![first, Uuid::default()].contains(&mark(one.path())));
-        assert_eq!(mark(&one.path().join("gone")), Uuid::default());
+        let directory_id = |folder: &Path| read_or_write(folder).expect("a mark");
+        let first = directory_id(one.path());
+        assert_eq!(directory_id(one.path()), first);
+        assert_ne!(directory_id(other.path()), first);
+        std::fs::write(one.path().join(ID_FILE), b"\xff torn").expect("written");
+        assert!(![first, Uuid::default()].contains(&directory_id(one.path())));
+        assert_eq!(directory_id(&one.path().join("gone")), Uuid::default());
     }
 }

@@ -38,7 +38,7 @@ impl MysqlClient {
     /// As [`MysqlClient::observe`]. The server reads every table definition, so very many tables cause a timeout.
     pub async fn privileged_objects(&self, deadline: Duration) -> Result<Vec<PrivilegedObject>, SqlError> {
         let sets = self
-            .ask_once("listing the definers of stored objects", |_| PRIVILEGED_OBJECTS.to_owned(), deadline)
+            .query_once("listing the definers of stored objects", |_| PRIVILEGED_OBJECTS.to_owned(), deadline)
             .await?;
         let object =
             |row| Some(PrivilegedObject { kind: text(row, 0)?, name: text(row, 1)?, definer: text(row, 2)? });

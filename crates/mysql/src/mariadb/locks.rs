@@ -39,27 +39,27 @@ const LOAD_PLUGIN: &str = "INSTALL SONAME 'metadata_lock_info'";
 const LOAD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Statements that need an exclusive table lock.
-const DEFINING: [&str; 7] = ["alter", "create", "drop", "truncate", "rename", "optimize", "repair"];
+const DDL_KEYWORDS: [&str; 7] = ["alter", "create", "drop", "truncate", "rename", "optimize", "repair"];
 /// The user of replication threads and other internal threads.
 const APPLIERS: &str = "system user";
 const SERVER_USERS: [&str; 3] = [APPLIERS, "event_scheduler", "unauthenticated user"];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Held {
+pub(crate) struct HeldLock {
     pub(crate) session: u64,
     mode: String,
     /// The schema and table, or `None` for a global lock.
     table: Option<(String, String)>,
 }
 
-impl Held {
+impl HeldLock {
     /// LOCK TABLES … WRITE.
-    pub(crate) fn is_of_table_for_writing(&self) -> bool {
+    pub(crate) fn is_table_write_lock(&self) -> bool {
         self.table.is_some() && self.mode == "SHARED_NO_READ_WRITE"
     }
 
     /// FLUSH TABLES WITH READ LOCK, or a stage of a backup that stops writes.
-    pub(crate) fn is_of_all_writes(&self) -> bool {
+    pub(crate) fn is_global_lock(&self) -> bool {
         self.table.is_none()
     }
 }
@@ -87,12 +87,13 @@ impl Session {
 
     fn may_want(&self, (schema, table): &(String, String)) -> bool {
         // Row events come with the statement that made them, unless that was switched off on the source.
-        schema != "mysql" && (self.statement.is_empty() || names(&self.statement, &table.to_lowercase()))
+        schema != "mysql"
+            && (self.statement.is_empty() || contains_identifier(&self.statement, &table.to_lowercase()))
     }
 }
 
 /// Returns whether the statement contains `word` as a whole identifier.
-fn names(statement: &str, word: &str) -> bool {
+fn contains_identifier(statement: &str, word: &str) -> bool {
     let is_part =
         |letter: Option<char>| letter.is_some_and(|it| it.is_alphanumeric() || ['_', '$'].contains(&it));
     statement.match_indices(word).any(|(at, _)| {
@@ -105,7 +106,7 @@ fn names(statement: &str, word: &str) -> bool {
 /// Loads the plugin if it is available. A failure only reduces visibility, so it is ignored.
 pub(crate) async fn load_plugin(mut link: Link, until: Instant) {
     let what = "loading metadata_lock_info";
-    let Ok(sets) = link.ask(what, PLUGIN_FOLDER, until).await else { return };
+    let Ok(sets) = link.query(what, PLUGIN_FOLDER, until).await else { return };
     let folder = sets.first().and_then(|rows| text(rows.first()?, 0)).unwrap_or_default();
     // The server would write an error into its log.
     if folder.is_empty() || !Path::new(&folder).join("metadata_lock_info.so").is_file() {
@@ -118,14 +119,14 @@ pub(crate) async fn load_plugin(mut link: Link, until: Instant) {
 
 impl MysqlClient {
     /// The locks that sessions have; none where the plugin is missing.
-    pub(crate) async fn held_locks(&self, deadline: Duration) -> Result<Vec<Held>, SqlError> {
-        let rows = match self.ask(WHAT, HELD, deadline).await {
+    pub(crate) async fn held_locks(&self, deadline: Duration) -> Result<Vec<HeldLock>, SqlError> {
+        let rows = match self.query(WHAT, HELD, deadline).await {
             Err(error) if error.code().is_some() => return Ok(Vec::new()),
             rows => rows?,
         };
         let held = |row| {
             let table = text(row, 3).filter(|name| !name.is_empty());
-            Some(Held {
+            Some(HeldLock {
                 session: text(row, 0)?.parse().ok()?,
                 mode: text(row, 1)?,
                 table: table.map(|table| (text(row, 2).unwrap_or_default(), table)),
@@ -138,11 +139,11 @@ impl MysqlClient {
 }
 
 /// Derives the lock waits from the results of [`SESSIONS`]. `is_own` recognizes this agent's sessions.
-pub(crate) fn waits(sets: &[Rows], held: &[Held], is_own: impl Fn(u32) -> bool) -> Vec<LockWait> {
+pub(crate) fn waits(sets: &[Rows], held: &[HeldLock], is_own: impl Fn(u32) -> bool) -> Vec<LockWait> {
     let is_own = |session: u64| u32::try_from(session).is_ok_and(&is_own);
     let sessions = sets.first().map(sessions_of).unwrap_or_default();
     let rows = sets.get(1).map(pairs_of).unwrap_or_default();
-    found(&sessions, &rows, held, &is_own)
+    infer_waits(&sessions, &rows, held, &is_own)
 }
 
 fn sessions_of(rows: &Rows) -> Vec<Session> {
@@ -164,15 +165,15 @@ fn pairs_of(rows: &Rows) -> BTreeSet<(u64, u64)> {
     rows.iter().filter_map(|row| Some((text(row, 0)?.parse().ok()?, text(row, 1)?.parse().ok()?))).collect()
 }
 
-fn found(
+fn infer_waits(
     sessions: &[Session],
     rows: &BTreeSet<(u64, u64)>,
-    held: &[Held],
+    held: &[HeldLock],
     is_own: &impl Fn(u64) -> bool,
 ) -> Vec<LockWait> {
     let client = |id: u64| {
-        let found = sessions.iter().find(|session| session.id == id && session.is_client())?;
-        (!is_own(id)).then(|| format!("{}@{}", found.user, found.host))
+        let holder = sessions.iter().find(|session| session.id == id && session.is_client())?;
+        (!is_own(id)).then(|| format!("{}@{}", holder.user, holder.host))
     };
     let wait = |waiting: &Session, holder: u64, [object, name, wanted, held]: [&str; 4]| {
         Some(LockWait {
@@ -192,13 +193,13 @@ fn found(
         waits.extend(of_rows.filter_map(|(_, holder)| wait(waiting, *holder, ["ROW", "", "ROW", "ROW"])));
         let is_of = |kind: &str| waiting.state.starts_with("Waiting for") && waiting.state.contains(kind);
         if is_of("backup lock") || is_of("global read lock") {
-            let global = held.iter().filter(|lock| lock.is_of_all_writes());
+            let global = held.iter().filter(|lock| lock.is_global_lock());
             let words = ["GLOBAL", "", "INTENTION_EXCLUSIVE", "SHARED"];
             waits.extend(global.filter_map(|lock| wait(waiting, lock.session, words)));
         }
         if is_of("table metadata lock") || is_of("table flush") {
             let first = waiting.statement.split_whitespace().next().unwrap_or_default();
-            let wanted = match (is_of("table flush"), DEFINING.contains(&first)) {
+            let wanted = match (is_of("table flush"), DDL_KEYWORDS.contains(&first)) {
                 (true, _) => "FLUSH",
                 (false, true) => "EXCLUSIVE",
                 (false, false) => "SHARED_WRITE",
@@ -231,21 +232,21 @@ mod tests {
         }
     }
 
-    fn lock(session: u64, mode: &str, table: Option<&str>) -> Held {
+    fn lock(session: u64, mode: &str, table: Option<&str>) -> HeldLock {
         let table = table.map(|name| ("app".to_owned(), name.to_owned()));
-        Held { session, mode: mode.to_owned(), table }
+        HeldLock { session, mode: mode.to_owned(), table }
     }
 
-    fn ended(waiting: Session, rows: &[(u64, u64)], held: &[Held]) -> Vec<u64> {
+    fn ended(waiting: Session, rows: &[(u64, u64)], held: &[HeldLock]) -> Vec<u64> {
         let sessions = [waiting, session(7, "backup", "Sleep", "", ""), session(8, "agent", "Sleep", "", "")];
-        let waits = found(&sessions, &rows.iter().copied().collect(), held, &|id| id == 8);
+        let waits = infer_waits(&sessions, &rows.iter().copied().collect(), held, &|id| id == 8);
         let mut held_up = BlockerWatch::default();
         held_up.on_observation(&waits);
-        held_up.on_observation(&waits).into_iter().map(|found| found.session).collect()
+        held_up.on_observation(&waits).into_iter().map(|infer_waits| infer_waits.session).collect()
     }
 
     #[test]
-    fn who_is_in_the_way_of_an_applier_is_ended() {
+    fn finds_sessions_that_block_an_applier() {
         let applier = |state: &str, statement: &str| session(3, APPLIERS, "Slave_SQL", state, statement);
         let waits = "Waiting for table metadata lock";
         let writes = lock(7, "SHARED_NO_READ_WRITE", Some("t"));
@@ -272,12 +273,12 @@ mod tests {
     }
 
     #[test]
-    fn who_stops_all_writes_of_clients_is_named() {
+    fn finds_global_lock_holders() {
         let sessions = [
             session(4, "app", "Query", "Waiting for backup lock", "insert into t values (1)"),
             session(7, "backup", "Sleep", "", ""),
         ];
-        let waits = found(&sessions, &BTreeSet::new(), &[lock(7, "BACKUP_FTWRL2", None)], &|_| false);
+        let waits = infer_waits(&sessions, &BTreeSet::new(), &[lock(7, "BACKUP_FTWRL2", None)], &|_| false);
         assert!(
             global_lock_warning(&waits)
                 .is_some_and(|told| told.message.contains("session 7 of backup@localhost"))

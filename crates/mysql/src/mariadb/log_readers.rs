@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_has_not_registered_has_no_server() {
+    fn unregistered_reader_has_no_uuid() {
         let sessions = [(9, "cdc"), (8, "10.0.0.3"), (7, "10.0.0.2")];
         assert_eq!(assigned(&sessions, &[(3, "10.0.0.3"), (2, "10.0.0.2")]), [None, Some(3), Some(2)]);
         assert_eq!(assigned(&sessions, &[(3, "db3"), (2, "10.0.0.2")]), [Some(3), None, Some(2)], "a guess");

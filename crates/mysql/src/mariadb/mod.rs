@@ -26,7 +26,7 @@ mod reset_binlog;
 mod resume;
 mod writes;
 
-pub(crate) use cache::Notes;
+pub(crate) use cache::MariaDbCache;
 pub(crate) use observe::{decode_position, observe};
 pub(crate) use replication::{end_receiver, replay_options};
-pub(crate) use writes::{EXECUTED, NOTHING, executed, write_nothing};
+pub(crate) use writes::{EXECUTED, NO_OP_PREFIX, executed, write_no_op};

@@ -14,12 +14,12 @@ use xenon_plan::observation::{ReceiverState, Replication, ServerState};
 
 use super::offline::is_offline;
 use super::relay_logs::{Backlog, GAP_ERROR, ScanFor, backlog};
-use super::reset_binlog::noted;
+use super::reset_binlog::saved_binlog_state;
 use crate::control::XaRecovery;
 use crate::lag;
 use crate::link::{Link, Rows, named, text};
 use crate::observe::{
-    UNLOGGED, WHAT, commit_sync, is_on, leaves_out, pairs, parse, replication_of, semi_sync_replica,
+    UNLOGGED, WHAT, commit_sync, describe_filters, is_on, pairs, parse, replication_of, semi_sync_replica,
     semi_sync_source, skipped_errors,
 };
 
@@ -46,10 +46,10 @@ const STUCK_DUMP_THREAD: &str = "SELECT COUNT(*) FROM information_schema.PROCESS
 /// MariaDB always waits for exactly one acknowledgement.
 const ACKNOWLEDGEMENTS: &str = "1";
 
-const UNLOGGED_TIMEOUT: Duration = Duration::from_millis(500);
+const BINLOG_STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Result<ServerState, SqlError> {
-    let mut sets = link.ask(WHAT, STATEMENTS, until).await?.into_iter();
+    let mut sets = link.query(WHAT, STATEMENTS, until).await?.into_iter();
     let mut next = || sets.next().unwrap_or_default();
     let (replication, server, variables, status) = (next(), next(), next(), next());
     let Some(server) = server.first() else {
@@ -59,7 +59,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     let from_source = position(&column(1))?;
     let data_dir = column(7);
     let logged = position(&column(0))?;
-    let applied = logged.union(&from_source).union(&noted(&data_dir, &logged).await);
+    let applied = logged.union(&from_source).union(&saved_binlog_state(&data_dir, &logged).await);
     let server_id = parse("server_id", &column(4))?;
     let read_only = is_on(&column(5));
     let mut variables = pairs(&variables);
@@ -69,15 +69,19 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         Some(row) => replication_of(row)?,
         None => None,
     };
-    if link.folder.is_none_or(|mark| mark == Uuid::default()) {
-        link.folder = Some(super::data_dir_id::mark(&data_dir).await?);
+    if link.folder.is_none_or(|directory_id| directory_id == Uuid::default()) {
+        link.folder = Some(super::data_dir_id::directory_id(&data_dir).await?);
     }
     let mut state = ServerState {
         folder: link.folder,
         gtid_domain: parse("gtid_domain_id", &column(18))?,
         // A server becomes writable only after its marker is acknowledged (L2).
-        unacknowledged_marker: if read_only { link.notes.unacknowledged(&applied, server_id) } else { None },
-        executed: link.notes.with_terms(applied.clone()),
+        unacknowledged_marker: if read_only {
+            link.mariadb_cache.unacknowledged(&applied, server_id)
+        } else {
+            None
+        },
+        executed: link.mariadb_cache.with_terms(applied.clone()),
         purged: GtidSet::new(),
         server_uuid: uuid_of(0, server_id),
         version: column(3),
@@ -115,7 +119,9 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     };
     if let Some(replication) = &mut state.replication {
         let known = replication.auto_position && !replication.source_log_file.is_empty();
-        if (!known || link.notes.relay_logs.had_gap()) && replication.receiver == ReceiverState::Stopped {
+        if (!known || link.mariadb_cache.relay_logs.had_gap())
+            && replication.receiver == ReceiverState::Stopped
+        {
             // After a restart the server does not say what is in its relay logs.
             let backlog =
                 backlog(link, &state.data_dir, &column(16), &from_source, ScanFor::Observation, until)
@@ -140,8 +146,8 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
             // The reported position belongs to a previous source.
             replication.retrieved = GtidSet::new();
         }
-        let retrieved = link.notes.retrieved(std::mem::take(&mut replication.retrieved));
-        replication.retrieved = link.notes.with_terms(retrieved);
+        let retrieved = link.mariadb_cache.retrieved(std::mem::take(&mut replication.retrieved));
+        replication.retrieved = link.mariadb_cache.with_terms(retrieved);
     }
     state.drop_rejected_transactions();
     state.undecided_xa = XaRecovery::undecided(link, until).await?;
@@ -151,16 +157,16 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     }
     if !short && state.semi_sync_source.is_some_and(|source| source.enabled && source.clients == 0) {
         state.dump_thread_stuck =
-            link.ask(WHAT, STUCK_DUMP_THREAD, until).await?.iter().any(|rows| !rows.is_empty());
+            link.query(WHAT, STUCK_DUMP_THREAD, until).await?.iter().any(|rows| !rows.is_empty());
     }
     lag::measure(link, &mut state, true, until).await?;
     let waits = state.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0);
     if link.unlogged.is_none() && state.log_bin && !short && !waits {
-        let until = until.min(Instant::now() + UNLOGGED_TIMEOUT);
+        let until = until.min(Instant::now() + BINLOG_STATUS_TIMEOUT);
         // A link that got no answer is not used again.
-        if let Ok(sets) = link.ask(WHAT, "SHOW MASTER STATUS", until).await {
+        if let Ok(sets) = link.query(WHAT, "SHOW MASTER STATUS", until).await {
             let row = sets.first().and_then(|rows| rows.first());
-            link.unlogged = row.map(|row| leaves_out(|name| named(row, &[name]), &UNLOGGED));
+            link.unlogged = row.map(|row| describe_filters(|name| named(row, &[name]), &UNLOGGED));
         }
     }
     state.unlogged = link.unlogged.clone().unwrap_or_default();
@@ -170,7 +176,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
 /// Decodes the MariaDB-specific columns of `SHOW SLAVE STATUS`.
 pub(crate) fn decode_position(row: &Row, replication: &mut Replication) -> Result<(), SqlError> {
     let Some(using) = named(row, &["Using_Gtid"]) else { return Ok(()) };
-    if super::replication::is_leaving(row) {
+    if super::replication::is_exiting(row) {
         replication.receiver = ReceiverState::Stopped;
     }
     replication.auto_position = using.eq_ignore_ascii_case("Slave_Pos");

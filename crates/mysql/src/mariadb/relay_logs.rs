@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 use xenon_gtid::GtidSet;
-use xenon_mysqld::{DiskError, DiskLimits, RelayRest, is_applied, relay_rest};
+use xenon_mysqld::{DiskError, DiskLimits, RelayBacklog, is_applied, relay_backlog};
 use xenon_plan::SqlError;
 
 use crate::MysqlClient;
@@ -31,7 +31,7 @@ pub(super) const GAP_ERROR: (u32, &str) = (
 #[derive(Clone)]
 pub(super) enum Backlog {
     Empty,
-    Unapplied(RelayRest),
+    Unapplied(RelayBacklog),
     /// The contents count as lost. The node records a possible loss before replication deletes the files (S3).
     Unreadable,
     /// These transactions follow a gap and must not be applied. They still count in a vote, so that no node is elected without them.
@@ -99,11 +99,11 @@ pub(super) async fn backlog(
         data_dir: data_dir.into(),
         index: index.into(),
         applied: applied.clone(),
-        reported: link.notes.last_retrieved(),
+        reported: link.mariadb_cache.last_retrieved(),
         purpose,
         server: link.client.upgrade(),
     };
-    let latest = Arc::clone(&link.notes.relay_logs.0);
+    let latest = Arc::clone(&link.mariadb_cache.relay_logs.0);
     let scan = async move {
         let mut latest = latest.lock_owned().await;
         tokio::task::spawn_blocking(move || request.answer(&mut latest)).await
@@ -122,7 +122,7 @@ impl Request {
         if let Some(backlog) = latest.as_ref().and_then(|latest| self.reuse(latest, &files)) {
             return Ok(backlog);
         }
-        let backlog = match relay_rest(
+        let backlog = match relay_backlog(
             &self.index,
             &self.applied,
             LIMITS,

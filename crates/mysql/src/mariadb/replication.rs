@@ -26,16 +26,16 @@ const WOULD_SKIP: &str = "MariaDB would skip the failed transaction, because it 
 
 /// Selects the receiver threads. The process list does not show their channels.
 const RECEIVERS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Slave_IO' LIMIT 2";
-const LEAVE_TIMEOUT: Duration = Duration::from_millis(50);
-const OBSERVE_AGAIN_INTERVAL: Duration = Duration::from_millis(2);
+const RECEIVER_EXIT_TIMEOUT: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The states of an 11.8 receiver that is exiting. It no longer receives or acknowledges, but shows as running until
 /// its final login at the source ends: 30 ms with TLS, or a second if the host is lost.
-const LEAVING: [&str; 2] = ["Ending IO thread", "Waiting for slave mutex on exit"];
+const EXITING_STATES: [&str; 2] = ["Ending IO thread", "Waiting for slave mutex on exit"];
 
 /// Whether a row of `SHOW SLAVE STATUS` is that of such a receiver.
-pub(super) fn is_leaving(row: &Row) -> bool {
-    named(row, &["Slave_IO_State"]).is_some_and(|state| LEAVING.contains(&state.as_str()))
+pub(super) fn is_exiting(row: &Row) -> bool {
+    named(row, &["Slave_IO_State"]).is_some_and(|state| EXITING_STATES.contains(&state.as_str()))
 }
 
 /// Kills the receiver before `STOP SLAVE`. Returns true once it is exiting, so that the caller need not wait.
@@ -43,7 +43,7 @@ pub(super) fn is_leaving(row: &Row) -> bool {
 /// An exiting receiver logs in to its source to kill its old session, and waits a second for a lost host. On 10.11,
 /// `STOP SLAVE` sends one signal. After a KILL, that signal arrives during the login and interrupts it.
 pub(crate) async fn end_receiver(link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
-    let sets = link.ask(what, RECEIVERS, until).await?;
+    let sets = link.query(what, RECEIVERS, until).await?;
     let ids: Vec<String> = sets.first().into_iter().flatten().filter_map(|row| text(row, 0)).collect();
     match ids.as_slice() {
         [id] => match link.run(what, format!("KILL {id}"), until).await {
@@ -52,13 +52,13 @@ pub(crate) async fn end_receiver(link: &mut Link, what: &str, until: Instant) ->
             Err(error) if error.code().is_some() => return Ok(false),
             Err(error) => return Err(error),
         },
-        _ => return Ok(status(link, what, until).await?.is_some_and(|row| is_leaving(&row))),
+        _ => return Ok(status(link, what, until).await?.is_some_and(|row| is_exiting(&row))),
     }
-    let leaves_until = until.min(Instant::now() + LEAVE_TIMEOUT);
+    let leaves_until = until.min(Instant::now() + RECEIVER_EXIT_TIMEOUT);
     while Instant::now() < leaves_until {
         match status(link, what, until).await? {
-            Some(row) if is_leaving(&row) => return Ok(true),
-            Some(row) if runs(&row, "Slave_IO_Running") => tokio::time::sleep(OBSERVE_AGAIN_INTERVAL).await,
+            Some(row) if is_exiting(&row) => return Ok(true),
+            Some(row) if runs(&row, "Slave_IO_Running") => tokio::time::sleep(POLL_INTERVAL).await,
             _ => break,
         }
     }
@@ -67,7 +67,7 @@ pub(crate) async fn end_receiver(link: &mut Link, what: &str, until: Instant) ->
 
 /// `None` without a source.
 pub(super) async fn status(link: &mut Link, what: &str, until: Instant) -> Result<Option<Row>, SqlError> {
-    let sets = link.ask(what, "SHOW SLAVE STATUS FOR CHANNEL ''", until).await?;
+    let sets = link.query(what, "SHOW SLAVE STATUS FOR CHANNEL ''", until).await?;
     Ok(sets.into_iter().next().and_then(|rows| rows.into_iter().next()))
 }
 
@@ -79,8 +79,8 @@ fn runs(row: &Row, column: &str) -> bool {
 ///
 /// The applier logs DDL before it updates its position. After a crash in between, it would repeat the DDL and fail
 /// forever.
-async fn level_with_binlog(link: &mut Link, what: &str, until: Instant) -> Result<Position, SqlError> {
-    let mut position = Position::of(what, link.ask(what, Position::SQL, until).await?.first())?;
+async fn advance_to_binlog(link: &mut Link, what: &str, until: Instant) -> Result<Position, SqlError> {
+    let mut position = Position::of(what, link.query(what, Position::SQL, until).await?.first())?;
     let of_sources = position.logged.without_uuid(&uuid_of(0, position.server_id));
     let applied = position.from_source.union(&of_sources);
     if last_of_domains(&applied) != last_of_domains(&position.from_source) {
@@ -130,7 +130,7 @@ impl Control {
             return Ok(());
         }
         self.recover_xa(until).await?;
-        self.finish_forgetting(what, until).await
+        self.finish_binlog_reset(what, until).await
     }
 
     /// Returns whether the receiver and the applier run, or `None` without a source. Waits for an exiting receiver,
@@ -142,10 +142,10 @@ impl Control {
     ) -> Result<Option<(bool, bool)>, SqlError> {
         let link = self.link()?;
         let Some(row) = status(link, what, until).await? else { return Ok(None) };
-        if is_leaving(&row) {
+        if is_exiting(&row) {
             link.run(what, "STOP SLAVE IO_THREAD FOR CHANNEL ''", until).await?;
         }
-        Ok(Some((runs(&row, "Slave_IO_Running") && !is_leaving(&row), runs(&row, "Slave_SQL_Running"))))
+        Ok(Some((runs(&row, "Slave_IO_Running") && !is_exiting(&row), runs(&row, "Slave_SQL_Running"))))
     }
 
     /// Stops receiver and applier, but does not wait for a receiver that is leaving.
@@ -153,7 +153,7 @@ impl Control {
         let what = "stopping replication";
         let until = until(deadline);
         let link = self.link()?;
-        let leaves = status(link, what, until).await?.is_some_and(|row| is_leaving(&row));
+        let leaves = status(link, what, until).await?.is_some_and(|row| is_exiting(&row));
         let threads = if leaves { " SQL_THREAD" } else { "" };
         link.run(what, format!("STOP SLAVE{threads} FOR CHANNEL ''"), until).await
     }
@@ -188,7 +188,7 @@ impl Control {
         }
         if threads == Some((false, false)) {
             let purpose = if has_failed { ScanFor::Retry } else { ScanFor::Replay };
-            let position = level_with_binlog(link, what, until).await?;
+            let position = advance_to_binlog(link, what, until).await?;
             let Position { data_dir, relay_index, from_source, .. } = &position;
             let backlog = backlog(link, data_dir, relay_index, from_source, purpose, until).await?;
             if matches!(backlog, Backlog::Gap(_)) {
@@ -217,7 +217,7 @@ impl Control {
         let until = until(deadline);
         self.finish_crash_recovery(what, until).await?;
         if self.mariadb_settled_threads(what, until).await? == Some((false, false)) {
-            level_with_binlog(self.link()?, what, until).await?;
+            advance_to_binlog(self.link()?, what, until).await?;
         }
         let state = observe::observe(self.link()?, true, until).await?;
         let applier_runs = state.replication.as_ref().is_some_and(|replication| replication.applier_running);
@@ -249,7 +249,7 @@ impl Control {
         if !state.unapplied().is_empty() {
             return Err(SqlError::unsupported(&what, LEFT));
         }
-        let position = Position::of(&what, link.ask(&what, Position::SQL, until).await?.first())?;
+        let position = Position::of(&what, link.query(&what, Position::SQL, until).await?.first())?;
         // A former primary's gtid_slave_pos is empty or stale.
         let sql = format!(
             "SET GLOBAL gtid_slave_pos = {}; \
@@ -275,13 +275,13 @@ impl Control {
         let what = "waiting for the applier";
         let until = until(timeout + Duration::from_secs(1));
         let link = self.link()?;
-        let here = Position::of(what, link.ask(what, Position::SQL, until).await?.first())?.set;
-        if link.notes.with_terms(here).contains_set(set) {
+        let here = Position::of(what, link.query(what, Position::SQL, until).await?.first())?.set;
+        if link.mariadb_cache.with_terms(here).contains_set(set) {
             return Ok(Applied::Applied);
         }
         let seconds = timeout.as_secs_f64().max(0.001);
         let sql = format!("SELECT MASTER_GTID_WAIT({}, {seconds:.3})", quoted(&positions(set)));
-        let sets = link.ask(what, sql, until).await?;
+        let sets = link.query(what, sql, until).await?;
         match sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() {
             Some("0") => Ok(Applied::Applied),
             Some("-1") => Ok(Applied::TimedOut),

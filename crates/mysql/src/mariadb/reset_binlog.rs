@@ -13,15 +13,15 @@ use xenon_gtid::mariadb::{Position, last_of_domains, uuid_of};
 use xenon_host::replace_file;
 use xenon_plan::SqlError;
 
-use super::copies;
+use super::copy_position;
 use super::observe::Applied;
 use crate::control::Control;
 use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
 use crate::process_list::kill;
 
-const NOTE: &str = "xenon-binlog-state";
-const NOTE_MAX: u64 = 1 << 20;
+const STATE_FILE: &str = "xenon-binlog-state";
+const STATE_BYTES_MAX: u64 = 1 << 20;
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Blocks every write to the binary log, including those of privileged accounts and `FLUSH`. Reads continue.
@@ -44,7 +44,7 @@ impl Control {
         let client = link.client.upgrade().ok_or_else(|| SqlError::lost(what, "the client is closed"))?;
         let link = &mut client.open(Purpose::Changing, until).await?;
         link.run(what, LOCK, until).await?;
-        let position = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?;
+        let position = Applied::of(what, link.query(what, Applied::SQL, until).await?.first())?;
         let kept = position.set.subtract(gtids);
         // A MariaDB position cannot have gaps, and later transactions are not yet known to be harmless.
         if gtids.intervals().any(|own| kept.last_number(&own.uuid) > Some(own.first))
@@ -69,10 +69,10 @@ impl Control {
     }
 
     /// Completes a [`Control::forget_own`] that a crash has interrupted.
-    pub(super) async fn finish_forgetting(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
+    pub(super) async fn finish_binlog_reset(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
         let link = self.link()?;
-        let position = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?;
-        let kept = noted(&position.data_dir, &position.logged).await;
+        let position = Applied::of(what, link.query(what, Applied::SQL, until).await?.first())?;
+        let kept = saved_binlog_state(&position.data_dir, &position.logged).await;
         if kept.is_empty() {
             return Ok(());
         }
@@ -91,7 +91,7 @@ fn ends_with_local_write(kept: &GtidSet, position: &Applied, forgotten: &GtidSet
 
 /// Makes replicas reconnect, so that the server checks their positions against the new log.
 async fn disconnect_log_readers(link: &mut Link, what: &str, until: Instant) -> Result<(), SqlError> {
-    let sets = link.ask(what, LOG_READERS, until).await?;
+    let sets = link.query(what, LOG_READERS, until).await?;
     let ids: Vec<u32> = sets.iter().flatten().filter_map(|row| text(row, 0)?.parse().ok()).collect();
     for id in ids {
         kill(link, id, what, until).await?;
@@ -114,37 +114,37 @@ fn resume_position(from_source: &GtidSet, kept: &GtidSet) -> Vec<Position> {
 }
 
 /// Returns the saved GTID state if the binary log is empty after an interrupted reset, or else the empty set.
-pub(super) async fn noted(data_dir: &str, logged: &GtidSet) -> GtidSet {
+pub(super) async fn saved_binlog_state(data_dir: &str, logged: &GtidSet) -> GtidSet {
     if !logged.is_empty() {
         return GtidSet::new();
     }
-    let path = Path::new(data_dir).join(NOTE);
+    let path = Path::new(data_dir).join(STATE_FILE);
     let read = move || {
         let mut text = String::new();
-        std::fs::File::open(path).ok()?.take(NOTE_MAX).read_to_string(&mut text).ok()?;
+        std::fs::File::open(path).ok()?.take(STATE_BYTES_MAX).read_to_string(&mut text).ok()?;
         text.trim().parse().ok()
     };
-    on_disk(read).await.flatten().unwrap_or_default()
+    run_blocking(read).await.flatten().unwrap_or_default()
 }
 
 async fn write(data_dir: &str, kept: &GtidSet) {
     let (folder, text) = (PathBuf::from(data_dir), kept.to_string());
     let write = move || {
         let like = std::fs::metadata(&folder).ok();
-        replace_file(&folder.join(NOTE), text.as_bytes(), like.as_ref())
+        replace_file(&folder.join(STATE_FILE), text.as_bytes(), like.as_ref())
     };
-    if let Some(Err(error)) = on_disk(write).await {
-        tracing::debug!("{NOTE} cannot be written: {error}");
+    if let Some(Err(error)) = run_blocking(write).await {
+        tracing::debug!("{STATE_FILE} cannot be written: {error}");
     }
 }
 
 /// Errors are ignored, because a leftover file is read only while the binary log is empty.
 async fn remove(data_dir: &str) {
-    let path = Path::new(data_dir).join(NOTE);
-    on_disk(move || std::fs::remove_file(path)).await;
+    let path = Path::new(data_dir).join(STATE_FILE);
+    run_blocking(move || std::fs::remove_file(path)).await;
 }
 
-pub(super) async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+pub(super) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     timeout(DISK_TIMEOUT, tokio::task::spawn_blocking(work)).await.ok()?.ok()
 }
 
@@ -154,7 +154,7 @@ mod tests {
     use xenon_gtid::mariadb::set_of;
 
     #[test]
-    fn no_source_is_asked_for_what_is_forgotten() {
+    fn resume_position_excludes_removed_gtids() {
         let last = |from: &str, kept: &str| {
             let last = resume_position(&set_of(from).unwrap(), &set_of(kept).unwrap());
             last.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")

@@ -29,7 +29,7 @@ pub(super) async fn would_skip(link: &mut Link, what: &str, until: Instant) -> R
         Some((named(&row, &["Relay_Log_File"])?, named(&row, &["Relay_Log_Pos"])?.parse().ok()?, received))
     });
     let Some((file, offset, received)) = failed else { return Ok(false) };
-    let applied = Applied::of(what, link.ask(what, Applied::SQL, until).await?.first())?.from_source;
+    let applied = Applied::of(what, link.query(what, Applied::SQL, until).await?.first())?.from_source;
     let is_safe = match next_event(link, what, file, offset, until).await? {
         Some(event) => {
             named(&event, &["Event_type"]).as_deref() == Some("Gtid")
@@ -52,7 +52,7 @@ async fn next_event(
         |row: &Row| named(row, &["Event_type"]).is_some_and(|kind| !HOUSEKEEPING.contains(&kind.as_str()));
     loop {
         let sql = format!("SHOW RELAYLOG EVENTS IN {} FROM {offset} LIMIT 16", quoted(&file));
-        let events = match link.ask(what, sql, until).await {
+        let events = match link.query(what, sql, until).await {
             Err(error) if error.is_code(LISTING_FAILED) => return Ok(None),
             events => events?,
         };

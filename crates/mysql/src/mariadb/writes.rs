@@ -13,19 +13,19 @@ use crate::link::{Link, Rows, until};
 use crate::observe;
 
 /// The prefix of the agent's statements that are logged but change nothing.
-pub(crate) const NOTHING: &str = "DROP VIEW IF EXISTS mysql.`xenon ";
+pub(crate) const NO_OP_PREFIX: &str = "DROP VIEW IF EXISTS mysql.`xenon ";
 
 impl Control {
     /// Logs a no-op for the last applied GTID if it is missing. MariaDB omits a transaction whose rows were all skipped.
     pub(crate) async fn mariadb_log_skipped(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
         let mut link = self.mysql_client.open(crate::link::Purpose::Changing, until).await?;
-        let position = Position::of(what, link.ask(what, Position::SQL, until).await?.first())?;
+        let position = Position::of(what, link.query(what, Position::SQL, until).await?.first())?;
         for last in last_of_domains(&position.from_source.subtract(&position.logged)) {
             let gtid = format!(
                 "gtid_domain_id = {}, server_id = {}, gtid_seq_no = {}",
                 last.domain, last.server_id, last.number
             );
-            link.run(what, format!("SET SESSION {gtid}; {NOTHING}repair`"), until).await?;
+            link.run(what, format!("SET SESSION {gtid}; {NO_OP_PREFIX}repair`"), until).await?;
         }
         Ok(())
     }
@@ -42,7 +42,7 @@ impl Control {
         let until = until(deadline);
         self.finish_crash_recovery(what, until).await?;
         let link = self.link()?;
-        let position = Position::of(what, link.ask(what, Position::SQL, until).await?.first())?;
+        let position = Position::of(what, link.query(what, Position::SQL, until).await?.first())?;
         let last = last_of_domains(&position.set).iter().map(|last| last.number).max().unwrap_or(0);
         let number = match term_of(last) {
             later if later > term => {
@@ -61,10 +61,10 @@ impl Control {
             }
             _ => format!("SET SESSION gtid_seq_no = {}; ", first_number(term)),
         };
-        let sql = format!("SET SESSION gtid_domain_id = 0; {number}{NOTHING}term {term}`");
+        let sql = format!("SET SESSION gtid_domain_id = 0; {number}{NO_OP_PREFIX}term {term}`");
         match link.run(what, sql, until).await {
             Ok(()) => {
-                link.notes.acknowledged(term);
+                link.mariadb_cache.acknowledged(term);
                 Ok(MarkerWritten::Written)
             }
             Err(error) => {
@@ -78,14 +78,14 @@ impl Control {
 
 /// Logs a no-op with this sequence number and waits for its acknowledgement. That also releases earlier commits, which
 /// a reconnected replica does not acknowledge again.
-pub(crate) async fn write_nothing(
+pub(crate) async fn write_no_op(
     link: &mut Link,
     what: &str,
     number: u64,
     until: Instant,
 ) -> Result<(), SqlError> {
     let sql =
-        format!("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = {number}; {NOTHING}release`");
+        format!("SET SESSION gtid_domain_id = 0; SET SESSION gtid_seq_no = {number}; {NO_OP_PREFIX}release`");
     link.run(what, sql, until).await
 }
 
@@ -94,5 +94,5 @@ pub(crate) const EXECUTED: &str = Position::SQL;
 
 /// Decodes the result of [`EXECUTED`].
 pub(crate) fn executed(what: &str, link: &Link, rows: Option<&Rows>) -> Result<GtidSet, SqlError> {
-    Ok(link.notes.with_terms(Position::of(what, rows)?.set))
+    Ok(link.mariadb_cache.with_terms(Position::of(what, rows)?.set))
 }

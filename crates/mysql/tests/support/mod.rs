@@ -73,7 +73,7 @@ impl Server {
     }
 
     pub async fn sql(&self, sql: &str) {
-        self.client().await.query_drop(in_its_words(sql)).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
+        self.client().await.query_drop(in_server_dialect(sql)).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
     }
 
     pub fn data_dir(&self) -> PathBuf {
@@ -150,7 +150,7 @@ pub fn is_57() -> bool {
 }
 
 /// Translates statements and settings to the keywords of MySQL 5.7 if necessary.
-pub fn in_its_words(text: &str) -> String {
+pub fn in_server_dialect(text: &str) -> String {
     const OLD: [(&str, &str); 6] = [
         ("CHANGE REPLICATION SOURCE TO SOURCE_", "CHANGE MASTER TO MASTER_"),
         ("semisync_source", "semisync_master"),
@@ -164,7 +164,7 @@ pub fn in_its_words(text: &str) -> String {
 }
 
 pub fn write_defaults(folder: &Path, host: &str, port: u16, number: u8, settings: &str) -> MysqldOptions {
-    let settings = in_its_words(settings);
+    let settings = in_server_dialect(settings);
     let (data, base) = (folder.join("data"), basedir());
     let defaults_file = folder.join("my.cnf");
     let text = format!(

@@ -8,26 +8,26 @@ use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::{Classification, LogPaths, Search};
 
 use super::encrypted::EventLister;
-use super::files::listed;
-use super::position::must_be_the_same;
-use super::{Budget, encrypted, files, within};
+use super::files::read_index;
+use super::position::require_same_server;
+use super::{Budget, encrypted, files, read_with_deadline};
 use crate::{DiskError, DiskLimits};
 
 /// Classifies the transactions in `wanted`. Encrypted files are read through `server`.
-pub async fn judge_transactions(
-    places: &LogPaths,
+pub async fn classify_transactions(
+    log_paths: &LogPaths,
     wanted: &GtidSet,
     search: Search,
     limits: DiskLimits,
     server: Option<EventLister>,
 ) -> Result<Classification, DiskError> {
-    let (places, wanted) = (places.clone(), wanted.clone());
-    within(limits, move |mut budget| {
+    let (log_paths, wanted) = (log_paths.clone(), wanted.clone());
+    read_with_deadline(limits, move |mut budget| {
         budget.server = server;
         // Stop before the outer timeout, so that partial results are returned.
         budget.until = budget.until.checked_sub(limits.deadline / 8).unwrap_or(budget.until);
         let mut judged = Classification::default();
-        match judge(&places, &wanted, &search, &mut judged, &mut budget) {
+        match classify(&log_paths, &wanted, &search, &mut judged, &mut budget) {
             Ok(()) | Err(DiskError::TooBig { .. } | DiskError::TooSlow { .. }) => Ok(judged),
             Err(error) => Err(error),
         }
@@ -35,29 +35,29 @@ pub async fn judge_transactions(
     .await
 }
 
-fn judge(
-    places: &LogPaths,
+fn classify(
+    log_paths: &LogPaths,
     wanted: &GtidSet,
     search: &Search,
     judged: &mut Classification,
     budget: &mut Budget,
 ) -> Result<(), DiskError> {
-    let Some(index) = &places.binlog_index else {
+    let Some(index) = &log_paths.binlog_index else {
         return Err(DiskError::NotInTheFiles { why: "it writes no binary log".to_owned() });
     };
-    must_be_the_same(places)?;
-    let files = listed(index, &places.data_dir)?;
-    let own = places.server_uuid;
+    require_same_server(log_paths)?;
+    let files = read_index(index, &log_paths.data_dir)?;
+    let own = log_paths.server_uuid;
     let is_mariadb = own.is_some_and(|own| mariadb::server_of(&own).is_some());
-    let mut read = |path: &Path, from: u64, mut is_alone: bool, budget: &mut Budget| {
+    let mut read = |path: &Path, from: u64, mut is_before_replication: bool, budget: &mut Budget| {
         // On MariaDB, a GTID also covers the gap since its server's previous GTID.
         let mut before = match is_mariadb {
             true => previous(path, budget)?.unwrap_or_default(),
             false => GtidSet::new(),
         };
-        read_on(path, if is_mariadb { 0 } else { from }, budget, |transaction| {
+        read_from_offset(path, if is_mariadb { 0 } else { from }, budget, |transaction| {
             let Some(gtid) = transaction.gtid else { return };
-            is_alone &= own == Some(gtid.uuid);
+            is_before_replication &= own == Some(gtid.uuid);
             let mut stands_for = GtidSet::from(gtid);
             if is_mariadb {
                 add_received(&mut stands_for, gtid);
@@ -65,7 +65,7 @@ fn judge(
                 add_received(&mut before, gtid);
             }
             if wanted.contains(&gtid) {
-                see(judged, transaction, &stands_for, own, is_alone);
+                classify_one(judged, transaction, &stands_for, own, is_before_replication);
             }
         })
     };
@@ -82,8 +82,8 @@ fn judge(
             for path in files.iter().rev() {
                 let Some(before) = previous(path, budget)? else { continue };
                 if !before.contains_set(&left) {
-                    let is_alone = own.is_some_and(|own| before.without_uuid(&own).is_empty());
-                    read(path, 0, is_alone, budget)?;
+                    let is_before_replication = own.is_some_and(|own| before.without_uuid(&own).is_empty());
+                    read(path, 0, is_before_replication, budget)?;
                 }
                 left = left.intersect(&before);
                 if left.is_empty() {
@@ -102,25 +102,25 @@ fn previous(path: &Path, budget: &mut Budget) -> Result<Option<GtidSet>, DiskErr
     }
 }
 
-fn read_on(
+fn read_from_offset(
     path: &Path,
     from: u64,
     budget: &mut Budget,
     mut each: impl FnMut(&Transaction),
 ) -> Result<(), DiskError> {
-    match files::read_on(path, from, budget, &mut each) {
+    match files::read_from_offset(path, from, budget, &mut each) {
         Err(error) if error.is_encrypted() => encrypted::read_binlog(path, from, budget, each),
         result => result,
     }
 }
 
-/// Classifies one transaction, which covers `gtids`. `is_alone` means that the server had not yet replicated anything.
-fn see(
+/// Classifies one transaction, which covers `gtids`. `is_before_replication` means that the server had not yet replicated anything.
+fn classify_one(
     judged: &mut Classification,
     transaction: &Transaction,
     gtids: &GtidSet,
     own: Option<Uuid>,
-    is_alone: bool,
+    is_before_replication: bool,
 ) {
     let is_own = transaction.gtid.map(|gtid| gtid.uuid) == own;
     // Filters and skipped transactions leave empty foreign GTIDs, which may have changed rows at their origin.
@@ -129,7 +129,7 @@ fn see(
         true => judged.harmless.union_with(gtids),
         false => judged.others.union_with(gtids),
     }
-    if is_own && (is_alone || transaction.is_account_statement) {
+    if is_own && (is_before_replication || transaction.is_account_statement) {
         judged.set_up.union_with(gtids);
     }
 }

@@ -15,13 +15,13 @@ use crate::DiskError;
 /// The size limit of an index, enough for 100,000 files.
 const INDEX_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
-const PIECE_BYTES: usize = 1024 * 1024;
+const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The buffer size for reading only the head of a file.
 const BEGINNING_BYTES: usize = 16 * 1024;
 
 /// Returns the files of an index, in order. An empty index is an error. Blocking.
-pub(crate) fn listed(index: &Path, data_dir: &Path) -> Result<Vec<PathBuf>, DiskError> {
+pub(crate) fn read_index(index: &Path, data_dir: &Path) -> Result<Vec<PathBuf>, DiskError> {
     let bad = |what| DiskError::BadIndex { path: index.to_owned(), what };
     let io = |source| DiskError::Io { path: index.to_owned(), source };
     let file = match File::open(index) {
@@ -55,11 +55,11 @@ pub(super) fn read(
     budget: &mut Budget,
     each: impl FnMut(&Transaction),
 ) -> Result<Summary, DiskError> {
-    read_behind(None, log, path, budget, each)
+    read_continuing(None, log, path, budget, each)
 }
 
 /// Reads a file that may continue an `unfinished` transaction of the previous relay log.
-fn read_behind(
+fn read_continuing(
     unfinished: Option<Unfinished>,
     log: LogKind,
     path: &Path,
@@ -74,8 +74,8 @@ fn read_behind(
     budget.bytes_left -= file_bytes;
     let unreadable = |source| DiskError::Unreadable { path: path.to_owned(), source };
     let mut scan = Scan::new(log, file_bytes).resume_transaction(unfinished);
-    let mut piece = vec![0; PIECE_BYTES];
-    while let Some(bytes) = next(&mut file, &mut piece, path, budget)? {
+    let mut chunk = vec![0; CHUNK_BYTES];
+    while let Some(bytes) = next(&mut file, &mut chunk, path, budget)? {
         scan.feed(bytes, &mut each).map_err(unreadable)?;
     }
     let summary = scan.finish().map_err(unreadable)?;
@@ -90,7 +90,7 @@ fn read_behind(
 
 /// A place in the files of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place<'a> {
+pub(super) struct LogPosition<'a> {
     pub(super) file: &'a Path,
     /// Bytes from the start of the file.
     pub(super) offset: u64,
@@ -101,17 +101,17 @@ pub(super) struct Place<'a> {
 pub(super) fn read_relay_logs<'a>(
     files: &'a [PathBuf],
     budget: &mut Budget,
-    mut each: impl FnMut(Place<'a>, Place<'a>, &Transaction),
+    mut each: impl FnMut(LogPosition<'a>, LogPosition<'a>, &Transaction),
 ) -> Result<Vec<Summary>, DiskError> {
     let (mut summaries, mut unfinished, mut begun) = (Vec::new(), None, None);
     for path in files {
-        let place = |offset| Place { file: path, offset };
+        let place = |offset| LogPosition { file: path, offset };
         let mut with_places = |transaction: &Transaction| {
             let own = place(transaction.start);
             let begins = if transaction.start == 0 { begun.unwrap_or(own) } else { own };
             each(begins, place(transaction.end), transaction);
         };
-        let summary = match read_behind(unfinished, LogKind::Relay, path, budget, &mut with_places) {
+        let summary = match read_continuing(unfinished, LogKind::Relay, path, budget, &mut with_places) {
             Err(error) if error.is_encrypted() => {
                 encrypted::read_relay_log(unfinished, path, budget, with_places)?
             }
@@ -128,7 +128,7 @@ pub(super) fn read_relay_logs<'a>(
 
 /// Reads a binary log from the transaction boundary `from` to its current end. The server may still be writing.
 /// Blocking.
-pub(super) fn read_on(
+pub(super) fn read_from_offset(
     path: &Path,
     from: u64,
     budget: &mut Budget,
@@ -141,14 +141,14 @@ pub(super) fn read_on(
         file.read_exact_at(&mut header, at).ok().map(|()| header)
     };
     let mut scan = Scan::new(LogKind::Binlog, file_bytes);
-    let mut piece = vec![0; PIECE_BYTES];
+    let mut chunk = vec![0; CHUNK_BYTES];
     // A file without a preamble was just created, or is not a log.
     let head = preamble_end(header).filter(|head| *head <= file_bytes).unwrap_or(file_bytes);
     let mut at = 0;
     while at < file_bytes {
         let until = if at < head { head } else { file_bytes };
-        let wanted = usize::try_from(until - at).unwrap_or(PIECE_BYTES).min(PIECE_BYTES);
-        let Some(bytes) = next(&mut file, piece.get_mut(..wanted).unwrap_or_default(), path, budget)? else {
+        let wanted = usize::try_from(until - at).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
+        let Some(bytes) = next(&mut file, chunk.get_mut(..wanted).unwrap_or_default(), path, budget)? else {
             break;
         };
         let count = bytes.len() as u64;
@@ -173,9 +173,9 @@ pub(super) fn read_on(
 pub(super) fn previous(log: LogKind, path: &Path, budget: &Budget) -> Result<Option<GtidSet>, DiskError> {
     let (mut file, file_bytes) = open(path, budget)?;
     let mut scan = Scan::new(log, file_bytes);
-    let mut piece = vec![0; BEGINNING_BYTES];
+    let mut chunk = vec![0; BEGINNING_BYTES];
     while scan.previous().is_none() {
-        let Some(bytes) = next(&mut file, &mut piece, path, budget)? else { break };
+        let Some(bytes) = next(&mut file, &mut chunk, path, budget)? else { break };
         let mut transactions = false;
         scan.feed(bytes, |_| transactions = true)
             .map_err(|source| DiskError::Unreadable { path: path.to_owned(), source })?;
@@ -187,7 +187,7 @@ pub(super) fn previous(log: LogKind, path: &Path, budget: &Budget) -> Result<Opt
 }
 
 /// Reads enough of a file to identify the server that wrote it.
-pub(crate) fn beginning(path: &Path) -> std::io::Result<Vec<u8>> {
+pub(crate) fn read_head(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(WRITTEN_BY_BYTES as u64).read_to_end(&mut bytes)?;
     Ok(bytes)
@@ -208,19 +208,19 @@ fn open(path: &Path, budget: &Budget) -> Result<(File, u64), DiskError> {
 /// The next bytes; `None` at the end.
 fn next<'a>(
     file: &mut File,
-    piece: &'a mut [u8],
+    chunk: &'a mut [u8],
     path: &Path,
     budget: &Budget,
 ) -> Result<Option<&'a [u8]>, DiskError> {
     check_deadline(budget)?;
     let count = loop {
-        match file.read(piece) {
+        match file.read(chunk) {
             Ok(count) => break count,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(source) => return Err(DiskError::Io { path: path.to_owned(), source }),
         }
     };
-    Ok(piece.get(..count).filter(|bytes| !bytes.is_empty()))
+    Ok(chunk.get(..count).filter(|bytes| !bytes.is_empty()))
 }
 
 pub(super) fn check_deadline(budget: &Budget) -> Result<(), DiskError> {

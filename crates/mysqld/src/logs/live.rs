@@ -6,8 +6,8 @@ use std::time::Duration;
 use xenon_binlog::LogKind;
 use xenon_gtid::GtidSet;
 
-use super::files::{listed, previous};
-use super::within;
+use super::files::{previous, read_index};
+use super::read_with_deadline;
 use crate::{DiskError, DiskLimits};
 
 /// A binary log file.
@@ -28,13 +28,13 @@ pub async fn log_files(index: &Path, data_dir: &Path, deadline: Duration) -> Res
     let (index, data_dir) = (index.to_owned(), data_dir.to_owned());
     let read = move |_| {
         let file = |path: PathBuf| Some(LogFile { bytes: std::fs::metadata(&path).ok()?.len(), path });
-        Ok(listed(&index, &data_dir)?.into_iter().filter_map(file).collect())
+        Ok(read_index(&index, &data_dir)?.into_iter().filter_map(file).collect())
     };
-    within(limits(deadline), read).await
+    read_with_deadline(limits(deadline), read).await
 }
 
 /// Returns the GTIDs logged before this file, or `None` if its header is not written yet.
-pub async fn before_file(path: &Path, deadline: Duration) -> Result<Option<GtidSet>, DiskError> {
+pub async fn gtids_before_file(path: &Path, deadline: Duration) -> Result<Option<GtidSet>, DiskError> {
     let path = path.to_owned();
-    within(limits(deadline), move |budget| previous(LogKind::Binlog, &path, &budget)).await
+    read_with_deadline(limits(deadline), move |budget| previous(LogKind::Binlog, &path, &budget)).await
 }

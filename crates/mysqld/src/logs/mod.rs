@@ -54,7 +54,7 @@ impl Budget {
 
 /// Runs `work` on a blocking thread, and returns at the deadline even if the disk hangs. The thread stops at its next
 /// deadline check.
-async fn within<T: Send + 'static>(
+async fn read_with_deadline<T: Send + 'static>(
     limits: DiskLimits,
     work: impl FnOnce(Budget) -> Result<T, DiskError> + Send + 'static,
 ) -> Result<T, DiskError> {

@@ -7,9 +7,9 @@ use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::LogPaths;
 
 use super::continuity::has_gap;
-use super::files::{beginning, listed, read, read_relay_logs};
-use super::{Budget, within};
-use crate::process::not_running::must_be_dead;
+use super::files::{read, read_head, read_index, read_relay_logs};
+use super::{Budget, read_with_deadline};
+use crate::process::not_running::require_not_running;
 use crate::{DiskError, DiskLimits};
 
 /// The GTID position of a stopped mysqld.
@@ -21,14 +21,14 @@ pub struct DiskPosition {
     /// The GTIDs in the relay logs of the default channel.
     pub retrieved: GtidSet,
     /// The last binary log file.
-    pub binlog: FileSeen,
+    pub binlog: LastLogFile,
     /// The last relay log file; `None` when there is none, as on a server that never followed another.
-    pub relay_log: Option<FileSeen>,
+    pub relay_log: Option<LastLogFile>,
 }
 
 /// The state of a log's last file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FileSeen {
+pub struct LastLogFile {
     /// The file.
     pub path: PathBuf,
     /// The end offset of the last complete transaction or standalone event.
@@ -49,30 +49,30 @@ impl DiskPosition {
 
 /// Reads the position of a stopped mysqld (V4), and checks before and afterwards that no server uses its directory.
 /// After an error, the node must not vote.
-pub async fn position_on_disk(places: &LogPaths, limits: DiskLimits) -> Result<DiskPosition, DiskError> {
-    let places = places.clone();
-    within(limits, move |mut budget| position(&places, &mut budget)).await
+pub async fn position_on_disk(log_paths: &LogPaths, limits: DiskLimits) -> Result<DiskPosition, DiskError> {
+    let log_paths = log_paths.clone();
+    read_with_deadline(limits, move |mut budget| position(&log_paths, &mut budget)).await
 }
 
-fn position(places: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, DiskError> {
-    let binlog_index = trusted_binlog(places)?;
-    must_be_dead(&places.data_dir)?;
-    must_be_the_same(places)?;
-    let (logged, summary, binlog) = held(LogKind::Binlog, binlog_index, places, budget)?;
+fn position(log_paths: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, DiskError> {
+    let binlog_index = trusted_binlog(log_paths)?;
+    require_not_running(&log_paths.data_dir)?;
+    require_same_server(log_paths)?;
+    let (logged, summary, binlog) = read_last_file(LogKind::Binlog, binlog_index, log_paths, budget)?;
     let relay = match summary.mariadb {
-        true => received_by_mariadb(places, &logged.union(&places.purged), budget),
-        false => held(LogKind::Relay, &places.relay_log_index, places, budget)
+        true => received_by_mariadb(log_paths, &logged.union(&log_paths.purged), budget),
+        false => read_last_file(LogKind::Relay, &log_paths.relay_log_index, log_paths, budget)
             .map(|(retrieved, _, relay_log)| (retrieved, relay_log)),
     };
     let relay = match relay {
         // MariaDB removes it with the last source, when all is applied.
-        Err(DiskError::NoIndex { .. }) if !places.follows || summary.mariadb => None,
+        Err(DiskError::NoIndex { .. }) if !log_paths.follows || summary.mariadb => None,
         outcome => Some(outcome?),
     };
     // A mysqld that started meanwhile may have changed the files.
-    must_be_dead(&places.data_dir)?;
+    require_not_running(&log_paths.data_dir)?;
     let (retrieved, relay_log) = relay.unzip();
-    let (executed, retrieved) = (logged.union(&places.purged), retrieved.unwrap_or_default());
+    let (executed, retrieved) = (logged.union(&log_paths.purged), retrieved.unwrap_or_default());
     Ok(DiskPosition {
         retrieved: if summary.mariadb { mariadb::applicable(&retrieved, &executed) } else { retrieved },
         executed,
@@ -82,12 +82,12 @@ fn position(places: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, Disk
 }
 
 /// Returns the binlog index, provided that the server logs everything it executes.
-pub(crate) fn trusted_binlog(places: &LogPaths) -> Result<&Path, DiskError> {
+pub(crate) fn trusted_binlog(log_paths: &LogPaths) -> Result<&Path, DiskError> {
     let not_in_the_files = |why: &str| DiskError::NotInTheFiles { why: why.to_owned() };
-    let Some(index) = &places.binlog_index else {
+    let Some(index) = &log_paths.binlog_index else {
         return Err(not_in_the_files("it writes no binary log; remove skip-log-bin from its options"));
     };
-    match places.log_replica_updates {
+    match log_paths.log_replica_updates {
         true => Ok(index),
         false => Err(not_in_the_files(
             "it does not log replicated transactions; set log_replica_updates=ON in its options",
@@ -97,16 +97,16 @@ pub(crate) fn trusted_binlog(places: &LogPaths) -> Result<&Path, DiskError> {
 
 /// Reads a log's GTIDs from its last file, including Previous_gtids. Uses the preceding file if the server crashed
 /// before writing that event.
-fn held(
+fn read_last_file(
     log: LogKind,
     index: &Path,
-    places: &LogPaths,
+    log_paths: &LogPaths,
     budget: &mut Budget,
-) -> Result<(GtidSet, Summary, FileSeen), DiskError> {
-    for path in listed(index, &places.data_dir)?.into_iter().rev().take(2) {
+) -> Result<(GtidSet, Summary, LastLogFile), DiskError> {
+    for path in read_index(index, &log_paths.data_dir)?.into_iter().rev().take(2) {
         let summary = read(log, &path, budget, |_| ())?;
         if summary.previous.is_some() {
-            let seen = FileSeen::of(path, &summary);
+            let seen = LastLogFile::of(path, &summary);
             return Ok((summary.all(), summary, seen));
         }
     }
@@ -119,11 +119,11 @@ fn held(
 /// Reads the GTIDs in MariaDB's relay logs. Not every file starts with a GTID list, so the scan extends backwards until
 /// it includes such a list and a complete transaction.
 fn received_by_mariadb(
-    places: &LogPaths,
+    log_paths: &LogPaths,
     executed: &GtidSet,
     budget: &mut Budget,
-) -> Result<(GtidSet, FileSeen), DiskError> {
-    let files = listed(&places.relay_log_index, &places.data_dir)?;
+) -> Result<(GtidSet, LastLogFile), DiskError> {
+    let files = read_index(&log_paths.relay_log_index, &log_paths.data_dir)?;
     let (mut back, bytes_left) = (1, budget.bytes_left);
     loop {
         let from = files.len().saturating_sub(back);
@@ -142,9 +142,11 @@ fn received_by_mariadb(
         let before = summaries.iter().find_map(|summary| summary.previous.as_ref());
         if from == 0 || before.is_some() && !is_empty {
             before.into_iter().for_each(|before| received.union_with(before));
-            let seen =
-                last.last().zip(summaries.last()).map(|(path, summary)| FileSeen::of(path.clone(), summary));
-            let index = &places.relay_log_index;
+            let seen = last
+                .last()
+                .zip(summaries.last())
+                .map(|(path, summary)| LastLogFile::of(path.clone(), summary));
+            let index = &log_paths.relay_log_index;
             return seen
                 .map(|seen| (received, seen))
                 .ok_or_else(|| DiskError::BadIndex { path: index.clone(), what: "it names no file" });
@@ -153,7 +155,7 @@ fn received_by_mariadb(
     }
 }
 
-impl FileSeen {
+impl LastLogFile {
     fn of(path: PathBuf, summary: &Summary) -> Self {
         let tear = match summary.end {
             xenon_binlog::End::Torn(tear) => Some(tear),
@@ -164,16 +166,16 @@ impl FileSeen {
 }
 
 /// Checks that the directory belongs to the last observed server, whose `gtid_purged` is added to the position.
-pub(super) fn must_be_the_same(places: &LogPaths) -> Result<(), DiskError> {
-    let Some(wanted) = places.server_uuid else { return Ok(()) };
+pub(super) fn require_same_server(log_paths: &LogPaths) -> Result<(), DiskError> {
+    let Some(wanted) = log_paths.server_uuid else { return Ok(()) };
     if let Some((_, server_id)) = mariadb::server_of(&wanted) {
-        return must_be_written_by(server_id, places);
+        return require_written_by(server_id, log_paths);
     }
-    let found = named_in(&places.data_dir)?;
+    let found = read_auto_cnf_uuid(&log_paths.data_dir)?;
     match found.parse::<Uuid>() {
         Ok(uuid) if uuid == wanted => Ok(()),
         _ => Err(DiskError::OtherServer {
-            data_dir: places.data_dir.clone(),
+            data_dir: log_paths.data_dir.clone(),
             found: found.chars().take(50).collect(),
             wanted: wanted.to_string(),
         }),
@@ -181,16 +183,16 @@ pub(super) fn must_be_the_same(places: &LogPaths) -> Result<(), DiskError> {
 }
 
 /// Checks the `server_id` in the last binary log, because MariaDB has no `auto.cnf`.
-fn must_be_written_by(server_id: u32, places: &LogPaths) -> Result<(), DiskError> {
-    let Some(index) = &places.binlog_index else { return Ok(()) };
+fn require_written_by(server_id: u32, log_paths: &LogPaths) -> Result<(), DiskError> {
+    let Some(index) = &log_paths.binlog_index else { return Ok(()) };
     // The last one may have just been created.
-    for path in listed(index, &places.data_dir)?.iter().rev().take(2) {
-        let bytes = beginning(path).map_err(|source| DiskError::Io { path: path.clone(), source })?;
+    for path in read_index(index, &log_paths.data_dir)?.iter().rev().take(2) {
+        let bytes = read_head(path).map_err(|source| DiskError::Io { path: path.clone(), source })?;
         match written_by(&bytes) {
             Some(found) if found == server_id => return Ok(()),
             Some(found) => {
                 return Err(DiskError::OtherServer {
-                    data_dir: places.data_dir.clone(),
+                    data_dir: log_paths.data_dir.clone(),
                     found: found.to_string(),
                     wanted: server_id.to_string(),
                 });
@@ -203,10 +205,10 @@ fn must_be_written_by(server_id: u32, places: &LogPaths) -> Result<(), DiskError
 
 /// Reads the `server_uuid` from `auto.cnf`.
 pub fn server_uuid_in(data_dir: &Path) -> Result<Option<Uuid>, DiskError> {
-    Ok(named_in(data_dir)?.parse().ok())
+    Ok(read_auto_cnf_uuid(data_dir)?.parse().ok())
 }
 
-fn named_in(data_dir: &Path) -> Result<String, DiskError> {
+fn read_auto_cnf_uuid(data_dir: &Path) -> Result<String, DiskError> {
     let path = data_dir.join("auto.cnf");
     let text = std::fs::read_to_string(&path).map_err(|source| DiskError::Io { path, source })?;
     let found = text.lines().find_map(|line| {

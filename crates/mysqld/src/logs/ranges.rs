@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use xenon_binlog::preamble_end;
 use xenon_plan::LogPaths;
 
-use super::within;
-use crate::process::not_running::must_be_dead;
+use super::read_with_deadline;
+use crate::process::not_running::require_not_running;
 use crate::{BinlogTail, DiskError, DiskLimits};
 
 /// A byte range of a file.
@@ -32,13 +32,13 @@ impl FileRange {
 /// Returns, for each file of the tail, the ranges of its preamble and its complete transactions. The files are not
 /// merged, because the logical timestamps for parallel apply restart in each.
 pub async fn relay_ranges(
-    places: &LogPaths,
+    log_paths: &LogPaths,
     tail: &BinlogTail,
     limits: DiskLimits,
 ) -> Result<Vec<Vec<FileRange>>, DiskError> {
-    let (folder, tail) = (places.data_dir.clone(), tail.clone());
-    within(limits, move |_| {
-        must_be_dead(&folder)?;
+    let (folder, tail) = (log_paths.data_dir.clone(), tail.clone());
+    read_with_deadline(limits, move |_| {
+        require_not_running(&folder)?;
         ranges(&tail)
     })
     .await

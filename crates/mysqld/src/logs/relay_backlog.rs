@@ -9,12 +9,12 @@ use xenon_gtid::{Gtid, GtidSet, mariadb};
 use super::Budget;
 use super::continuity::{has_gap, last_in_domain};
 use super::encrypted::EventLister;
-use super::files::{Place, listed, read_relay_logs};
+use super::files::{LogPosition, read_index, read_relay_logs};
 use crate::{DiskError, DiskLimits};
 
 /// The location and GTIDs of the unapplied part of the relay logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RelayRest {
+pub struct RelayBacklog {
     /// The `RELAY_LOG_FILE` of the first unapplied transaction.
     pub file: String,
     /// The `RELAY_LOG_POS` of that transaction.
@@ -33,14 +33,14 @@ pub struct RelayRest {
 
 /// Finds the first complete transaction in the relay logs that is not in `applied`. Replication must be stopped.
 /// `index` is `@@relay_log_index` or `@@relay_log_basename`. Encrypted files are read through `server`. Blocking.
-pub fn relay_rest(
+pub fn relay_backlog(
     index: &Path,
     applied: &GtidSet,
     limits: DiskLimits,
     server: Option<EventLister>,
-) -> Result<Option<RelayRest>, DiskError> {
+) -> Result<Option<RelayBacklog>, DiskError> {
     let index = index_of(index);
-    let files = match listed(&index, index.parent().unwrap_or(Path::new(""))) {
+    let files = match read_index(&index, index.parent().unwrap_or(Path::new(""))) {
         // Replication is not configured.
         Err(DiskError::NoIndex { .. }) => return Ok(None),
         files => files?,
@@ -71,7 +71,7 @@ pub fn relay_rest(
         let has_torn_event = files.iter().zip(&summaries).rev().skip(1).any(|(path, summary)| {
             path == to.file && matches!(summary.end, End::Torn(tear) if tear.at == to.offset)
         });
-        RelayRest {
+        RelayBacklog {
             file: name(from),
             offset: from.offset,
             first_end: (name(first_end), first_end.offset),
@@ -83,7 +83,7 @@ pub fn relay_rest(
 }
 
 /// Returns the bare file name, which the server resolves in its relay log directory.
-fn name(place: Place<'_>) -> String {
+fn name(place: LogPosition<'_>) -> String {
     place.file.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 

@@ -11,9 +11,9 @@ use xenon_gtid::{Gtid, GtidSet, mariadb};
 use xenon_plan::LogPaths;
 
 use super::continuity::has_gap;
-use super::files::{Place, listed, previous, read_on, read_relay_logs};
+use super::files::{LogPosition, previous, read_from_offset, read_index, read_relay_logs};
 use super::position::trusted_binlog;
-use super::{Budget, within};
+use super::{Budget, read_with_deadline};
 use crate::{DiskError, DiskLimits, FileRange};
 
 /// The length of the magic number at the start of a log file.
@@ -33,8 +33,8 @@ pub struct ReplicaTail {
 /// The location of a transaction. On MariaDB it may end in a later file than it begins.
 struct Located<'a> {
     gtid: Gtid,
-    start: Place<'a>,
-    end: Place<'a>,
+    start: LogPosition<'a>,
+    end: LogPosition<'a>,
 }
 
 /// Returns every transaction of the replica that is not in `skipped`. The replica's receiver must be stopped.
@@ -42,24 +42,25 @@ struct Located<'a> {
 /// # Errors
 /// The files cannot be read, or do not hold all of `required`.
 pub async fn replica_tail(
-    places: &LogPaths,
+    log_paths: &LogPaths,
     skipped: &GtidSet,
     required: &GtidSet,
     limits: DiskLimits,
 ) -> Result<ReplicaTail, DiskError> {
-    let (places, skipped, required) = (places.clone(), skipped.clone(), required.clone());
-    within(limits, move |mut budget| {
-        let relay_logs = listed(&places.relay_log_index, &places.data_dir)?;
+    let (log_paths, skipped, required) = (log_paths.clone(), skipped.clone(), required.clone());
+    read_with_deadline(limits, move |mut budget| {
+        let relay_logs = read_index(&log_paths.relay_log_index, &log_paths.data_dir)?;
         let (relayed, incomplete) = search_relay_logs(&relay_logs, &skipped, &required, &mut budget)?;
         let mut tail = ReplicaTail::default();
         if let Some(summaries) = incomplete {
             // The binary log is read second, so it has whatever the applier has purged from the relay log meanwhile.
-            let binlogs = listed(trusted_binlog(&places)?, &places.data_dir)?;
+            let binlogs = read_index(trusted_binlog(&log_paths)?, &log_paths.data_dir)?;
             tail.extend(&search_binlogs(&binlogs, &skipped, &mut budget)?, &binlogs)?;
             // Errant transactions reuse the primary's numbers, so only the servers of required transactions count.
-            let held =
-                required.uuids().fold(tail.gtids.clone(), |held, uuid| held.union(&skipped.only_uuid(&uuid)));
-            if !tail.gtids.contains_set(&required) && has_gap(&relay_logs, &summaries, &held) {
+            let read_last_file = required.uuids().fold(tail.gtids.clone(), |read_last_file, uuid| {
+                read_last_file.union(&skipped.only_uuid(&uuid))
+            });
+            if !tail.gtids.contains_set(&required) && has_gap(&relay_logs, &summaries, &read_last_file) {
                 return Err(purged());
             }
         }
@@ -72,14 +73,14 @@ pub async fn replica_tail(
 /// Returns the format descriptions and the events of the first transaction in the relay log that is not executed.
 /// Returns `None` if they are encrypted or exceed 256 MiB.
 pub async fn first_unapplied(
-    places: LogPaths,
+    log_paths: LogPaths,
     executed: GtidSet,
     limits: DiskLimits,
 ) -> Result<Option<Vec<u8>>, DiskError> {
     const BYTES_MAX: u64 = 256 << 20;
     let refuse = |why: &str| DiskError::NotInTheFiles { why: why.to_owned() };
-    within(limits, move |mut budget| {
-        let files = listed(&places.relay_log_index, &places.data_dir)?;
+    read_with_deadline(limits, move |mut budget| {
+        let files = read_index(&log_paths.relay_log_index, &log_paths.data_dir)?;
         let (mut first, mut count) = (None, 0);
         while first.is_none() && count < files.len() {
             count = (count * 2 + 1).min(files.len());
@@ -117,7 +118,7 @@ pub async fn first_unapplied(
 }
 
 /// Hard-links every relay log under a name that the server does not purge. Returns the pattern of those paths.
-pub async fn save_relay_logs(places: LogPaths, limits: DiskLimits) -> Result<PathBuf, DiskError> {
+pub async fn save_relay_logs(log_paths: LogPaths, limits: DiskLimits) -> Result<PathBuf, DiskError> {
     let link = |path: &Path| {
         // The server reuses file names, but the inode number stays taken while the link exists.
         let (name, inode) = (path.file_name().unwrap_or_default().display(), path.metadata()?.ino());
@@ -126,9 +127,9 @@ pub async fn save_relay_logs(places: LogPaths, limits: DiskLimits) -> Result<Pat
             linked => linked.and_then(|()| File::open(path)?.sync_all()),
         }
     };
-    within(limits, move |_| {
+    read_with_deadline(limits, move |_| {
         let mut pattern = PathBuf::new();
-        for path in listed(&places.relay_log_index, &places.data_dir)? {
+        for path in read_index(&log_paths.relay_log_index, &log_paths.data_dir)? {
             pattern = path.with_file_name("xenon-saved-*");
             link(&path).map_err(|source| DiskError::Io { path, source })?;
         }
@@ -186,8 +187,8 @@ fn search_binlogs<'a>(
         // The first file after a rebuild does not name the transactions that came with the copy.
         let (mut found, mut overlaps) = (Vec::new(), !before.is_empty());
         for file in files.iter().skip(first) {
-            let place = |offset| Place { file, offset };
-            read_on(file, 0, budget, |&Transaction { gtid, start, end, .. }| match gtid {
+            let place = |offset| LogPosition { file, offset };
+            read_from_offset(file, 0, budget, |&Transaction { gtid, start, end, .. }| match gtid {
                 Some(gtid) if skipped.contains(&gtid) => overlaps |= found.is_empty(),
                 Some(gtid) => found.push(Located { gtid, start: place(start), end: place(end) }),
                 None => {}
@@ -228,8 +229,8 @@ impl ReplicaTail {
 /// Appends one transaction, without the events that end and begin the files which it spans.
 fn push_transaction(
     ranges: &mut Vec<FileRange>,
-    start: Place,
-    end: Place,
+    start: LogPosition,
+    end: LogPosition,
     log: &[PathBuf],
 ) -> Result<(), DiskError> {
     if start.file == end.file {

@@ -6,7 +6,7 @@ use std::path::Path;
 use xenon_binlog::{ClosedBy, LAST_BYTES, closed_by};
 use xenon_plan::LogPaths;
 
-use super::files::listed;
+use super::files::read_index;
 use crate::DiskError;
 
 /// Returns whether the run that wrote the file `binlog` ended in a clean shutdown, which makes all its commits durable.
@@ -14,9 +14,9 @@ use crate::DiskError;
 ///
 /// # Errors
 /// The files cannot be read, or that one is gone.
-pub fn has_shut_down(places: &LogPaths, binlog: &str) -> Result<bool, DiskError> {
-    let Some(index) = &places.binlog_index else { return Ok(false) };
-    let files = listed(index, &places.data_dir)?;
+pub fn has_shut_down(log_paths: &LogPaths, binlog: &str) -> Result<bool, DiskError> {
+    let Some(index) = &log_paths.binlog_index else { return Ok(false) };
+    let files = read_index(index, &log_paths.data_dir)?;
     if binlog.is_empty() {
         for path in files.iter().rev().skip(1) {
             match end_of(path).map_err(|source| DiskError::Io { path: path.clone(), source })? {
@@ -39,9 +39,9 @@ pub fn has_shut_down(places: &LogPaths, binlog: &str) -> Result<bool, DiskError>
 }
 
 /// Returns whether a stopped server's last binary log ends with a clean shutdown. Blocking.
-pub fn ended_cleanly(places: &LogPaths) -> Result<bool, DiskError> {
-    let Some(index) = &places.binlog_index else { return Ok(false) };
-    let files = listed(index, &places.data_dir)?;
+pub fn ended_cleanly(log_paths: &LogPaths) -> Result<bool, DiskError> {
+    let Some(index) = &log_paths.binlog_index else { return Ok(false) };
+    let files = read_index(index, &log_paths.data_dir)?;
     let Some(path) = files.last() else { return Ok(false) };
     let end = end_of(path).map_err(|source| DiskError::Io { path: path.clone(), source })?;
     Ok(matches!(end, ClosedBy::Shutdown))

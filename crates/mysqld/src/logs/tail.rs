@@ -8,10 +8,10 @@ use xenon_gtid::mariadb::server_of;
 use xenon_gtid::{Gtid, GtidSet};
 use xenon_plan::LogPaths;
 
-use super::files::{listed, previous, read};
-use super::position::{must_be_the_same, trusted_binlog};
-use super::{Budget, within};
-use crate::process::not_running::must_be_dead;
+use super::files::{previous, read, read_index};
+use super::position::{require_same_server, trusted_binlog};
+use super::{Budget, read_with_deadline};
+use crate::process::not_running::require_not_running;
 use crate::{DiskError, DiskLimits};
 
 const LISTED_MAX: usize = 10_000;
@@ -73,21 +73,21 @@ impl BinlogTail {
 /// Finds the first transaction in a stopped server's binary log that is not in `set`. Fails if a needed file has been
 /// purged.
 pub async fn binlog_tail_outside(
-    places: &LogPaths,
+    log_paths: &LogPaths,
     set: &GtidSet,
     limits: DiskLimits,
 ) -> Result<Option<BinlogTail>, DiskError> {
-    let (places, set) = (places.clone(), set.clone());
-    within(limits, move |mut budget| tail(&places, set, &mut budget)).await
+    let (log_paths, set) = (log_paths.clone(), set.clone());
+    read_with_deadline(limits, move |mut budget| tail(&log_paths, set, &mut budget)).await
 }
 
-fn tail(places: &LogPaths, set: GtidSet, budget: &mut Budget) -> Result<Option<BinlogTail>, DiskError> {
-    let index = trusted_binlog(places)?;
-    must_be_dead(&places.data_dir)?;
-    must_be_the_same(places)?;
-    let files = listed(index, &places.data_dir)?;
-    let tail = tail_of(files, set, places.purged.clone(), budget)?;
-    must_be_dead(&places.data_dir)?;
+fn tail(log_paths: &LogPaths, set: GtidSet, budget: &mut Budget) -> Result<Option<BinlogTail>, DiskError> {
+    let index = trusted_binlog(log_paths)?;
+    require_not_running(&log_paths.data_dir)?;
+    require_same_server(log_paths)?;
+    let files = read_index(index, &log_paths.data_dir)?;
+    let tail = tail_of(files, set, log_paths.purged.clone(), budget)?;
+    require_not_running(&log_paths.data_dir)?;
     Ok(tail)
 }
 
@@ -115,7 +115,7 @@ fn tail_of(
     };
 
     let (mut outside, mut begins_in, mut complete_until, mut in_use) = (Outside::of(set), None, 0, false);
-    let mut seen = Seen::default();
+    let mut seen = TailDetails::default();
     let before = files.get(from).map(|path| previous(LogKind::Binlog, path, budget)).transpose()?.flatten();
     let mut remaining = before.map_or_else(|| purged.clone(), |before| before.union(&purged));
     let (mut executed, mut ends, mut unverified) = (purged, Vec::new(), None);
@@ -169,7 +169,7 @@ fn tail_of(
 
 /// Details collected about the tail's transactions.
 #[derive(Default)]
-struct Seen {
+struct TailDetails {
     listed: Vec<(usize, Transaction)>,
     empty: GtidSet,
     not_undone: Option<Transaction>,
@@ -177,7 +177,7 @@ struct Seen {
     in_earlier_file: Option<Transaction>,
 }
 
-impl Seen {
+impl TailDetails {
     fn see(&mut self, file: usize, is_last: bool, transaction: &Transaction) {
         if self.listed.len() < LISTED_MAX {
             self.listed.push((file, *transaction));
@@ -208,8 +208,8 @@ pub async fn errant_tail(
 ) -> Result<(Option<BinlogTail>, GtidSet), DiskError> {
     let Some(last) = files.last().cloned() else { return Ok((None, errant)) };
     let data_dir = data_dir.to_owned();
-    within(limits, move |mut budget| {
-        must_be_dead(&data_dir)?;
+    read_with_deadline(limits, move |mut budget| {
+        require_not_running(&data_dir)?;
         let tail = tail_of(files, known, GtidSet::new(), &mut budget)?;
         Ok((tail, without_failed_commits(errant, &last, &mut budget)?))
     })

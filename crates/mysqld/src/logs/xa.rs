@@ -12,7 +12,7 @@ use xenon_host::replace_file;
 use xenon_plan::xa::xid_literal;
 
 use super::Budget;
-use super::files::{listed, read};
+use super::files::{read, read_index};
 use super::shutdown::end_of;
 use crate::{DiskError, DiskLimits};
 
@@ -106,7 +106,7 @@ impl XaState {
     /// Saves the state as the checkpoint. After a failure the previous checkpoint stays valid. Blocking.
     pub fn save_checkpoint(self) {
         let save = || {
-            let files = listed(&self.index, &self.data_dir).map_err(io::Error::other)?;
+            let files = read_index(&self.index, &self.data_dir).map_err(io::Error::other)?;
             let binlog =
                 files.into_iter().rfind(|file| file.ends_with(&self.binlog)).ok_or(ErrorKind::NotFound)?;
             let checkpoint =
@@ -121,7 +121,7 @@ impl XaState {
 
     /// Returns the repairs for a server that has committed nothing since it started. Blocking.
     pub fn repairs(&self) -> Result<XaRepairs, DiskError> {
-        let files = listed(&self.index, &self.data_dir)?;
+        let files = read_index(&self.index, &self.data_dir)?;
         let checkpoint = self.checkpoint().filter(|checkpoint| files.contains(&checkpoint.binlog));
         let Some(files) = files_around_crash(files, checkpoint.as_ref())? else {
             return Ok(XaRepairs::new());

@@ -7,7 +7,7 @@ use xenon_binlog::{ClosedBy, LogKind, TransactionKind};
 use xenon_host::replace_file;
 
 use super::Budget;
-use super::files::{listed, read};
+use super::files::{read, read_index};
 use super::shutdown::end_of;
 use super::xa::{LIMITS, LoggedPrepare, XaState, read_at};
 use crate::DiskError;
@@ -25,7 +25,8 @@ impl XaState {
         let text = read_at(&error_log, length.saturating_sub(TEXT_BYTES_MAX), TEXT_BYTES_MAX).ok()?;
         let (name, position) = last_commit(&String::from_utf8_lossy(&text), &self.data_dir)?;
         let (mut tail, mut was_restarted, mut budget) = (None::<Vec<_>>, false, Budget::new(LIMITS));
-        for file in listed(&self.index, &self.data_dir).ok()?.iter().skip_while(|file| !file.ends_with(&name))
+        for file in
+            read_index(&self.index, &self.data_dir).ok()?.iter().skip_while(|file| !file.ends_with(&name))
         {
             let scanned = read(LogKind::Binlog, file, &mut budget, |transaction| {
                 let Some(tail) = &mut tail else {

@@ -8,9 +8,9 @@ use rustix::process::{Pid, setpriority_process};
 use crate::{Defaults, MysqldOptions};
 
 /// The options that the agent implements.
-const DONE: [&str; 4] = ["malloc_lib", "open_files_limit", "nice", "timezone"];
+const IMPLEMENTED: [&str; 4] = ["malloc_lib", "open_files_limit", "nice", "timezone"];
 /// Options that can be ignored: the agent has equivalents, and mysqld sets its own core size limit (`core-file`).
-const NEEDLESS: [&str; 5] = ["user", "basedir", "skip_kill_mysqld", "skip_syslog", "core_file_size"];
+const IGNORED: [&str; 5] = ["user", "basedir", "skip_kill_mysqld", "skip_syslog", "core_file_size"];
 
 /// The options of `[mysqld_safe]`; empty by default.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -53,12 +53,12 @@ impl SafeSection {
 }
 
 /// Lists the `[mysqld_safe]` options that have no effect under the agent. Blocking.
-pub fn left_to_mysqld_safe(options: &MysqldOptions) -> Vec<String> {
+pub fn ignored_mysqld_safe_options(options: &MysqldOptions) -> Vec<String> {
     let section = SafeSection::of(options);
     let server = Defaults::of(options).unwrap_or_default();
     let is_done = |name: &str| match name {
         "malloc_lib" => section.library().is_some(),
-        name if DONE.contains(&name) || NEEDLESS.contains(&name) => true,
+        name if IMPLEMENTED.contains(&name) || IGNORED.contains(&name) => true,
         name => section.0.value(name).is_some_and(|value| server.value(name) == Some(value)),
     };
     let mut left: Vec<String> =
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_done_is_done_and_the_rest_is_named() {
+    fn applies_supported_options_and_lists_others() {
         let (_folder, options) = options(
             "[mysqld]\npid-file=/run/a.pid\n[mysqld_safe]\nmalloc-lib = /usr/lib/libjemalloc.so.2\nopen-files-limit=65535\nnice=5\n\
              core-file-size=unlimited\nlog-error=/var/log/mysqld.log\npid-file=/run/a.pid\nnuma-interleave\n[client]\nuser=x\n",
@@ -100,7 +100,7 @@ mod tests {
             section.environment().collect::<Vec<_>>(),
             [("LD_PRELOAD", "/usr/lib/libjemalloc.so.2".into())]
         );
-        assert_eq!(left_to_mysqld_safe(&options), ["log-error", "numa-interleave"]);
+        assert_eq!(ignored_mysqld_safe_options(&options), ["log-error", "numa-interleave"]);
     }
 
     #[test]
@@ -111,6 +111,6 @@ mod tests {
         let section = SafeSection::of(&options);
         assert_eq!(section.argument(&Defaults::of(&options).expect("read")), None);
         assert_eq!(section.environment().count(), 0);
-        assert_eq!(left_to_mysqld_safe(&options), ["malloc-lib"]);
+        assert_eq!(ignored_mysqld_safe_options(&options), ["malloc-lib"]);
     }
 }

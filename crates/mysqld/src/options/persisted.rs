@@ -35,7 +35,7 @@ pub(crate) fn correct(data_dir: &Path) -> Result<Vec<String>, StartError> {
 }
 
 /// Corrects unsafe values and adds `read_only`, so that a start by any program is safe. Blocking.
-pub fn close_at_start(data_dir: &Path) -> Result<(), StartError> {
+pub fn persist_read_only(data_dir: &Path) -> Result<(), StartError> {
     correct_file(&data_dir.join(FILE), true).map(drop)
 }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use crate::process::program::{ANSWER_TIMEOUT, NOT_INHERITED, joined};
+use crate::process::program::{NOT_INHERITED, PROGRAM_TIMEOUT, path_option};
 
 pub(crate) const PRINT_DEFAULTS: &str = "--print-defaults";
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -25,14 +25,14 @@ pub(crate) fn run(program: &Path, file: &Path, selectors: &[&str]) -> io::Result
     rustix::fs::access(file, rustix::fs::Access::READ_OK)?;
     let (stdout, stderr) = (memory_file()?, memory_file()?);
     let mut command = Command::new(program);
-    command.arg(joined("--defaults-file=", file)).args(selectors).arg(PRINT_DEFAULTS);
+    command.arg(path_option("--defaults-file=", file)).args(selectors).arg(PRINT_DEFAULTS);
     command.stdin(Stdio::null()).stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);
     for name in NOT_INHERITED {
         command.env_remove(name);
     }
     let failed =
         |kind, why: String| io::Error::new(kind, format!("{} {PRINT_DEFAULTS}: {why}", program.display()));
-    let status = command.spawn().and_then(|child| wait(child, ANSWER_TIMEOUT));
+    let status = command.spawn().and_then(|child| wait(child, PROGRAM_TIMEOUT));
     let status = status.map_err(|error| failed(error.kind(), error.to_string()))?;
     let stderr = content(stderr)?;
     let message =

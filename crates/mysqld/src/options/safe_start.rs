@@ -6,7 +6,7 @@ use crate::{Defaults, MysqldOptions};
 
 /// Returns the lines that a MariaDB option file lacks for a safe start by another program: read-only, replication
 /// stopped, and relay logs kept. MariaDB has no `SET PERSIST`. Blocking.
-pub fn open_start(options: &MysqldOptions) -> Vec<&'static str> {
+pub fn missing_safe_start_options(options: &MysqldOptions) -> Vec<&'static str> {
     // mysqld would not start with an unreadable option file either.
     let Ok(defaults) = Defaults::of(options) else { return Vec::new() };
     let is_on =
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_option_file_that_opens_the_server_is_told() {
+    fn lists_missing_safe_start_options() {
         let folder = tempfile::tempdir().expect("a folder");
         let options = MysqldOptions {
             mysqld: crate::process::test_mysqld(),
@@ -36,7 +36,7 @@ mod tests {
             user: None,
             meta_dir: folder.path().to_owned(),
         };
-        assert!(open_start(&options).is_empty(), "there is no such file");
+        assert!(missing_safe_start_options(&options).is_empty(), "there is no such file");
         for (text, lacks) in [
             ("", &["read_only = ON", "skip_slave_start = ON"][..]),
             ("read-only\nskip-slave-start=1", &[]),
@@ -46,7 +46,7 @@ mod tests {
             ),
         ] {
             std::fs::write(&options.defaults_file, format!("[mysqld]\n{text}\n")).expect("written");
-            assert_eq!(open_start(&options), lacks, "{text}");
+            assert_eq!(missing_safe_start_options(&options), lacks, "{text}");
         }
     }
 }

@@ -29,8 +29,9 @@ pub fn has_memory_for_appliers() -> bool {
 /// Replication lag prolongs a failover, and a coordinator without a free worker spins on a core. MariaDB and MySQL
 /// before 8.0.27 are left alone: they apply serially by default, and need further settings to preserve commit order.
 pub(super) fn applier_workers(dialect: &Dialect, defaults: &Defaults) -> Option<String> {
-    let said = ["replica_parallel_workers", "slave_parallel_workers"].iter().any(|name| defaults.has(name));
-    (dialect.applies_in_parallel_by_default() && !said && has_memory_for_appliers())
+    let is_configured =
+        ["replica_parallel_workers", "slave_parallel_workers"].iter().any(|name| defaults.has(name));
+    (dialect.applies_in_parallel_by_default() && !is_configured && has_memory_for_appliers())
         .then(|| format!("--replica-parallel-workers={APPLIER_WORKERS}"))
 }
 

@@ -39,7 +39,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_child_inherits_none_and_the_agent_keeps_its_own() {
+    async fn drops_capabilities_only_for_the_child() {
         let mut sets = capabilities(None).expect("own capabilities");
         sets.inheritable |= CapabilitySet::NET_RAW;
         let raised = set_capabilities(None, sets)

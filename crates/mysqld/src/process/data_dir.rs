@@ -39,7 +39,7 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn a_folder_is_right_moved_and_deleted() {
+    fn detects_moved_and_deleted_data_dir() {
         let parent = tempfile::tempdir().expect("folder");
         let (data, elsewhere) = (parent.path().join("data"), parent.path().join("elsewhere"));
         std::fs::create_dir_all(data.join("mysql")).expect("create");

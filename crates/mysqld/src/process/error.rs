@@ -46,7 +46,7 @@ pub enum StartError {
     InitFile { path: PathBuf },
     /// The agent's saved `server_id` or rewind plan cannot be read.
     #[error("mysqld is not started, since its server_id may have changed: {0}")]
-    Noted(#[from] RewindError),
+    SavedState(#[from] RewindError),
     /// A mysqld is already running.
     #[error("mysqld runs already, as process {pid}")]
     Running { pid: i32 },

@@ -16,9 +16,9 @@ const STARTING: &str = " as process ";
 /// The amount of log to search for a shutdown, which logs every session that it closes.
 const RUN_BYTES: u64 = 4 * 1024 * 1024;
 /// Each run of a server begins with this message.
-const STARTS: &str = "010116";
+const START_MESSAGE_ID: &str = "010116";
 /// The IDs of "Received SHUTDOWN", which is always logged, and of semi-sync's "Forced shutdown" for older servers.
-const SHUTS_DOWN: [&str; 2] = ["013172", "011145"];
+const SHUTDOWN_MESSAGE_IDS: [&str; 2] = ["013172", "011145"];
 
 /// The exit status and last messages of a mysqld.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -85,9 +85,12 @@ pub fn shutdown_had_begun(options: &MysqldOptions) -> bool {
 }
 
 /// Searches the log's last run for a shutdown message. `written` formats a message ID.
-fn shuts_down(said: &str, written: impl Fn(&str) -> String) -> bool {
-    let last_run = said.rfind(&written(STARTS)).and_then(|at| said.get(at..)).unwrap_or(said);
-    SHUTS_DOWN.iter().any(|message| last_run.contains(&written(message)))
+fn shuts_down(message_text: &str, written: impl Fn(&str) -> String) -> bool {
+    let last_run = message_text
+        .rfind(&written(START_MESSAGE_ID))
+        .and_then(|at| message_text.get(at..))
+        .unwrap_or(message_text);
+    SHUTDOWN_MESSAGE_IDS.iter().any(|message| last_run.contains(&written(message)))
 }
 
 /// The end of a file, nothing before `from`; empty when it cannot be read.

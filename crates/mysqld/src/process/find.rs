@@ -40,10 +40,10 @@ impl Mysqld {
             let by_pid_file = from_server
                 .into_iter()
                 .chain(in_file)
-                .find_map(|path| hold_by_pid_file(&path))
+                .find_map(|path| find_by_pid_file(&path))
                 // A stale PID file may name another instance.
                 .filter(|mysqld| data_dir.as_deref().is_none_or(|folder| works_in(mysqld.raw_pid(), folder)));
-            let mut mysqld = by_pid_file.or_else(|| hold_by_folder(data_dir.as_deref()?))?;
+            let mut mysqld = by_pid_file.or_else(|| find_in_data_dir(data_dir.as_deref()?))?;
             let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
             if let Err(error) = record.save(&options.record_path()) {
                 tracing::warn!(%error, path = %options.record_path().display(), "cannot record the process ID of mysqld");
@@ -59,7 +59,7 @@ impl Mysqld {
         let options = options.clone();
         let work = move || {
             let record = ProcessRecord::load(&options.record_path())?;
-            let mut mysqld = Self::hold(record.pid).ok()?;
+            let mut mysqld = Self::attach(record.pid).ok()?;
             if mysqld.start_ticks() != record.start_ticks || !record.is_running() {
                 return None;
             }
@@ -75,19 +75,19 @@ impl Mysqld {
 }
 
 /// The file may be stale, so check that the process is a running mysqld.
-fn hold_by_pid_file(path: &PathBuf) -> Option<Mysqld> {
+fn find_by_pid_file(path: &PathBuf) -> Option<Mysqld> {
     let pid = std::fs::read_to_string(path).ok()?.trim().parse().ok().and_then(Pid::from_raw)?;
-    let mysqld = Mysqld::hold(pid).ok()?;
+    let mysqld = Mysqld::attach(pid).ok()?;
     (mysqld.is_alive() && is_mysqld(pid)).then_some(mysqld)
 }
 
 /// Finds the live mysqld whose working directory is `data_dir`, even an unresponsive one. Blocking.
-pub fn hold_by_folder(data_dir: &Path) -> Option<Mysqld> {
-    all_in_folder(data_dir).find_map(|pid| Mysqld::hold(pid).ok().filter(Mysqld::is_alive))
+pub fn find_in_data_dir(data_dir: &Path) -> Option<Mysqld> {
+    all_in_folder(data_dir).find_map(|pid| Mysqld::attach(pid).ok().filter(Mysqld::is_alive))
 }
 
 /// Returns the PID of a running or exiting mysqld in this data directory. Blocking.
-pub fn works_in_folder(data_dir: &Path) -> Option<i32> {
+pub fn pid_in_data_dir(data_dir: &Path) -> Option<i32> {
     all_in_folder(data_dir).next().map(|pid| pid.as_raw_nonzero().get())
 }
 
@@ -98,13 +98,13 @@ fn all_in_folder(data_dir: &Path) -> impl Iterator<Item = Pid> {
 }
 
 /// Finds every mysqld whose working directory is below `folder`, even a deleted one. Blocking.
-pub fn hold_all_below(folder: &Path) -> Vec<Mysqld> {
+pub fn find_all_below(folder: &Path) -> Vec<Mysqld> {
     let Ok(folder) = std::fs::canonicalize(folder) else { return Vec::new() };
     let below = |pid: Pid| working_folder(pid).is_some_and(|cwd| cwd.starts_with(&folder));
     processes()
         .filter(|pid| below(*pid) && is_mysqld(*pid))
         .filter_map(|pid| {
-            Mysqld::hold(pid).ok().filter(|mysqld| mysqld.is_alive() && below(mysqld.raw_pid()))
+            Mysqld::attach(pid).ok().filter(|mysqld| mysqld.is_alive() && below(mysqld.raw_pid()))
         })
         .collect()
 }

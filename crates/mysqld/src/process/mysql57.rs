@@ -2,8 +2,8 @@
 
 use xenon_dialect::Dialect;
 
-use super::program::version_of;
-use crate::{Defaults, MysqldOptions, RewindError, keep_server_id};
+use super::program::program_dialect;
+use crate::{Defaults, MysqldOptions, RewindError, save_server_id};
 
 /// Generated IDs stay above those that operators choose.
 const SERVER_ID_MIN: u32 = 1 << 31;
@@ -42,11 +42,11 @@ pub(crate) const FORCED: [&str; 6] = [
 /// that the donor had not yet applied. Does nothing for other versions.
 pub async fn renew_server_id(options: &MysqldOptions, random: u32) -> Result<(), RewindError> {
     // A program that does not run starts no server either.
-    if !version_of(&options.mysqld).await.is_ok_and(|dialect| dialect.is_mysql57()) {
+    if !program_dialect(&options.mysqld).await.is_ok_and(|dialect| dialect.is_mysql57()) {
         return Ok(());
     }
     let meta_dir = options.meta_dir.clone();
-    let saved = tokio::task::spawn_blocking(move || keep_server_id(&meta_dir, random | SERVER_ID_MIN)).await;
+    let saved = tokio::task::spawn_blocking(move || save_server_id(&meta_dir, random | SERVER_ID_MIN)).await;
     saved.map_err(|error| RewindError::Io {
         doing: "write to",
         path: options.meta_dir.clone(),
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn writesets_want_their_extraction() {
+    fn writeset_tracking_requires_extraction() {
         let folder = tempfile::tempdir().expect("a folder");
         let tracks = |version: &str, text: &str| {
             let file = options(folder.path(), text).defaults_file;
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_copy_goes_on_under_another_server_id() {
+    async fn renews_server_id_only_on_57() {
         use std::os::unix::fs::PermissionsExt;
         let folder = tempfile::tempdir().expect("a folder");
         let options = options(folder.path(), "server_id = 7");

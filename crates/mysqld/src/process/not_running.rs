@@ -5,14 +5,14 @@ use std::path::Path;
 
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
-use super::find::works_in_folder;
+use super::find::pid_in_data_dir;
 use crate::DiskError;
 
 /// Fails if a mysqld works in the directory or locks `ibdata1`. The lock also reveals a server in another container.
 /// Blocking.
-pub(crate) fn must_be_dead(data_dir: &Path) -> Result<(), DiskError> {
+pub(crate) fn require_not_running(data_dir: &Path) -> Result<(), DiskError> {
     let running = |pid| Err(DiskError::Running { data_dir: data_dir.to_owned(), pid });
-    if let Some(pid) = works_in_folder(data_dir) {
+    if let Some(pid) = pid_in_data_dir(data_dir) {
         return running(pid);
     }
     let path = data_dir.join("ibdata1");

@@ -17,7 +17,7 @@ use super::error::StartError;
 use crate::Mysqld;
 use crate::options::mysqld_safe::SafeSection;
 
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const PROGRAM_TIMEOUT: Duration = Duration::from_secs(10);
 /// Environment variables that would make mysqld assume a monitoring parent, notify systemd on the agent's behalf, or
 /// read other option files.
 pub(crate) const NOT_INHERITED: [&str; 10] = [
@@ -34,7 +34,7 @@ pub(crate) const NOT_INHERITED: [&str; 10] = [
 ];
 /// The resolver timeout, unless the environment sets one. mysqld resolves client and source names, so with the default
 /// an unresponsive name server delays a failover by ten seconds (seen on 9.7.4).
-const NAMES: (&str, &str) = ("RES_OPTIONS", "timeout:1 attempts:2");
+const RESOLVER_OPTIONS: (&str, &str) = ("RES_OPTIONS", "timeout:1 attempts:2");
 
 /// Spawns the program. A task on the current runtime reaps it.
 pub fn spawn(
@@ -51,8 +51,8 @@ pub fn spawn(
     NOT_INHERITED.iter().for_each(|name| {
         command.env_remove(name);
     });
-    if std::env::var_os(NAMES.0).is_none() {
-        command.env(NAMES.0, NAMES.1);
+    if std::env::var_os(RESOLVER_OPTIONS.0).is_none() {
+        command.env(RESOLVER_OPTIONS.0, RESOLVER_OPTIONS.1);
     }
     command.envs(safe.environment());
     let child = without_capabilities(move || command.spawn()).map_err(program_error)?;
@@ -61,7 +61,7 @@ pub fn spawn(
         return Err(program_error(io::Error::other("it exited immediately")));
     };
     // Open the pidfd before reaping begins, so that the PID cannot have been reused.
-    let mut mysqld = Mysqld::hold(pid).map_err(program_error)?;
+    let mut mysqld = Mysqld::attach(pid).map_err(program_error)?;
     safe.apply(pid);
     mysqld.reaped = Some(reap(child));
     mysqld.log = Some(log);
@@ -70,10 +70,10 @@ pub fn spawn(
 
 /// Reaps the child whenever it ends, so that no zombie keeps its successor from starting.
 fn reap(mut child: Child) -> watch::Receiver<Option<ExitStatus>> {
-    let (tell, reaped) = watch::channel(None);
+    let (sender, reaped) = watch::channel(None);
     tokio::spawn(async move {
         match child.wait().await {
-            Ok(status) => drop(tell.send(Some(status))),
+            Ok(status) => drop(sender.send(Some(status))),
             Err(error) => tracing::warn!(%error, "cannot reap mysqld"),
         }
     });
@@ -81,7 +81,7 @@ fn reap(mut child: Child) -> watch::Receiver<Option<ExitStatus>> {
 }
 
 /// Determines the dialect from `mysqld --version`.
-pub async fn version_of(program: &Path) -> Result<Dialect, StartError> {
+pub async fn program_dialect(program: &Path) -> Result<Dialect, StartError> {
     let text = program_output(program, &["--no-defaults", "--version"]).await?;
     // "…/mysqld  Ver 9.7.4-1 for Linux on x86_64 ((Debian))", "mariadbd  Ver 10.11.14-MariaDB-log for Linux …"
     let version = text.split_once("Ver ").map(|(_, rest)| rest).unwrap_or_default();
@@ -92,8 +92,8 @@ pub async fn version_of(program: &Path) -> Result<Dialect, StartError> {
 
 /// The program's default data directory.
 pub(crate) async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartError> {
-    let said = program_output(program, &["--no-defaults", "--verbose", "--help"]).await?;
-    let line = said.lines().find_map(|line| line.strip_prefix("datadir "));
+    let message_text = program_output(program, &["--no-defaults", "--verbose", "--help"]).await?;
+    let line = message_text.lines().find_map(|line| line.strip_prefix("datadir "));
     let none = || StartError::Program {
         program: program.to_owned(),
         source: io::Error::other("it names no data folder; set datadir in its option file"),
@@ -105,7 +105,7 @@ pub(crate) async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartEr
 async fn program_output(program: &Path, arguments: &[&str]) -> Result<String, StartError> {
     let program_error = |source| StartError::Program { program: program.to_owned(), source };
     let asked = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
-    let output = match tokio::time::timeout(ANSWER_TIMEOUT, asked).await {
+    let output = match tokio::time::timeout(PROGRAM_TIMEOUT, asked).await {
         Ok(output) => output.map_err(program_error)?,
         Err(_) => {
             let what = format!("{} does not answer", arguments.join(" "));
@@ -114,15 +114,15 @@ async fn program_output(program: &Path, arguments: &[&str]) -> Result<String, St
     };
     let text = String::from_utf8_lossy(&output.stdout);
     if text.trim().is_empty() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        let said = said.lines().next().unwrap_or("it prints nothing").to_owned();
-        return Err(program_error(io::Error::other(said)));
+        let message_text = String::from_utf8_lossy(&output.stderr);
+        let message_text = message_text.lines().next().unwrap_or("it prints nothing").to_owned();
+        return Err(program_error(io::Error::other(message_text)));
     }
     Ok(text.into_owned())
 }
 
 /// Appends a path to an option, such as `--datadir=`.
-pub fn joined(prefix: &str, path: &Path) -> OsString {
+pub fn path_option(prefix: &str, path: &Path) -> OsString {
     let mut argument = OsString::from(prefix);
     argument.push(path);
     argument

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_comes_back_and_another_process_is_not_taken_for_it() {
+    fn record_round_trips_and_detects_pid_reuse() {
         let folder = tempfile::tempdir().expect("folder");
         let path = folder.path().join("mysqld.pid");
         let own = rustix::process::getpid();

@@ -10,10 +10,10 @@ use xenon_dialect::{Dialect, Flavor};
 
 use super::arguments::{applier_workers, dependency_tracking, forced_arguments, same_server_id_argument};
 use super::error::StartError;
-use super::program::{built_in_data_dir, joined, spawn, version_of};
+use super::program::{built_in_data_dir, path_option, program_dialect, spawn};
 use super::record::ProcessRecord;
 use super::{mariadb, mysql57};
-use crate::mount_record::{is_hidden_by_disk, noted_folder};
+use crate::mount_record::{missing_mount_over_foreign_data, recorded_data_dir};
 use crate::options::mysqld_safe::SafeSection;
 use crate::options::persisted;
 use crate::{Defaults, Mysqld, MysqldOptions, RewindError, start_options};
@@ -40,35 +40,35 @@ impl Mysqld {
         if let Some(running) = Self::find_by_record(options).await {
             return Err(StartError::Running { pid: running.pid() });
         }
-        let dialect = version_of(&options.mysqld).await?;
+        let dialect = program_dialect(&options.mysqld).await?;
         let prepared = prepare(options).await?;
         let named = prepared.defaults.data_dir();
         if let Some(data_dir) = named.clone().or_else(|| options.data_dir.clone()) {
             if !holds_data(&data_dir) {
                 return Err(StartError::NoData { data_dir });
             }
-            if let Some(mounted_at) = is_hidden_by_disk(options, &data_dir) {
+            if let Some(mounted_at) = missing_mount_over_foreign_data(options, &data_dir) {
                 return Err(StartError::NotMounted { data_dir, mounted_at });
             }
             // A second server would wait for InnoDB's file lock, and be mistaken for the first.
-            if let Some(running) = super::find::hold_by_folder(&data_dir) {
+            if let Some(running) = super::find::find_in_data_dir(&data_dir) {
                 return Err(StartError::Running { pid: running.pid() });
             }
-        } else if let Some(data_dir) = noted_folder(options)
-            && let Some(mounted_at) = is_hidden_by_disk(options, &data_dir)
+        } else if let Some(data_dir) = recorded_data_dir(options)
+            && let Some(mounted_at) = missing_mount_over_foreign_data(options, &data_dir)
         {
             // After a reboot, an unmounted disk can expose another server's data.
             return Err(StartError::NotMounted { data_dir, mounted_at });
         }
         ensure_read_only_start(options, &dialect, &prepared.defaults, named.clone()).await?;
-        let mut arguments = vec![joined("--defaults-file=", &options.defaults_file)];
+        let mut arguments = vec![path_option("--defaults-file=", &options.defaults_file)];
         // The server requires --defaults-* arguments to come first.
         let (first, others): (Vec<_>, Vec<_>) =
             options.extra_args.iter().partition(|argument| argument.starts_with("--defaults-"));
         arguments.extend(first.into_iter().map(OsString::from));
         // Keep the reported data directory, which another program may have passed on the command line.
-        let said = options.data_dir.as_deref().filter(|_| named.is_none());
-        arguments.extend(said.map(|data_dir| joined("--datadir=", data_dir)));
+        let reported = options.data_dir.as_deref().filter(|_| named.is_none());
+        arguments.extend(reported.map(|data_dir| path_option("--datadir=", data_dir)));
         arguments.extend(applier_workers(&dialect, &prepared.defaults).map(OsString::from));
         arguments.extend(dependency_tracking(&dialect, &prepared.defaults).map(OsString::from));
         arguments.extend(prepared.safe.argument(&prepared.defaults).map(OsString::from));
@@ -81,7 +81,7 @@ impl Mysqld {
         };
         arguments.extend(others.into_iter().map(translate_argument));
         arguments.extend(forced_arguments(&dialect, &prepared.defaults).into_iter().map(OsString::from));
-        let data_dir = named.or_else(|| options.data_dir.clone()).or_else(|| noted_folder(options));
+        let data_dir = named.or_else(|| options.data_dir.clone()).or_else(|| recorded_data_dir(options));
         let persisted = data_dir.and_then(|folder| persisted::value(&folder, "gtid_mode"));
         arguments.extend(
             same_server_id_argument(&dialect, &prepared.defaults, persisted.as_deref()).map(OsString::from),
@@ -101,7 +101,7 @@ impl Mysqld {
         arguments.extend(prepared.user.map(|user| format!("--user={user}").into()));
         let Prepared { out, err, log, safe, .. } = prepared;
         let mysqld = spawn(&options.mysqld, &arguments, out, err, log, &safe)?;
-        note(options, &mysqld).await;
+        save_process_record(options, &mysqld).await;
         Ok(mysqld)
     }
 }
@@ -114,14 +114,14 @@ async fn ensure_read_only_start(
     named: Option<PathBuf>,
 ) -> Result<(), StartError> {
     if let Some(path) = defaults.value("init_file").map(PathBuf::from)
-        && std::fs::read_to_string(&path).is_ok_and(|text| opens(&text))
+        && std::fs::read_to_string(&path).is_ok_and(|text| disables_read_only(&text))
     {
         return Err(StartError::InitFile { path });
     }
     if !dialect.has_set_persist() {
         return Ok(());
     }
-    let data_dir = match named.or_else(|| options.data_dir.clone()).or_else(|| noted_folder(options)) {
+    let data_dir = match named.or_else(|| options.data_dir.clone()).or_else(|| recorded_data_dir(options)) {
         Some(data_dir) => data_dir,
         None => built_in_data_dir(&options.mysqld).await?,
     };
@@ -136,14 +136,14 @@ async fn ensure_read_only_start(
 }
 
 /// Returns whether the statements disable `read_only`.
-fn opens(text: &str) -> bool {
+fn disables_read_only(text: &str) -> bool {
     let plain = text.to_ascii_lowercase().replace([':', '\'', '"'], "");
-    let joined = plain.split('=').map(str::trim).collect::<Vec<_>>().join("=");
+    let compact_time = plain.split('=').map(str::trim).collect::<Vec<_>>().join("=");
     let is_off = |word: &str| {
         let value = word.strip_prefix("super_").unwrap_or(word).strip_prefix("read_only=");
         matches!(value, Some("0" | "off" | "false"))
     };
-    joined.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '=')).any(is_off)
+    compact_time.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '=')).any(is_off)
 }
 
 /// Checks for the system tables, without which the server exits with a misleading error. Returns true if the directory
@@ -165,7 +165,7 @@ async fn prepare(options: &MysqldOptions) -> Result<Prepared, StartError> {
 fn prepare_blocking(options: &MysqldOptions) -> Result<Prepared, StartError> {
     let defaults = Defaults::of(options)
         .map_err(|source| StartError::DefaultsFile { path: options.defaults_file.clone(), source })?;
-    let user = user(options, &defaults)?;
+    let user = run_as_user(options, &defaults)?;
     let path = options.out_path();
     let output_error = |source| StartError::Output { path: path.clone(), source };
     let out = open_output(&path).map_err(output_error)?;
@@ -176,7 +176,7 @@ fn prepare_blocking(options: &MysqldOptions) -> Result<Prepared, StartError> {
 }
 
 /// Chooses mysqld's `--user`, which is possible and required only for root.
-pub fn user(options: &MysqldOptions, defaults: &Defaults) -> Result<Option<String>, StartError> {
+pub fn run_as_user(options: &MysqldOptions, defaults: &Defaults) -> Result<Option<String>, StartError> {
     if !rustix::process::geteuid().is_root() {
         return Ok(None);
     }
@@ -202,7 +202,7 @@ fn open_output(path: &Path) -> io::Result<File> {
 }
 
 /// Records the process identity. A failure (a full disk) is not fatal, because the server can report its PID file.
-async fn note(options: &MysqldOptions, mysqld: &Mysqld) {
+async fn save_process_record(options: &MysqldOptions, mysqld: &Mysqld) {
     let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
     let path = options.record_path();
     let saved = tokio::task::spawn_blocking(move || record.save(&path)).await;
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_init_file_that_opens_the_server_is_known() {
+    fn detects_init_file_that_disables_read_only() {
         for (text, is_open) in [
             ("SET GLOBAL super_read_only = OFF;", true),
             ("set @@global.read_only:=0", true),
@@ -225,7 +225,7 @@ mod tests {
             ("SET GLOBAL transaction_read_only = 0;", false),
             ("", false),
         ] {
-            assert_eq!(opens(text), is_open, "{text}");
+            assert_eq!(disables_read_only(text), is_open, "{text}");
         }
     }
 }

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 use xenon_host::{StatFile, read_stat};
 
-use super::{OBSERVE_INTERVAL, thread};
+use super::{POLL_INTERVAL, thread};
 
 const GONE_CHECK_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -28,7 +28,7 @@ const ENDING_READS: u32 = 20;
 
 /// The mechanism that detected a process exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SeenBy {
+pub enum DetectedBy {
     /// A thread exited, and the process flags confirmed the exit.
     Thread,
     /// Polling `/proc` showed that the process is exiting.
@@ -48,9 +48,9 @@ async fn ended(thread: Option<&AsyncFd<OwnedFd>>) {
 
 /// The process has ended or is about to; it serves no client any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ExitSeen {
+pub struct DetectedExit {
     /// The mechanism that detected the exit.
-    pub how: SeenBy,
+    pub how: DetectedBy,
 }
 
 /// At least one, which is the resolution of tokio's clock.
@@ -77,7 +77,7 @@ pub struct Mysqld {
 
 impl Mysqld {
     /// Opens a handle to a running process.
-    pub(super) fn hold(pid: Pid) -> io::Result<Self> {
+    pub(super) fn attach(pid: Pid) -> io::Result<Self> {
         // Open the pidfd first. If the PID is reused in between, the start time then differs from the recorded one.
         let pidfd = pidfd_open(pid, PidfdFlags::empty())?;
         let stat = StatFile::open(pid)?;
@@ -89,7 +89,7 @@ impl Mysqld {
             start_ticks: seen.start_ticks,
             pidfd,
             stat,
-            observe_every_ms: AtomicU64::new(millis(OBSERVE_INTERVAL)),
+            observe_every_ms: AtomicU64::new(millis(POLL_INTERVAL)),
             reaped: None,
             log: None,
         })
@@ -130,16 +130,16 @@ impl Mysqld {
 
     /// Returns as soon as the process begins to exit. Watches a thread's pidfd, or polls `/proc` before Linux 6.9.
     /// Cancel-safe.
-    pub async fn wait_exit(&self) -> io::Result<ExitSeen> {
+    pub async fn wait_exit(&self) -> io::Result<DetectedExit> {
         self.wait_exit_by(thread::oldest).await
     }
 
     /// Waits for the exit as on a kernel without thread pidfds, for tests.
-    pub async fn wait_exit_by_polling(&self) -> io::Result<ExitSeen> {
+    pub async fn wait_exit_by_polling(&self) -> io::Result<DetectedExit> {
         self.wait_exit_by(|_| None).await
     }
 
-    async fn wait_exit_by(&self, choose: fn(Pid) -> Option<AsyncFd<OwnedFd>>) -> io::Result<ExitSeen> {
+    async fn wait_exit_by(&self, choose: fn(Pid) -> Option<AsyncFd<OwnedFd>>) -> io::Result<DetectedExit> {
         let pidfd = self.async_pidfd()?;
         // A server that has just been started has no other threads yet; it gets some within milliseconds.
         let mut thread = None;
@@ -157,18 +157,18 @@ impl Mysqld {
                 biased;
                 () = sleep(pause) => {
                     if !self.is_alive() {
-                        return Ok(ExitSeen { how: SeenBy::ProcStat });
+                        return Ok(DetectedExit { how: DetectedBy::ProcStat });
                     }
                 }
                 () = ended(thread.as_ref()) => {
                     thread = None;
                     if self.is_ending().await {
-                        return Ok(ExitSeen { how: SeenBy::Thread });
+                        return Ok(DetectedExit { how: DetectedBy::Thread });
                     }
                 }
                 ready = pidfd.readable() => {
                     drop(ready?);
-                    return Ok(ExitSeen { how: SeenBy::PidFd });
+                    return Ok(DetectedExit { how: DetectedBy::PidFd });
                 }
             }
         }

@@ -80,7 +80,7 @@ fn not_known() -> bool {
 }
 
 /// The kind of a transaction, for operators.
-pub fn kind_in_words(transaction: &Transaction) -> &'static str {
+pub fn describe_kind(transaction: &Transaction) -> &'static str {
     match transaction.kind {
         TransactionKind::Empty => "empty, such as a term marker",
         TransactionKind::Ddl if transaction.is_two_phase => "a statement such as DDL",
@@ -106,14 +106,14 @@ pub(crate) fn text(summary: &QuarantineSummary) -> String {
         at = summary.kept_at,
         why = dropped.why,
         told = dropped.told_ok,
-        gtids = set_in_words(&summary.gtids),
+        gtids = format_gtid_set(&summary.gtids),
         uuid = dropped.server_uuid,
         bytes = summary.bytes,
-        tables = tables_in_words(summary),
+        tables = format_tables(summary),
         commands = commands(summary),
     );
     for transaction in &summary.transactions {
-        let gtid = transaction.gtid.map_or_else(|| "without GTID".to_owned(), in_words);
+        let gtid = transaction.gtid.map_or_else(|| "without GTID".to_owned(), format_gtid);
         // Writing to a string does not fail.
         let _ = writeln!(
             text,
@@ -170,25 +170,25 @@ fn is_of_mariadb(gtids: &GtidSet) -> bool {
 }
 
 /// Formats a GTID in the notation of its server.
-fn in_words(gtid: Gtid) -> String {
+fn format_gtid(gtid: Gtid) -> String {
     match server_of(&gtid.uuid) {
         Some((domain, server_id)) => Position { domain, server_id, number: gtid.number }.to_string(),
         None => gtid.to_string(),
     }
 }
 
-fn set_in_words(gtids: &GtidSet) -> String {
+fn format_gtid_set(gtids: &GtidSet) -> String {
     if !is_of_mariadb(gtids) {
         return gtids.to_string();
     }
     let ranges = gtids.intervals().map(|SourceInterval { uuid, first, last, .. }| {
-        let [first, last] = [first, last].map(|number| in_words(Gtid::untagged(uuid, number)));
+        let [first, last] = [first, last].map(|number| format_gtid(Gtid::untagged(uuid, number)));
         if first == last { first } else { format!("{first} to {last}") }
     });
     ranges.collect::<Vec<_>>().join(", ")
 }
 
-fn tables_in_words(summary: &QuarantineSummary) -> String {
+fn format_tables(summary: &QuarantineSummary) -> String {
     let names: Vec<String> = summary.tables.iter().map(|(schema, name)| format!("{schema}.{name}")).collect();
     match (names.is_empty(), summary.more_tables) {
         (true, true) => "not known".to_owned(),
@@ -201,7 +201,7 @@ fn timestamp(unix_s: u64) -> jiff::Timestamp {
     jiff::Timestamp::from_second(unix_s.cast_signed()).unwrap_or_default()
 }
 
-pub(crate) fn compact(unix_s: u64) -> String {
+pub(crate) fn compact_time(unix_s: u64) -> String {
     timestamp(unix_s).strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
@@ -253,6 +253,6 @@ mod tests {
     fn dates() {
         assert_eq!(readable(0), "1970-01-01 00:00:00");
         assert_eq!(readable(951_827_696), "2000-02-29 12:34:56");
-        assert_eq!(compact(1_798_761_599), "20261231T235959Z");
+        assert_eq!(compact_time(1_798_761_599), "20261231T235959Z");
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use xenon_gtid::Uuid;
 
 use super::{RewindError, io_error, replace};
-use crate::process::not_running::must_be_dead;
+use crate::process::not_running::require_not_running;
 
 /// The file in the agent's state directory that overrides the configured `server_id`.
 pub(crate) const SERVER_ID: &str = "mysqld.server-id";
@@ -16,17 +16,17 @@ const AUTO_CNF_BYTES_MAX: u64 = 64 * 1024;
 
 /// Saves the `server_id` for all later starts of MariaDB or MySQL 5.7. After a rewind or rebuild, the server needs a
 /// new ID to replicate its own earlier transactions. Blocking.
-pub fn keep_server_id(meta_dir: &Path, server_id: u32) -> Result<(), RewindError> {
+pub fn save_server_id(meta_dir: &Path, server_id: u32) -> Result<(), RewindError> {
     replace(&meta_dir.join(SERVER_ID), format!("{server_id}\n").as_bytes(), None)
 }
 
 /// Gives a stopped server a new `server_uuid`, so that it reuses no GTID (I4). Blocking.
 pub fn rename_server(data_dir: &Path, new_server_uuid: Uuid) -> Result<(), RewindError> {
-    must_be_dead(data_dir)?;
-    name_server(data_dir, new_server_uuid)
+    require_not_running(data_dir)?;
+    write_server_uuid(data_dir, new_server_uuid)
 }
 
-pub(crate) fn name_server(data_dir: &Path, server_uuid: Uuid) -> Result<(), RewindError> {
+pub(crate) fn write_server_uuid(data_dir: &Path, server_uuid: Uuid) -> Result<(), RewindError> {
     let path = data_dir.join(AUTO_CNF);
     let mut text = String::new();
     let read = File::open(&path).and_then(|file| file.take(AUTO_CNF_BYTES_MAX).read_to_string(&mut text));

@@ -30,7 +30,7 @@ async fn load_error(cluster: &LocalCluster, stream: &[u8]) -> Result<String> {
     let mut load = Load::start(&options, &work.path().join("data")).await?;
     load.write(stream.to_vec()).await?;
     let result = load.finish().await;
-    Scratch::end_stale(work.path()).await?;
+    Scratch::kill_stale(work.path()).await?;
     work.remove()?;
     Ok(result.err().context("a damaged stream was accepted")?.to_string())
 }

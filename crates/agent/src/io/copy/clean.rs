@@ -30,7 +30,7 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String>
     let Some(swap) = order.places.swap.clone() else { return Ok(None) };
     let of = swap.clone();
     let aside = blocking(move || {
-        xenon_backup::sync_made_at_start(of.data())?;
+        xenon_backup::sync_generated_files(of.data())?;
         Ok(of.aside())
     })
     .await?;
@@ -74,5 +74,5 @@ async fn quarantine(order: &CopyRequest, dropped: &Dropped, swap: &Swap) -> Resu
         reason: dropped.reason.clone(),
         why: dropped.why.clone(),
     };
-    xenon_backup::keep_dropped(&data, QUARANTINE_BYTES_MAX, QUARANTINE_LIMITS).await
+    xenon_backup::quarantine_old_data(&data, QUARANTINE_BYTES_MAX, QUARANTINE_LIMITS).await
 }

@@ -24,7 +24,7 @@ pub(crate) async fn room(options: &MysqldOptions) -> Result<DiskSpace, String> {
     let options = options.clone();
     blocking(move || {
         let layout = Layout::of(&options)?;
-        let beside = layout.beside().to_owned();
+        let beside = layout.work_parent().to_owned();
         layout.check_writable()?;
         rebuild_dir::check_name(&layout)?;
         let space = rustix::fs::statvfs(&beside).map_err(|error| CopyError::Io {
@@ -44,8 +44,8 @@ pub(crate) async fn outside_bytes(options: MysqldOptions) -> u64 {
 }
 
 /// Records which disk holds the data directory. Called while the server is running, which proves the disk right.
-pub(crate) async fn note_disk(options: MysqldOptions) {
-    let noted = tokio::task::spawn_blocking(move || xenon_mysqld::note_disk(&options)).await;
+pub(crate) async fn record_mount(options: MysqldOptions) {
+    let noted = tokio::task::spawn_blocking(move || xenon_mysqld::record_mount(&options)).await;
     if let Ok(Err(error)) = noted {
         tracing::warn!(%error, "cannot record which disk holds the data folder");
     }

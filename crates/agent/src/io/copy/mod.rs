@@ -8,9 +8,9 @@ mod stream;
 
 pub(crate) use clean::{Dropped, clean};
 pub(crate) use compare::{CompareRequest, compare, serve_checksums};
-pub(crate) use disk_space::{note_disk, outside_bytes, room};
+pub(crate) use disk_space::{outside_bytes, record_mount, room};
 pub(crate) use stream::{
-    ServeRequest, StreamCopyRequest, describe_for_streams, forget_given, local_clone_obstacle, serve_copy,
+    ServeRequest, StreamCopyRequest, clean_up_sender, describe_for_streams, local_clone_obstacle, serve_copy,
     tools,
 };
 
@@ -23,7 +23,7 @@ use xenon_api::JobPhase;
 use xenon_backup::{
     BackupPhase, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, ExternalFiles, Layout,
     Scratch, ScratchOptions, Swap, SwapState, clone_data, physical_copy_obstacle, rebuild_dir,
-    while_kept_down,
+    with_mysqld_stopped,
 };
 use xenon_gtid::GtidSet;
 use xenon_mysql::{MysqlClient, PeerTls, Secret};
@@ -182,7 +182,7 @@ async fn clone(
 pub(crate) async fn verify(order: &CopyRequest, progress_tx: &ProgressSender) -> Result<CopyPaths, String> {
     // L5: mysqld is stopped next, and its supervisor will restart it immediately on the old data.
     if order.started_elsewhere
-        && let Err(error) = order.mysql_client.persist_closed_start(QUERY_TIMEOUT).await
+        && let Err(error) = order.mysql_client.persist_read_only_start(QUERY_TIMEOUT).await
     {
         tracing::warn!(%error, "super_read_only could not be persisted for this node's next start");
     }
@@ -199,10 +199,10 @@ pub(crate) async fn verify(order: &CopyRequest, progress_tx: &ProgressSender) ->
         let copy = rebuild_dir::open(&layout)?.path().join(COPY_DIR);
         xenon_backup::check_complete(&copy)?;
         xenon_backup::strip_identity(&copy)?;
-        xenon_backup::keep_settings(&layout.data, &copy)?;
-        xenon_backup::Keyring::of(&options)?.keep_key_files(&copy)?;
+        xenon_backup::copy_node_files(&layout.data, &copy)?;
+        xenon_backup::Keyring::of(&options)?.copy_key_files(&copy)?;
         if had_data {
-            xenon_backup::own_like(&copy, &like)?;
+            xenon_backup::chown_like(&copy, &like)?;
         }
         xenon_backup::sync_all(&copy)?;
         let (external, others) = ExternalFiles::find(&options, &layout.data, &stamp)?;
@@ -231,7 +231,7 @@ async fn check_keys(options: &MysqldOptions) -> Result<(), String> {
         let work = rebuild_dir::open(&layout)?;
         let copy = work.path().join(COPY_DIR);
         if layout.data.exists() {
-            xenon_backup::own_like(&copy, &layout.data)?;
+            xenon_backup::chown_like(&copy, &layout.data)?;
         }
         Ok((ScratchOptions { mysqld, work, buffer_pool_mib: SCRATCH_MIB }, copy))
     })
@@ -249,7 +249,7 @@ pub(crate) async fn swap(order: &CopyRequest) -> Result<(), String> {
         let options = &order.mysqld;
         // An operator has forced the use of another disk, which is recorded once a server runs on it.
         if xenon_mysqld::disk_missing(options).is_some()
-            && let Err(error) = xenon_mysqld::forget_disk(options)
+            && let Err(error) = xenon_mysqld::remove_mount_record(options)
         {
             tracing::warn!(%error, "cannot remove the record of the old data's disk");
         }
@@ -265,7 +265,7 @@ fn replace(
     work: impl Fn() -> Result<(), CopyError>,
 ) -> Result<(), CopyError> {
     if order.started_elsewhere {
-        while_kept_down(swap.data(), &[swap.old(), swap.made()], work)
+        with_mysqld_stopped(swap.data(), &[swap.old(), swap.made()], work)
     } else {
         work()
     }
@@ -423,7 +423,7 @@ pub(crate) async fn copy_backup(
                 let _ = progress_tx.send(WorkProgress::Bytes { done: total, total }).await;
                 let (backup, to) = (backup.join("data"), to.clone());
                 // If the data directory is lost, only the backup shows the right owner.
-                return blocking(move || xenon_backup::own_like(&to, &backup)).await;
+                return blocking(move || xenon_backup::chown_like(&to, &backup)).await;
             }
             Ok(()) = counted.changed() => {
                 let done = *counted.borrow_and_update();

@@ -82,7 +82,7 @@ pub(crate) async fn tools(places: &BackupToolPaths) -> Vec<BackupToolInfo> {
 
 /// Returns why the local MySQL installation cannot receive a CLONE.
 pub(crate) async fn local_clone_obstacle(options: &MysqldOptions) -> Option<String> {
-    xenon_backup::clone_missing(options).await
+    xenon_backup::clone_obstacle(options).await
 }
 
 /// Completes a donor's facts with its size, and with the obstacle of each copy method.
@@ -225,7 +225,7 @@ pub(super) async fn finalize_copy(
             _ => xenon_backup::read_position(&copy),
         };
         let position = position.and_then(|position| {
-            xenon_backup::tidy_copy(&copy)?;
+            xenon_backup::remove_non_data_files(&copy)?;
             xenon_backup::inherit_owner(&options, &copy, &like, had_data)?;
             Ok(position)
         });
@@ -277,9 +277,9 @@ async fn full_gtid_set(stream: &StreamCopyRequest, position: &GtidSet) -> Result
 }
 
 /// Removes the temporary files of a served copy, such as those of a donor agent that was killed.
-pub(crate) async fn forget_given(meta: &Path) {
+pub(crate) async fn clean_up_sender(meta: &Path) {
     // The next served copy retries the cleanup.
-    if let Err(error) = xenon_backup::forget_given(meta).await {
+    if let Err(error) = xenon_backup::clean_up_sender(meta).await {
         tracing::warn!(%error, "temporary files of a served copy could not be removed");
     }
 }
@@ -303,7 +303,7 @@ pub(crate) async fn serve_copy(
         }
     };
     // A killed tool leaves temporary files, which waste disk space.
-    forget_given(&order.parent).await;
+    clean_up_sender(&order.parent).await;
     result
 }
 

@@ -93,11 +93,11 @@ fn each_step(inside: bool) {
 }
 
 #[test]
-fn beside_each_other() {
+fn directory_swap_survives_power_loss() {
     each_step(false);
 }
 
 #[test]
-fn inside_a_folder_that_stays() {
+fn in_place_swap_survives_power_loss() {
     each_step(true);
 }

@@ -18,7 +18,7 @@ fn corrected(name: &str, text: &str) -> (Value, Vec<String>) {
 }
 
 #[test]
-fn what_would_open_a_server_is_corrected_in_every_form_and_nothing_else_is() {
+fn corrects_only_unsafe_values_in_every_format() {
     let today = json!({
         "Version": 2,
         "mysql_static_variables": { "skip_replica_start": variable("OFF"), "relay_log_recovery": variable("1") },
@@ -74,7 +74,7 @@ fn the_server_reads_its_backup_first_and_a_damaged_one_not_at_all() {
 }
 
 #[test]
-fn a_copy_starts_closed_whoever_starts_it() {
+fn adds_read_only_for_a_copy() {
     let folder = tempfile::tempdir().expect("folder");
     let path = folder.path().join(FILE);
     let value = |pointer: &str| {
@@ -82,15 +82,15 @@ fn a_copy_starts_closed_whoever_starts_it() {
         let all: Value = serde_json::from_slice(&text).expect("json");
         all.pointer(pointer).and_then(Value::as_str).map(str::to_owned)
     };
-    close_at_start(folder.path()).expect("made");
+    persist_read_only(folder.path()).expect("made");
     assert_eq!(value("/mysql_server/super_read_only/Value").as_deref(), Some("ON"));
     let today = json!({ "Version": 2, "mysql_dynamic_variables": { "read_only": variable("OFF") } });
     std::fs::write(&path, today.to_string()).expect("write");
-    close_at_start(folder.path()).expect("corrected and added");
+    persist_read_only(folder.path()).expect("corrected and added");
     assert_eq!(value("/mysql_dynamic_variables/read_only/Value").as_deref(), Some("ON"));
     assert_eq!(value("/mysql_dynamic_variables/super_read_only/Value").as_deref(), Some("ON"));
     std::fs::write(&path, r#"{"Version": 3}"#).expect("write");
-    assert!(close_at_start(folder.path()).is_err(), "a form that nobody knows");
+    assert!(persist_read_only(folder.path()).is_err(), "a form that nobody knows");
 }
 
 #[test]

@@ -8,7 +8,9 @@ use crate::support::*;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use xenon_gtid::mariadb::{set_of, uuid_of};
-use xenon_mysql::{AccountError, AccountRights, GlobalTo, GlobalValue, PeerTls, rights_at, source_at};
+use xenon_mysql::{
+    AccountError, AccountRights, AssignedValue, GlobalAssignment, PeerTls, peer_grants, source_at,
+};
 use xenon_plan::SqlError;
 use xenon_plan::primary_tasks::EventState;
 
@@ -53,7 +55,7 @@ async fn pair(number: u8) -> Option<(Server, Server)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_says_how_it_is_set_up() {
+async fn server_mariadb_reports_settings() {
     let Some((one, two)) = pair(61).await else { return };
 
     let settings = one.mysql_client.settings(LONG).await.unwrap();
@@ -67,7 +69,7 @@ async fn server_mariadb_says_how_it_is_set_up() {
     assert!(!settings.grants[0].contains("IDENTIFIED"), "{:?}", settings.grants);
     assert!(settings.unbound == ["'root'@'localhost'"], "{:?}", settings.unbound);
 
-    let paths = one.mysql_client.places(LONG).await.unwrap();
+    let paths = one.mysql_client.server_paths(LONG).await.unwrap();
     let data = one.data_dir();
     assert_eq!(paths.binlog.as_ref(), Some(&data), "{paths:?}");
     assert_eq!(paths.redo.unwrap().components().collect::<std::path::PathBuf>(), data);
@@ -77,14 +79,14 @@ async fn server_mariadb_says_how_it_is_set_up() {
     assert!(!one.mysql_client.threads(LONG).await.unwrap().is_empty());
     let replication = two.mysql_client.threads(LONG).await.unwrap();
     assert!(replication.iter().any(|thread| thread.name == "thread/sql/slave_sql"), "{replication:?}");
-    assert!(one.mysql_client.persist_closed_start(LONG).await.unwrap().is_empty());
+    assert!(one.mysql_client.persist_read_only_start(LONG).await.unwrap().is_empty());
 
     let tables = one.mysql_client.tables(10, LONG).await.unwrap().unwrap();
     assert_eq!((tables.names, tables.since.is_some()), (vec!["test.t".to_owned()], true));
     assert_eq!(one.mysql_client.databases(10, LONG).await.unwrap().names, ["test"]);
 
     let password = "repl".into();
-    let rights = rights_at(&one.host, one.port, "repl", &password, &PeerTls::Off, LONG).await.unwrap();
+    let rights = peer_grants(&one.host, one.port, "repl", &password, &PeerTls::Off, LONG).await.unwrap();
     assert!(rights[0].contains("SLAVE MONITOR") && !rights[0].contains("IDENTIFIED"), "{rights:?}");
     let source = source_at(&two.host, two.port, "repl", &password, &PeerTls::Off, LONG).await.unwrap();
     assert_eq!(source, Some(uuid_of(0, 61)));
@@ -127,9 +129,9 @@ async fn server_mariadb_has_accounts_and_variables() {
     let closed = client.drop_account("app2", "10.%", LONG).await;
     assert!(matches!(closed, Err(AccountError::NotPrimary(_))), "{closed:?}");
 
-    let to = |name: &str, persist| GlobalValue {
+    let to = |name: &str, persist| GlobalAssignment {
         name: name.to_owned(),
-        value: GlobalTo::Number("7".to_owned()),
+        value: AssignedValue::Number("7".to_owned()),
         persist,
         at_start: false,
     };
@@ -149,10 +151,10 @@ async fn server_mariadb_answers_while_a_commit_waits() {
     one.sql("CREATE EVENT test.tick ON SCHEDULE EVERY 1 DAY DO DELETE FROM test.t").await;
     two.sql("SET default_master_connection = 'legacy'; CHANGE MASTER TO MASTER_HOST='old.example'").await;
     eventually("the event is there", || async {
-        two.mysql_client.doings(LONG).await.unwrap().events.len() == 1
+        two.mysql_client.server_activity(LONG).await.unwrap().events.len() == 1
     })
     .await;
-    let doings = two.mysql_client.doings(LONG).await.unwrap();
+    let doings = two.mysql_client.server_activity(LONG).await.unwrap();
     assert_eq!((doings.events[0].state, doings.scheduler.as_str()), (EventState::ReplicaSide, "OFF"));
     assert_eq!((doings.channels.len(), doings.channels[0].source.as_str()), (1, "old.example:3306"));
 
@@ -178,7 +180,7 @@ async fn server_mariadb_answers_while_a_commit_waits() {
         }));
     }
     eventually("one waits behind the other", || async {
-        let work = one.mysql_client.work(SOON).await.unwrap();
+        let work = one.mysql_client.running_statements(SOON).await.unwrap();
         work.iter().filter(|work| work.commits).count() == 2 && work.iter().any(|work| work.waits_for_replica)
     })
     .await;
@@ -188,10 +190,10 @@ async fn server_mariadb_answers_while_a_commit_waits() {
     assert!(one.mysql_client.acknowledging_replicas(SOON).await.is_ok());
     assert!(one.mysql_client.connections(SOON).await.is_ok());
     assert!(one.mysql_client.logins(SOON).await.unwrap().from.is_empty());
-    assert!(one.mysql_client.doings(SOON).await.is_ok());
+    assert!(one.mysql_client.server_activity(SOON).await.is_ok());
     assert!(one.mysql_client.accounts(SOON).await.is_ok());
     assert!(one.mysql_client.settings(SOON).await.is_ok());
-    assert!(one.mysql_client.places(SOON).await.is_ok());
+    assert!(one.mysql_client.server_paths(SOON).await.is_ok());
     assert!(one.mysql_client.threads(SOON).await.is_ok());
     assert_eq!(one.mysql_client.wake_space_waiters(SOON).await.unwrap(), 0);
     assert!(
@@ -207,12 +209,12 @@ async fn once_idle(server: &Server, session: u32) -> xenon_plan::SessionActivity
     let asleep =
         format!("SELECT USER FROM information_schema.PROCESSLIST WHERE ID = {session} AND COMMAND = 'Sleep'");
     eventually("the session is idle", || async { !column(server, &asleep).await.is_empty() }).await;
-    let all = server.mysql_client.work(LONG).await.unwrap();
+    let all = server.mysql_client.running_statements(LONG).await.unwrap();
     all.into_iter().find(|work| work.session == u64::from(session)).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_says_who_holds_locks() {
+async fn server_mariadb_reports_lock_holders() {
     let Some((one, two)) = pair(67).await else { return };
     one.sql("INSERT INTO test.t VALUES (1, 1)").await;
     eventually("the row is there", || async { column(&two, "SELECT v FROM test.t").await.len() == 1 }).await;
@@ -239,7 +241,7 @@ async fn server_mariadb_says_who_holds_locks() {
     assert!(work.rows_changed == 1 && work.user == ADMIN && work.statement.is_empty(), "{work:?}");
 
     // What follows is told by a plugin, which the agent loads where the server has it.
-    two.mysql_client.places(LONG).await.unwrap();
+    two.mysql_client.server_paths(LONG).await.unwrap();
     let plugins =
         "SELECT PLUGIN_NAME FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'METADATA_LOCK_INFO'";
     if column(&two, plugins).await.is_empty() {
@@ -268,7 +270,7 @@ async fn server_mariadb_says_who_holds_locks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_purges_what_it_may() {
+async fn server_mariadb_purges_only_allowed_files() {
     let Some(one) = open(69, "binlog-expire-logs-seconds = 3600").await else { return };
     one.sql("CREATE DATABASE test; FLUSH BINARY LOGS").await;
     for table in 2..=6 {

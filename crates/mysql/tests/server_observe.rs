@@ -8,7 +8,7 @@ use xenon_mysql::MysqlClient;
 use xenon_plan::SqlError;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_look_shows_the_server() {
+async fn observes_server_state() {
     let server = Server::start(1).await;
     let state = server.mysql_client.observe(LONG).await.unwrap();
     println!("{state:#?}");
@@ -33,7 +33,7 @@ async fn a_look_shows_the_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_hangs_times_out_and_is_well_again_afterwards() {
+async fn client_recovers_after_server_hangs() {
     let server = Server::start(2).await;
     server.mysql_client.probe(LONG).await.unwrap();
     server.mysql_client.observe(LONG).await.unwrap();
