@@ -27,7 +27,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         .as_ref()
         .map(|program| other_build("version 0.1.0", program, options))
         .transpose()?;
-    let (mut rows, mut picture, mut phases, mut acknowledged) = (Vec::new(), Vec::new(), String::new(), 0);
+    let (mut rows, mut chart_rows, mut phases, mut acknowledged) = (Vec::new(), Vec::new(), String::new(), 0);
     for fault in Fault::ALL.into_iter().filter(|fault| arguments.wants(fault.name())) {
         let previous = previous.iter().filter(|_| fault == Fault::Killed);
         let compared: Vec<_> = systems.iter().chain(previous).cloned().collect();
@@ -56,11 +56,11 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         acknowledged += ours.acknowledged;
         if matches!(fault, Fault::Switchover | Fault::Killed | Fault::Hung | Fault::HostLost) {
             let title = format!("light load: {}", fault.title());
-            picture.push(Row { title, series: [ours.numbers.clone(), peer, Samples::default()] });
+            chart_rows.push(Row { title, series: [ours.numbers.clone(), peer, Samples::default()] });
         }
     }
     if rows.is_empty() {
-        return Ok(picture);
+        return Ok(chart_rows);
     }
     page.section(
         "Failover at light load",
@@ -77,7 +77,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
     page.paragraph(&format!(
         "The steps of the promotion, in milliseconds on the new leader's clock:\n{phases}"
     ));
-    Ok(picture)
+    Ok(chart_rows)
 }
 
 pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {

@@ -50,7 +50,7 @@ struct Results {
     late: Crashes,
 }
 
-/// Measures MySQL beside Group Replication, and returns the rows of the picture.
+/// Measures MySQL beside Group Replication, and returns the rows of the chart.
 pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &Options) -> Vec<Row> {
     let systems = [
         System::of(Kind::Agents, options),
