@@ -5,7 +5,6 @@
 //! chosen as a successor. Without a leader it is eligible with the lowest priority, so transactions that only it has
 //! survive and the cluster can still elect a primary.
 
-use crate::out::done;
 use crate::{Action, Caller, Context, CoreRequest, Out, ReplyTo, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -218,7 +217,7 @@ impl MaintenanceWatch {
         } else {
             self.others.remove(&maintenance.node);
         }
-        done("noted")
+        Reply::done("noted")
     }
 }
 

@@ -4,7 +4,6 @@
 //! it delays neither failovers nor observations.
 
 use crate::clock::millis;
-use crate::out::done;
 use crate::{Action, Context, Out};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -252,7 +251,7 @@ impl Purge {
         } else {
             "this node's configuration already disables binlog purging"
         };
-        done(message)
+        Reply::done(message)
     }
 }
 

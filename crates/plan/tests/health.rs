@@ -20,10 +20,10 @@ fn verdicts() {
         (&[Answered], Serving),
         (&[Refused, Answered], Serving),
         // Out of connections is not a death by itself.
-        (&[TurnedAway], Serving),
+        (&[Rejected], Serving),
         (&[Answered, TimedOut], Missing(1)),
         (&[Answered, TimedOut, Answered], Serving),
-        (&[Answered, TimedOut, TurnedAway], Serving),
+        (&[Answered, TimedOut, Rejected], Serving),
         (&[Answered, TimedOut, TimedOut], Hung),
         (&[Answered, TimedOut, TimedOut, TimedOut], Hung),
         (&[Answered, TimedOut, TimedOut, Answered], Serving),
@@ -41,7 +41,7 @@ fn verdicts() {
 #[test]
 fn ignores_probes_of_exited_process() {
     let mut health = Health::new(2);
-    for probe in [Answered, TimedOut, Refused, TurnedAway] {
+    for probe in [Answered, TimedOut, Refused, Rejected] {
         health.on_probe(probe);
         assert_eq!(health.verdict(), Dead);
     }

@@ -31,8 +31,8 @@ const PHASES: [Phase; 9] = [
 
 #[test]
 fn resumes_from_state_on_disk() {
-    use OnDisk::{After, Before, Between, Unknown};
     use Resume::{At, Restart};
+    use SwapProgress::{After, Before, Between, Unknown};
     let table = [
         (Phase::Check, [Restart, Restart, Restart, Restart]),
         (Phase::Copy, [Restart, Restart, Restart, Restart]),
@@ -66,7 +66,7 @@ fn cancellation_needs_intact_data_and_running_server() {
 
 #[test]
 fn another_copy_is_made_only_where_it_may_do_better() {
-    let purged = Need::CannotFollow { error: "1236: purged".to_owned() };
+    let purged = RebuildReason::CannotFollow { error: "1236: purged".to_owned() };
     let table = [
         (Stuck::Needs(purged.clone()), purged.grace_period_s(), true),
         (Stuck::CrashLoop("mysqld has ended 5 times".to_owned()), 0, true),
@@ -161,13 +161,18 @@ fn detects_reasons_for_rebuild() {
     let errant = set(&format!("{UUID}:3"));
     let mut seen = replica_of("old");
     let server = server_of(&mut seen);
-    let need = |folder: Folder, server: Option<&_>, errant: &GtidSet| Need::of(&folder, server, errant, None);
+    let need = |folder: Folder, server: Option<&_>, errant: &GtidSet| {
+        RebuildReason::of(&folder, server, errant, None)
+    };
     assert_eq!(need(Folder::InPlace, Some(server), &none), None);
-    assert_eq!(need(Folder::InPlace, Some(server), &errant), Some(Need::Invalid { errant: errant.clone() }));
-    assert!(matches!(need(Folder::Missing, None, &errant), Some(Need::DataLost { .. })));
-    assert!(matches!(need(Folder::Deleted, Some(server), &none), Some(Need::DataLost { .. })));
+    assert_eq!(
+        need(Folder::InPlace, Some(server), &errant),
+        Some(RebuildReason::Invalid { errant: errant.clone() })
+    );
+    assert!(matches!(need(Folder::Missing, None, &errant), Some(RebuildReason::DataLost { .. })));
+    assert!(matches!(need(Folder::Deleted, Some(server), &none), Some(RebuildReason::DataLost { .. })));
     assert_eq!(need(Folder::Moved("/elsewhere".to_owned()), Some(server), &errant), None, "it may come back");
-    let lost = Need::of(&Folder::InPlace, Some(server), &none, Some("the host lost power"));
+    let lost = RebuildReason::of(&Folder::InPlace, Some(server), &none, Some("the host lost power"));
     assert_eq!(
         lost.map(|need| need.to_string()).as_deref(),
         Some("its tables may lack rows: the host lost power")
@@ -177,19 +182,19 @@ fn detects_reasons_for_rebuild() {
     assert_eq!(need(Folder::InPlace, Some(server), &none), None);
     let replication = server.replication.as_mut().expect("a replica");
     replication.receiver_error = "Got fatal error 1236: the source purged required binary logs".to_owned();
-    assert!(matches!(need(Folder::InPlace, Some(server), &none), Some(Need::CannotFollow { .. })));
+    assert!(matches!(need(Folder::InPlace, Some(server), &none), Some(RebuildReason::CannotFollow { .. })));
     // As MariaDB 10.11 says it.
     let replication = server.replication.as_mut().expect("a replica");
     replication.receiver_error = "Got fatal error 1236: 'Error: connecting slave requested to start from GTID 0-2-7, \
          which is not in the master's binlog. Since the master's binlog contains GTIDs with higher sequence numbers, it \
          probably means that the slave has diverged due to executing extra erroneous transactions'"
         .to_owned();
-    assert!(matches!(need(Folder::InPlace, Some(server), &none), Some(Need::CannotFollow { .. })));
+    assert!(matches!(need(Folder::InPlace, Some(server), &none), Some(RebuildReason::CannotFollow { .. })));
 }
 
 #[test]
 fn never_the_last_copy() {
-    let seen = |data_voters: usize, is_voter: bool, healthy_others: usize| ClusterSeen {
+    let seen = |data_voters: usize, is_voter: bool, healthy_others: usize| ClusterHealth {
         leader_serves: true,
         paused: false,
         data_voters,
@@ -209,29 +214,29 @@ fn never_the_last_copy() {
     }
     // L4: one that is well is counted on until its server is ended. Of two, the primary goes on alone (C5).
     for (voters, wanted) in [(2, 1), (3, 2), (4, 3), (5, 3), (6, 4)] {
-        let seen = |healthy| ClusterSeen { acknowledges: true, ..seen(voters, true, healthy) };
+        let seen = |healthy| ClusterHealth { acknowledges: true, ..seen(voters, true, healthy) };
         assert!(permit(&seen(wanted)).is_ok(), "{voters}");
         assert!(permit(&seen(wanted - 1)).is_err(), "{voters}");
     }
-    assert!(permit(&ClusterSeen { leader_serves: false, ..seen(3, true, 2) }).is_err());
-    assert!(permit(&ClusterSeen { paused: true, ..seen(3, true, 2) }).is_err());
+    assert!(permit(&ClusterHealth { leader_serves: false, ..seen(3, true, 2) }).is_err());
+    assert!(permit(&ClusterHealth { paused: true, ..seen(3, true, 2) }).is_err());
 }
 
 #[test]
 fn a_voter_that_cannot_receive_needs_only_the_leader_and_a_complete_copy() {
     for data_voters in 3..=7 {
-        let seen = || ClusterSeen {
+        let seen = || ClusterHealth {
             leader_serves: true,
             data_voters,
             is_voter: true,
             cannot_receive: true,
             healthy_others: 1,
-            ..ClusterSeen::default()
+            ..ClusterHealth::default()
         };
         assert_eq!(permit(&seen()), Ok(Permit::IfCopyIsComplete));
-        assert_eq!(permit(&ClusterSeen { leader_serves: false, ..seen() }), Err(Denial::NoLeader));
-        assert_eq!(permit(&ClusterSeen { paused: true, ..seen() }), Err(Denial::Paused));
-        assert!(permit(&ClusterSeen { is_voter: false, ..seen() }).is_err());
+        assert_eq!(permit(&ClusterHealth { leader_serves: false, ..seen() }), Err(Denial::NoLeader));
+        assert_eq!(permit(&ClusterHealth { paused: true, ..seen() }), Err(Denial::Paused));
+        assert!(permit(&ClusterHealth { is_voter: false, ..seen() }).is_err());
     }
 }
 

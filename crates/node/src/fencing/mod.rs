@@ -2,7 +2,6 @@
 
 mod history;
 
-use crate::out::done;
 use crate::{Action, Context, FenceAction, FenceEvent, MemberServer, Out};
 use history::LeaderHistory;
 use std::time::{Duration, Instant};
@@ -193,11 +192,11 @@ impl Fencing {
             return refusal;
         }
         if !self.is_pending(cx.core) {
-            return done("no fencing is pending");
+            return Reply::done("no fencing is pending");
         }
         self.history.clear_all(cx.core.record().term);
         out.phase("fence-skipped");
-        done("fencing is skipped; the promotion continues")
+        Reply::done("fencing is skipped; the promotion continues")
     }
 
     pub(crate) fn warnings(&self) -> impl Iterator<Item = Warning> {

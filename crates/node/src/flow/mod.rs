@@ -106,7 +106,7 @@ impl Flow {
         } else {
             self.leading = None;
         }
-        self.throttle.drive(cx.now, out, lever(cx), self.delay());
+        self.throttle.drive(cx.now, out, mechanism(cx), self.delay());
     }
 
     /// Returns the delay that commits should have now.
@@ -179,7 +179,7 @@ impl Leading {
             ),
         };
         self.followed = Some(replica.id.clone());
-        self.controller.update(cx.now_ms(), replica.backlog, goal, lever(cx));
+        self.controller.update(cx.now_ms(), replica.backlog, goal, mechanism(cx));
         if is_throttling && self.throttled_at.replace(cx.now).is_none_or(|at| cx.now > at + EVENT_INTERVAL) {
             let Replica { id, backlog: Backlog { apply_ms, .. }, .. } = replica;
             out.log(
@@ -213,7 +213,7 @@ fn acknowledger_applies(cx: &Context) -> bool {
     cx.server.observed().is_some_and(|server| server.relay_logs_end_with_source)
 }
 
-fn lever(cx: &Context) -> Mechanism {
+fn mechanism(cx: &Context) -> Mechanism {
     let is_mariadb = cx.server.observed().is_some_and(|server| server.takes_in_order);
     if is_mariadb { Mechanism::Hold } else { Mechanism::GroupDelay }
 }

@@ -41,12 +41,12 @@ impl Throttle {
     }
 
     /// Starts the next step towards `delay`, if one is due.
-    pub(super) fn drive(&mut self, now: Instant, out: &mut Out, lever: Mechanism, delay: Duration) {
+    pub(super) fn drive(&mut self, now: Instant, out: &mut Out, mechanism: Mechanism, delay: Duration) {
         self.paused_until.take_if(|until| *until <= now || delay.is_zero() && self.error.is_none());
         if self.running.is_some() || self.paused_until.is_some() {
             return;
         }
-        let (step, pause) = match (lever, self.current.take()) {
+        let (step, pause) = match (mechanism, self.current.take()) {
             _ if delay.is_zero() && self.change.is_none() => {
                 self.error = None;
                 return;

@@ -3,7 +3,6 @@
 use super::messages::{around, choose};
 use super::node_report::{NodeReport, incompatibility};
 use crate::host::{CallError, Host};
-use crate::out::done;
 use crate::{Input, JoinMode, KnownCluster, Newcomers};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -313,7 +312,7 @@ fn wait_for_leader(asked: &Replies) -> Reply {
         |id: &NodeId| asked.seen.iter().any(|node| node.status.members.iter().any(|member| member.id == *id));
     if asked.nodes.iter().all(is_member) {
         let message = "already members; a majority of them elects a leader".to_owned();
-        return done(message);
+        return Reply::done(message);
     }
     Reply::retry_later("the nodes cannot be added until a leader is elected")
 }

@@ -4,7 +4,6 @@ use super::Node;
 use crate::context::{context, server_context};
 use crate::formation::inspect_newcomers;
 use crate::members::majority::force_majority;
-use crate::out::done;
 use crate::switchover::SwitchoverRequest;
 use crate::switchover::pause::refuse_pause_end;
 use crate::{Action, Caller, Context, FollowUp, Newcomers, ReplyTo};
@@ -82,7 +81,7 @@ impl Node {
             }
             Request::ReleaseClients { drain } => {
                 self.drain.release(drain);
-                done("clients are released")
+                Reply::done("clients are released")
             }
             Request::Session { question } => {
                 return out.act(Action::DescribeSession { caller: reply, question });
@@ -173,7 +172,7 @@ fn cannot_add(cx: &Context, nodes: &[NodeId]) -> Option<Reply> {
         return None;
     }
     if nodes.iter().all(|id| config.members.contains_key(id)) {
-        return Some(done("already members"));
+        return Some(Reply::done("already members"));
     }
     cx.must_lead()
 }

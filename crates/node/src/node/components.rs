@@ -4,7 +4,6 @@ use super::Node;
 use crate::context::{context, server_context};
 use crate::maintenance::Change;
 use crate::members::majority::on_survivors;
-use crate::out::done;
 use crate::rebuild::RebuildEffect;
 use crate::recovery::RecoveryEffect;
 use crate::switchover::stop::StopAction;
@@ -28,7 +27,7 @@ impl Node {
             return Reply::refused("this node is not in maintenance", "nothing to end");
         };
         self.on_maintenance(change);
-        done("maintenance is over: this node is back in normal service")
+        Reply::done("maintenance is over: this node is back in normal service")
     }
 
     fn on_maintenance(&mut self, change: Change) {

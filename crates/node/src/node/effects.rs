@@ -3,7 +3,6 @@
 use super::Node;
 use crate::context::{context, server_context};
 use crate::formation::on_formed;
-use crate::out::done;
 use crate::{Action, CoreRequest, Op, ReplyTo, Rescue};
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -187,7 +186,7 @@ impl Node {
         }
         let Some(reply_to) = self.pending.reply_to.take() else { return };
         let reply = match self.pending.answer.take() {
-            Some(Ok(message)) => done(message),
+            Some(Ok(message)) => Reply::done(message),
             Some(Err(no)) => Reply::Refused(no.into()),
             None => Reply::refused(
                 "the agent's record could not be saved",

@@ -64,7 +64,7 @@ pub struct Node {
     unix_ms: u64,
     agent: Agent,
     config: Arc<Config>,
-    outside: AgentWarnings,
+    agent_warnings: AgentWarnings,
     rng: Rng,
     out: Out,
     /// The next of the checks that end a turn.
@@ -176,7 +176,7 @@ impl Node {
             now,
             unix_ms,
             agent: Agent { began: now, calendar, boot, pid, has_program, config_path },
-            outside: AgentWarnings::default(),
+            agent_warnings: AgentWarnings::default(),
             rng: Rng::new(start.seed),
             out: Out::new(now, unix_ms),
             next_check: CHECKS.len(),
@@ -270,8 +270,8 @@ impl Node {
     }
 
     /// Sets the warnings about the agent itself.
-    pub fn set_agent_warnings(&mut self, outside: AgentWarnings) {
-        self.outside = outside;
+    pub fn set_agent_warnings(&mut self, agent_warnings: AgentWarnings) {
+        self.agent_warnings = agent_warnings;
     }
 
     /// Pauses rebuilds at these phases, for tests.

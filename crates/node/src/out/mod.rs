@@ -6,7 +6,7 @@ use crate::{Action, FollowUp};
 use audit::Audit;
 use std::collections::VecDeque;
 use std::time::Instant;
-use xenon_api::{CauseCode, EventCode, EventKind, Reply, Trigger};
+use xenon_api::{CauseCode, EventCode, EventKind, Trigger};
 use xenon_election::NodeId;
 mod audit;
 
@@ -135,9 +135,4 @@ impl Out {
             self.act(Action::SendFollowUps { leader: leader.clone(), follow_up });
         }
     }
-}
-
-/// The answer to a request that was carried out.
-pub(crate) fn done(message: impl Into<String>) -> Reply {
-    Reply::done(message)
 }

@@ -3,7 +3,6 @@
 //! The agent persists the destination, so that it can remove a partial backup after a crash.
 
 use super::{Progress, Rebuild, bytes};
-use crate::out::done;
 use crate::{Action, BackupEvent, BackupOutcome, BackupRequest, Caller, Context, Out};
 use std::path::PathBuf;
 use std::time::Instant;
@@ -153,7 +152,7 @@ impl Rebuild {
         };
         out.act(Action::CancelBackup);
         let message = format!("the backup to {} is being cancelled, and its files removed", job.to);
-        done(message)
+        Reply::done(message)
     }
 
     /// Cancels the running job only if it is of this kind, because each kind has its own HTTP path.
@@ -178,7 +177,7 @@ impl Rebuild {
             BackupOutcome::Checked(Ok(data_bytes)) => {
                 job.status.bytes_total = data_bytes;
                 let text = format!("a backup to {} begins: about {}", job.to, bytes(data_bytes));
-                answer = Some(done(text.clone()));
+                answer = Some(Reply::done(text.clone()));
                 (EventKind::Job, text)
             }
             BackupOutcome::Checked(Err(why)) => {

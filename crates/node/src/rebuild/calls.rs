@@ -2,7 +2,6 @@
 
 use super::restore::refuse_unknown_process;
 use super::{FLICKER_GRACE, Job, Rebuild, new_journal};
-use crate::out::done;
 use crate::rebuild::follow::replicates_cleanly;
 use crate::rebuild::restore::cluster_needs_data;
 use crate::{Action, Caller, CheckRequest, Context, DiscardedTransactions, Out, PhaseRequest, RebuildWork};
@@ -142,7 +141,7 @@ impl Rebuild {
         out.log(EventKind::Job, text.clone());
         self.release_lock_if_over(cx, out);
         self.end_copy(cx, out);
-        done(text)
+        Reply::done(text)
     }
 
     /// Cancels the copy in the server, and removes its files.
@@ -327,7 +326,7 @@ impl Rebuild {
         let keeps_failing = self.active_job().is_some_and(|job| job.journal.tries >= 2);
         // Another replica may lack the same databases or tables.
         let primary =
-            || cx.core.leader().filter(|_| self.missing_data.lacks_something()).map(ToString::to_string);
+            || cx.core.leader().filter(|_| self.missing_data.has_missing_data()).map(ToString::to_string);
         CheckRequest {
             leader: cx.core.leader().cloned(),
             is_voter: config.is_some_and(|config| config.is_voter(&me)),

@@ -2,7 +2,6 @@
 //! CLONE, and for a stream the donor knows only the bytes sent.
 
 use super::{Job, Rebuild};
-use crate::out::done;
 use crate::{Action, Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{CopyMethod, GivenCopy, Reply, Request};
@@ -61,6 +60,6 @@ impl Rebuild {
             return Reply::refused(what, "add it first: xenoncli cluster add");
         }
         self.served_copy = (!over).then(|| (copy, cx.now + REPORT_TIMEOUT));
-        done("seen")
+        Reply::done("seen")
     }
 }

@@ -268,7 +268,7 @@ mod tests {
             assert!(job.journal.tries < 100, "it never ends");
         }
         assert_eq!(job.status(now).state, JobState::Failed);
-        assert_eq!(job.status(now).phase, "copy", "where it ended is shown");
+        assert_eq!(job.status(now).phase.word(), "copy", "where it ended is shown");
         job.journal.tries
     }
 

@@ -1,7 +1,6 @@
 //! The rebuild lock: the leader allows one rebuild at a time in a cluster.
 
 use super::Rebuild;
-use crate::out::done;
 use crate::{Action, Context, Out};
 use std::time::Duration;
 use xenon_api::{Reply, Request};
@@ -26,7 +25,7 @@ impl Rebuild {
             return Reply::retry_later(what);
         }
         self.lock_holder = (!over).then(|| (node.clone(), now + LOCK_TIMEOUT));
-        done("noted")
+        Reply::done("noted")
     }
 
     /// Renews the lock while a rebuild needs it.

@@ -63,7 +63,7 @@ impl MissingDataWatch {
         self.missing.iter().filter(|(_, times)| **times >= CONFIRMATIONS).map(|(name, _)| name.as_str())
     }
 
-    pub(super) fn lacks_something(&self) -> bool {
+    pub(super) fn has_missing_data(&self) -> bool {
         self.lacked().next().is_some()
     }
 
@@ -84,14 +84,14 @@ impl MissingDataWatch {
 
     /// Formats the missing names, if there are any.
     fn names(&self) -> Option<String> {
-        self.lacks_something().then(|| brief_list(self.lacked(), NAMES_SHOWN))
+        self.has_missing_data().then(|| brief_list(self.lacked(), NAMES_SHOWN))
     }
 
     /// Called at the end of every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(server) = cx.server.observed() else { return };
         if self.server != Some(server.server_uuid) {
-            let (due, is_newcomer) = (self.lacks_something(), self.is_newcomer);
+            let (due, is_newcomer) = (self.has_missing_data(), self.is_newcomer);
             *self = MissingDataWatch {
                 server: Some(server.server_uuid),
                 due,
@@ -163,7 +163,7 @@ impl MissingDataWatch {
                 out.log(EventKind::Warning, text);
             }
         }
-        let interval = if self.lacks_something() { LACKING_INTERVAL } else { CHECK_INTERVAL };
+        let interval = if self.has_missing_data() { LACKING_INTERVAL } else { CHECK_INTERVAL };
         self.next = Some(now + interval);
     }
 
@@ -174,7 +174,7 @@ impl MissingDataWatch {
         self.missing = found.names.into_iter().map(|name| (name.clone(), times(&name))).collect();
         if !self.missing.is_empty() {
             self.unstable += 1;
-            let ends = self.unstable >= UNSTABLE_MAX && !self.lacks_something();
+            let ends = self.unstable >= UNSTABLE_MAX && !self.has_missing_data();
             return ends.then_some(None);
         }
         let Some(why) = found.not_compared else { return Some(None) };

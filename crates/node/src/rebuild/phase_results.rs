@@ -1,7 +1,6 @@
 //! Handles the progress and result of each rebuild phase, and chooses the next phase.
 
 use super::{Rebuild, RebuildEffect, job};
-use crate::out::done;
 use crate::rebuild::lock::report_lock;
 use crate::{Admission, Context, FollowUp, Out, PhaseEvent, PhaseOutcome};
 use std::time::{Duration, Instant};
@@ -36,7 +35,7 @@ impl Rebuild {
                 if let Some(message) = job.pending_answer.take()
                     && let Some(reply) = job.reply.take()
                 {
-                    out.answer(reply, done(message));
+                    out.answer(reply, Reply::done(message));
                 }
             }
             PhaseOutcome::JournalSaved(Err(why)) => {

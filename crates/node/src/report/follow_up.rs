@@ -1,7 +1,6 @@
 //! Adds later information about a former primary to the leader's failover report.
 
 use super::Reports;
-use crate::out::done;
 use crate::{Action, Context, FollowUp, Out};
 use xenon_api::{Reply, Report, ReportHead, ReportOutcome, TaskCode};
 use xenon_election::NodeId;
@@ -83,11 +82,11 @@ impl Reports {
         // The agent finds reports from before its restart on disk.
         if is_reported || cx.core.is_open_leader() {
             out.act(follow_up.amend(&node, self.away()));
-            return done("noted");
+            return Reply::done("noted");
         }
         self.context.early.truncate(WAITING_MAX - 1);
         self.context.early.push_back((cx.now, node, follow_up));
-        done("noted")
+        Reply::done("noted")
     }
 
     /// The old primary that the last report says is away.

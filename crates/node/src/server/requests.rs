@@ -2,7 +2,6 @@
 
 use super::Server;
 use super::local::ProcessState;
-use crate::out::done;
 use crate::server::local::Restart;
 use crate::{Action, Caller, CoreRequest, Out, ReplyTo, ServerContext};
 use xenon_api::{EventKind, Reply};
@@ -16,8 +15,8 @@ impl Server {
             self.local.shutdown_after_handover = false;
             self.local.restarts.reset();
             return match std::mem::replace(&mut self.local.monitor, true) {
-                true => done(format!("mysqld runs already, as process {pid}")),
-                false => done(format!(
+                true => Reply::done(format!("mysqld runs already, as process {pid}")),
+                false => Reply::done(format!(
                     "mysqld still runs, as process {pid}; the monitor is on, and starts it again when it has ended"
                 )),
             };
@@ -34,7 +33,7 @@ impl Server {
             // Start directly, because a disabled node (`raft disable`) makes no plans.
             self.start_mysqld(cx, out);
         }
-        done("mysqld is being started; the monitor is on")
+        Reply::done("mysqld is being started; the monitor is on")
     }
 
     /// Hands leadership over before a primary's shutdown, which acknowledges waiting commits to their clients though
@@ -48,7 +47,7 @@ impl Server {
     ) -> Option<CoreRequest> {
         let answer = if self.local.mysqld().is_none() {
             self.local.monitor = false;
-            done("mysqld does not run; the monitor is off, so it stays down")
+            Reply::done("mysqld does not run; the monitor is off, so it stays down")
         } else if cx.core.state() == State::Leader {
             return Some((Ask::HandOver { target: None }, ReplyTo::Shutdown(caller)));
         } else {
@@ -84,7 +83,7 @@ impl Server {
         self.local.monitor = true;
         self.local.restarts.reset();
         self.local.restart = Some(Restart::Asked);
-        done(format!("mysqld (process {pid}) shuts down, and is started again"))
+        Reply::done(format!("mysqld (process {pid}) shuts down, and is started again"))
     }
 
     /// Shuts mysqld down for a restart, once clients that it had as the primary are gone.
@@ -115,7 +114,7 @@ impl Server {
             }
             Reply::Ok(_) => {
                 self.local.shutdown_after_handover = true;
-                done(
+                Reply::done(
                     "leadership is handed over; then mysqld shuts down and stays down until: xenoncli mysql start",
                 )
             }
@@ -125,12 +124,12 @@ impl Server {
 
     fn terminate_mysqld(&mut self, out: &mut Out) -> Reply {
         let Some(pid) = self.local.pid() else {
-            return done("mysqld does not run");
+            return Reply::done("mysqld does not run");
         };
         out.act(Action::TerminateMysqld { pid });
         // Otherwise it would be started again at once.
         self.local.monitor = false;
-        done(format!(
+        Reply::done(format!(
             "mysqld (process {pid}) is shutting down; the monitor is off, so it stays down until: xenoncli mysql start"
         ))
     }
@@ -159,7 +158,7 @@ impl Server {
         };
         out.act(Action::KillMysqld { pid });
         let then = if self.local.monitor { "the monitor starts it again" } else { "the monitor is off" };
-        done(format!("mysqld (process {pid}) killed; {then}"))
+        Reply::done(format!("mysqld (process {pid}) killed; {then}"))
     }
 
     pub(crate) fn set_monitor(&mut self, cx: &ServerContext, on: bool) -> Reply {
@@ -170,6 +169,6 @@ impl Server {
                 self.local.start_at = Some(cx.now);
             }
         }
-        done(if on { "mysqld is started again whenever it ends" } else { "mysqld is left as it is" })
+        Reply::done(if on { "mysqld is started again whenever it ends" } else { "mysqld is left as it is" })
     }
 }

@@ -4,7 +4,6 @@
 
 use super::{Switchover, SwitchoverRequest, WAIT_MAX};
 use crate::clock::millis;
-use crate::out::done;
 use crate::{Action, Caller, Context, Out, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
@@ -198,7 +197,7 @@ impl Switchover {
         let failed = self.scheduled.failed.take();
         let Some(planned) = self.scheduled.planned().cloned() else {
             let answer = match failed {
-                Some((why, _)) => done(format!("dismissed: {why}")),
+                Some((why, _)) => Reply::done(format!("dismissed: {why}")),
                 None => Reply::refused("no switchover is scheduled", "check the cluster: xenoncli status"),
             };
             return out.answer(reply, answer);

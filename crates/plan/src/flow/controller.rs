@@ -65,7 +65,7 @@ impl Controller {
     }
 
     /// Adjusts the delay to the latest report of the replica.
-    pub fn update(&mut self, now_ms: u64, backlog: Backlog, goal: Goal, lever: Mechanism) {
+    pub fn update(&mut self, now_ms: u64, backlog: Backlog, goal: Goal, mechanism: Mechanism) {
         let elapsed = seconds(now_ms.saturating_sub(self.adjusted_ms));
         match backlog.pace {
             Pace::Measuring => return,
@@ -92,7 +92,7 @@ impl Controller {
                     let ratio = (received as f64 / applied / share).clamp(0.25, 4.0);
                     // A client needs some time per transaction even without a delay. This is a low estimate of it.
                     let cycle = (2.0 * seconds(window_ms) / applied).min(0.05)
-                        + match lever {
+                        + match mechanism {
                             Mechanism::GroupDelay => 0.001,
                             Mechanism::Hold => OPEN.as_secs_f64() / 2.0,
                         };

@@ -29,7 +29,7 @@ struct Applier {
 
 struct Cluster {
     random: Random,
-    lever: Lever,
+    mechanism: Mechanism,
     goal: Goal,
     clients: f64,
     /// Transactions per second without throttling.
@@ -76,7 +76,7 @@ impl Cluster {
     fn write_rate(&self) -> f64 {
         let delay = self.controller.delay();
         let one_per_delay = self.clients / (self.clients / self.demand + delay.as_secs_f64());
-        if self.lever == Lever::GroupDelay || delay.is_zero() {
+        if self.mechanism == Mechanism::GroupDelay || delay.is_zero() {
             return one_per_delay;
         }
         let (hold, open) = hold_cycle(delay);
@@ -95,10 +95,10 @@ impl Cluster {
                     backlog: self.appliers[id].meter.backlog(),
                     may_lead: true,
                 });
-                let needed = bottleneck(&replicas, self.lever == Lever::Hold).expect("both may lead");
+                let needed = bottleneck(&replicas, self.mechanism == Mechanism::Hold).expect("both may lead");
                 let is_throttling = !self.controller.delay().is_zero();
                 let needed = self.pacemaker.select(self.now_ms, needed, &replicas, is_throttling);
-                self.controller.update(self.now_ms, needed.backlog, self.goal, self.lever);
+                self.controller.update(self.now_ms, needed.backlog, self.goal, self.mechanism);
             }
             let rate = self.write_rate();
             for applier in &mut self.appliers {
@@ -112,7 +112,11 @@ impl Cluster {
             }
             let backlogs =
                 self.appliers.each_ref().map(|it| (self.written.floor() - it.applied) / it.capacity);
-            trace.backlog.push(if self.lever == Lever::Hold { max(&backlogs) } else { min(&backlogs) });
+            trace.backlog.push(if self.mechanism == Mechanism::Hold {
+                max(&backlogs)
+            } else {
+                min(&backlogs)
+            });
             trace.slowest.push(max(&backlogs));
             trace.rate.push(rate);
             trace.delay.push(self.controller.delay().as_secs_f64());
@@ -128,13 +132,15 @@ fn for_all(load: Range<f64>, property: impl Fn(&mut Cluster, f64)) {
         let capacity = random.within(100.0..20_000.0);
         let demand = capacity * random.within(load.clone());
         let clients = (demand * random.within(0.001..0.06)).ceil();
-        let lever = if seed % 2 == 0 { Lever::GroupDelay } else { Lever::Hold };
-        eprintln!("seed {seed}: {lever:?}, {clients} clients, demand {demand:.0}, capacity {capacity:.0}");
+        let mechanism = if seed % 2 == 0 { Mechanism::GroupDelay } else { Mechanism::Hold };
+        eprintln!(
+            "seed {seed}: {mechanism:?}, {clients} clients, demand {demand:.0}, capacity {capacity:.0}"
+        );
         let (now_ms, written, appliers, controller, pacemaker) = Default::default();
         let goal = Goal::Below(TARGET_MS);
         let mut cluster = Cluster {
             random,
-            lever,
+            mechanism,
             goal,
             clients,
             demand,
@@ -166,7 +172,7 @@ fn backlog_stays_below_the_target_without_idle_appliers() {
 fn write_rate_does_not_oscillate() {
     for_all(OVERLOAD, |cluster, _| {
         // One replica sets the pace throughout, so that all variation comes from the loop itself.
-        cluster.appliers[1].capacity *= if cluster.lever == Lever::Hold { 10.0 } else { 0.1 };
+        cluster.appliers[1].capacity *= if cluster.mechanism == Mechanism::Hold { 10.0 } else { 0.1 };
         cluster.run(40);
         let settled = cluster.run(120);
         assert_below(max(&settled.rate) / min(&settled.rate), 1.5);
@@ -246,9 +252,9 @@ fn slow_replica_counts_only_where_a_failover_needs_it() {
     for_all(0.5..0.9, |cluster, capacity| {
         cluster.appliers[0].capacity = capacity / 3.0;
         let (start, settled) = (cluster.run(40), cluster.run(60));
-        match cluster.lever {
-            Lever::GroupDelay => assert_eq!(max(&start.delay) + max(&settled.delay), 0.0),
-            Lever::Hold => assert_below(max(&settled.backlog), 1.0),
+        match cluster.mechanism {
+            Mechanism::GroupDelay => assert_eq!(max(&start.delay) + max(&settled.delay), 0.0),
+            Mechanism::Hold => assert_below(max(&settled.backlog), 1.0),
         }
     });
 }
@@ -256,7 +262,7 @@ fn slow_replica_counts_only_where_a_failover_needs_it() {
 #[test]
 fn much_slower_replica_does_not_set_the_pace_of_an_overloaded_cluster() {
     for_all(OVERLOAD, |cluster, capacity| {
-        cluster.lever = Lever::GroupDelay;
+        cluster.mechanism = Mechanism::GroupDelay;
         cluster.appliers[0].capacity = capacity / 2.0;
         cluster.run(40);
         assert_below(0.97, mean(&cluster.run(60).rate) / capacity);
