@@ -59,7 +59,7 @@ pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output
         }
     };
     let Ended { ok, message, hint, done, left } =
-        plan.apply_change(&agents, Duration::from_secs(wait), interrupted).await;
+        plan.carry_out(&agents, Duration::from_secs(wait), interrupted).await;
     if output == Output::Json {
         output::json(&Object::new(vec![
             ("ok", json!(ok)),

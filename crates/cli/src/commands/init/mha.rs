@@ -95,7 +95,7 @@ impl Import {
                     && arguments.replpwd_file.is_none()
                     && !arguments.replpwd_stdin =>
             {
-                arguments.generated = Some(super::fitting(self.password(entry, text()?))?);
+                arguments.generated = Some(super::check_password_length(self.password(entry, text()?))?);
             }
             "candidate_master" | "no_master" if entry.section == DEFAULTS => {
                 self.omit(entry, "MHA ignores it in [server default]")
