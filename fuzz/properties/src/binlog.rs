@@ -2,7 +2,7 @@
 
 use xenon_binlog::rows::Rows;
 use xenon_binlog::{
-    End, LogKind, Outside, Scan, Summary, Transaction, add_received, format_description, scan,
+    End, LogKind, Outside, Scan, Summary, Transaction, add_received, scan, xa::format_description,
 };
 use xenon_gtid::GtidSet;
 

@@ -46,7 +46,7 @@ pub use sessions::Ended;
 /// After a timeout or a dropped future, the statement may still be running. Every further call then returns
 /// [`SqlError::Lost`]. Drop this value and call [`MysqlClient::control`], which kills that statement first.
 pub struct Control {
-    mysql_client: MysqlClient,
+    pub(crate) mysql_client: MysqlClient,
     /// `None` only while it is being dropped.
     link: Option<Link>,
     _permit: OwnedSemaphorePermit,
