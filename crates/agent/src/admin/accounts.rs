@@ -104,7 +104,10 @@ async fn apply_change(
     }
     let Ok(_permit) = permits.try_acquire() else { return busy("other account changes are under way") };
     if let Err(error) = change.await {
-        return Reply::refused(error.to_string(), error.hint());
+        return match error {
+            AccountError::NotPrimary(_) => Reply::retry_later(error.to_string()),
+            _ => Reply::refused(error.to_string(), error.hint()),
+        };
     }
     let text = format!("account '{user}'@'{host}' {}", what.done());
     context.events.push(EventKind::Operator, text.clone());
