@@ -50,7 +50,7 @@ impl Formation {
                 _ => None,
             };
             if let Some(warning) = warning.as_ref().filter(|_| warning != self.warning) {
-                out.log(EventKind::Warning, warning.clone());
+                out.log_warning(warning.clone());
             }
             self.warning = warning;
             self.next = Some(now + CHECK_INTERVAL);

@@ -41,7 +41,6 @@ pub(crate) struct MaintenanceWatch {
 }
 
 impl MaintenanceWatch {
-    /// Loads the saved state.
     pub(crate) fn new(saved: Option<Vec<u8>>) -> MaintenanceWatch {
         MaintenanceWatch {
             note: saved.and_then(|text| serde_json::from_slice(&text).ok()),

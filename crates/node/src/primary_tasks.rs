@@ -43,7 +43,6 @@ pub(crate) struct PrimaryTaskWatch {
 }
 
 impl PrimaryTaskWatch {
-    /// Loads the saved tasks.
     pub(crate) fn new(now: Instant, saved: Option<Vec<u8>>) -> PrimaryTaskWatch {
         PrimaryTaskWatch {
             known: saved.and_then(|text| serde_json::from_slice(&text).ok()),
@@ -68,7 +67,6 @@ impl PrimaryTaskWatch {
         all.map(|text| Code::PrimaryDuties.warning(text)).chain(self.xa.warning()).filter(|_| self.led)
     }
 
-    /// Called every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Context { now, core, .. } = *cx;
         let leads = core.is_open_leader();
@@ -139,7 +137,7 @@ impl PrimaryTaskWatch {
             .retain(|xid| cx.server.observed().is_none_or(|server| !server.undecided_xa.contains(xid)));
         self.xa.observe(outcome.prepared_xa);
         if let Some(warning) = self.xa.warning().filter(|_| self.led && !was_reported) {
-            out.log(EventKind::Warning, warning.to_string());
+            out.log_warning(warning.to_string());
         }
         for text in outcome.done {
             out.log(EventKind::Mysqld, text);
@@ -150,7 +148,7 @@ impl PrimaryTaskWatch {
             let left =
                 outcome.manual_steps.iter().chain(&outcome.failed).filter(|text| !logged.contains(text));
             for text in left.clone() {
-                out.log(EventKind::Warning, text.clone());
+                out.log_warning(text.clone());
             }
             for what in left.cloned().chain(failover_note(&former.tasks.readers)) {
                 out.act(FollowUp { what, ..FollowUp::default() }.amend(&former.of, away));

@@ -21,7 +21,6 @@ const FIRST_ROUND_DELAY: Duration = Duration::from_secs(5);
 /// The longest interval between rounds while disk space is low.
 const LOW_SPACE_INTERVAL: Duration = Duration::from_secs(20);
 
-/// The state of binlog purging.
 pub(crate) struct Purge {
     /// The config lets the agent purge binlogs.
     configured: bool,
@@ -64,7 +63,6 @@ impl Purge {
         self.configured && self.on
     }
 
-    /// When the next round is due.
     pub(crate) fn wake_at(&self) -> Option<Instant> {
         (self.is_on() && !self.running).then_some(self.next)
     }
@@ -169,7 +167,7 @@ impl Purge {
         for warning in self.watch.warnings() {
             let key = (warning.node, warning.stage);
             if !before.contains(&key) {
-                out.log(EventKind::Warning, warning.text);
+                out.log_warning(warning.text);
             }
             self.logged_warnings.insert(key);
         }
@@ -185,7 +183,7 @@ impl Purge {
                 // Every round retries, so log each error only once.
                 if self.last_logged != text {
                     self.last_logged.clone_from(&text);
-                    out.log(EventKind::Warning, text);
+                    out.log_warning(text);
                 }
                 return;
             }

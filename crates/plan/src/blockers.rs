@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn finds_keyword_after_comments_and_parentheses() {
-        let words = [
+        let cases = [
             ("ALTER TABLE t ADD c INT", "ALTER"),
             ("/* app */ alter TABLE t", "ALTER"),
             ("/*app:1*/ /* x */\n( (select 1)", "SELECT"),
@@ -156,7 +156,7 @@ mod tests {
             ("/* cut off", "statement"),
             ("", ""),
         ];
-        for (statement, word) in words {
+        for (statement, word) in cases {
             assert_eq!(first_keyword(statement), word, "{statement}");
         }
     }

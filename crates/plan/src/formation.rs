@@ -172,14 +172,14 @@ pub fn lacked(own: &DataNames, primary: &DataNames) -> BTreeSet<String> {
         primary.databases.iter().filter(|name| !databases.contains(&name.to_lowercase())).cloned().collect();
     if let (Some(own), Some(theirs)) = (&own.tables, &primary.tables) {
         let tables: BTreeSet<String> = lower(own);
-        let is_of_lacked = |table: &str| {
+        let in_missing_database = |table: &str| {
             lacked
                 .iter()
                 .any(|name| table.strip_prefix(name.as_str()).is_some_and(|rest| rest.starts_with('.')))
         };
         let more: Vec<String> = theirs
             .iter()
-            .filter(|table| !tables.contains(&table.to_lowercase()) && !is_of_lacked(table))
+            .filter(|table| !tables.contains(&table.to_lowercase()) && !in_missing_database(table))
             .cloned()
             .collect();
         lacked.extend(more);

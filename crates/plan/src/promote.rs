@@ -150,7 +150,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     }
     if marked && !is_closed {
         release(server, seen, plan);
-        take_over_harmless(server, seen, plan);
+        inject_empty_transactions(server, seen, plan);
     }
     // This is left to a later plan, because its disk writes would slow the first commits.
     if !plan.has(&Step::Open) && !seen.clients_first {
@@ -182,7 +182,7 @@ const EMPTY_BATCH_MAX: u64 = 1_000;
 
 /// F2: commits empty transactions for replicas' harmless GTIDs (such as FLUSH), so that the histories match again. This
 /// is skipped while commits wait, because it would block the agent too.
-fn take_over_harmless(server: &ServerState, seen: &Seen, plan: &mut Plan) {
+fn inject_empty_transactions(server: &ServerState, seen: &Seen, plan: &mut Plan) {
     // Only the server assigns GTIDs with its own UUID (I4).
     let lacked = seen.harmless_elsewhere.subtract(&server.executed).without_uuid(&server.server_uuid);
     let acknowledged = server.semi_sync_source.is_none_or(|source| {

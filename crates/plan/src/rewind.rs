@@ -77,7 +77,7 @@ pub struct NewLeader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Compared {
     /// The comparison used the leader's final set.
-    pub finally: bool,
+    pub is_final: bool,
     /// The log has transactions that the leader lacks.
     pub outside: bool,
 }
@@ -93,7 +93,7 @@ pub enum Next {
     /// Compare the binary log with the leader's GTID set.
     Compare {
         /// The result will be final, because the leader is open or the wait is over.
-        finally: bool,
+        is_final: bool,
     },
     /// Go on waiting.
     Wait {
@@ -133,16 +133,16 @@ pub fn next(waiting: &Waiting) -> Next {
     }
     let timed_out = leader.heard_ms >= LEADER_OPEN_TIMEOUT_MS;
     // An elected leader receives nothing more, so its set is also final if it needs this server in order to open.
-    let finally = (leader.open && leader.observed) || timed_out || waiting.needed;
+    let is_final = (leader.open && leader.observed) || timed_out || waiting.needed;
     match waiting.compared {
         Some(compared) if !compared.outside => start("its binlog ends with nothing that the leader lacks"),
-        Some(Compared { finally: true, .. }) => Next::Decide,
-        Some(_) if !finally => Next::Wait {
+        Some(Compared { is_final: true, .. }) => Next::Decide,
+        Some(_) if !is_final => Next::Wait {
             what: "mysqld is not started before the new leader is open: its binlog ends with transactions that the \
                    leader still lacks"
                 .to_owned(),
         },
-        _ => Next::Compare { finally },
+        _ => Next::Compare { is_final },
     }
 }
 

@@ -130,7 +130,7 @@ fn prefers_recent_replica_as_donor() {
 fn reports_why_donors_are_rejected() {
     type Spoil = fn(&mut Candidate);
     let table: [(Spoil, &str); 12] = [
-        (|c| c.lacked_purged = set(&format!("{UUID}:11")), "in no binary log"),
+        (|c| c.missing_purged = set(&format!("{UUID}:11")), "in no binary log"),
         (|c| c.id = "me".to_owned(), "this node itself"),
         (|c| c.silent = Some("refused".to_owned()), "does not answer: refused"),
         (|c| c.alive = false, "no server that answers"),

@@ -100,33 +100,33 @@ fn w1_nothing_is_waited_for_where_nothing_newer_can_come() {
 fn w1_leader_set_is_final_after_opening_and_observation() {
     let leader = |open, observed, heard_ms| Some(NewLeader { open, observed, heard_ms });
     let heard = |leader| Waiting { leader, waited_ms: 10 * T, ..waiting() };
-    assert_eq!(next(&heard(leader(false, false, 0))), Next::Compare { finally: false });
-    assert_eq!(next(&heard(leader(true, false, 0))), Next::Compare { finally: false });
-    assert_eq!(next(&heard(leader(true, true, 0))), Next::Compare { finally: true });
+    assert_eq!(next(&heard(leader(false, false, 0))), Next::Compare { is_final: false });
+    assert_eq!(next(&heard(leader(true, false, 0))), Next::Compare { is_final: false });
+    assert_eq!(next(&heard(leader(true, true, 0))), Next::Compare { is_final: true });
 
     assert!(is_start(&next(&heard(leader(true, false, 2 * LEADER_OPEN_TIMEOUT_MS)))), "it never says");
 
     // What it lacks before it is open it may fetch (W2).
     let provisional =
-        |leader, outside| Waiting { compared: Some(Compared { finally: false, outside }), ..heard(leader) };
+        |leader, outside| Waiting { compared: Some(Compared { is_final: false, outside }), ..heard(leader) };
     assert!(
         is_start(&next(&provisional(leader(false, false, 0), false))),
         "nothing to cut off, and its marker may need this node"
     );
     assert!(matches!(next(&provisional(leader(false, false, 0), true)), Next::Wait { .. }));
-    assert_eq!(next(&provisional(leader(true, true, 0), true)), Next::Compare { finally: true });
+    assert_eq!(next(&provisional(leader(true, true, 0), true)), Next::Compare { is_final: true });
     assert_eq!(
         next(&provisional(leader(false, false, LEADER_OPEN_TIMEOUT_MS), true)),
-        Next::Compare { finally: true },
+        Next::Compare { is_final: true },
         "I2 holds from its election on"
     );
 
-    let finally = |outside| Waiting {
-        compared: Some(Compared { finally: true, outside }),
+    let is_final = |outside| Waiting {
+        compared: Some(Compared { is_final: true, outside }),
         ..heard(leader(true, true, 0))
     };
-    assert_eq!(next(&finally(true)), Next::Decide);
-    assert!(is_start(&next(&finally(false))));
+    assert_eq!(next(&is_final(true)), Next::Decide);
+    assert!(is_start(&next(&is_final(false))));
 }
 
 #[test]

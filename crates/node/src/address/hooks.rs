@@ -120,7 +120,7 @@ impl ServiceAddress {
                     self.hooked = false;
                     let seconds = pause_ms / 1000;
                     let text = format!("leader-start-command failed: {failure}; retrying in {seconds} s");
-                    return out.log(EventKind::Warning, text);
+                    return out.log_warning(text);
                 }
                 match self.start_command.warning() {
                     Some(warning) => (EventKind::Warning, warning),

@@ -142,7 +142,6 @@ impl ServiceAddress {
     }
 }
 
-/// The config has a stop command.
 fn has_stop_command(config: &Config) -> bool {
     config.raft.leader_stop_command.command().or(config.mha.master_ip_failover_script.command()).is_some()
 }
@@ -225,7 +224,7 @@ impl ServiceAddress {
             out.act(Action::Address(AddressRequest::Hold { until }));
         }
         let now = cx.now;
-        if self.asked.take_if(|asked| now.duration_since(*asked) > ANSWER_TIMEOUT).is_some() {
+        if self.asked.take_if(|asked| now - *asked > ANSWER_TIMEOUT).is_some() {
             self.on_not_moved(cx, out, "the address worker has not answered for 5 s");
         }
     }
@@ -249,7 +248,7 @@ impl ServiceAddress {
                 if self.wanted {
                     self.record_removal(None);
                     let text = "service address dropped: this agent had not extended it in time";
-                    out.log(EventKind::Warning, text);
+                    out.log_warning(text);
                     self.on_lost(cx, out);
                 }
             }
@@ -258,22 +257,20 @@ impl ServiceAddress {
                     "service address {address} put back on {link} and announced: somebody had removed it"
                 );
                 self.record_interface(&address, &link);
-                out.log(EventKind::Warning, text);
+                out.log_warning(text);
             }
             AddressEvent::Late { address, link } => {
                 let text = format!("missing service address {address} taken on {link} and announced");
                 self.record_interface(&address, &link);
                 out.log(EventKind::Hook, text);
             }
-            AddressEvent::StrayRemoved(ip) => out.log(
-                EventKind::Warning,
-                format!("service address {ip} removed: somebody had added it, and this node does not lead"),
-            ),
+            AddressEvent::StrayRemoved(ip) => out.log_warning(format!(
+                "service address {ip} removed: somebody had added it, and this node does not lead"
+            )),
             // The `Dropped` event will update the state.
-            AddressEvent::RemovedByGuard if self.leaving => out.log(
-                EventKind::Warning,
-                "the guard took the service address away: this agent had not done so in time",
-            ),
+            AddressEvent::RemovedByGuard if self.leaving => {
+                out.log_warning("the guard took the service address away: this agent had not done so in time")
+            }
             AddressEvent::RemovedByGuard => {
                 let wanted = self.wanted;
                 self.record_removal(None);
@@ -281,7 +278,7 @@ impl ServiceAddress {
                     self.on_lost(cx, out);
                 }
             }
-            AddressEvent::Warning(text) => out.log(EventKind::Warning, text),
+            AddressEvent::Warning(text) => out.log_warning(text),
             AddressEvent::Warnings(warnings) => self.warnings = warnings,
         }
     }
@@ -310,10 +307,9 @@ impl ServiceAddress {
         for (ip, mac) in others {
             let whose =
                 mac.map_or("unknown hardware address".to_owned(), |mac| format!("hardware address {mac}"));
-            out.log(
-                EventKind::Warning,
-                format!("{ip} taken though another host answers for it ({whose}): this leadership is newer"),
-            );
+            out.log_warning(format!(
+                "{ip} taken though another host answers for it ({whose}): this leadership is newer"
+            ));
         }
         (self.asked, self.state, self.moved_ms) = (None, AddressState::Here, Some(ms));
         (self.places, self.missing) = (places, missing);
@@ -333,13 +329,10 @@ impl ServiceAddress {
         self.state = AddressState::Unknown;
         if self.last_error != why {
             why.clone_into(&mut self.last_error);
-            out.log(
-                EventKind::Warning,
-                format!(
-                    "the service address cannot be moved: {why}; retrying every {} ms",
-                    MOVE_RETRY_INTERVAL.as_millis()
-                ),
-            );
+            out.log_warning(format!(
+                "the service address cannot be moved: {why}; retrying every {} ms",
+                MOVE_RETRY_INTERVAL.as_millis()
+            ));
         }
     }
 

@@ -171,7 +171,7 @@ impl Fencing {
                     "{failure}. The failover continued; make sure that clients cannot reach that host"
                 );
                 out.phase("fence-failed");
-                out.log(EventKind::Warning, text.clone());
+                out.log_warning(text.clone());
                 out.trace(|trace| trace.todo.push(text.clone()));
                 self.history.clear(&job.target.node, job.term);
                 self.unfenced.push((job.target.node, text));

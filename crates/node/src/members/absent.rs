@@ -29,7 +29,6 @@ impl Absent {
         &self.found
     }
 
-    /// Called every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let (Context { now, core, .. }, heard) = (*cx, cx.peers.heard());
         if self.query_pending || self.next.is_some_and(|next| next > now) {
@@ -51,7 +50,7 @@ impl Absent {
             if let Some((host, port)) = core.server_of(id) {
                 self.servers.insert(id.clone(), (host.to_owned(), port));
             }
-            if heard.get(id).is_some_and(|at| now.duration_since(*at) < SILENT_TIMEOUT) {
+            if heard.get(id).is_some_and(|at| now - *at < SILENT_TIMEOUT) {
                 continue;
             }
             // Use an IP address, because this check must not wait for DNS.
@@ -72,7 +71,7 @@ impl Absent {
         self.query_pending = false;
         self.found = servers
             .into_iter()
-            .filter(|(node, _)| heard.get(node).is_none_or(|at| now.duration_since(*at) >= SILENT_TIMEOUT))
+            .filter(|(node, _)| heard.get(node).is_none_or(|at| now - *at >= SILENT_TIMEOUT))
             .map(|(node, source)| AgentDown { node, replicating: source == Some(own) })
             .collect();
     }

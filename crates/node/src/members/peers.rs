@@ -98,8 +98,9 @@ impl Peers {
 
     /// Returns a member's addresses, the most likely first: its endpoint's, then those it has connected from.
     pub(crate) fn known(&self, id: &NodeId) -> Vec<IpAddr> {
-        let said = id.as_str().parse::<Endpoint>().ok().and_then(|endpoint| endpoint.host().parse().ok());
-        said.into_iter().chain(self.of(id).iter().copied()).collect()
+        let configured =
+            id.as_str().parse::<Endpoint>().ok().and_then(|endpoint| endpoint.host().parse().ok());
+        configured.into_iter().chain(self.of(id).iter().copied()).collect()
     }
 
     fn of(&self, id: &NodeId) -> &[IpAddr] {

@@ -3,7 +3,6 @@
 use crate::{Action, Context, Out, StateFile, StateWrite};
 use xenon_election::ConfigId;
 
-/// The members file.
 #[derive(Default)]
 pub(crate) struct Roster {
     /// The config whose members are in the file.

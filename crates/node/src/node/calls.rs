@@ -23,25 +23,22 @@ impl Node {
                 self.reports.on_follow_up(cx, out, node, FollowUp { what, quarantined, decide })
             }
             Request::Explain => Reply::Ok(Response::Explanation(self.explanation())),
-            Request::History => Reply::Ok(Response::History(self.reports.history_of_server(cx))),
+            Request::History => {
+                Reply::Ok(Response::History(self.reports.samples.history(cx.now, cx.unix_ms)))
+            }
             Request::Status => Reply::Ok(Response::Status(Box::new(self.status()))),
             Request::Duties => self.tasks.reply(self.core.id()),
             Request::Ping => Reply::Ok(Response::Pong { id: self.core.id().clone() }),
             Request::ClusterAdd { nodes, idle } => match cannot_add(cx, &nodes) {
                 Some(answer) => answer,
-                None => {
-                    return inspect_newcomers(cx, out, Newcomers { nodes, idle, keep: None, reply });
-                }
+                None => return inspect_newcomers(cx, out, Newcomers { nodes, idle, keep: None, reply }),
             },
             Request::FormAround { nodes, keep } => match cannot_add(cx, &nodes) {
                 Some(refused @ Reply::Refused(_)) => refused,
                 // Inspect existing members too, because the cluster's data may not be the data to keep.
                 Some(Reply::Ok(_)) | None => {
-                    return inspect_newcomers(
-                        cx,
-                        out,
-                        Newcomers { nodes, idle: false, keep: Some(keep), reply },
-                    );
+                    let newcomers = Newcomers { nodes, idle: false, keep: Some(keep), reply };
+                    return inspect_newcomers(cx, out, newcomers);
                 }
             },
             Request::Disband { cluster } => {
@@ -124,14 +121,10 @@ impl Node {
                 return self.rebuild.on_rebuild_call(cx, out, self.maintenance.own(cx), options, &by, reply);
             }
             Request::CancelRebuild => self.rebuild.cancel_rebuild(cx, out),
-            Request::Backup(options) => {
-                return self.rebuild.on_backup_call(cx, out, options, &by, reply);
-            }
+            Request::Backup(options) => return self.rebuild.on_backup_call(cx, out, options, &by, reply),
             Request::CancelBackup => self.rebuild.cancel_backup(cx, out),
             Request::CancelJob { kind } => self.rebuild.cancel_job(cx, out, kind),
-            Request::Restore(options) => {
-                return self.rebuild.on_restore_call(cx, out, options, &by, reply);
-            }
+            Request::Restore(options) => return self.rebuild.on_restore_call(cx, out, options, &by, reply),
             Request::DonorFacts { streams } => return self.on_donor_facts(streams, reply),
             Request::MayRebuild { node, over } => self.rebuild.may_rebuild(cx, &node, over),
             Request::Copies { copy, over } => self.rebuild.on_copy_progress(cx, copy, over),

@@ -135,7 +135,7 @@ impl Node {
         }
         self.server.hold_for_candidate(&server_context!(self), &message);
         self.server.classify_after_refusal(to, &message);
-        self.reports.count_sent(&message);
+        self.reports.metric_counters.on_sent(&message);
         let cluster = self.core.cluster();
         let cluster = cluster.or(self.peers.last_cluster()).unwrap_or_default();
         let metadata =

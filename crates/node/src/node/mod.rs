@@ -36,7 +36,6 @@ use crate::{Action, Input, Op, Out};
 use effects::Pending;
 use std::sync::Arc;
 use std::time::Instant;
-use xenon_api::EventKind;
 use xenon_config::Config;
 use xenon_election::{Election, Event, LocalView, Record};
 use xenon_plan::is_promoted;
@@ -202,7 +201,7 @@ impl Node {
             config,
         };
         for text in address.warnings.into_iter().chain(notes.warnings) {
-            node.out.log(EventKind::Warning, text);
+            node.out.log_warning(text);
         }
         if let Some(mysqld) = mysqld.filter(|_| !witness) {
             node.on_started(mysqld);
@@ -339,7 +338,7 @@ impl Node {
             Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),
             Input::ApplierTables(tables) => self.server.on_applier_tables(self.now, tables),
             Input::Locks(result) => self.server.on_locks(out, result),
-            Input::SessionKillFailed(why) => self.out.log(EventKind::Warning, kill_failed_warning(&why)),
+            Input::SessionKillFailed(why) => self.out.log_warning(kill_failed_warning(&why)),
             Input::Connections(result) => self.server.on_connections(server_cx, out, result),
             Input::Woken(result) => self.server.on_woken(out, result),
             Input::Inspected(newcomers, entry) => {

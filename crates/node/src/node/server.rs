@@ -32,7 +32,7 @@ impl Node {
     fn take_state(&mut self, mut state: ServerState) {
         self.server.examine(&server_context!(self), &mut self.out, &mut state);
         self.flow.on_observation(&context!(self), &state);
-        self.reports.sample(self.now, &state);
+        self.reports.samples.take(self.now, &state);
         if let Some(outcome) = self.recovery.verify_rewind(&mut self.out, &state) {
             self.reports.count_rewind(outcome);
         }
@@ -66,8 +66,12 @@ impl Node {
         LocalView { unfit: unfit.or_else(|| self.maintenance.unfit_reason(&context!(self))), ..view }
     }
 
-    pub(super) fn on_classified(&mut self, reading: ScanScope, judged: Result<Classification, String>) {
-        if self.server.on_classified(&server_context!(self), &mut self.out, reading, judged) {
+    pub(super) fn on_classified(
+        &mut self,
+        reading: ScanScope,
+        classification: Result<Classification, String>,
+    ) {
+        if self.server.on_classified(&server_context!(self), &mut self.out, reading, classification) {
             let position = self.server.take_position();
             self.publish_view();
             self.step_if(position);
@@ -141,7 +145,7 @@ impl Node {
             self.take_state(*state);
         }
         if let OperationOutcome::Rescued { result: Ok((transactions, _)), .. } = &what {
-            self.reports.count_rescued(*transactions);
+            self.reports.metric_counters.rescued_transactions += transactions;
         }
         let event = match self.server.on_outcome(&server_context!(self), &mut self.out, what) {
             Some(Event::Frozen { ticket, result }) => {

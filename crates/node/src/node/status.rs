@@ -55,7 +55,7 @@ impl Node {
             suppressed: suppressed.into_iter().map(|warning| warning.message).collect(),
             possible_loss: record.possible_loss.as_ref().map(|loss| loss.reason.clone()),
             rejoin: config.map(|config| config.rejoin).unwrap_or_default(),
-            counters: self.reports.counters(),
+            counters: self.reports.counters,
             unfit: self.core.unfit(),
             unfit_code: self.unfit_code(),
             election: self
@@ -74,7 +74,7 @@ impl Node {
             service_address: self.address.status(),
             outage: self.reports.outage(&context!(self)),
             promotion: self.server.promotion_progress(self.now),
-            last_promotion: self.reports.last_promotion().cloned(),
+            last_promotion: self.reports.last_promotion.clone(),
             config_path: self.agent.config_path.clone(),
             settings: settings(&self.config),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -102,7 +102,7 @@ impl Node {
         }
         cluster.extend(self.formation.warning().cloned());
         cluster.extend(self.members.missing_majority(&context!(self)));
-        let heard = |id: &NodeId| self.peers.heard().get(id).map(|at| millis(self.now.duration_since(*at)));
+        let heard = |id: &NodeId| self.peers.heard().get(id).map(|at| millis(self.now - *at));
         let nodes = nodes.into_iter().map(|ExplainedNode { node, leads, mut may_lead, mut why }| {
             if node == *self.core.id() && self.core.leader().is_none() {
                 for voter in self.peers.voters_ahead() {

@@ -20,10 +20,10 @@ impl Node {
         }
         match what {
             Wanted::BinlogTail { received, bytes_max } => {
-                let order = self.server.serve_tail(&server_context!(self), received.clone(), bytes_max)?;
+                let tail = self.server.serve_tail(&server_context!(self), received.clone(), bytes_max)?;
                 let what = Wanted::BinlogTail { received, bytes_max };
                 self.out.log(EventKind::Election, format!("{from} asks for {what}"));
-                Ok(ServedStream::Tail(Box::new(order)))
+                Ok(ServedStream::Tail(Box::new(tail)))
             }
             Wanted::Checksums { tables } => {
                 self.recovery.comparisons.serve(&self.core)?;

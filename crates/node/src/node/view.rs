@@ -86,9 +86,9 @@ impl Node {
         let lease = self.clock.lease_until().filter(|_| self.core.state() == State::Leader);
         MetricsSnapshot {
             status: self.status(),
-            metric_counters: self.reports.metric_counters().clone(),
+            metric_counters: self.reports.metric_counters.clone(),
             lease: lease.map(|until| until.saturating_duration_since(self.now)),
-            heard: heard.map(|(id, at)| (id.clone(), self.now.duration_since(*at))).collect(),
+            heard: heard.map(|(id, at)| (id.clone(), self.now - *at)).collect(),
             paused: self.core.is_paused(),
             degraded: self.core.degraded().is_some(),
             address_here: self.address.is_taken(),

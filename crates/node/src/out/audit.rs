@@ -49,7 +49,7 @@ impl AuditedRequest {
     fn counts_for(&self, now: Instant, bound: Duration) -> bool {
         match self.answered {
             None => true,
-            Some((Answered::Done, at)) => now.duration_since(at) < bound,
+            Some((Answered::Done, at)) => now - at < bound,
             Some((Answered::Refused, _)) => false,
         }
     }
@@ -63,21 +63,21 @@ impl Out {
         }
         let (what, by) = (single_line(&call.request.told()), single_line(&call.who));
         let asked = format!("{what}, asked by {by}");
-        let again = matches!(call.request, Request::Switchover { .. }) && self.is_retry(&asked);
-        if !again {
+        let is_retry = matches!(call.request, Request::Switchover { .. }) && self.is_retry(&asked);
+        if !is_retry {
             self.log(EventKind::Operator, asked.clone());
         }
         if moves_the_primary(&call.request) {
             self.audit.leadership_request = Some(AuditedRequest { by, what, caller, answered: None });
         }
-        self.audit.asked.insert(caller, (asked, again));
+        self.audit.asked.insert(caller, (asked, is_retry));
     }
 
     /// Returns whether the request is a retry. `switchover --wait` repeats it several times a minute, for up to an
     /// hour.
     fn is_retry(&mut self, asked: &str) -> bool {
         let last = self.audit.last_switchover.replace((asked.to_owned(), self.now));
-        last.is_some_and(|(text, at)| text == asked && self.now.duration_since(at) < RETRY_WINDOW)
+        last.is_some_and(|(text, at)| text == asked && self.now - at < RETRY_WINDOW)
     }
 
     /// Answers a caller, who may be gone.
@@ -86,8 +86,8 @@ impl Out {
             Reply::Ok(_) => Answered::Done,
             Reply::Refused(_) => Answered::Refused,
         };
-        if let Some((asked, again)) = self.take_asked(caller, how)
-            && !(again && how == Answered::Refused)
+        if let Some((asked, is_retry)) = self.take_asked(caller, how)
+            && !(is_retry && how == Answered::Refused)
         {
             self.log(EventKind::Operator, format!("{asked}: {}", outcome_of(&reply)));
         }

@@ -52,7 +52,6 @@ impl Out {
         self.in_maintenance = is_on;
     }
 
-    /// Logs an event.
     pub(crate) fn log(&mut self, kind: EventKind, text: impl Into<String>) {
         self.log_coded(kind, None, text);
     }
@@ -69,6 +68,10 @@ impl Out {
         }
         let since_start_ms = self.trace.as_mut().map(|trace| trace.on_event(self.now));
         self.act(Action::Log { kind, code, text, since_start_ms });
+    }
+
+    pub(crate) fn log_warning(&mut self, text: impl Into<String>) {
+        self.log(EventKind::Warning, text);
     }
 
     /// Writes to the agent's own log only.

@@ -45,7 +45,7 @@ pub struct CheckRequest {
     /// This node votes.
     pub is_voter: bool,
     /// This node replicates, and lacks nothing that it had.
-    pub is_well: bool,
+    pub is_healthy: bool,
     /// This node's receiver cannot run until it is rebuilt, and its position is known.
     pub cannot_receive: bool,
     /// The cluster is paused.

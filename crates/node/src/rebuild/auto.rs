@@ -37,7 +37,6 @@ impl Auto {
         }
     }
 
-    /// The warning for the status.
     pub(super) fn warning(&self) -> Option<String> {
         let (need, ..) = self.need.as_ref()?;
         let waits = self.obstacle.current()?;
@@ -51,9 +50,7 @@ impl Rebuild {
         let auto = &self.auto;
         let (need, since, _) = auto.need.as_ref().filter(|_| auto.obstacle.current().is_none())?;
         let policy = cx.core.config()?.rejoin;
-        let left = Duration::from_secs(need.grace_period_s())
-            .saturating_sub(cx.now.duration_since(*since))
-            .as_secs();
+        let left = Duration::from_secs(need.grace_period_s()).saturating_sub(cx.now - *since).as_secs();
         (policy == Rejoin::Auto).then(|| format!("rebuild begins in {left} s: {need}"))
     }
 
@@ -163,8 +160,11 @@ mod tests {
         for (policy, cancelled, has_failed) in
             [(Rejoin::Auto, true, false), (Rejoin::Auto, false, true), (Rejoin::Ask, false, false)]
         {
-            let said = manual_start_reason(policy, cancelled, has_failed).unwrap_or_default();
-            assert!(said.contains("xenoncli mysql rebuildme"), "{policy:?} {cancelled} {has_failed}: {said}");
+            let message = manual_start_reason(policy, cancelled, has_failed).unwrap_or_default();
+            assert!(
+                message.contains("xenoncli mysql rebuildme"),
+                "{policy:?} {cancelled} {has_failed}: {message}"
+            );
         }
     }
 }

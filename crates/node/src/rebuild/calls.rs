@@ -139,7 +139,7 @@ impl Rebuild {
             job.line(text.clone());
         }
         out.log(EventKind::Job, text.clone());
-        self.release_lock_if_over(cx, out);
+        self.release_idle_lock(cx, out);
         self.end_copy(cx, out);
         Reply::done(text)
     }
@@ -189,8 +189,7 @@ impl Rebuild {
                 job.healthy_since = None;
             }
             // The state of the server may not be known yet.
-            return self.need_of_rebuild(cx).is_some()
-                || cx.now.duration_since(cx.agent.began) > STARTUP_WINDOW;
+            return self.need_of_rebuild(cx).is_some() || cx.now - cx.agent.began > STARTUP_WINDOW;
         }
         if let Some(job) = &mut self.job {
             // A restarted receiver may not have hit the purged-binlog error yet.
@@ -244,7 +243,7 @@ impl Rebuild {
             job.line(text.clone());
             out.log(EventKind::Job, text);
         }
-        self.release_lock_if_over(cx, out);
+        self.release_idle_lock(cx, out);
         self.end_copy(cx, out);
     }
 
@@ -257,7 +256,7 @@ impl Rebuild {
         }
         let what = refused.detail.clone();
         if let Some(reply) = job.reply.take() {
-            out.log(EventKind::Warning, format!("no rebuild: {what}"));
+            out.log_warning(format!("no rebuild: {what}"));
             out.answer(reply, Reply::refused(what, refused.hint));
             // Nothing was begun, so nothing has failed.
             self.job = None;
@@ -272,7 +271,7 @@ impl Rebuild {
         // After a restart no leader may be heard yet, and members change: a refusal costs an attempt only when it
         // lasts.
         let since = *job.refused_since.get_or_insert(cx.now);
-        if cx.now.duration_since(since) < CHECK_TIMEOUT {
+        if cx.now - since < CHECK_TIMEOUT {
             job.obstacle.set(cx.now, out, "the rebuild waits", refused);
             job.resume_at = Some(cx.now + CHECK_INTERVAL);
             return;
@@ -330,7 +329,7 @@ impl Rebuild {
         CheckRequest {
             leader: cx.core.leader().cloned(),
             is_voter: config.is_some_and(|config| config.is_voter(&me)),
-            is_well: replicates_cleanly(cx),
+            is_healthy: replicates_cleanly(cx),
             cannot_receive: self.cannot_receive(cx),
             paused: cx.core.is_paused(),
             recipient: Recipient {

@@ -41,7 +41,7 @@ impl Rebuild {
                 out.log(EventKind::Job, format!("copy of the data served to {to}: {}", bytes(count)));
             }
             Err(why) => {
-                out.log(EventKind::Warning, format!("copy of the data not served to {to}: {why}"));
+                out.log_warning(format!("copy of the data not served to {to}: {why}"));
             }
         }
     }

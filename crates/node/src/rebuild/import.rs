@@ -14,7 +14,7 @@ const DATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the leader's data that this node lacks and cannot replicate; `None` if either does not answer.
 pub async fn compare_data(host: &impl Host, me: &NodeId, leader: &NodeId) -> Option<MissingData> {
-    let purged = lacked_purged(host, me, leader).await.unwrap_or_default();
+    let purged = missing_purged(host, me, leader).await.unwrap_or_default();
     if !purged.is_empty() {
         return Some(MissingData { purged, ..MissingData::default() });
     }
@@ -24,7 +24,7 @@ pub async fn compare_data(host: &impl Host, me: &NodeId, leader: &NodeId) -> Opt
     Some(MissingData { names: lacked(&own, &theirs), not_compared: their_limit.or(own_limit), purged })
 }
 
-async fn lacked_purged(host: &impl Host, me: &NodeId, leader: &NodeId) -> Option<GtidSet> {
+async fn missing_purged(host: &impl Host, me: &NodeId, leader: &NodeId) -> Option<GtidSet> {
     let theirs = status_of(host, leader).await.ok()?.mysql;
     let own = status_of(host, me).await.ok()?.mysql;
     (theirs.alive && own.alive).then(|| theirs.purged.subtract(&own.executed))

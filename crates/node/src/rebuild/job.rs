@@ -187,8 +187,8 @@ impl Job {
     }
 
     /// Records progress. Returns a line to log, if there is one.
-    pub(super) fn on_progress(&mut self, now: Instant, told: WorkProgress) -> Option<String> {
-        match told {
+    pub(super) fn on_progress(&mut self, now: Instant, update: WorkProgress) -> Option<String> {
+        match update {
             WorkProgress::Bytes { done, total } => {
                 self.progress.on_bytes(now, done, total);
                 None
@@ -262,9 +262,13 @@ mod tests {
         while job.is_active() {
             job.journal.tries += 1;
             job.journal.phase = Phase::Copy;
-            let said = job.fail(now, "the donor is gone", may_repeat);
-            assert!(said.contains("at \"copy\": the donor is gone"), "{said}");
-            assert_eq!(job.resume_at.is_some() && job.is_active(), said.contains("begins in"), "{said}");
+            let message = job.fail(now, "the donor is gone", may_repeat);
+            assert!(message.contains("at \"copy\": the donor is gone"), "{message}");
+            assert_eq!(
+                job.resume_at.is_some() && job.is_active(),
+                message.contains("begins in"),
+                "{message}"
+            );
             assert!(job.journal.tries < 100, "it never ends");
         }
         assert_eq!(job.status(now).state, JobState::Failed);

@@ -43,7 +43,7 @@ impl Rebuild {
     }
 
     /// Releases the lock when the rebuild is over, and also while it waits for its next attempt.
-    pub(super) fn release_lock_if_over(&self, cx: &Context, out: &mut Out) {
+    pub(super) fn release_idle_lock(&self, cx: &Context, out: &mut Out) {
         if self.job.as_ref().is_some_and(|job| !job.holds_lock()) {
             report_lock(cx, out, true);
         }

@@ -47,7 +47,7 @@ fn has_received(status: &NodeStatus, gtids: &GtidSet) -> bool {
 }
 
 /// Returns the part of the leader's `gtid_purged` that `member` has not executed.
-fn lacked_purged(request: &CheckRequest, statuses: &[Polled], member: &NodeStatus) -> GtidSet {
+fn missing_purged(request: &CheckRequest, statuses: &[Polled], member: &NodeStatus) -> GtidSet {
     let leader = statuses.iter().find(|(id, _)| request.leader.as_ref() == Some(id));
     let leader = leader.and_then(|(_, status)| status.as_ref().ok());
     leader.map(|leader| leader.mysql.purged.subtract(&member.mysql.executed)).unwrap_or_default()
@@ -70,7 +70,7 @@ pub(super) fn cluster_seen(request: &CheckRequest, statuses: &[Polled], waited: 
     let is_voter = |id: &NodeId| request.others.iter().any(|(other, votes)| other == id && *votes);
     // Damaged replicas must not wait for each other. A healthy one lets them go first.
     let counts = |status: &NodeStatus| {
-        is_healthy(status) || !request.is_well && has_received(status, &request.recipient.received)
+        is_healthy(status) || !request.is_healthy && has_received(status, &request.recipient.received)
     };
     let healthy =
         statuses.iter().filter(|(id, status)| is_voter(id) && status.as_ref().is_ok_and(|s| counts(s)));
@@ -82,7 +82,7 @@ pub(super) fn cluster_seen(request: &CheckRequest, statuses: &[Polled], waited: 
         data_voters: request.others.iter().filter(|(_, votes)| *votes).count()
             + usize::from(request.is_voter),
         is_voter: request.is_voter,
-        acknowledges: request.is_voter && request.is_well,
+        acknowledges: request.is_voter && request.is_healthy,
         cannot_receive: request.cannot_receive,
         healthy_others: healthy.count(),
     }
@@ -119,7 +119,7 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
                 leads: request.leader.as_ref() == Some(id) || status.leads(),
                 idle: status.state == NodeState::Idle,
                 executed: status.mysql.executed.clone(),
-                lacked_purged: lacked_purged(request, statuses, status),
+                missing_purged: missing_purged(request, statuses, status),
                 follows: replication.is_some_and(|r| r.io_running && r.sql_running),
                 lag_s: replication.and_then(|r| r.seconds_behind),
                 unapplied: replication

@@ -7,7 +7,6 @@ use super::unlogged::Unlogged;
 use crate::{Action, Context, MissingData, Out};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use xenon_api::EventKind;
 use xenon_election::State;
 use xenon_gtid::Uuid;
 use xenon_plan::brief_list;
@@ -87,7 +86,6 @@ impl MissingDataWatch {
         self.has_missing_data().then(|| brief_list(self.lacked(), NAMES_SHOWN))
     }
 
-    /// Called at the end of every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(server) = cx.server.observed() else { return };
         if self.server != Some(server.server_uuid) {
@@ -160,7 +158,7 @@ impl MissingDataWatch {
                     "cannot check whether this server lacks tables that were imported into the primary without \
                      GTIDs: {why}"
                 );
-                out.log(EventKind::Warning, text);
+                out.log_warning(text);
             }
         }
         let interval = if self.has_missing_data() { LACKING_INTERVAL } else { CHECK_INTERVAL };

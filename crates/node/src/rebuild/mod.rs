@@ -101,7 +101,6 @@ impl Rebuild {
         self.job.as_ref().filter(|job| job.is_active())
     }
 
-    /// Returns the current phase.
     pub(crate) fn phase(&self) -> Option<Phase> {
         self.active_job().map(|job| job.journal.phase)
     }
@@ -274,8 +273,8 @@ impl Rebuild {
     pub(crate) fn may_swap(&mut self, cx: &Context, out: &mut Out) -> bool {
         let record = cx.core.record();
         // S3: the possible loss must be on disk before the data directory changes.
-        let told = record.possible_loss.is_some() || record.term == 0 || record.config.is_none();
-        let may_swap = cx.core.is_saved() && told;
+        let is_recorded = record.possible_loss.is_some() || record.term == 0 || record.config.is_none();
+        let may_swap = cx.core.is_saved() && is_recorded;
         if !may_swap {
             let why = "the agent's record could not be saved, so the data stays as it is";
             self.attempt_failed(cx, out, why, true);
@@ -295,7 +294,7 @@ impl Rebuild {
     fn end_mysqld_for_rebuild(&mut self, cx: &Context, out: &mut Out) -> Option<RebuildEffect> {
         let job = self.job.as_mut()?;
         if cx.server.mysqld().is_some() {
-            if job.killed.is_none_or(|at| cx.now.duration_since(at) > Duration::from_secs(1)) {
+            if job.killed.is_none_or(|at| cx.now - at > Duration::from_secs(1)) {
                 job.killed = Some(cx.now);
                 return Some(RebuildEffect::KillMysqld);
             }
@@ -331,7 +330,7 @@ impl Rebuild {
                     && !cx.server.is_in_transit();
                 if is_down
                     && cx.config.mysql.monitor_disabled
-                    && cx.now.duration_since(at) > EXTERNAL_START_TIMEOUT
+                    && cx.now - at > EXTERNAL_START_TIMEOUT
                     && cx.agent.has_program
                 {
                     // Start only as a fallback: two simultaneous starts would wait for each other's locks, and a
@@ -339,7 +338,7 @@ impl Rebuild {
                     return Some(RebuildEffect::StartMysqld);
                 }
                 if let Some(error) = cx.server.access_denied()
-                    && cx.now.duration_since(at) > DENIED_TIMEOUT
+                    && cx.now - at > DENIED_TIMEOUT
                 {
                     let why = format!(
                         "the copy has the donor's accounts, and this agent's account is not among them: {error}"
@@ -347,7 +346,7 @@ impl Rebuild {
                     self.enter_rollback(cx, out, &why);
                     return None;
                 }
-                if cx.now.duration_since(at) > START_TIMEOUT {
+                if cx.now - at > START_TIMEOUT {
                     self.enter_rollback(cx, out, "mysqld does not answer on the copy");
                 }
             }
@@ -400,8 +399,8 @@ impl Rebuild {
         let Some(job) = &mut self.job else { return };
         let text = job.fail(cx.now, why, may_repeat);
         job.line(text.clone());
-        out.log(EventKind::Warning, text);
-        self.release_lock_if_over(cx, out);
+        out.log_warning(text);
+        self.release_idle_lock(cx, out);
         // Remove the copy now, because the local server may need the disk space.
         self.end_copy(cx, out);
     }

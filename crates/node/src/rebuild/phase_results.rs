@@ -20,8 +20,8 @@ impl Rebuild {
         event: PhaseEvent,
     ) -> Option<RebuildEffect> {
         let job = self.job.as_mut().filter(|job| job.work == Some(event.work))?;
-        if let PhaseOutcome::Progress(told) = event.what {
-            if let Some(line) = job.on_progress(cx.now, told) {
+        if let PhaseOutcome::Progress(update) = event.what {
+            if let Some(line) = job.on_progress(cx.now, update) {
                 out.log(EventKind::Job, line);
             }
             return None;
@@ -52,7 +52,7 @@ impl Rebuild {
                         self.job = None;
                         return None;
                     }
-                    self.release_lock_if_over(cx, out);
+                    self.release_idle_lock(cx, out);
                     self.end_copy(cx, out);
                     return None;
                 }
@@ -91,7 +91,7 @@ impl Rebuild {
                     job.journal.last_error.clone_from(&line);
                     job.line(line);
                 }
-                self.release_lock_if_over(cx, out);
+                self.release_idle_lock(cx, out);
             }
             PhaseOutcome::Swapped(Ok(())) => {
                 let line = "S11  the copy is in place, the old data beside it; mysqld starts".to_owned();
@@ -119,7 +119,7 @@ impl Rebuild {
                     job.journal.last_error.clone_from(&why);
                     job.line(why.clone());
                 }
-                out.log(EventKind::Warning, why);
+                out.log_warning(why);
             }
             PhaseOutcome::Cleaned(Ok(kept)) => self.on_rebuilt(cx, out, kept),
             PhaseOutcome::Cleaned(Err(why)) => {
@@ -186,7 +186,7 @@ impl Rebuild {
             return;
         }
         why.clone_into(&mut job.journal.last_error);
-        out.log(EventKind::Warning, why);
+        out.log_warning(why);
     }
 
     /// Retries a failed journal write and returns whether the job must wait. An unrecorded attempt neither starts nor
@@ -251,7 +251,7 @@ impl Rebuild {
         out.log(EventKind::Job, text.clone());
         let what = format!("{}: {text}", cx.core.id());
         out.queue_follow_up(FollowUp { what, decide, ..FollowUp::default() });
-        self.release_lock_if_over(cx, out);
+        self.release_idle_lock(cx, out);
         self.save_journal(cx, out);
     }
 }

@@ -96,6 +96,6 @@ impl Recovery {
             "mysqld may reuse GTIDs from before its host went down: its server_uuid could not be changed ({why}). \
              Rebuild each node that replicates from it: xenoncli mysql rebuildme"
         );
-        out.log(EventKind::Warning, text);
+        out.log_warning(text);
     }
 }

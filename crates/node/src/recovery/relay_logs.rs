@@ -45,7 +45,7 @@ impl Recovery {
             }
             None => return None,
         };
-        let is_too_soon = self.relay_logs.discarded_at.is_some_and(|at| cx.now.duration_since(at) < interval);
+        let is_too_soon = self.relay_logs.discarded_at.is_some_and(|at| cx.now - at < interval);
         if is_too_soon || !leader_has_all(cx, server) {
             return None;
         }

@@ -55,7 +55,7 @@ struct TrackedLeader {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Job {
-    Comparing { leader_uuid: Uuid, term: u64, finally: bool },
+    Comparing { leader_uuid: Uuid, term: u64, is_final: bool },
     Quarantining,
     Truncating,
 }
@@ -86,7 +86,6 @@ impl Recovery {
             || self.crash.rewind.as_ref().is_some_and(|rewind| !rewind.cut)
     }
 
-    /// Returns the next timer deadline.
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let waiting = self.crash.since.is_some() && !self.crash.cleared && self.crash.job.is_none();
         let soon = waiting.then(|| now + Duration::from_millis(100));
@@ -156,7 +155,7 @@ impl Recovery {
                 None
             }
             Next::Wait { what } => Some(RecoveryEffect::ShowActivity(what)),
-            Next::Compare { finally } => self.compare(cx, out, paths, finally),
+            Next::Compare { is_final } => self.compare(cx, out, paths, is_final),
             Next::Decide => self.decide_rewind(cx, out, rng, paths),
         }
     }
@@ -202,12 +201,12 @@ impl Recovery {
         cx: &Context,
         out: &mut Out,
         paths: LogPaths,
-        finally: bool,
+        is_final: bool,
     ) -> Option<RecoveryEffect> {
         let (_, info) = cx.core.followed()?;
         let leader_uuid = info.server_uuid?;
         let (set, term) = (info.received.clone(), cx.core.record().term);
-        self.crash.job = Some(Job::Comparing { leader_uuid, term, finally });
+        self.crash.job = Some(Job::Comparing { leader_uuid, term, is_final });
         out.act(Action::FindTail { paths: Box::new(paths), set });
         Some(RecoveryEffect::ShowActivity(
             "compare the dead mysqld's binlog with the new leader's GTID set".to_owned(),
@@ -215,11 +214,11 @@ impl Recovery {
     }
 
     pub(crate) fn on_tail_found(&mut self, found: TailFound) {
-        let Some(Job::Comparing { leader_uuid, term, finally }) = self.crash.job.take() else {
+        let Some(Job::Comparing { leader_uuid, term, is_final }) = self.crash.job.take() else {
             return;
         };
         if self.crash.heard.as_ref().is_some_and(|heard| heard.term == term) {
-            let compared = Compared { finally, outside: !matches!(found.tail, Ok(None)) };
+            let compared = Compared { is_final, outside: !matches!(found.tail, Ok(None)) };
             let comparison = Comparison { found, leader_uuid, term };
             self.crash.compared = Some((compared, Box::new(comparison)));
         }
@@ -282,7 +281,7 @@ impl Recovery {
     /// Lets mysqld start without a rewind, which makes the node INVALID.
     pub(super) fn refuse(&mut self, out: &mut Out, condition: &str, hint: &str) {
         let text = format!("the crashed primary is not rewound: {condition}. {hint}");
-        out.log(EventKind::Warning, text.clone());
+        out.log_warning(text.clone());
         self.crash.refused = Some(text);
         self.clear(out, None);
     }
@@ -312,7 +311,7 @@ fn is_needed(cx: &Context, now: Instant) -> bool {
         return info.reserves == Reserves::All || info.applying.is_some();
     }
     let lately = cx.clock.election() * 2;
-    if cx.now.duration_since(cx.agent.began) < lately {
+    if cx.now - cx.agent.began < lately {
         return false;
     }
     let heard = |id: &&NodeId| cx.peers.heard().get(*id).is_some_and(|at| now - *at < lately);

@@ -100,7 +100,6 @@ impl Comparisons {
         !it.other.is_empty() && self.rounds < COMPARISONS_MIN
     }
 
-    /// Called at the end of every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         let Some(quarantine) = self.waiting.front() else { return };
         let replication = cx.server.replication();
@@ -170,7 +169,7 @@ impl Comparisons {
         }
         if !other.is_empty() {
             let what = differ(me, other);
-            out.log(EventKind::Warning, what.clone());
+            out.log_warning(what.clone());
             self.differing.extend(other.iter().cloned());
             out.queue_follow_up(FollowUp { what, decide: true, ..FollowUp::default() });
         }
@@ -211,9 +210,9 @@ mod tests {
         assert!(it.needs_retry(&mut compared(&["c"], &["a", "b"], false)));
         let mut second = compared(&["a"], &["b", "c"], false);
         assert!(!it.needs_retry(&mut second));
-        let mut told = compared(&["a"], &["b"], false).unwrap();
-        told.left_out.push("c (it differed in one comparison of two)".to_owned());
-        assert_eq!(second, Ok(told));
+        let mut expected = compared(&["a"], &["b"], false).unwrap();
+        expected.left_out.push("c (it differed in one comparison of two)".to_owned());
+        assert_eq!(second, Ok(expected));
 
         it.next_one();
         assert!(it.needs_retry(&mut compared(&[], &["a"], false)));

@@ -57,15 +57,12 @@ impl Recovery {
         out.queue_follow_up(FollowUp { what, quarantined, decide: true });
         let (bytes, folders) = rewind.kept;
         if bytes > QUARANTINE_BYTES_WARN || folders > QUARANTINE_DIRS_WARN {
-            out.log(
-                EventKind::Warning,
-                format!(
-                    "the quarantine holds {} MiB in {folders} folders: review it, and delete what you no longer \
+            out.log_warning(format!(
+                "the quarantine holds {} MiB in {folders} folders: review it, and delete what you no longer \
                      need ({})",
-                    bytes >> 20,
-                    rewind.quarantine.parent().unwrap_or(&rewind.quarantine).display()
-                ),
-            );
+                bytes >> 20,
+                rewind.quarantine.parent().unwrap_or(&rewind.quarantine).display()
+            ));
         }
         self.crash.rewind = Some(rewind);
         self.crash.expected = false;
@@ -124,7 +121,7 @@ impl Recovery {
         self.crash.tries += 1;
         let why = &error.why;
         if error.may_repeat && self.crash.tries < TRIES_MAX {
-            out.log(EventKind::Warning, format!("the binlog could not be cut: {why}; trying again"));
+            out.log_warning(format!("the binlog could not be cut: {why}; trying again"));
             self.crash.try_at = Some(cx.now + RETRY_INTERVAL);
             return;
         }
@@ -183,7 +180,7 @@ impl Recovery {
     }
 
     fn report_failure(&mut self, out: &mut Out, text: String) {
-        out.log(EventKind::Warning, text.clone());
+        out.log_warning(text.clone());
         self.crash.refused = Some(text);
     }
 }

@@ -84,7 +84,7 @@ impl MetricCounters {
         }
     }
 
-    fn on_sent(&mut self, message: &Message) {
+    pub(crate) fn on_sent(&mut self, message: &Message) {
         count_refusal(&mut self.votes_refused, message);
     }
 
@@ -179,10 +179,6 @@ impl Reports {
         }
     }
 
-    pub(crate) fn count_sent(&mut self, message: &Message) {
-        self.metric_counters.on_sent(message);
-    }
-
     pub(crate) fn count_received(&mut self, cx: &Context, message: &Message, of_member: bool) {
         if cx.core.state() == State::Leader {
             match message {
@@ -194,10 +190,6 @@ impl Reports {
         if of_member {
             self.metric_counters.on_received(message);
         }
-    }
-
-    pub(crate) fn count_rescued(&mut self, transactions: u64) {
-        self.metric_counters.rescued_transactions += transactions;
     }
 
     pub(crate) fn count_rewind(&mut self, outcome: &'static str) {

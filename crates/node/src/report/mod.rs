@@ -21,11 +21,11 @@ use xenon_election::State;
 pub(crate) struct Reports {
     /// What reports need besides the trace under way.
     context: TraceContext,
-    last_promotion: Option<TimingStatus>,
+    pub(crate) last_promotion: Option<TimingStatus>,
     /// The server's recent load history.
-    samples: Samples,
-    counters: Counters,
-    metric_counters: MetricCounters,
+    pub(crate) samples: Samples,
+    pub(crate) counters: Counters,
+    pub(crate) metric_counters: MetricCounters,
     /// The election state and the time it was entered.
     state: (State, Instant),
     /// The messages logged since a leader was last known, which election retries must not repeat.
@@ -43,18 +43,6 @@ impl Reports {
             state: (State::Follower, now),
             logged_without_leader: BTreeSet::new(),
         }
-    }
-
-    pub(crate) fn last_promotion(&self) -> Option<&TimingStatus> {
-        self.last_promotion.as_ref()
-    }
-
-    pub(crate) fn counters(&self) -> Counters {
-        self.counters
-    }
-
-    pub(crate) fn metric_counters(&self) -> &MetricCounters {
-        &self.metric_counters
     }
 
     pub(crate) fn state_since(&self) -> Instant {

@@ -24,7 +24,7 @@ struct LastWrites {
 impl LastWrites {
     /// Returns the start of the outage, and whether that is merely the agent's start time. Returns `None` if a
     /// primary's last heartbeat is within `timeout`.
-    fn over_since(self, now: Instant, timeout: Duration) -> Option<(Instant, bool)> {
+    fn outage_start(self, now: Instant, timeout: Duration) -> Option<(Instant, bool)> {
         let is_late = |at: &Instant| now.saturating_duration_since(*at) > timeout;
         match (self.here, self.elsewhere) {
             // A local failure is known immediately.
@@ -47,7 +47,7 @@ impl Reports {
             elsewhere: self.context.heard_open,
             began: cx.agent.began,
         };
-        let (since, at_least) = last.over_since(cx.now, heartbeat * HEARTBEATS_MISSED_MAX)?;
+        let (since, at_least) = last.outage_start(cx.now, heartbeat * HEARTBEATS_MISSED_MAX)?;
         let for_ms = millis(cx.now - since);
         Some(Outage {
             since_unix_ms: cx.unix_ms.saturating_sub(for_ms),
@@ -78,7 +78,7 @@ mod tests {
         let at = |ms| began + Duration::from_millis(ms);
         let over = |here: Option<u64>, elsewhere: Option<u64>, now| {
             let last = LastWrites { here: here.map(at), elsewhere: elsewhere.map(at), began };
-            last.over_since(at(now), TIMEOUT).map(|(since, least)| (millis(since - began), least))
+            last.outage_start(at(now), TIMEOUT).map(|(since, least)| (millis(since - began), least))
         };
         // A primary's own agent knows at once that its server is dead, another one when heartbeats are missing.
         assert_eq!(over(Some(5_000), Some(1_000), 5_001), Some((5_000, false)));

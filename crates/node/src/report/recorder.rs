@@ -1,7 +1,7 @@
 //! Builds failover reports from local events and from metadata on election messages. No decision depends on this data.
 
 use super::Reports;
-use super::trace::{CampaignRequest, Ending, FailoverTrace, HandedOver, timing_of};
+use super::trace::{Ending, FailoverTrace, HandedOver, Nomination, timing_of};
 use crate::clock::millis;
 use crate::members::majority::Decision;
 use crate::{Action, Context, FollowUp, Out};
@@ -35,7 +35,7 @@ pub(crate) struct TraceContext {
     cannot_serve: Option<(String, Instant)>,
     /// The metadata from a leader that cannot serve, and its arrival time. It is forwarded to a more advanced node
     /// (V7).
-    campaign_request: Option<(Instant, TraceMetadata)>,
+    nomination: Option<(Instant, TraceMetadata)>,
     /// The follow-ups that arrived before their report.
     pub(super) early: VecDeque<(Instant, NodeId, FollowUp)>,
     /// The old primary of the last promotion here that has a report.
@@ -45,9 +45,9 @@ pub(crate) struct TraceContext {
 }
 
 /// Why this node was told to campaign, as a sentence.
-fn cause_of(from: &NodeId, planned: bool, said: &TraceMetadata) -> String {
-    let from = said.about.as_ref().unwrap_or(from);
-    match (&said.why, &said.by) {
+fn cause_of(from: &NodeId, planned: bool, details: &TraceMetadata) -> String {
+    let from = details.about.as_ref().unwrap_or(from);
+    match (&details.why, &details.by) {
         (Some(why), Some(by)) if planned => format!("{from} hands over: {why}, asked by {by}"),
         (Some(why), _) if planned => format!("{from} hands over: {why}"),
         (None, _) if planned => format!("{from} hands over by itself"),
@@ -90,23 +90,20 @@ impl Reports {
                 }
             }
             Message::TimeoutNow { after: None, .. } => {
-                let why = self.context.cannot_serve.as_ref().filter(|(_, at)| cx.now - *at < RECENT_WINDOW);
-                if let Some((at, campaign_request)) = self
-                    .context
-                    .campaign_request
-                    .as_ref()
-                    .filter(|(at, _)| cx.now.duration_since(*at) < RECENT_WINDOW)
+                let why = self.recent_step_down(cx);
+                if let Some((at, nomination)) =
+                    self.context.nomination.as_ref().filter(|(at, _)| cx.now - *at < RECENT_WINDOW)
                     && why.is_none()
                 {
                     let served_ms_ago =
-                        campaign_request.served_ms_ago.map(|ago| ago.saturating_add(millis(cx.now - *at)));
-                    return Some(Box::new(TraceMetadata { served_ms_ago, ..campaign_request.clone() }));
+                        nomination.served_ms_ago.map(|ago| ago.saturating_add(millis(cx.now - *at)));
+                    return Some(Box::new(TraceMetadata { served_ms_ago, ..nomination.clone() }));
                 }
                 let asked = out.recent_request(KILL_WINDOW).filter(|_| why.is_some());
                 let is_mysqld = out.active_trace().is_some_and(|it| it.trigger.code == CauseCode::Mysqld);
                 TraceMetadata {
                     cause: Some(if is_mysqld { CauseCode::Mysqld } else { CauseCode::Requested }),
-                    why: why.map(|(why, _)| match asked {
+                    why: why.map(|why| match asked {
                         Some(asked) => format!("{why} ({})", asked.what),
                         None => why.clone(),
                     }),
@@ -123,6 +120,11 @@ impl Reports {
             _ => return None,
         };
         Some(Box::new(metadata))
+    }
+
+    fn recent_step_down(&self, cx: &Context) -> Option<&String> {
+        let (why, at) = self.context.cannot_serve.as_ref()?;
+        (cx.now - *at < RECENT_WINDOW).then_some(why)
     }
 
     /// Extracts report data from a message before the election core handles it.
@@ -148,7 +150,7 @@ impl Reports {
                 if let Some(primary) = metadata.and_then(|metadata| metadata.primary.clone()) {
                     self.context.primary = Some(primary);
                 }
-                self.context.campaign_request =
+                self.context.nomination =
                     metadata.filter(|metadata| after.is_none() && metadata.why.is_some()).map(|metadata| {
                         let about = metadata.about.clone().or_else(|| Some(from.clone()));
                         (cx.now, TraceMetadata { about, ..metadata.clone() })
@@ -156,11 +158,11 @@ impl Reports {
                 on_timeout_now(cx, out, from, after.is_some(), metadata);
             }
             Message::PreVoteReply { refusal, .. } => {
-                let said = match refusal {
+                let details = match refusal {
                     None => format!("{from} hears no leader either"),
                     Some(refusal) => format!("pre-vote refused by {from}: {refusal}"),
                 };
-                out.trace(|trace| trace.evidence(said));
+                out.trace(|trace| trace.evidence(details));
             }
             // After the election is won, voters refuse because they already follow, so their refusals are not recorded.
             Message::VoteReply { refusal: Some(_), .. } if cx.core.state() == State::Leader => {}
@@ -210,12 +212,7 @@ impl Reports {
                 Err(why) => trace.rescue_failed.clone_from(why),
             }),
             Note::HandOver { what, given_up } => {
-                if self
-                    .context
-                    .cannot_serve
-                    .as_ref()
-                    .is_some_and(|(_, at)| cx.now.duration_since(*at) < RECENT_WINDOW)
-                {
+                if self.recent_step_down(cx).is_some() {
                     // Reported by the node that takes over.
                     return;
                 }
@@ -304,8 +301,7 @@ impl Reports {
                 trace.vote(ReportVote { node, term, granted: false, why, received: None });
             }
         }
-        let planned =
-            trace.campaign_request.as_ref().is_some_and(|campaign_request| campaign_request.planned);
+        let planned = trace.nomination.as_ref().is_some_and(|nomination| nomination.planned);
         let votes = |vote: &ReportVote| vote.term == term && vote.granted && Some(&vote.node) == old.as_ref();
         if trace.votes.iter().any(votes) {
             // V4: the old primary's vote proves that it has nothing that the new one lacks.
@@ -342,7 +338,7 @@ impl Reports {
         self.store_report(out, report);
         self.context.away.clone_from(&away);
         let Some(away) = away else { return };
-        self.context.early.retain(|(at, ..)| cx.now.duration_since(*at) < EARLY_FOLLOW_UP_WINDOW);
+        self.context.early.retain(|(at, ..)| cx.now - *at < EARLY_FOLLOW_UP_WINDOW);
         let early: Vec<_> = self.context.early.drain(..).collect();
         for (_, node, follow_up) in early.into_iter().filter(|(_, node, _)| *node == away) {
             out.act(follow_up.amend(&node, self.away()));
@@ -444,28 +440,28 @@ fn on_timeout_now(
     planned: bool,
     metadata: Option<&TraceMetadata>,
 ) {
-    let said = metadata.cloned().unwrap_or_default();
-    let cause = cause_of(from, planned, &said);
-    let steps_down = planned || said.why.is_some();
+    let details = metadata.cloned().unwrap_or_default();
+    let cause = cause_of(from, planned, &details);
+    let steps_down = planned || details.why.is_some();
     if steps_down {
-        let code = planned.then_some(CauseCode::Handover).or(said.cause);
-        let leader = said.about.as_ref().unwrap_or(from);
+        let code = planned.then_some(CauseCode::Handover).or(details.cause);
+        let leader = details.about.as_ref().unwrap_or(from);
         out.begin_trace(code.unwrap_or_else(|| CauseCode::from_legacy(&cause)), Some(leader), &cause);
     }
     let now = cx.unix_ms;
-    let served_unix_ms = said.served_ms_ago.map(|ago| now.saturating_sub(ago));
+    let served_unix_ms = details.served_ms_ago.map(|ago| now.saturating_sub(ago));
     out.trace(|trace| {
-        if trace.campaign_request.is_some() || trace.campaigned.is_some() && !steps_down {
+        if trace.nomination.is_some() || trace.campaigned.is_some() && !steps_down {
             return;
         }
-        match said.served_ms_ago {
+        match details.served_ms_ago {
             Some(ago) if !planned => trace.evidence(format!(
                 "{} reported that its server does not serve; it had answered last {ago} ms before",
-                said.about.as_ref().unwrap_or(from)
+                details.about.as_ref().unwrap_or(from)
             )),
             _ => trace.evidence(format!("{from} told this node to campaign")),
         }
-        trace.campaign_request = Some(CampaignRequest { planned, by: said.by, served_unix_ms });
+        trace.nomination = Some(Nomination { planned, by: details.by, served_unix_ms });
     });
 }
 
@@ -476,12 +472,12 @@ mod tests {
     #[test]
     fn formats_causes() {
         let from = NodeId::new("a:1");
-        let said = |why: Option<&str>, by: Option<&str>| TraceMetadata {
+        let details = |why: Option<&str>, by: Option<&str>| TraceMetadata {
             why: why.map(str::to_owned),
             by: by.map(str::to_owned),
             ..TraceMetadata::default()
         };
-        let cause = |planned, why, by| cause_of(&from, planned, &said(why, by));
+        let cause = |planned, why, by| cause_of(&from, planned, &details(why, by));
         assert_eq!(
             cause(true, Some("cluster switchover"), Some("x@y")),
             "a:1 hands over: cluster switchover, asked by x@y"
@@ -490,7 +486,7 @@ mod tests {
         assert_eq!(cause(false, Some("mysqld hangs"), None), "a:1 cannot serve any more: mysqld hangs");
         assert_eq!(cause(false, None, None), "a:1 found this node ahead of itself");
         let passed_on =
-            TraceMetadata { about: Some(NodeId::new("b:1")), ..said(Some("mysqld has died"), None) };
+            TraceMetadata { about: Some(NodeId::new("b:1")), ..details(Some("mysqld has died"), None) };
         assert_eq!(cause_of(&from, false, &passed_on), "b:1 cannot serve any more: mysqld has died");
     }
 }

@@ -1,7 +1,5 @@
 //! Keeps three hours of commit rate, connection count and replication lag, sampled from the regular observations.
 
-use super::Reports;
-use crate::Context;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use xenon_api::History;
@@ -46,7 +44,7 @@ impl Samples {
     }
 
     /// Adds an observation to the current sample.
-    fn take(&mut self, now: Instant, server: &ServerState) {
+    pub(crate) fn take(&mut self, now: Instant, server: &ServerState) {
         self.advance(now);
         let executed = server.executed.count();
         let count = Count { server: server.server_uuid, executed, at: now };
@@ -85,7 +83,7 @@ impl Samples {
     }
 
     /// Returns all samples. `unix_ms` is the wall-clock time of `now`.
-    fn history(&mut self, now: Instant, unix_ms: u64) -> History {
+    pub(crate) fn history(&mut self, now: Instant, unix_ms: u64) -> History {
         self.advance(now);
         let age = now.saturating_duration_since(self.began);
         let current = Sample { commits_per_s: self.speed(), ..self.current };
@@ -99,16 +97,6 @@ impl Samples {
             connections: samples().map(|sample| sample.connections).collect(),
             lag_ms: samples().map(|sample| sample.lag_ms).collect(),
         }
-    }
-}
-
-impl Reports {
-    pub(crate) fn history_of_server(&mut self, cx: &Context) -> History {
-        self.samples.history(cx.now, cx.unix_ms)
-    }
-
-    pub(crate) fn sample(&mut self, now: Instant, server: &ServerState) {
-        self.samples.take(now, server);
     }
 }
 

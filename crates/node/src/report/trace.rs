@@ -26,7 +26,7 @@ pub(crate) struct FailoverTrace {
     pub(super) evidence: Vec<String>,
     pub(super) votes: Vec<ReportVote>,
     /// Who told this node to campaign, and why.
-    pub(super) campaign_request: Option<CampaignRequest>,
+    pub(super) nomination: Option<Nomination>,
     /// A handover that this leader has begun, and whether it was given up.
     pub(super) handover: Option<HandedOver>,
     /// The last term in which this node campaigned.
@@ -45,7 +45,7 @@ pub(crate) struct FailoverTrace {
 
 /// Who told this node to campaign, and why.
 #[derive(Debug, Clone)]
-pub(crate) struct CampaignRequest {
+pub(crate) struct Nomination {
     pub(super) planned: bool,
     pub(super) by: Option<String>,
     /// When the old primary last served, milliseconds since 1970 by the clock here.
@@ -75,7 +75,7 @@ impl FailoverTrace {
             phases: Vec::new(),
             evidence: Vec::new(),
             votes: Vec::new(),
-            campaign_request: None,
+            nomination: None,
             handover: None,
             campaigned: None,
             primary_by_others: None,
@@ -88,7 +88,7 @@ impl FailoverTrace {
     }
 
     pub(crate) fn is_idle(&self, now: Instant) -> bool {
-        now.duration_since(self.last) > IDLE_TIMEOUT
+        now - self.last > IDLE_TIMEOUT
     }
 
     /// Marks activity and returns the milliseconds since the trace began.
@@ -157,21 +157,17 @@ impl Ending {
             ReportOutcome::Promoted => trace.since_ms(now),
             ReportOutcome::GivenUp => trace.since_ms(trace.last),
         };
-        let planned =
-            trace.campaign_request.as_ref().is_some_and(|campaign_request| campaign_request.planned)
-                || trace.handover.is_some();
+        let planned = trace.nomination.as_ref().is_some_and(|nomination| nomination.planned)
+            || trace.handover.is_some();
         let kind = match &old_primary {
             _ if planned => ReportKind::Switchover,
             Some(old) if *old != node => ReportKind::Failover,
             Some(_) | None => ReportKind::Start,
         };
-        let by = trace.campaign_request.as_ref().and_then(|campaign_request| campaign_request.by.clone());
+        let by = trace.nomination.as_ref().and_then(|nomination| nomination.by.clone());
         let by = by.or_else(|| trace.handover.as_ref().and_then(|handover| handover.by.clone())).or(trace.by);
-        let served = trace
-            .campaign_request
-            .as_ref()
-            .and_then(|campaign_request| campaign_request.served_unix_ms)
-            .or(last_good_unix_ms);
+        let served =
+            trace.nomination.as_ref().and_then(|nomination| nomination.served_unix_ms).or(last_good_unix_ms);
         // No outage precedes a cluster's first primary.
         let served = served.filter(|_| old_primary.is_some());
         let open = outcome == ReportOutcome::Promoted;
@@ -305,10 +301,10 @@ mod tests {
 
     #[test]
     fn classifies_reports() {
-        let kind = |campaign_request: Option<bool>, old: Option<&str>| {
+        let kind = |nomination: Option<bool>, old: Option<&str>| {
             let now = Instant::now();
             let mut trace = FailoverTrace::begin(now, 0, "x");
-            trace.campaign_request = campaign_request.map(|planned| CampaignRequest {
+            trace.nomination = nomination.map(|planned| Nomination {
                 planned,
                 by: Some("a@b".into()),
                 served_unix_ms: None,

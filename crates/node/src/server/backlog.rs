@@ -43,7 +43,7 @@ impl Server {
         if wait.next_query.take_if(|at| *at <= cx.now).is_some() {
             out.act(Action::Query(Query::ApplierTables));
         }
-        let is_slow = cx.now.duration_since(wait.since) >= YIELD_DELAY;
+        let is_slow = cx.now - wait.since >= YIELD_DELAY;
         (is_slow && cx.core.is_opening() && cx.core.backlog().is_none())
             .then_some(Event::Applying(Some(backlog)))
     }
@@ -69,7 +69,7 @@ impl Server {
 
     pub(crate) fn promotion_progress(&self, now: Instant) -> Option<PromotionProgress> {
         self.applier_wait.as_ref().map(|wait| PromotionProgress {
-            waited_ms: millis(now.duration_since(wait.since)),
+            waited_ms: millis(now - wait.since),
             applied: wait.total.saturating_sub(wait.remaining),
             remaining: wait.remaining,
             tables: wait.tables.clone(),

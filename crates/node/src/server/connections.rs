@@ -25,7 +25,7 @@ impl Server {
             (0, Some(_)) => RAISED_INTERVAL,
             (0, None) => return,
         };
-        let is_due = self.connections.asked.is_none_or(|at| cx.now.duration_since(at) >= every);
+        let is_due = self.connections.asked.is_none_or(|at| cx.now - at >= every);
         if self.connections.query_pending || !is_due || self.local.server.is_none() {
             return;
         }

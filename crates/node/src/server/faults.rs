@@ -60,7 +60,6 @@ pub(crate) struct FaultWatch {
 }
 
 impl FaultWatch {
-    /// Returns the data directory, if known.
     pub(super) fn data_dir(&self) -> Option<PathBuf> {
         self.data.is_absolute().then(|| self.data.clone())
     }
@@ -73,7 +72,7 @@ impl FaultWatch {
 
     /// Returns the warning for a server that answers probes but cannot be observed, which blocks all planning.
     pub(super) fn unobserved(&self, now: Instant, error: &str) -> Option<String> {
-        let since = self.unobserved.filter(|at| now.duration_since(*at) >= UNOBSERVED_TIMEOUT)?;
+        let since = self.unobserved.filter(|at| now - *at >= UNOBSERVED_TIMEOUT)?;
         Some(format!(
             "mysqld answers, but could not be observed for {} s ({error}), so nothing is changed there; see SHOW \
              PROCESSLIST",
@@ -83,8 +82,7 @@ impl FaultWatch {
 
     /// F3: returns a warning if the server was recently found writable.
     pub(super) fn found_open(&self, now: Instant) -> Option<String> {
-        let ago =
-            self.found_open.map(|at| now.duration_since(at)).filter(|ago| *ago < FOUND_WRITABLE_WINDOW)?;
+        let ago = self.found_open.map(|at| now - at).filter(|ago| *ago < FOUND_WRITABLE_WINDOW)?;
         Some(format!(
             "somebody opened this server for writes {} s ago; it was closed again. Any writes in that time are \
              errant transactions. Accounts with SYSTEM_VARIABLES_ADMIN or SUPER can do that (MariaDB: READ_ONLY \
@@ -98,8 +96,7 @@ impl Server {
     /// F3: logs that the server was found writable. The plan makes it read-only again.
     pub(super) fn on_found_open(&mut self, cx: &ServerContext, out: &mut Out) {
         self.watch.found_open = Some(cx.now);
-        out.log(
-            EventKind::Warning,
+        out.log_warning(
             "this server was found open for writes, though it must be read-only: it is closed again",
         );
     }
@@ -355,7 +352,7 @@ impl Server {
         }
         for update in self.watch.warnings.update(cx.now, &self.local.warnings) {
             match update {
-                WarningChange::Begins(text) => out.log(EventKind::Warning, text),
+                WarningChange::Begins(text) => out.log_warning(text),
                 WarningChange::Over(text) => {
                     out.log_coded(
                         EventKind::Mysqld,

@@ -242,8 +242,7 @@ impl Server {
 
     /// V8: why this node does not campaign yet when its group elects its first leader.
     pub(super) fn lets_its_source_lead(&self, cx: &ServerContext) -> Option<String> {
-        let is_early =
-            cx.now.duration_since(cx.agent.began) < PRIMARY_FIRST_WINDOW && cx.core.has_never_had_a_leader();
+        let is_early = cx.now - cx.agent.began < PRIMARY_FIRST_WINDOW && cx.core.has_never_had_a_leader();
         self.local.server().filter(|_| is_early).and_then(lets_its_source_lead)
     }
 
@@ -325,14 +324,14 @@ impl Server {
         cx: &ServerContext,
         out: &mut Out,
         reading: ScanScope,
-        judged: Result<Classification, String>,
+        classification: Result<Classification, String>,
     ) -> bool {
         let harmless = &mut self.harmless;
         match reading {
             ScanScope::Recent => harmless.recent_scans = harmless.recent_scans.saturating_sub(1),
             ScanScope::Full => harmless.full_scan_running = false,
         }
-        match judged {
+        match classification {
             Ok(Classification { harmless: found, others, set_up }) => {
                 harmless.found.union_with(&found);
                 harmless.others.union_with(&others);

@@ -265,18 +265,17 @@ impl Local {
             return DRAIN_TIMEOUT;
         }
         let since = *self.closing_since.get_or_insert(now);
-        DRAIN_TIMEOUT.saturating_sub(now.duration_since(since))
+        DRAIN_TIMEOUT.saturating_sub(now - since)
     }
 
     /// D1: returns whether commits did not drain or the agent could not make the server read-only in time.
     pub(super) fn cannot_be_closed(&self, now: Instant) -> bool {
-        self.drain_timed_out
-            || self.closing_since.is_some_and(|since| now.duration_since(since) >= CLOSE_TIMEOUT)
+        self.drain_timed_out || self.closing_since.is_some_and(|since| now - since >= CLOSE_TIMEOUT)
     }
 
     /// How often this server failed as the primary lately.
     pub(super) fn recent_failures(&self, now: Instant) -> u32 {
-        let recent = self.failed_at.iter().filter(|at| now.duration_since(**at) < RECENT_FAILURE_WINDOW);
+        let recent = self.failed_at.iter().filter(|at| now - **at < RECENT_FAILURE_WINDOW);
         u32::try_from(recent.count()).unwrap_or(u32::MAX)
     }
 
@@ -286,7 +285,6 @@ impl Local {
         self.failed_at.truncate(FAILURES_MAX);
     }
 
-    /// Returns the next timer deadline.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let start = self.start_at.filter(|_| self.process == ProcessState::Absent && self.monitor);
         let held = self.start_held.filter(|_| start.is_some_and(|at| at <= now) || self.start_at.is_some());

@@ -4,7 +4,7 @@ use crate::server::donor::depends_on_copy;
 use crate::server::local::Local;
 use crate::{Action, Out, Query, ServerContext};
 use std::time::{Duration, Instant};
-use xenon_api::{EventKind, Warning};
+use xenon_api::Warning;
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::{BlockerWatch, DesiredRole, LockWait, SqlError, global_lock_warning};
@@ -71,7 +71,7 @@ impl LockWatch {
             return;
         }
         for notice in blocking.iter().map(|session| &session.notice).filter(|notice| !notice.is_empty()) {
-            out.log(EventKind::Warning, notice.clone());
+            out.log_warning(notice.clone());
         }
         let is_new = blocking.iter().any(|session| !session.notice.is_empty());
         let sessions = blocking.iter().map(|session| session.session).collect();

@@ -35,7 +35,7 @@ impl Logs {
 impl Server {
     /// Called after a successful observation.
     pub(crate) fn ask_for_logs(&mut self, cx: &ServerContext, out: &mut Out) {
-        if self.logs.asked.is_some_and(|at| cx.now.duration_since(at) < REFRESH_INTERVAL) {
+        if self.logs.asked.is_some_and(|at| cx.now - at < REFRESH_INTERVAL) {
             return;
         }
         self.logs.asked = Some(cx.now);

@@ -44,7 +44,6 @@ use xenon_plan::{
     AcknowledgingList, DesiredRole, Faults, LockWait, LogPaths, SqlError, ToPersist, UnsafeSetting,
 };
 
-/// The local server.
 pub(crate) struct Server {
     local: Local,
     logs: Logs,
@@ -87,7 +86,6 @@ impl Server {
         }
     }
 
-    /// Returns the next timer deadline.
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let (locks, space_waiters) = (self.locks.wake_at(&self.local), self.watch.space_waiters.wake_at());
         [self.local.wake_at(now), self.startup.wake_at(), locks, space_waiters].into_iter().flatten().min()
@@ -235,7 +233,6 @@ impl Server {
         &self.watch.faults
     }
 
-    /// Returns the data directory, if known.
     pub(crate) fn data_dir(&self) -> Option<PathBuf> {
         self.watch.data_dir()
     }

@@ -3,7 +3,7 @@
 use super::local::Local;
 use crate::{Action, Out, Query, ServerContext};
 use std::time::Instant;
-use xenon_api::{Code, EventKind, Warning};
+use xenon_api::{Code, Warning};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, DesiredRole, NonMembers, SqlError};
 
@@ -85,9 +85,7 @@ impl NonMemberWatch {
         let before = self.extra();
         let ended = self.watch.on_list(&list, &Acknowledgers { known, unknown }, &held, clients);
         if !ended.is_empty() {
-            out.log(
-                EventKind::Warning,
-                "commits wait for a replica that is not a voter and does not acknowledge: its connection is ended",
+            out.log_warning("commits wait for a replica that is not a voter and does not acknowledge: its connection is ended",
             );
             out.act(Action::KillSessions { sessions: ended, for_promotion: false });
         }

@@ -86,7 +86,6 @@ impl Server {
         began >= self.local.changed && self.local.op.is_none()
     }
 
-    /// An observation has succeeded.
     pub(crate) fn on_observation_ok(&mut self, cx: &ServerContext, out: &mut Out) {
         self.local.observe_error.clear();
         self.local.access_denied = false;
@@ -96,7 +95,6 @@ impl Server {
         }
     }
 
-    /// An observation has failed.
     pub(crate) fn on_observation_error(&mut self, cx: &ServerContext, out: &mut Out, error: &SqlError) {
         self.local.observe_error = error.to_string();
         self.local.access_denied = matches!(error, SqlError::AccessDenied { .. });
@@ -173,8 +171,7 @@ impl Server {
         });
         let is_on_trial = self.watch.applier.is_unproven()
             && state.replication.as_ref().is_some_and(|it| it.applier_running);
-        let soon =
-            (connecting || is_on_trial) && cx.now.duration_since(self.local.changed) < FAST_POLL_WINDOW;
+        let soon = (connecting || is_on_trial) && cx.now - self.local.changed < FAST_POLL_WINDOW;
         self.local.observe_at = soon.then(|| cx.now + FAST_POLL_INTERVAL);
         self.await_lagging_leader(cx, &state);
         let leader = cx.core.followed().filter(|(_, leader)| leader.observation > 0);
@@ -185,11 +182,11 @@ impl Server {
         self.local.observed_at = Some(cx.now);
         if self.local.view_withheld {
             // This observation began after the role change. Check that the fence or semi-sync setting is in effect.
-            let duty = |step: &Step| {
+            let is_pending = |step: &Step| {
                 matches!(step, Step::CloseWrites | Step::KillMysqld | Step::SemiSyncSourceOn { .. })
             };
             let steps = plan(&self.local.role, &self.seen(cx)).steps;
-            self.local.view_withheld = steps.iter().any(|planned| duty(&planned.step));
+            self.local.view_withheld = steps.iter().any(|planned| is_pending(&planned.step));
         }
         promoted
     }
@@ -200,11 +197,11 @@ impl Server {
         if !state.takes_in_order || cx.core.followed().is_none_or(|(_, leader)| leader.open) {
             return;
         }
-        let again = self.local.changed + LAGGING_LEADER_INTERVAL;
+        let retry_at = self.local.changed + LAGGING_LEADER_INTERVAL;
         if state.replication.as_ref().is_some_and(|it| is_ahead_of_source(&it.receiver_error)) {
-            self.local.threads_retry = Some(again);
+            self.local.threads_retry = Some(retry_at);
         }
-        self.local.observe_at = self.local.observe_at.or(Some(again).filter(|at| *at > cx.now));
+        self.local.observe_at = self.local.observe_at.or(Some(retry_at).filter(|at| *at > cx.now));
     }
 
     /// Returns the event that reports a view to the election core, unless the view must be withheld.

@@ -100,16 +100,14 @@ impl Server {
         // The server has answered, so probes count from now on.
         self.local.health.on_start();
         ask_paths(out);
-        out.log(
-            EventKind::Warning,
-            "a server answers at mysql.host:mysql.port, but its process cannot be found: it is on another machine, \
+        out.log_warning("a server answers at mysql.host:mysql.port, but its process cannot be found: it is on another machine, \
              or hidden from the agent's user",
         );
     }
 
     pub(crate) fn on_start_failed(&mut self, cx: &ServerContext, out: &mut Out, why: &str) {
         self.local.end_transit();
-        out.log(EventKind::Warning, format!("mysqld was not started: {why}"));
+        out.log_warning(format!("mysqld was not started: {why}"));
         self.local.mysqld_error = why.to_owned();
         self.schedule_start(cx, 0);
     }
@@ -243,10 +241,9 @@ impl Server {
         let Some(mysqld) = self.local.mysqld() else {
             // Retry making the server read-only instead.
             (self.local.drain_timed_out, self.local.closing_since) = (false, None);
-            return out.log(
-                EventKind::Warning,
-                format!("mysqld must be killed ({why}), but its process is not known: kill it by hand"),
-            );
+            return out.log_warning(format!(
+                "mysqld must be killed ({why}), but its process is not known: kill it by hand"
+            ));
         };
         let pid = mysqld.pid;
         self.local.killed_while_stopping = cx.is_stopping && self.local.health.verdict() != Verdict::Dying;
@@ -296,7 +293,7 @@ impl Server {
                 if self.local.role_is_primary() {
                     self.local.record_failure(cx.now);
                 }
-                out.log(EventKind::Warning, format!("mysqld hangs: {detail}"));
+                out.log_warning(format!("mysqld hangs: {detail}"));
             }
             (_, Verdict::Dying) => {
                 // Closing idle connections speeds up the shutdown, so the server returns sooner as a replica.
@@ -327,5 +324,5 @@ impl Server {
 }
 
 pub(crate) fn on_kill_failed(out: &mut Out, pid: i32, why: &str) {
-    out.log(EventKind::Warning, format!("mysqld (process {pid}) could not be killed: {why}"));
+    out.log_warning(format!("mysqld (process {pid}) could not be killed: {why}"));
 }

@@ -59,7 +59,7 @@ impl Server {
             variables: local.variables,
             sessions: match local.handing_over {
                 _ if local.sessions_killed => OldSessions::Gone,
-                Some(at) if now.duration_since(at) < SESSIONS_GRACE => OldSessions::InGracePeriod,
+                Some(at) if now - at < SESSIONS_GRACE => OldSessions::InGracePeriod,
                 _ => OldSessions::Connected,
             },
             kept_closed: self.history.was_kept_closed(),
@@ -326,7 +326,7 @@ impl Server {
         warnings.extend(self.donor_warning(cx));
         let is_starting =
             self.local.health.verdict() == Verdict::Starting && self.watch.faults.locked_out.is_none();
-        if is_starting && cx.now.duration_since(self.local.started) > LONG_START_TIMEOUT {
+        if is_starting && cx.now - self.local.started > LONG_START_TIMEOUT {
             let seconds = cx.now.duration_since(self.local.started).as_secs();
             warnings.push(Code::SlowStart.warning(format!(
                 "mysqld has not answered for {seconds} s: crash recovery may take long, see its error log; {}",
@@ -395,7 +395,7 @@ impl Server {
     #[must_use]
     pub(crate) fn hand_over_if_stuck(&mut self, cx: &ServerContext) -> Option<Event> {
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
-        let is_stuck = promoting && cx.now.duration_since(self.local.stuck_since) > PROMOTION_STUCK_TIMEOUT;
+        let is_stuck = promoting && cx.now - self.local.stuck_since > PROMOTION_STUCK_TIMEOUT;
         // T5: a leader with a backlog yields only to a node that can open sooner.
         if !is_stuck
             || cx.core.backlog().is_some()

@@ -143,7 +143,7 @@ impl Server {
         if cx.core.state() == State::Leader {
             self.local.shutdown_after_handover = false;
             let why = "mysqld was not shut down: the preceding handover was aborted";
-            return out.log(EventKind::Warning, why);
+            return out.log_warning(why);
         }
         // Wait until fencing has killed the former primary's sessions.
         if self.local.sessions_killed && self.local.op.is_none() {

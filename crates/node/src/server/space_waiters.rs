@@ -56,7 +56,6 @@ impl SpaceWaiters {
         self.was_full &= self.empty_checks < EMPTY_CHECKS_MAX;
     }
 
-    /// When the next attempt is due.
     pub(super) fn wake_at(&self) -> Option<Instant> {
         self.asked
             .filter(|_| self.was_full && self.has_free_space && !self.query_pending)

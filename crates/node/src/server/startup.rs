@@ -32,7 +32,6 @@ impl Startup {
         self.next = self.next.min(now + FIRST_CHECK_DELAY);
     }
 
-    /// When the next check is due.
     pub(super) fn wake_at(&self) -> Option<Instant> {
         (!self.running).then_some(self.next)
     }
@@ -78,14 +77,11 @@ impl Startup {
             let text = format!("persisted, so that mysqld starts read-only whoever starts it: {all}");
             return out.log(EventKind::Mysqld, text);
         }
-        out.log(
-            EventKind::Warning,
-            format!(
-                "SET PERSIST of {} corrected: after a restart the server would have taken writes beside the \
+        out.log_warning(format!(
+            "SET PERSIST of {} corrected: after a restart the server would have taken writes beside the \
                  primary; persisted now: {all}",
-                wrong.join(", ")
-            ),
-        );
+            wrong.join(", ")
+        ));
     }
 
     /// Warns if persisting failed and mysqld is started externally, where nothing else makes it start read-only.

@@ -124,7 +124,7 @@ impl Server {
             }
             StepOutcome::SomeFailed(failed) => {
                 let text = format!("{step}: not set: {}", failed.join("; "));
-                out.log(EventKind::Warning, text.clone());
+                out.log_warning(text.clone());
                 text
             }
         };
@@ -201,10 +201,7 @@ impl Server {
         }
         let pause = RETRY_DELAY_MIN.saturating_mul(1 << self.local.failures.min(10)).min(RETRY_DELAY_MAX);
         self.local.retry_at = Some(cx.now + pause);
-        out.log(
-            EventKind::Warning,
-            format!("{step} failed: {why}; trying again in {} ms", pause.as_millis()),
-        );
+        out.log_warning(format!("{step} failed: {why}; trying again in {} ms", pause.as_millis()));
         let promoting =
             matches!(self.local.role, DesiredRole::Primary { .. }) && self.local.promoted.is_none();
         if promoting {
@@ -274,8 +271,7 @@ impl Server {
     ) -> Option<Event> {
         match what {
             OperationOutcome::Steps => {}
-            OperationOutcome::Panicked => out.log(
-                EventKind::Warning,
+            OperationOutcome::Panicked => out.log_warning(
                 "an operation at the server ended in a panic: this is a bug, please report it with the log",
             ),
             OperationOutcome::Frozen { result, drain_timed_out } => {
@@ -302,7 +298,7 @@ impl Server {
             OperationOutcome::NotCleared(why) => {
                 self.local.retry_at = Some(cx.now + RETRY_DELAY_MAX);
                 let text = format!("the replication channel of an earlier rescue cannot be removed: {why}");
-                out.log(EventKind::Warning, text);
+                out.log_warning(text);
             }
             OperationOutcome::Rescued { ticket, result } => {
                 let result = result.map(|(transactions, bytes)| {

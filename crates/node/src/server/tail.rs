@@ -93,7 +93,7 @@ impl Server {
             Err(why) => {
                 (self.local.start_held, self.local.hold_until) = (None, None);
                 let text = format!("the end of this node's logs was not sent: {why}");
-                out.log(EventKind::Warning, text);
+                out.log_warning(text);
             }
         }
     }

@@ -20,7 +20,7 @@ const RETRY_WINDOW: Duration = Duration::from_secs(2);
 pub(crate) struct Disabling {
     caller: Caller,
     until: Instant,
-    again_until: Instant,
+    retry_until: Instant,
     next: Instant,
     /// Leadership is being handed over.
     begun: bool,
@@ -40,7 +40,7 @@ impl Switchover {
         let before = self.disabling.replace(Disabling {
             caller,
             until: now + ANSWER_TIMEOUT,
-            again_until: now + RETRY_WINDOW,
+            retry_until: now + RETRY_WINDOW,
             next: now,
             begun,
             is_preparing: false,
@@ -79,7 +79,7 @@ impl Switchover {
         }
         let was_preparing = std::mem::replace(&mut disabling.is_preparing, cx.core.preparing_for().is_some());
         let may_repeat =
-            cx.now < disabling.again_until || was_preparing && cx.now + RETRY_WINDOW < disabling.until;
+            cx.now < disabling.retry_until || was_preparing && cx.now + RETRY_WINDOW < disabling.until;
         if leads && disabling.begun && !cx.core.is_handing_over() && may_repeat {
             (disabling.begun, disabling.next) = (false, cx.now + RETRY_DELAY);
         }

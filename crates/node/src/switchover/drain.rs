@@ -6,7 +6,7 @@
 use crate::clock::HANDOVER_TIMEOUT;
 use crate::{Action, Caller, Context, Out};
 use std::time::{Duration, Instant};
-use xenon_api::{DrainId, EventKind, Request};
+use xenon_api::{DrainId, Request};
 use xenon_election::{NodeId, Ticket};
 
 /// The drain that this node has ordered as the leader.
@@ -28,7 +28,7 @@ pub(crate) struct Drain {
 /// Returns this node and the members that it has heard within one lease.
 pub(super) fn reachable_ports(cx: &Context) -> Vec<NodeId> {
     let window = Duration::from_millis(cx.config.timers().lease_ms);
-    let heard = cx.peers.heard().iter().filter(|(_, at)| cx.now.duration_since(**at) <= window);
+    let heard = cx.peers.heard().iter().filter(|(_, at)| cx.now - **at <= window);
     heard.map(|(id, _)| id).chain([cx.core.id()]).cloned().collect()
 }
 
@@ -61,7 +61,7 @@ impl Drain {
                  still open there will fail",
                 cx.config.client.drain_ms
             );
-            out.log(EventKind::Warning, text);
+            out.log_warning(text);
         }
         Some(Ticket(id.attempt))
     }

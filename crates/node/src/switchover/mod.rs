@@ -98,7 +98,6 @@ impl Switchover {
         }
     }
 
-    /// Returns the next timer deadline.
     pub(crate) fn wake_at(&self, now: Instant, unix_ms: u64) -> Option<Instant> {
         let disabling = self.disabling.as_ref().map(Disabling::wake_at);
         let stopping = self.stopping.as_ref().and_then(|stopping| stopping.wake_at(now));
@@ -209,7 +208,7 @@ impl Switchover {
             // Lag, an account that is being repaired and a prepared XA transaction usually pass within moments.
             Ok(plan)
                 if (plan.behind.is_some() || login.is_some() || unfinished_xa.is_some())
-                    && cx.now.duration_since(pending.asked) < STALE_STATUS_WINDOW =>
+                    && cx.now - pending.asked < STALE_STATUS_WINDOW =>
             {
                 self.pending = Some(pending);
                 self.list_blockers(cx, out, tasks, RETRY_INTERVAL);

@@ -42,7 +42,6 @@ pub(crate) struct PauseEnd {
 }
 
 impl PauseEnd {
-    /// Loads the saved end time.
     pub(super) fn new(saved: Option<Vec<u8>>) -> PauseEnd {
         PauseEnd { note: saved.and_then(|text| serde_json::from_slice(&text).ok()), next_try: None }
     }

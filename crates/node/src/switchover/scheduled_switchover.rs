@@ -118,8 +118,7 @@ impl ScheduledSwitchover {
 
     /// Returns a warning if a scheduled switchover failed recently.
     pub(crate) fn warning(&self, now: Instant) -> Option<String> {
-        let (why, _) =
-            self.failed.as_ref().filter(|(_, at)| now.duration_since(*at) < FAILURE_WARNING_WINDOW)?;
+        let (why, _) = self.failed.as_ref().filter(|(_, at)| now - *at < FAILURE_WARNING_WINDOW)?;
         Some(format!("{why} (to dismiss this: xenoncli cluster switchover --cancel)"))
     }
 }
@@ -156,9 +155,7 @@ impl Switchover {
         let at = planned.at.clone();
         let behind = match self.may_plan(cx, &planned) {
             Ok(behind) => behind,
-            Err(no) => {
-                return out.answer(reply, no);
-            }
+            Err(no) => return out.answer(reply, no),
         };
         let whom = planned.target.as_ref().map_or("the best node".to_owned(), ToString::to_string);
         let mut message = format!(
@@ -219,7 +216,7 @@ impl Switchover {
     /// Advances the schedule. It needs no timer, because heartbeats cause several turns a second.
     pub(crate) fn check_schedule(&mut self, cx: &Context, out: &mut Out, tasks: Option<&PrimaryTasks>) {
         if let Some(damaged) = self.scheduled.damaged.take() {
-            out.log(EventKind::Warning, damaged);
+            out.log_warning(damaged);
         }
         let (standing, term) = (standing(cx), cx.core.record().term);
         if standing == Standing::Gone {
@@ -317,7 +314,7 @@ impl Switchover {
     fn fail_scheduled(&mut self, cx: &Context, out: &mut Out, why: String) {
         let note = self.clear_scheduled_switchover(out);
         out.act(Action::WriteState(note));
-        out.log(EventKind::Warning, why.clone());
+        out.log_warning(why.clone());
         self.scheduled.failed = Some((why, cx.now));
     }
 }

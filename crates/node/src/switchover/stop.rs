@@ -36,7 +36,6 @@ pub(crate) struct Stopping {
 }
 
 impl Stopping {
-    /// Returns the next timer deadline.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
         [self.next, self.wait_until, self.until].into_iter().filter(|at| *at > now).min()
     }
@@ -155,7 +154,7 @@ impl Switchover {
 
     fn leave_open(&mut self, cx: &Context, out: &mut Out, why: &str) {
         let text = format!("leadership cannot be handed over: {why}; mysqld stays as it is");
-        out.log(EventKind::Warning, text);
+        out.log_warning(text);
         if let Some(stopping) = &mut self.stopping {
             stopping.until = cx.now;
         }

@@ -24,7 +24,7 @@ pub struct Candidate {
     /// `gtid_executed`, which a copy would have.
     pub executed: GtidSet,
     /// The part of the leader's `gtid_purged` that the member lacks: a copy of it could never replicate.
-    pub lacked_purged: GtidSet,
+    pub missing_purged: GtidSet,
     /// Receiver and applier run; true of a leader.
     pub follows: bool,
     /// Seconds behind its source; `None` = not known.
@@ -105,10 +105,10 @@ fn objection(candidate: &Candidate, recipient: &Recipient) -> Option<String> {
     if let Some(busy) = &candidate.busy {
         return Some(format!("is busy: {busy}"));
     }
-    if !candidate.lacked_purged.is_empty() {
+    if !candidate.missing_purged.is_empty() {
         return Some(format!(
             "lacks transactions that the primary has in no binary log: {}",
-            crate::brief(&candidate.lacked_purged)
+            crate::brief(&candidate.missing_purged)
         ));
     }
     if !candidate.leads && !candidate.follows {

@@ -12,7 +12,7 @@ use plan::MemberReplies;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::{
-    Code, Envelope, EventKind, LastPrimary, MajorityPlan, Refusal, Reply, Response, SurvivorFacts, Warning,
+    Code, Envelope, LastPrimary, MajorityPlan, Refusal, Reply, Response, SurvivorFacts, Warning,
 };
 use xenon_election::{Message, NodeId, Request as Ask, Term};
 use xenon_gtid::GtidSet;
@@ -47,7 +47,6 @@ pub(crate) struct MajorityWatch {
 }
 
 impl MajorityWatch {
-    /// Called every turn.
     pub(super) fn check(&mut self, cx: &Context) {
         self.leaderless = match cx.core.leader() {
             Some(_) => None,
@@ -80,7 +79,7 @@ impl Members {
         let config = record.config.as_ref();
         let me = cx.core.id();
         let loss = record.possible_loss.as_ref();
-        let ago_ms = |at: &Instant| millis(cx.now.duration_since(*at));
+        let ago_ms = |at: &Instant| millis(cx.now - *at);
         let position = cx.core.position_hint();
         let was_replica = position.as_ref().is_some_and(|it| cx.server.history().was_replica_in(it.marker));
         SurvivorFacts {
@@ -124,8 +123,8 @@ impl Members {
             return;
         }
         let before = self.majority.returned.insert(from.clone(), cx.now);
-        if before.is_none_or(|at| cx.now.duration_since(at) > RETURNED_WINDOW) {
-            out.log(EventKind::Warning, returned(from));
+        if before.is_none_or(|at| cx.now - at > RETURNED_WINDOW) {
+            out.log_warning(returned(from));
         }
     }
 
@@ -133,7 +132,7 @@ impl Members {
     pub(crate) fn majority_warnings(&self, cx: &Context) -> Vec<Warning> {
         let config = cx.core.config();
         let runs = move |(id, at): &(&NodeId, &Instant)| {
-            cx.now.duration_since(**at) < RETURNED_WINDOW
+            cx.now - **at < RETURNED_WINDOW
                 && config.is_some_and(|config| config.given_up().any(|lost| lost == *id))
         };
         let back = self.majority.returned.iter().filter(runs).map(|(id, _)| {
