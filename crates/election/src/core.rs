@@ -230,7 +230,7 @@ impl Election {
                 }
                 let alone = core.config().is_some_and(|config| config.voters().count() == 1);
                 out.arm(Timer::Election, if alone { Delay::Now } else { Delay::Election { rank: 0 } });
-                core.offer_again(&mut out);
+                core.resend_offers(&mut out);
             }
         }
         let effects = core.finish(out);
@@ -273,7 +273,7 @@ impl Election {
             Timer::Election => self.on_election_timer(out),
             Timer::LeaderFresh => self.on_leader_stale(out),
             Timer::Heartbeat => self.on_heartbeat_timer(out),
-            Timer::Lease => self.on_lease_over(out),
+            Timer::Lease => self.on_lease_expired(out),
             Timer::HandOver => self.on_handover_timer(out),
             Timer::SaveRetry => {}
             Timer::Offer => self.on_offer_timer(out),
@@ -421,7 +421,7 @@ impl Election {
             if self.record.config.is_some() {
                 out.arm(Timer::Election, Delay::Election { rank: 1 });
             }
-            self.offer_again(out);
+            self.resend_offers(out);
         }
         out.answer("this node takes part in elections");
     }

@@ -302,7 +302,7 @@ pub enum Note {
         /// A description of the step.
         what: String,
         /// The handover was aborted, and this node remains the leader.
-        given_up: bool,
+        aborted: bool,
     },
     /// Something is wrong that an operator should know.
     Warning {

@@ -130,16 +130,17 @@ impl Election {
         out.note(Note::Config {
             what: format!("config {} with {} members adopted", members.id, members.members.len()),
         });
-        if members.given_up().any(|id| *id == self.id) {
+        if members.lost_members().any(|id| *id == self.id) {
             out.warning(
                 "this node was given up as lost for good: it is no longer a member. Its data is unchanged",
             );
         }
         let is_forced = self.config().is_some_and(|mine| members.forced_in() > mine.forced_in());
-        let was_given_up = self.config().is_some_and(|mine| mine.given_up().any(|id| *id == self.id));
+        let was_declared_lost =
+            self.config().is_some_and(|mine| mine.lost_members().any(|id| *id == self.id));
         self.record.config = Some(members);
         self.dirty = true;
-        if is_forced || was_given_up {
+        if is_forced || was_declared_lost {
             self.expect_repaired_data(out);
         }
         if is_forced {

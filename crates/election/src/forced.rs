@@ -69,7 +69,7 @@ impl Election {
         next.id.term = self.record.term;
         next.id.version += 1;
         next.paused = false;
-        let lost = lost.iter().cloned().chain(next.given_up().cloned()).collect();
+        let lost = lost.iter().cloned().chain(next.lost_members().cloned()).collect();
         // A node that still awaits its rebuild after an earlier repair differs from the node that was repaired.
         let differs =
             next.repaired().is_some() && self.record.possible_loss.as_ref().is_some_and(|loss| loss.rows);
@@ -127,7 +127,7 @@ impl Election {
     pub(crate) fn notify_lost_members(&self, leader: &Leader, out: &mut Out) {
         let Some(config) = self.config().filter(|_| leader.suspended.is_none()) else { return };
         if leader.round % ROUNDS_BETWEEN_NOTICES == 1 {
-            config.given_up().for_each(|id| self.send_config(id, out));
+            config.lost_members().for_each(|id| self.send_config(id, out));
         }
     }
 }

@@ -134,7 +134,7 @@ impl Election {
     }
 
     /// Resumes the offers after a restart or another interruption.
-    pub(crate) fn offer_again(&self, out: &mut Out) {
+    pub(crate) fn resend_offers(&self, out: &mut Out) {
         if self.record.config.is_some() && self.record.term == 0 {
             out.arm(Timer::Offer, Delay::Heartbeat);
         }

@@ -221,7 +221,7 @@ impl GroupConfig {
     }
 
     /// C6: returns the nodes that were declared lost and have not been added again.
-    pub fn given_up(&self) -> impl Iterator<Item = &NodeId> {
+    pub fn lost_members(&self) -> impl Iterator<Item = &NodeId> {
         let lost = self.forced.iter().flat_map(|forced| &forced.lost);
         lost.filter(|id| !self.members.contains_key(id))
     }

@@ -249,7 +249,7 @@ impl Election {
         };
         let prepares = !below.is_empty();
         leader.handover = Some(HandOver { target, below, stage });
-        out.note(Note::HandOver { what, given_up: false });
+        out.note(Note::HandOver { what, aborted: false });
         if prepares {
             self.send_heartbeats(out);
         }
@@ -321,7 +321,7 @@ impl Election {
             return self.undo_handover(&why, out);
         }
         let ticket = self.ticket();
-        out.note(Note::HandOver { what: format!("closing writes for {target}"), given_up: false });
+        out.note(Note::HandOver { what: format!("closing writes for {target}"), aborted: false });
         if let Role::Leader(leader) = &mut self.role
             && let Some(handover) = &mut leader.handover
         {
@@ -408,7 +408,7 @@ impl Election {
                 let target = handover.target.clone();
                 self.quiesced = Some((target.clone(), set));
                 let what = format!("writes are closed; {target} is told to campaign");
-                out.note(Note::HandOver { what, given_up: false });
+                out.note(Note::HandOver { what, aborted: false });
                 out.send(&target, Message::TimeoutNow { term, after: Some(last) });
             }
             Err(reason) => self.undo_handover(&reason, out),
@@ -445,7 +445,7 @@ impl Election {
             out.disarm(Timer::HandOver);
             out.note(Note::HandOver {
                 what: format!("handover to {} given up: {why}; this node stays the leader", handover.target),
-                given_up: true,
+                aborted: true,
             });
             if !handover.below.is_empty() {
                 // Point the replicas back at this primary.

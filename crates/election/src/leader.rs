@@ -363,7 +363,7 @@ impl Election {
     }
 
     /// L1: no majority has answered within the lease.
-    pub(crate) fn on_lease_over(&mut self, out: &mut Out) {
+    pub(crate) fn on_lease_expired(&mut self, out: &mut Out) {
         let (paused, alone, term) = (self.pause_has_settled(), self.is_in_every_majority(), self.record.term);
         let Role::Leader(leader) = &mut self.role else { return };
         // No other leader can be elected during a pause (T4), or if every majority includes this node (C5).
@@ -425,7 +425,7 @@ impl Election {
             Some(id) => {
                 out.send(id, Message::TimeoutNow { term, after: None });
                 let what = format!("{reason}: {id} is told to campaign");
-                out.note(Note::HandOver { what, given_up: false });
+                out.note(Note::HandOver { what, aborted: false });
             }
             None => out.warning(format!("{reason}, and no other member may lead")),
         }

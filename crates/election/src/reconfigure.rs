@@ -66,7 +66,8 @@ impl Election {
         }
         let voters: Vec<_> = nodes.iter().filter(|id| next.is_voter(id)).cloned().collect();
         // C6: a lost member gets notices until it is removed explicitly.
-        let is_known = |id: &NodeId| next.members.contains_key(id) || next.given_up().any(|lost| lost == id);
+        let is_known =
+            |id: &NodeId| next.members.contains_key(id) || next.lost_members().any(|lost| lost == id);
         let others: Vec<_> = nodes.iter().filter(|id| is_known(id) && !next.is_voter(id)).cloned().collect();
         if voters.is_empty() && others.is_empty() {
             let members: Vec<_> = next.members.keys().cloned().collect();

@@ -46,7 +46,7 @@ impl Election {
                 if self.record.config.is_some() {
                     out.arm(Timer::Election, Delay::Election { rank: 1 });
                 }
-                self.offer_again(out);
+                self.resend_offers(out);
             }
             Event::Observed(view) => self.local = *view,
             Event::Request(_) => out.refuse(

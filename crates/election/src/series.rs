@@ -41,12 +41,12 @@ impl Election {
     pub fn too_old_to_follow(&self) -> Vec<String> {
         let own = self.local.server.as_ref().and_then(|server| server.series);
         let (Some(own), Role::Leader(leader)) = (own, &self.role) else { return Vec::new() };
-        let tell = |(id, series): (NodeId, Series)| {
+        let describe = |(id, series): (NodeId, Series)| {
             format!(
                 "{id} runs {series}, which is too old to replicate from {} here: upgrade it",
                 own.numbers()
             )
         };
-        self.older_than(leader, own).into_iter().map(tell).collect()
+        self.older_than(leader, own).into_iter().map(describe).collect()
     }
 }

@@ -121,7 +121,7 @@ impl Election {
         let what =
             format!("yielding to {target}, which has executed everything that this node is still applying");
         out.send(&target, Message::TimeoutNow { term: self.record.term, after: None });
-        out.note(Note::HandOver { what, given_up: false });
+        out.note(Note::HandOver { what, aborted: false });
         self.step_down(&format!("{target} can open sooner"), out);
     }
 

@@ -5,17 +5,17 @@ use std::cell::Cell;
 
 #[test]
 fn t1_a_target_that_fails_early_is_not_the_last_try() {
-    let given_up = Cell::new(0);
+    let aborted = Cell::new(0);
     for other in [1, 2] {
         of_three(|cluster, leader| {
             cluster.run_for(2 * SECOND);
             cluster.fault(&format!("disable n{leader} 60000"));
             cluster.fault(&format!("server-kill n{}", (leader - 1 + other) % 3 + 1));
             another_serves(cluster, leader, 4 * SECOND);
-            given_up.set(given_up.get() + cluster.logged(leader, "given up: "));
+            aborted.set(aborted.get() + cluster.logged(leader, "given up: "));
         });
     }
-    assert!(given_up.get() > 0, "no run has met the target");
+    assert!(aborted.get() > 0, "no run has met the target");
 }
 
 #[test]

@@ -22,14 +22,14 @@ fn come_back(cluster: &mut Scenario, left: usize) {
     cluster.run_for(Duration::from_millis(AWAY_MS));
     let (one, two) = others(left);
     // The leader tells them every ten seconds.
-    let given_up = "this node was given up as lost for good";
-    let are_told = |it: &Scenario| [one, two].iter().all(|node| it.logged(*node, given_up) > 0);
+    let aborted = "this node was given up as lost for good";
+    let are_told = |it: &Scenario| [one, two].iter().all(|node| it.logged(*node, aborted) > 0);
     cluster.run_until("they are told", 15 * SECOND, are_told);
     for node in [one, two] {
         let id = status(cluster, node).id;
         assert!(!cluster.is_open(node), "n{node}");
         assert_eq!(status(cluster, node).state, NodeState::Stopped, "n{node}");
-        assert_eq!(cluster.logged(node, given_up), 1, "n{node}");
+        assert_eq!(cluster.logged(node, aborted), 1, "n{node}");
         assert!(status(cluster, left).members.iter().all(|member| member.id != id));
     }
     serves_for(cluster, 2 * SECOND);

@@ -46,13 +46,13 @@ fn t1_a_wait_outlasts_a_handover_that_is_given_up_before_writes_close() {
 
 #[test]
 fn t1_scheduled_switchover_also_waits() {
-    let given_up = Cell::new(0);
+    let aborted = Cell::new(0);
     with_a_target_that_falls_behind(|cluster, leader, target| {
         ask(cluster, leader, scheduled(cluster, target));
         cluster.run_until("the target serves", 10 * SECOND, |it| it.is_open(target));
-        given_up.set(given_up.get() + cluster.logged(leader, "given up: "));
+        aborted.set(aborted.get() + cluster.logged(leader, "given up: "));
     });
-    assert!(given_up.get() > 0, "no handover was given up");
+    assert!(aborted.get() > 0, "no handover was given up");
 }
 
 #[test]

@@ -134,15 +134,15 @@ fn c6_one_that_is_taken_in_again_or_removed_is_not_lost_any_more() {
     let mut node = Node::start("n1", record(1, None, Some(three())), "");
     force(&mut node, "n2 n3");
     node.frozen("").observe("M:1001").step(Event::Promoted { term: 1001 });
-    let given_up = |node: &Node| {
+    let aborted = |node: &Node| {
         let config = node.core.record().config.clone().unwrap();
         config.forced.unwrap().lost.into_iter().collect::<Vec<_>>()
     };
-    assert_eq!(given_up(&node), [id("n2"), id("n3")]);
+    assert_eq!(lost_members(&node), [id("n2"), id("n3")]);
     node.step(Event::Request(Request::Remove { nodes: vec![id("n3")] })).did("answer: removing n3");
-    assert_eq!(given_up(&node), [id("n2")]);
+    assert_eq!(lost_members(&node), [id("n2")]);
     node.beat("M:1001").step(Event::Request(Request::Add { nodes: vec![id("n2")], idle: false }));
-    assert_eq!(given_up(&node), []);
+    assert_eq!(lost_members(&node), []);
 }
 
 #[test]

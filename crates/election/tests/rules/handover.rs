@@ -385,10 +385,10 @@ fn t1_replica_of_target_saves_next_term() {
         assert_eq!(saved(node.hear("n1", to_n3(&leader))), Some((3, None)));
         node
     };
-    let (mut elected, mut given_up) = (prepared(), prepared());
+    let (mut elected, mut aborted) = (prepared(), prepared());
     assert_eq!(saved(elected.heartbeat("n2", 3, "n1:1,M:2")), None);
     assert_eq!(elected.core.record().term, 3);
-    assert_eq!(saved(given_up.hear("n1", to_n3(leader.fire(Timer::HandOver)))), Some((2, Some(id("n1")))));
+    assert_eq!(saved(aborted.hear("n1", to_n3(leader.fire(Timer::HandOver)))), Some((2, Some(id("n1")))));
 }
 
 #[test]

@@ -24,7 +24,7 @@ impl Reports {
         // Every election attempt repeats these notes while no node can lead.
         let is_repeated = matches!(note, Note::MayNotCampaign { .. } | Note::Warning { .. });
         let code = match note {
-            Note::HandOver { given_up: true, .. } => Some(EventCode::HandoverAborted),
+            Note::HandOver { aborted: true, .. } => Some(EventCode::HandoverAborted),
             Note::HandOver { .. } => Some(EventCode::HandoverProgress),
             Note::Over { .. } => Some(EventCode::WarningCleared),
             _ => None,

@@ -211,7 +211,7 @@ impl Reports {
                 }
                 Err(why) => trace.rescue_failed.clone_from(why),
             }),
-            Note::HandOver { what, given_up } => {
+            Note::HandOver { what, aborted } => {
                 if self.recent_step_down(cx).is_some() {
                     // Reported by the node that takes over.
                     return;
@@ -219,9 +219,9 @@ impl Reports {
                 let by = out.recent_request(REQUEST_WINDOW).map(|asked| asked.by.clone());
                 out.trace(|trace| {
                     trace.evidence(what.clone());
-                    trace.handover = Some(HandedOver { by, given_up: *given_up });
+                    trace.handover = Some(HandedOver { by, aborted: *aborted });
                 });
-                if *given_up {
+                if *aborted {
                     out.forget_answered();
                     let trace = out.end_trace();
                     self.report_aborted(cx, out, trace, what.clone());
@@ -354,7 +354,7 @@ impl Reports {
         how: String,
     ) {
         let worth = |trace: &FailoverTrace| {
-            trace.campaigned.is_some() || trace.handover.as_ref().is_some_and(|handover| handover.given_up)
+            trace.campaigned.is_some() || trace.handover.as_ref().is_some_and(|handover| handover.aborted)
         };
         let Some(trace) = trace.filter(worth) else { return };
         let old_primary = self.context.primary.clone().or_else(|| trace.primary_by_others.clone());

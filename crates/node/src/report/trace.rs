@@ -56,7 +56,7 @@ pub(crate) struct Nomination {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct HandedOver {
     pub(super) by: Option<String>,
-    pub(super) given_up: bool,
+    pub(super) aborted: bool,
 }
 
 impl FailoverTrace {

@@ -119,7 +119,7 @@ impl Members {
         self.majority.on_message(envelope);
         let from = &envelope.from;
         let config = cx.core.config();
-        if !config.is_some_and(|config| config.given_up().any(|id| id == from)) {
+        if !config.is_some_and(|config| config.lost_members().any(|id| id == from)) {
             return;
         }
         let before = self.majority.returned.insert(from.clone(), cx.now);
@@ -133,7 +133,7 @@ impl Members {
         let config = cx.core.config();
         let runs = move |(id, at): &(&NodeId, &Instant)| {
             cx.now - **at < RETURNED_WINDOW
-                && config.is_some_and(|config| config.given_up().any(|lost| lost == *id))
+                && config.is_some_and(|config| config.lost_members().any(|lost| lost == *id))
         };
         let back = self.majority.returned.iter().filter(runs).map(|(id, _)| {
             let add = xenon_api::Command::AddMember { node: id.to_string() };
