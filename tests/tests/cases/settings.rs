@@ -41,8 +41,7 @@ cases! {
     },
     nothing_measured: Case {
         setting: "`performance_schema=OFF`",
-        outcome: "Not seen then: replicas outside the cluster that acknowledge in a voter's place, who holds a lock, commits that \
-            hang. `xenoncli doctor` reports an error.",
+        outcome: "The agent cannot detect hung commits, lock holders, or external replicas that acknowledge commits. `xenoncli doctor` reports an error.",
         options: &["performance-schema=OFF"],
         steps: &[Only(MySql), DoctorError(On::All, "performance_schema is OFF"), Kill(On::Primary), Served],
     },

@@ -17,7 +17,7 @@ macro_rules! families {
 
 families! {
     BUILD: Gauge "xenon_build_info" ["version"] "Always 1; the agent's version.";
-    NODE: Gauge "xenon_node_info" ["node", "cluster"] "Always 1; who the node is and the UUID of its cluster (empty: member of none).";
+    NODE: Gauge "xenon_node_info" ["node", "cluster"] "Always 1; the node's endpoint and its cluster's UUID, which is empty outside a cluster.";
     NAME: Gauge "xenon_name_info" ["name", "cluster_name"] "Always 1; the short names of the node and of its cluster (server.name, server.cluster-name), to join with other metrics on instance. Absent without both.";
     UPTIME: Gauge "xenon_uptime_seconds" [] "Time since the agent started.";
 
@@ -30,11 +30,11 @@ families! {
     STATE_AGE: Gauge "xenon_state_age_seconds" [] "Time since the node's last state change.";
     IS_LEADER: Gauge "xenon_is_leader" [] "1 while this node leads.";
     HAS_LEADER: Gauge "xenon_has_leader" [] "1 while this node leads or hears a leader.";
-    LEADER: Gauge "xenon_leader_info" ["leader"] "Always 1; the leader that this node is or hears. Absent without one.";
+    LEADER: Gauge "xenon_leader_info" ["leader"] "Always 1; the current leader, as this node sees it. Absent without one.";
     LEASE: Gauge "xenon_lease_remaining_seconds" [] "On the leader: how long it may serve without hearing a majority again.";
     TERM: Gauge "xenon_term" [] "Raft term.";
     CONFIG: Gauge "xenon_config_version" [] "Version of the member list; 0 = member of no cluster.";
-    MEMBER: Gauge "xenon_member_info" ["member", "standing"] "Always 1; a member and what it may do: voter, joining, leaving or idle.";
+    MEMBER: Gauge "xenon_member_info" ["member", "standing"] "Always 1; a member and its standing: voter, joining, leaving or idle.";
     PRIORITY: Gauge "xenon_member_priority" ["member"] "Preference among equally recent nodes; a node with 0 leads only if no other has all acknowledged transactions.";
     HEARD: Gauge "xenon_member_heard_age_seconds" ["member"] "Time since the last message from this member. Followers hear only the leader. Absent before the first message.";
     SERVER_REPLICATES: Gauge "xenon_member_server_replicating" ["member"] "On the leader: 1 if the member's server still replicates. Present only while that server answers and its agent does not.";
@@ -70,7 +70,7 @@ families! {
     RECEIVER: Gauge "xenon_replication_receiver_running" [] "On a replica: 1 while the receiver thread is connected.";
     APPLIER: Gauge "xenon_replication_applier_running" [] "On a replica: 1 while the applier thread runs.";
     LAG: Gauge "xenon_replication_lag_seconds" [] "Age of the oldest transaction received and not applied, by both hosts' clocks; 0 if there is none. Absent while receiver or applier does not run, and on a primary.";
-    SOURCE: Gauge "xenon_replication_source_info" ["source"] "Always 1; whom this replica replicates from.";
+    SOURCE: Gauge "xenon_replication_source_info" ["source"] "Always 1; the replication source.";
 
     SEMI_SOURCE: Gauge "xenon_semi_sync_source_on" [] "1 while commits here wait for acknowledgements.";
     SEMI_WAIT: Gauge "xenon_semi_sync_acknowledgements_wanted" [] "Acknowledgements that a commit needs while semi-sync is on.";
@@ -96,7 +96,7 @@ families! {
     PROMOTION_REMAINING: Gauge "xenon_promotion_remaining_transactions" [] "Transactions left to apply before that wait ends.";
     PROMOTION_TABLE: Gauge "xenon_promotion_table_info" ["table"] "Always 1; up to five tables that the applier is working on during that wait.";
     LAST_PROMOTION: Gauge "xenon_last_promotion_timestamp_seconds" [] "Unix time of this node's last promotion. The last_promotion metrics survive agent restarts, and are absent before the first promotion.";
-    LAST_CAUSE: Gauge "xenon_last_promotion_info" ["cause"] "Always 1; its cause: start, leader-lost, told (the old \
+    LAST_CAUSE: Gauge "xenon_last_promotion_info" ["cause"] "Always 1; the cause of the last promotion: start, leader-lost, told (the old \
                                                              leader gave way), handover, mysqld, other.";
     LAST_TOTAL: Gauge "xenon_last_promotion_seconds" [] "Duration of the last promotion, from its first event on this node.";
     LAST_PHASE: Gauge "xenon_last_promotion_phase_seconds" ["phase"] "Duration of each phase of the last promotion.";
@@ -119,9 +119,7 @@ families! {
     BINLOG_HELD: Gauge "xenon_binlog_held_members" [] "Members for which files are kept.";
 
     EVENTS: Counter "xenon_events_total" ["kind"] "Events by kind: election, step, mysqld, config, handover, operator, hook, job, trouble, agent.";
-    WRONG_LOGINS: Counter "xenon_http_wrong_logins_total" [] "Wrong logins over HTTP. After ten within a minute none \
-                                                              are checked from that address, nor counted, until it is \
-                                                              over.";
+    WRONG_LOGINS: Counter "xenon_http_wrong_logins_total" [] "Failed HTTP logins. After ten in a minute, further attempts from that address are rejected uncounted for the rest of the minute.";
 
     CLIENTS: Gauge "xenon_client_sessions" [] "Clients connected to the client ports. The client metrics are absent without such a port.";
     CLIENTS_MOVED: Counter "xenon_client_sessions_moved_total" [] "Sessions moved to another server.";
