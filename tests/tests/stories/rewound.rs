@@ -94,7 +94,7 @@ async fn in_the_report(story: &Story, old: usize, summary: &serde_json::Value) -
     Ok(())
 }
 
-/// Whatever the tail is made of; every kind of it is in `xenon-mysql`'s `server_rewind`, some are told here with a cluster.
+/// Whatever the tail is made of; every kind of it is in `xenon-mysqld`'s `server_rewind`, some are told here with a cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_whatever_it_is_made_of() -> Result<()> {
     rewound_tails(&[

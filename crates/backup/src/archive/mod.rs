@@ -2,7 +2,7 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `manifest.json` | [`Manifest`]: where it came from, its GTID position, every file with length and SHA-256 |
+//! | `manifest.json` | [`crate::Manifest`]: where it came from, its GTID position, every file with length and SHA-256 |
 //! | `manifest.json.sha256` | the manifest's own SHA-256, in the form that `sha256sum -c` reads |
 //! | `data/` | the data directory: recovered and shut down cleanly, so it starts without recovery |
 //!

@@ -5,7 +5,7 @@ use std::path::Path;
 use tokio::sync::watch;
 use xenon_dialect::{Dialect, ServerVersion};
 
-use super::receiver::report_progress;
+use super::take::report_progress;
 use crate::task::blocking;
 use crate::{
     BackupPhase, BackupProgress, BackupReceiver, BackupRequest, BackupSender, BackupToolPaths, BackupTools,

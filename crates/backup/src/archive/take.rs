@@ -221,7 +221,7 @@ async fn create_backup(
         keys,
         started_unix_ms,
         ended_unix_ms: unix_ms(),
-        bytes: files.iter().map(|file| file.bytes).checksum_files(),
+        bytes: files.iter().map(|file| file.bytes).sum(),
         files,
     };
     let (kept, destination) = (manifest.clone(), destination.clone());
@@ -295,7 +295,7 @@ fn checksum_files(
     cancel: &watch::Receiver<bool>,
 ) -> Result<Vec<crate::BackupFile>, CopyError> {
     let files = list(data)?;
-    let total: u64 = files.iter().map(|(_, bytes)| bytes).checksum_files();
+    let total: u64 = files.iter().map(|(_, bytes)| bytes).sum();
     let mut done = 0;
     report_progress(progress, BackupPhase::Sum, 0, total);
     let mut summed = Vec::with_capacity(files.len());

@@ -1,7 +1,7 @@
 //! The logical copy: the fallback method, which needs no program other than mysqld.
 //!
-//! The donor reads a consistent snapshot over SQL and encodes it as statements ([`Export`]). The recipient runs them on a
-//! new scratch server and compares each table with the donor's checksum ([`Load`]). The result is an ordinary data
+//! The donor reads a consistent snapshot over SQL and encodes it as statements ([`crate::Export`]). The recipient runs them on a
+//! new scratch server and compares each table with the donor's checksum ([`crate::Load`]). The result is an ordinary data
 //! directory.
 
 mod catalog;

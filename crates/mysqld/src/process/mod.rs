@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use crate::Defaults;
 
-/// The default polling interval of [`Mysqld::wait_exit`] on kernels without thread pidfds.
+/// The default polling interval of [`crate::Mysqld::wait_exit`] on kernels without thread pidfds.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The program, options and state directory of the agent's mysqld.

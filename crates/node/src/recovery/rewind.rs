@@ -1,7 +1,7 @@
 //! W1: delays a crashed primary's restart, for a limited time, until a newer leader's GTID set is known. The binlog is
 //! then truncated to that set, or mysqld starts unchanged and the reason is logged.
 //!
-//! [`xenon_plan::rewind`] makes the decisions, and `xenon-mysql` changes the files.
+//! [`xenon_plan::rewind`] makes the decisions, and `xenon-mysqld` changes the files.
 
 use super::gtid_reuse::GtidReuseCheck;
 use super::{Recovery, RecoveryEffect};
