@@ -134,7 +134,7 @@ fn c6_one_that_is_taken_in_again_or_removed_is_not_lost_any_more() {
     let mut node = Node::start("n1", record(1, None, Some(three())), "");
     force(&mut node, "n2 n3");
     node.frozen("").observe("M:1001").step(Event::Promoted { term: 1001 });
-    let aborted = |node: &Node| {
+    let lost_members = |node: &Node| {
         let config = node.core.record().config.clone().unwrap();
         config.forced.unwrap().lost.into_iter().collect::<Vec<_>>()
     };
