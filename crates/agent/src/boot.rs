@@ -242,10 +242,10 @@ async fn load_previous_state(
     folder: &Path,
     events: &Events,
 ) -> (xenon_node::SavedState, DeadServer, Rebuild) {
-    let mut startup_warnings = Vec::new();
+    let mut warnings = Vec::new();
     let rewind = Rewind::load(folder).unwrap_or_else(|error| {
         // Each step of a rewind is safe on its own, so it can be left unfinished.
-        startup_warnings.push(format!("cannot resume an interrupted rewind: {error}"));
+        warnings.push(format!("cannot resume an interrupted rewind: {error}"));
         None
     });
     copy::clean_up_sender(folder).await;
@@ -277,7 +277,7 @@ async fn load_previous_state(
         rebuild: left,
         backup: backup::interrupted_backup(folder),
         last_promotion: events.last_promotion(),
-        startup_warnings,
+        warnings,
     };
     (notes, DeadServer::new(rewind), Rebuild::new(kept.as_ref()))
 }

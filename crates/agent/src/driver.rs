@@ -8,7 +8,7 @@ use crate::clients::ClientPorts;
 use crate::http::ApiHandle;
 use crate::input::Input;
 use crate::io::{Io, drain, sessions};
-use crate::metrics::MetricsSnapshot;
+use crate::metrics::AgentMetrics;
 use crate::storage::events::{Events, unix_ms};
 use crate::storage::notes::{Notes, failure_message};
 use crate::storage::record::Store;
@@ -253,8 +253,8 @@ impl Driver {
         }
     }
 
-    fn measured(&self) -> MetricsSnapshot {
-        MetricsSnapshot {
+    fn measured(&self) -> AgentMetrics {
+        AgentMetrics {
             node: self.node.measures(),
             events: self.events.counts(),
             started_unix_ms: self.events.started_unix_ms(),

@@ -1,7 +1,7 @@
 //! The inputs of the agent's event loop.
 
 use crate::io::address;
-use crate::metrics::MetricsSnapshot;
+use crate::metrics::AgentMetrics;
 use std::time::Instant;
 use tokio::sync::oneshot;
 use xenon_api::{Call, Reply, StreamRequest};
@@ -18,7 +18,7 @@ pub(crate) enum Input {
     /// An authenticated member requests a stream. The reply is the stream or the reason for refusing it.
     Stream { request: StreamRequest, reply: oneshot::Sender<Result<StreamedAnswer, String>> },
     /// A request for a metrics snapshot.
-    Measure { reply: oneshot::Sender<Box<MetricsSnapshot>> },
+    Measure { reply: oneshot::Sender<Box<AgentMetrics>> },
     /// mysqld was started or found.
     Mysqld(Box<Mysqld>),
     /// The result of a liveness probe.

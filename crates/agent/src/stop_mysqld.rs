@@ -38,7 +38,7 @@ pub(crate) async fn run(config: &Config) -> anyhow::Result<()> {
     match drain_commits(&client, Path::new(&format!("/proc/{pid}/fd"))).await {
         Ok(()) => {
             tracing::info!("shutting down mysqld (process {pid})");
-            client.terminate(mysqld)?;
+            client.terminate(&mysqld)?;
         }
         Err(why) => {
             tracing::warn!(

@@ -4,7 +4,7 @@ use super::apparmor;
 use std::net::ToSocketAddrs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use xenon_mysqld::{MysqldOptions, ignored_mysqld_safe_options, writable_start};
+use xenon_mysqld::{MysqldOptions, ignored_mysqld_safe_options, missing_safe_start_options};
 
 /// The content of a directory whose disk is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,7 +87,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
         .places
         .iter()
         .map(|(what, path)| DiskUsage {
-            what,
+            what: *what,
             path: path.clone(),
             space: space(path),
             on_root: root.is_some() && std::fs::metadata(path).ok().map(|meta| meta.dev()) == root,
@@ -119,7 +119,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
         semi_sync_files: at.plugin_dir.as_deref().is_some_and(has_semi_sync),
         clone_file: at.plugin_dir.as_deref().is_some_and(|folder| folder.join("mysql_clone.so").is_file()),
         denied: apparmor::denied(at.process, &at.written),
-        writable_start: at.started_by_others.as_ref().map(writable_start),
+        writable_start: at.started_by_others.as_ref().map(missing_safe_start_options),
     }
 }
 

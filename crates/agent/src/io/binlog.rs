@@ -155,10 +155,8 @@ async fn read_after_exit<T, F: Future<Output = Result<T, DiskError>>>(
 }
 
 fn tail_summary(tail: &BinlogTail) -> Tail {
-    let named = |first: &TailTransaction| TransactionLabel {
-        gtid: first.gtid,
-        what: describe_kind(first).to_owned(),
-    };
+    let named =
+        |first: &Transaction| TransactionLabel { gtid: first.gtid, what: describe_kind(first).to_owned() };
     Tail {
         gtids: tail.gtids.clone(),
         empty: tail.empty.clone(),

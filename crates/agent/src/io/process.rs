@@ -125,8 +125,8 @@ async fn report_end(mysqld: Arc<Mysqld>, context: Arc<Context>) {
     while let Err(error) = mysqld.gone(GONE_TIMEOUT).await {
         tracing::warn!(%error, "the dead mysqld process has not exited yet, which delays its restart");
     }
-    let description = describe_exit(&mysqld.exit_record().await);
-    context.report(NodeInput::Exited { pid, description }).await;
+    let detail = describe_exit(&mysqld.exit_record().await);
+    context.report(NodeInput::Exited { pid, detail }).await;
 }
 
 /// Log entries that never explain an exit: ended agent or replica sessions, and replication errors, which occur at

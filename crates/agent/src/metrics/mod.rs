@@ -22,7 +22,7 @@ use xenon_router::Counts;
 
 /// A consistent snapshot of the values, taken by the event loop.
 #[derive(Debug, Clone)]
-pub(crate) struct MetricsSnapshot {
+pub(crate) struct AgentMetrics {
     pub(crate) node: MetricsSnapshot,
     /// Event counts by kind.
     pub(crate) events: BTreeMap<&'static str, u64>,
@@ -53,7 +53,7 @@ pub(crate) async fn page(
     Some((format.content_type(), render(&measured, health.as_ref(), format)))
 }
 
-fn render(measured: &MetricsSnapshot, health: Option<&Health>, format: Format) -> String {
+fn render(measured: &AgentMetrics, health: Option<&Health>, format: Format) -> String {
     let mut page = Page::new(format);
     let status = &measured.node.status;
     put_node(&mut page, status);
@@ -138,7 +138,7 @@ fn put_health(page: &mut Page, health: &Health) {
     }
 }
 
-fn put_state(page: &mut Page, measured: &MetricsSnapshot) {
+fn put_state(page: &mut Page, measured: &AgentMetrics) {
     let status = &measured.node.status;
     for state in NodeState::ALL {
         page.put(&names::STATE, &[&state.word().to_ascii_lowercase()], flag(status.state == state));
@@ -183,7 +183,7 @@ fn standing(standing: Standing) -> &'static str {
     }
 }
 
-fn put_mysqld(page: &mut Page, measured: &MetricsSnapshot) {
+fn put_mysqld(page: &mut Page, measured: &AgentMetrics) {
     let (mysqld, mysql) = (&measured.node.status.mysqld, &measured.node.status.mysql);
     page.put(&names::MYSQLD_UP, &[], flag(mysqld.running));
     page.put(&names::MYSQLD_ANSWERS, &[], flag(mysql.alive));
@@ -201,7 +201,7 @@ fn put_mysqld(page: &mut Page, measured: &MetricsSnapshot) {
     page.put_known(&names::OFFLINE, measured.node.server.as_ref().map(|server| flag(server.offline_mode)));
 }
 
-fn put_positions(page: &mut Page, measured: &MetricsSnapshot) {
+fn put_positions(page: &mut Page, measured: &AgentMetrics) {
     // Omit the values of a server that was never observed, because 0 would be misleading.
     let known = |set: &GtidSet| measured.node.server.is_some().then(|| set.count());
     page.put_known(&names::EXECUTED, known(&measured.node.status.mysql.executed));
@@ -225,7 +225,7 @@ fn put_replication(page: &mut Page, replication: Option<&ReplicationStatus>) {
     page.put(&names::SOURCE, &[&replication.source], 1);
 }
 
-fn put_semi_sync(page: &mut Page, measured: &MetricsSnapshot) {
+fn put_semi_sync(page: &mut Page, measured: &AgentMetrics) {
     let mysql = &measured.node.status.mysql;
     let seen = measured.node.server.as_ref().and_then(|server| server.semi_sync_source);
     let source = mysql.semi_sync_source;
@@ -259,7 +259,7 @@ fn put_elections(page: &mut Page, metric_counters: &MetricCounters) {
     page.put(&names::HANDOVERS_DONE, &[], metric_counters.handovers_done);
 }
 
-fn put_last_promotion(page: &mut Page, measured: &MetricsSnapshot) {
+fn put_last_promotion(page: &mut Page, measured: &AgentMetrics) {
     if let Some(timing) = &measured.node.status.last_promotion {
         page.put(&names::LAST_PROMOTION, &[], seconds(timing.unix_ms));
         page.put(&names::LAST_CAUSE, &[timing.cause_code.unwrap_or_default().word()], 1);

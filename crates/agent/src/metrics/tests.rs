@@ -24,7 +24,7 @@ fn read(path: &str) -> String {
 }
 
 /// A node about which everything is known.
-pub(crate) fn full() -> MetricsSnapshot {
+pub(crate) fn full() -> AgentMetrics {
     let id = NodeId::new("10.0.0.1:8801");
     let member = |id: &str, standing| MemberStatus {
         id: NodeId::new(id),
@@ -145,7 +145,7 @@ pub(crate) fn full() -> MetricsSnapshot {
         semi_sync_source: Some(SemiSyncSource { operational: true, ..SemiSyncSource::default() }),
         ..ServerState::default()
     };
-    MetricsSnapshot {
+    AgentMetrics {
         node: Measures {
             status,
             metric_counters,
@@ -165,7 +165,7 @@ pub(crate) fn full() -> MetricsSnapshot {
 }
 
 /// Renders the page of a node whose peer does not answer.
-fn render(measured: &MetricsSnapshot, format: Format) -> String {
+fn render(measured: &AgentMetrics, format: Format) -> String {
     use xenon_diagnosis::{Cluster, Node, Silence};
     let status = &measured.node.status;
     let peer = Node { id: "10.0.0.2:8801", status: Err(Silence::Timeout(Duration::ZERO)) };
@@ -294,7 +294,7 @@ fn omits_unknown_values() {
 
 #[test]
 fn witness_omits_mysqld_metrics() {
-    let mut witness = MetricsSnapshot { witness: true, ..full() };
+    let mut witness = AgentMetrics { witness: true, ..full() };
     witness.node.server = None;
     let page = render(&witness, Format::Prometheus);
     assert!(page.contains("\nxenon_witness 1\n") && !page.contains("xenon_mysql"), "{page}");

@@ -208,7 +208,7 @@ fn write_in_place(path: &Path, text: &[u8], later: Option<&mut Unsynced>) -> io:
 }
 
 fn padded(text: &[u8]) -> io::Result<Vec<u8>> {
-    let mut bytes = format!("{:0SUM_DIGITS$x}\n", crc32c::crc32c(text)).into_bytes();
+    let mut bytes = format!("{:0CHECKSUM_DIGITS$x}\n", crc32c::crc32c(text)).into_bytes();
     bytes.extend_from_slice(text);
     // The content is single-line JSON, so a newline terminates it.
     bytes.push(b'\n');

@@ -24,7 +24,7 @@ pub(in crate::admin) fn server(
     }
     domains(variables.get("gtid_binlog_pos").map(String::as_str).unwrap_or_default(), found);
     if check_context.leads {
-        read_only_bypass(&settings.read_only_bypass, found);
+        read_only_bypass(&settings.unbound, found);
     }
     rights::administrator(settings, found);
 }
@@ -186,11 +186,11 @@ mod tests {
     #[test]
     fn leader_reports_accounts_that_bypass_read_only() {
         let mut settings = good();
-        settings.read_only_bypass = vec!["'root'@'localhost'".to_owned(), "'dba'@'%'".to_owned()];
+        settings.unbound = vec!["'root'@'localhost'".to_owned(), "'dba'@'%'".to_owned()];
         assert_eq!(failed_checks(&settings, false), []);
         assert_eq!(failed_checks(&settings, true), [("writes-on-replicas".to_owned(), Level::Warn)]);
         let mut found = Findings::default();
-        read_only_bypass(&settings.read_only_bypass, &mut found);
+        read_only_bypass(&settings.unbound, &mut found);
         assert!(found.0[0].3.ends_with("FROM 'root'@'localhost', 'dba'@'%'"), "{found:?}");
     }
 

@@ -226,7 +226,7 @@ pub(super) async fn finalize_copy(
         };
         let position = position.and_then(|position| {
             xenon_backup::remove_non_data_files(&copy)?;
-            xenon_backup::inherit_owner(&options, &copy, &like, had_data)?;
+            xenon_backup::chown_to_server(&options, &copy, &like, had_data)?;
             Ok(position)
         });
         Ok((work, copy, position))
