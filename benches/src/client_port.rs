@@ -15,7 +15,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 use xenon_api::{Reply, Request};
-use xenon_testkit::{Base, LocalCluster, Options, Signal, wait_until};
+use xenon_testkit::{Installation, LocalCluster, Options, Signal, wait_until};
 
 /// Rounds per route. The routes alternate.
 const ROUNDS: usize = 5;
@@ -113,29 +113,22 @@ fn start(
     Ok(Some(Proxy { name, address: format!("127.0.0.1:{port}"), process }))
 }
 
-fn haproxy(folder: &Path, server: &str) -> Result<Option<Proxy>> {
+fn haproxy(dir: &Path, server: &str) -> Result<Option<Proxy>> {
     let port = free_port()?;
     let text = format!(
         "defaults\n  mode tcp\n  timeout connect 5s\n  timeout client 1h\n  timeout server 1h\n\
          listen primary\n  bind 127.0.0.1:{port}\n  server one {server}\n"
     );
-    start_haproxy(folder, &text, port)
+    start_haproxy(dir, &text, port)
 }
 
-pub(crate) fn start_haproxy(folder: &Path, config: &str, port: u16) -> Result<Option<Proxy>> {
-    start(
-        "HAProxy",
-        Path::new("/usr/sbin/haproxy"),
-        &["-db", "-f"],
-        &folder.join("haproxy.cfg"),
-        config,
-        port,
-    )
+pub(crate) fn start_haproxy(dir: &Path, config: &str, port: u16) -> Result<Option<Proxy>> {
+    start("HAProxy", Path::new("/usr/sbin/haproxy"), &["-db", "-f"], &dir.join("haproxy.cfg"), config, port)
 }
 
-fn router(folder: &Path, base: &Base, server: &str) -> Result<Option<Proxy>> {
+fn router(dir: &Path, base: &Installation, server: &str) -> Result<Option<Proxy>> {
     let port = free_port()?;
-    let own = folder.join("router");
+    let own = dir.join("router");
     std::fs::create_dir_all(&own)?;
     let own = own.display();
     let text = format!(
@@ -145,19 +138,12 @@ fn router(folder: &Path, base: &Base, server: &str) -> Result<Option<Proxy>> {
          routing_strategy=first-available\nprotocol=classic\nclient_ssl_mode=PASSTHROUGH\nserver_ssl_mode=AS_CLIENT\n",
         base.dir.join("lib/mysqlrouter/plugin").display()
     );
-    start(
-        "MySQL Router",
-        &base.dir.join("bin/mysqlrouter"),
-        &["-c"],
-        &folder.join("router.conf"),
-        &text,
-        port,
-    )
+    start("MySQL Router", &base.dir.join("bin/mysqlrouter"), &["-c"], &dir.join("router.conf"), &text, port)
 }
 
 async fn routes(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<()> {
     let direct = server(cluster, leader)?;
-    let peers = [haproxy(cluster.folder(), &direct)?, router(cluster.folder(), cluster.base(), &direct)?];
+    let peers = [haproxy(cluster.dir(), &direct)?, router(cluster.dir(), cluster.base(), &direct)?];
     let mut addresses = vec![("direct", direct), (CLIENT_PORT, cluster.node(leader)?.clients())];
     for peer in peers.iter().flatten() {
         let ready =

@@ -27,7 +27,7 @@ use clap::Parser;
 use outage::Fault;
 use page::Page;
 use std::path::{Path, PathBuf};
-use xenon_testkit::{Base, Bins, Flavor, Options};
+use xenon_testkit::{Executables, Flavor, Installation, Options};
 
 /// The sections that follow the fault tables, in page order.
 const SECTIONS: [&str; 12] = [
@@ -119,9 +119,9 @@ fn main() -> Result<()> {
             known.join(", ")
         );
     }
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's directory")?;
     let options =
-        Options::new(3, xenon_testkit::find_or_fetch_server(Flavor::MySql, workspace)?, Bins::find()?);
+        Options::new(3, xenon_testkit::find_or_fetch_server(Flavor::MySql, workspace)?, Executables::find()?);
     let usual = if arguments.only.is_empty() { "docs/bench.md" } else { "target/bench.md" };
     let out = arguments.out.clone().unwrap_or_else(|| usual.into());
     // The clients under measurement have runtimes of their own.
@@ -183,8 +183,8 @@ fn stamp(arguments: &Arguments) -> String {
 }
 
 fn write(path: &Path, text: &str) -> Result<()> {
-    if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-        std::fs::create_dir_all(folder).with_context(|| format!("{} cannot be made", folder.display()))?;
+    if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
+        std::fs::create_dir_all(dir).with_context(|| format!("{} cannot be made", dir.display()))?;
     }
     std::fs::write(path, text).with_context(|| format!("{} cannot be written", path.display()))
 }

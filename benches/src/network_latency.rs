@@ -19,8 +19,8 @@ pub(crate) fn measure(arguments: &Arguments, options: &Options) -> Result<(Outag
     if let Some(obstacle) = Network::obstacle() {
         bail!("{obstacle}");
     }
-    let folder = tempfile::tempdir()?;
-    let relay = folder.path().join("slow_cables");
+    let dir = tempfile::tempdir()?;
+    let relay = dir.path().join("slow_cables");
     let delay = format!("-DDELAY_MS={}", ROUND_TRIP.as_millis() / 2);
     compile("slow_cables.c", &["-D_GNU_SOURCE", "-O", &delay], &relay)?;
     let (mut killed, mut planned) = (Outages::default(), Outages::default());

@@ -7,7 +7,7 @@ use crate::page::{Page, bold_if_missed};
 use crate::samples::{Samples, format_ms};
 use crate::system::{Kind, System};
 use anyhow::{Context, Result};
-use xenon_testkit::{Base, Flavor, Options};
+use xenon_testkit::{Flavor, Installation, Options};
 
 /// The `--only` value that selects Group Replication.
 pub(crate) const PEER: &str = "group-replication";
@@ -82,8 +82,10 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
 
 pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
     let mut systems = Vec::new();
-    for folder in ["MARIADB_BASEDIR", "MARIADB_NEWER_BASEDIR"].into_iter().filter_map(std::env::var_os) {
-        let Some(base) = page.keep("MariaDB", Base::of(Flavor::MariaDb, folder.as_ref())) else { continue };
+    for dir in ["MARIADB_BASEDIR", "MARIADB_NEWER_BASEDIR"].into_iter().filter_map(std::env::var_os) {
+        let Some(base) = page.keep("MariaDB", Installation::of(Flavor::MariaDb, dir.as_ref())) else {
+            continue;
+        };
         let name = base.version.clone();
         systems.push(System { name, kind: Kind::Agents, options: Options { base, ..options.clone() } });
     }

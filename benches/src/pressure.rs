@@ -102,12 +102,12 @@ impl SlowDisk {
     const FLAG: &str = "slow";
 
     fn under(options: &mut Options) -> Result<SlowDisk> {
-        let folder = tempfile::tempdir()?;
-        let library = folder.path().join("slow_sync.so");
-        let flag = format!("-DFLAG=\"{}\"", folder.path().join(Self::FLAG).display());
+        let dir = tempfile::tempdir()?;
+        let library = dir.path().join("slow_sync.so");
+        let flag = format!("-DFLAG=\"{}\"", dir.path().join(Self::FLAG).display());
         compile("slow_sync.c", &["-shared", "-fPIC", &flag], &library)?;
         options.environment.push(("LD_PRELOAD".to_owned(), library.display().to_string()));
-        Ok(SlowDisk(folder))
+        Ok(SlowDisk(dir))
     }
 
     fn slow_down(&self) -> Result<NamedTempFile> {

@@ -112,7 +112,7 @@ fn sample_haproxy(cluster: &LocalCluster) -> Result<Peer> {
     for node in 0..3 {
         replace(&format!("192.168.0.{}:3306", 11 + node), &server(cluster, node)?)?;
     }
-    start_haproxy(cluster.folder(), &config, port)?.context("HAProxy is not installed (scripts/setup bench)")
+    start_haproxy(cluster.dir(), &config, port)?.context("HAProxy is not installed (scripts/setup bench)")
 }
 
 /// Returns the growth of the agent's resident memory per connection that has run one query.

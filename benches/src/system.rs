@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use xenon_testkit::{Base, Flavor, LocalCluster, Options, Sql, wait_until};
+use xenon_testkit::{Flavor, Installation, LocalCluster, Options, Sql, wait_until};
 
 /// Time for a cluster to start or recover.
 pub(crate) const COMES_UP: Duration = Duration::from_secs(120);
@@ -95,7 +95,7 @@ impl System {
 /// Starts a server without its agent.
 async fn start_server(cluster: &LocalCluster, index: usize) -> Result<Sql> {
     let node = cluster.node(index)?;
-    let log = std::fs::File::create(node.folder.join("mysqld.out"))?;
+    let log = std::fs::File::create(node.dir.join("mysqld.out"))?;
     Command::new(&cluster.base().mysqld)
         .arg(format!("--defaults-file={}", node.defaults_file().display()))
         .stdin(Stdio::null())
@@ -180,5 +180,5 @@ async fn primary_of_group(cluster: &LocalCluster) -> Result<usize> {
 /// Returns `options` with the server that `MARIADB_BASEDIR` names.
 pub(crate) fn on_mariadb(options: &Options) -> Result<Options> {
     let directory = std::env::var_os("MARIADB_BASEDIR").context("MARIADB_BASEDIR is not set")?;
-    Ok(Options { base: Base::of(Flavor::MariaDb, directory.as_ref())?, ..options.clone() })
+    Ok(Options { base: Installation::of(Flavor::MariaDb, directory.as_ref())?, ..options.clone() })
 }

@@ -27,8 +27,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_api::{NodeState, Reply, Request};
 use xenon_testkit::{
-    Base, Bins, Check, Checked, Delay, Fault, Flavor, InjectedFault, Inserter, InserterOptions, LocalCluster,
-    Options, Process, Signal, Sql, WriterWatch, check,
+    Check, Checked, Delay, Executables, Fault, Flavor, InjectedFault, Inserter, InserterOptions,
+    Installation, LocalCluster, Options, Process, Signal, Sql, WriterWatch, check,
 };
 
 /// A cluster comes up within this.
@@ -204,7 +204,7 @@ impl Story {
     pub async fn some_more(&self) -> Result<()> {
         match self.client()?.wait_acknowledged(SERVED, SERVES_AGAIN).await {
             Ok(()) => Ok(()),
-            Err(error) => Err(anyhow!("{error}\n{}", self.cluster.picture().await)),
+            Err(error) => Err(anyhow!("{error}\n{}", self.cluster.diagnostics().await)),
         }
     }
 
@@ -386,9 +386,9 @@ pub fn options(nodes: usize) -> Result<Options> {
 /// # Errors
 /// As there.
 pub fn options_of(flavor: Flavor, nodes: usize) -> Result<Options> {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's directory")?;
     let mut options =
-        Options::new(nodes, xenon_testkit::find_or_fetch_server(flavor, workspace)?, Bins::find()?);
+        Options::new(nodes, xenon_testkit::find_or_fetch_server(flavor, workspace)?, Executables::find()?);
     if flavor == Flavor::MySql {
         options.server_lines = vec![FEW_APPLIERS.to_owned()];
     }
@@ -408,8 +408,8 @@ pub fn options_of_release(version: &str, nodes: usize) -> Result<Option<Options>
         xenon_skip::missing(format!("MySQL {version}: {}", String::from_utf8_lossy(&output.stderr).trim()));
         return Ok(None);
     }
-    let base = Base::at(Path::new(String::from_utf8(output.stdout)?.trim()))?;
-    Ok(Some(Options::new(nodes, base, Bins::find()?)))
+    let base = Installation::at(Path::new(String::from_utf8(output.stdout)?.trim()))?;
+    Ok(Some(Options::new(nodes, base, Executables::find()?)))
 }
 
 /// Sends a signal to a process, and says when.

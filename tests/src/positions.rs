@@ -5,7 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use xenon_api::{Reply, Request, Response};
-use xenon_testkit::{Fault, LocalCluster, Options, Signal, Sql, Whom};
+use xenon_testkit::{Fault, FaultTarget, LocalCluster, Options, Signal, Sql};
 
 /// One call or statement.
 const CALL: Duration = Duration::from_secs(10);
@@ -58,16 +58,16 @@ impl FourPositions {
         }
         let stop = "STOP REPLICA IO_THREAD FOR CHANNEL ''";
         // Nobody but the scenario starts a receiver of the oldest any more.
-        let oldest_agent = cluster.strike(Fault::Stop(oldest, Whom::Agent)).await?;
+        let oldest_agent = cluster.strike(Fault::Stop(oldest, FaultTarget::Agent)).await?;
         at[2].run(stop, CALL).await?;
         sql.run("INSERT INTO app.t VALUES (2)", CALL).await?;
         // From here to the death less than a lease passes. One acknowledgement is enough for a moment, as it never is by right:
         // else a commit that waits would keep the next one out of the binary log, and no two could be behind each other.
-        let preferred_agent = cluster.strike(Fault::Stop(preferred, Whom::Agent)).await?;
+        let preferred_agent = cluster.strike(Fault::Stop(preferred, FaultTarget::Agent)).await?;
         at[1].run(stop, CALL).await?;
         sql.run("SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = 1", CALL).await?;
         sql.run("INSERT INTO app.t VALUES (3)", CALL).await?;
-        let latest_agent = cluster.strike(Fault::Stop(latest, Whom::Agent)).await?;
+        let latest_agent = cluster.strike(Fault::Stop(latest, FaultTarget::Agent)).await?;
         at[0].run(stop, CALL).await?;
         let waiting = tokio::spawn(async move { client.run("INSERT INTO app.t VALUES (4)", LEADS).await });
         // It is in the primary's binary log, and nowhere else.

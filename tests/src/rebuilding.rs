@@ -37,7 +37,7 @@ impl Story {
                 Reply::Refused(refusal) if refusal.is_transient() && Instant::now() < until => {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
-                Reply::Refused(refusal) => bail!("{refusal}\n{}", self.cluster.picture().await),
+                Reply::Refused(refusal) => bail!("{refusal}\n{}", self.cluster.diagnostics().await),
             }
         }
     }
@@ -180,7 +180,7 @@ impl Story {
     pub async fn rebuilt(&self, node: usize, bound: Duration) -> Result<JobStatus> {
         let job = self.job(node, "the rebuild has ended", bound, |job| !job.is_active()).await?;
         if job.state != JobState::Done {
-            bail!("the rebuild of node{}: {job:#?}\n{}", node + 1, self.cluster.picture().await);
+            bail!("the rebuild of node{}: {job:#?}\n{}", node + 1, self.cluster.diagnostics().await);
         }
         Ok(job)
     }

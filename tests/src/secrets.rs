@@ -32,18 +32,18 @@ pub fn found_in<'a>(text: &str, secrets: &'a [Secret]) -> Option<&'a str> {
 /// One of the secrets is there; or there was next to nothing to look at.
 pub fn nowhere(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> {
     ensure!(secrets.iter().all(|(_, secret)| secret.len() > 15), "a secret that stands everywhere");
-    let mut kept: Vec<_> = vec![cluster.folder().join(STATE_FILE)];
+    let mut kept: Vec<_> = vec![cluster.dir().join(STATE_FILE)];
     for node in cluster.nodes() {
         kept.extend([node.config(), node.admin_login(), node.app_login()]);
     }
-    let mut folders = vec![cluster.folder().to_owned()];
+    let mut dirs = vec![cluster.dir().to_owned()];
     let mut looked = 0;
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder)?.flatten() {
+    while let Some(dir) = dirs.pop() {
+        for entry in std::fs::read_dir(dir)?.flatten() {
             let path = entry.path();
             let Ok(meta) = path.symlink_metadata() else { continue };
             if meta.is_dir() {
-                folders.push(path);
+                dirs.push(path);
             } else if meta.is_file() && meta.len() < FILE_MAX && !kept.contains(&path) {
                 looked += 1;
                 let text = std::fs::read(&path).unwrap_or_default();

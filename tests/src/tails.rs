@@ -5,7 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::NodeState;
 use xenon_mysqld::Dialect;
-use xenon_testkit::{Fault, Signal, Sql, Whom};
+use xenon_testkit::{Fault, FaultTarget, Signal, Sql};
 
 const STATEMENT: Duration = Duration::from_secs(5);
 /// A statement that waits for its acknowledgement is given up after this: its server is dead by then.
@@ -78,7 +78,7 @@ impl Story {
         // Their agents would start the receivers again. From here to the end less than a lease passes.
         let mut stopped = Vec::new();
         for node in &others {
-            stopped.push(self.strike(Fault::Stop(*node, Whom::Agent)).await?);
+            stopped.push(self.strike(Fault::Stop(*node, FaultTarget::Agent)).await?);
         }
         let stops = at.iter_mut().map(|sql| sql.run("STOP REPLICA IO_THREAD", STATEMENT));
         futures_util::future::try_join_all(stops).await?;

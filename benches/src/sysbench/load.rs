@@ -118,8 +118,7 @@ pub(crate) async fn prepare(workload: Workload, cluster: &LocalCluster, primary:
 fn command(workload: Workload, cluster: &LocalCluster, addresses: &[String]) -> Result<Command> {
     let (hosts, ports): (Vec<_>, Vec<_>) =
         addresses.iter().filter_map(|address| address.split_once(':')).unzip();
-    let (Account { user, password }, login) =
-        (cluster.accounts().app, cluster.folder().join("sysbench.conf"));
+    let (Account { user, password }, login) = (cluster.accounts().app, cluster.dir().join("sysbench.conf"));
     std::fs::write(&login, format!("mysql-user={user}\nmysql-password={password}\nmysql-db=app\n"))?;
     xenon_tests::make_private(&login)?;
     let mut command = Command::new("sysbench");

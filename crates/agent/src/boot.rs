@@ -106,21 +106,21 @@ pub(crate) fn mysql_client(config: &Config) -> MysqlClient {
 /// Runs the agent until a signal ends it.
 pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let config = Arc::new(config);
-    let folder = &config.raft.meta_datadir;
+    let dir = &config.raft.meta_datadir;
     let id = NodeId::new(config.server.endpoint.to_string());
     let (identity, warning) = identity(&config)?;
     for warning in warning.map(str::to_owned).into_iter().chain(relative_meta_dir(&config)) {
         tracing::warn!("{warning}");
     }
-    let (mut store, record) = Store::open(folder)?;
-    let (event_store, earlier) = EventStore::open(folder);
+    let (mut store, record) = Store::open(dir)?;
+    let (event_store, earlier) = EventStore::open(dir);
     let events = Events::new(id.clone(), event_store, earlier);
     let record = match record {
         Some(record) => record,
         None => first_record(&config, &id, &mut store, &events).await?,
     };
     check_endpoint(&config, &id, &record)?;
-    let former_endpoint = crate::storage::endpoint::former(folder, &id, &record);
+    let former_endpoint = crate::storage::endpoint::former(dir, &id, &record);
     let (inputs, inbox) = mpsc::channel(INPUT_QUEUE_CAPACITY);
     webhook::start(&config, inputs.clone(), &events);
     let times = config.timers();
@@ -139,7 +139,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let resumes = is_primary_of(server.as_ref(), &record);
     let (service_address, mut address) = ServiceAddress::open(&config, resumes, &inputs);
     // T3: the address's start command runs again unless it is known to have completed.
-    let noted = notes::read(folder, StateFile::Address);
+    let noted = notes::read(dir, StateFile::Address);
     address.hooked = resumes && noted.is_some_and(|word| word.trim_ascii() == b"here");
 
     let options =
@@ -170,7 +170,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let mysqld = found.map(|mysqld| process.watch(mysqld, &context));
     let observe =
         if witness { Arc::default() } else { observer::spawn(mysql_client, times, inputs.clone())? };
-    let (left, dead, rebuild) = load_previous_state(folder, &events).await;
+    let (left, dead, rebuild) = load_previous_state(dir, &events).await;
     // Calls to one node are serialized, so the HTTP API gets its own client and cannot delay heartbeats. The client
     // connects on demand.
     let options = ClientOptions { max_idle_per_peer: 1, ..ClientOptions::default() };
@@ -199,7 +199,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let driver = Driver {
         node: Node::start(start, Instant::now(), unix_ms()),
         store,
-        notes: Notes::start(folder)?,
+        notes: Notes::start(dir)?,
         events: events.clone(),
         callers: Callers::new(),
         admin: Admin::default(),
@@ -238,18 +238,15 @@ fn check_endpoint(config: &Config, id: &NodeId, record: &Record) -> anyhow::Resu
 }
 
 /// Loads the state files and unfinished work of the previous agent.
-async fn load_previous_state(
-    folder: &Path,
-    events: &Events,
-) -> (xenon_node::SavedState, DeadServer, Rebuild) {
+async fn load_previous_state(dir: &Path, events: &Events) -> (xenon_node::SavedState, DeadServer, Rebuild) {
     let mut warnings = Vec::new();
-    let rewind = Rewind::load(folder).unwrap_or_else(|error| {
+    let rewind = Rewind::load(dir).unwrap_or_else(|error| {
         // Each step of a rewind is safe on its own, so it can be left unfinished.
         warnings.push(format!("cannot resume an interrupted rewind: {error}"));
         None
     });
-    copy::clean_up_sender(folder).await;
-    let kept = rebuild::load(folder);
+    copy::clean_up_sender(dir).await;
+    let kept = rebuild::load(dir);
     let left = match &kept {
         None => None,
         Some(kept) => Some(SavedRebuild {
@@ -258,24 +255,22 @@ async fn load_previous_state(
             old_data: kept.places.old_data().map(Path::to_owned),
         }),
     };
-    let planned = notes::read(folder, StateFile::ScheduledSwitchover).map(Ok);
+    let planned = notes::read(dir, StateFile::ScheduledSwitchover).map(Ok);
     let damaged = || {
-        notes::path_of(folder, StateFile::ScheduledSwitchover)
-            .exists()
-            .then(|| Err("it is damaged".to_owned()))
+        notes::path_of(dir, StateFile::ScheduledSwitchover).exists().then(|| Err("it is damaged".to_owned()))
     };
     let notes = xenon_node::SavedState {
-        history: notes::read(folder, StateFile::RunHistory),
-        logs: notes::read(folder, StateFile::Logs),
-        tasks: notes::read(folder, StateFile::PrimaryTasks),
-        throttle: notes::read(folder, StateFile::Throttle),
+        history: notes::read(dir, StateFile::RunHistory),
+        logs: notes::read(dir, StateFile::Logs),
+        tasks: notes::read(dir, StateFile::PrimaryTasks),
+        throttle: notes::read(dir, StateFile::Throttle),
         planned: planned.or_else(damaged),
-        maintenance: notes::read(folder, StateFile::Maintenance),
-        fencing: notes::read(folder, StateFile::Fencing),
-        pause_end: notes::read(folder, StateFile::PauseEnd),
+        maintenance: notes::read(dir, StateFile::Maintenance),
+        fencing: notes::read(dir, StateFile::Fencing),
+        pause_end: notes::read(dir, StateFile::PauseEnd),
         rewind: rewind.as_ref().map(|rewind| binlog::known(rewind, (0, 0))),
         rebuild: left,
-        backup: backup::interrupted_backup(folder),
+        backup: backup::interrupted_backup(dir),
         last_promotion: events.last_promotion(),
         warnings,
     };

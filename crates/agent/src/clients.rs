@@ -49,7 +49,7 @@ fn options(config: &Config) -> anyhow::Result<Options> {
         (Some(certificate), Some(key)) => {
             xenon_router::tls_from_files(certificate, key).context("client.tls-cert and client.tls-key")?
         }
-        _ => xenon_router::tls_of_its_own(config.server.endpoint.host())
+        _ => xenon_router::self_signed_tls(config.server.endpoint.host())
             .context("a certificate for clients")?,
     };
     Ok(Options {

@@ -266,7 +266,7 @@ impl Driver {
 }
 
 /// Returns the phases at which a test pauses a rebuild to inject a failure. Release builds never call this.
-fn held_phases(folder: &Path) -> Vec<String> {
-    let wanted = std::fs::read_to_string(folder.join("rebuild.pause-at")).unwrap_or_default();
+fn held_phases(dir: &Path) -> Vec<String> {
+    let wanted = std::fs::read_to_string(dir.join("rebuild.pause-at")).unwrap_or_default();
     wanted.split_whitespace().map(str::to_owned).collect()
 }

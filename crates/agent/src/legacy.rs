@@ -73,9 +73,9 @@ mod tests {
     use super::*;
 
     fn read(text: &str, me: &str) -> anyhow::Result<Option<Record>> {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join(FILE), text).unwrap();
-        record(folder.path(), &NodeId::new(me))
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(FILE), text).unwrap();
+        record(dir.path(), &NodeId::new(me))
     }
 
     #[test]

@@ -115,17 +115,17 @@ mod tests {
 
     struct Fake {
         socket: UnixDatagram,
-        _folder: tempfile::TempDir,
+        _dir: tempfile::TempDir,
     }
 
     impl Fake {
         fn new(watchdog: Option<Duration>) -> (Fake, Supervisor) {
-            let folder = tempfile::tempdir().expect("a folder");
-            let path = folder.path().join("notify");
+            let dir = tempfile::tempdir().expect("a directory");
+            let path = dir.path().join("notify");
             let socket = UnixDatagram::bind(&path).expect("a socket");
             socket.set_nonblocking(true).expect("its mode");
             let supervisor = Supervisor::open(path.as_os_str(), watchdog);
-            (Fake { socket, _folder: folder }, supervisor)
+            (Fake { socket, _dir: dir }, supervisor)
         }
 
         fn heard(&self) -> Vec<String> {

@@ -172,7 +172,7 @@ pub enum Request {
     Rebuild(RebuildOptions),
     /// Cancel the rebuild, as long as this node's own data is untouched.
     CancelRebuild,
-    /// Back up this node's data into a folder, and verify the backup.
+    /// Back up this node's data into a directory, and verify the backup.
     Backup(BackupOptions),
     /// Cancel the backup, or the restore as long as this node's own data is untouched.
     CancelBackup,

@@ -229,7 +229,7 @@ pub struct RebuildOptions {
 /// An operator's request to back up the node that is asked.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct BackupOptions {
-    /// The folder, on the node's own host: absolute, new or empty.
+    /// The directory, on the node's own host: absolute, new or empty.
     pub to: String,
     /// The rate limit in MiB/s; 0 is unlimited, and `None` uses the configured limit.
     pub throttle_mib_s: Option<u32>,
@@ -238,7 +238,7 @@ pub struct BackupOptions {
 /// An operator's request to restore a backup on the node that is asked.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RestoreOptions {
-    /// The backup's folder, on the node's own host: absolute.
+    /// The backup's directory, on the node's own host: absolute.
     pub from: String,
     /// Replace the data that this node has; it is moved aside and kept.
     pub force: bool,

@@ -50,7 +50,7 @@ pub use job::{
 pub use maintenance::{CheckedGlobal, Maintenance};
 pub use majority::{LastPrimary, LeftOrLost, MajorityPlan, SurvivorFacts};
 pub use metadata::TraceMetadata;
-pub use observation_skew::as_of_one_moment;
+pub use observation_skew::correct_observation_skew;
 pub use outage::Outage;
 pub use privilege::check_privileges;
 pub use reply::{Refusal, Reply, Response, SwitchoverPlan};

@@ -5,7 +5,7 @@ use xenon_gtid::GtidSet;
 
 /// Adds to the primary's GTID set those of its own transactions that replicas report. A replica that was observed later
 /// would otherwise appear to be ahead.
-pub fn as_of_one_moment<'a>(statuses: impl IntoIterator<Item = &'a mut NodeStatus>) {
+pub fn correct_observation_skew<'a>(statuses: impl IntoIterator<Item = &'a mut NodeStatus>) {
     let mut statuses: Vec<_> = statuses.into_iter().collect();
     let Some(primary) = statuses.iter().position(|it| it.leads() && it.mysql.writable) else {
         return;

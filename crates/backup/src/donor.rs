@@ -29,7 +29,7 @@ pub async fn physical_copy_obstacle(
 ) -> Result<Option<String>, SqlError> {
     let outside = files_outside(client, deadline).await?;
     if !outside.is_empty() {
-        return Ok(Some(format!("it has tablespaces outside of the data folder: {}", outside.join(", "))));
+        return Ok(Some(format!("it has tablespaces outside of the data directory: {}", outside.join(", "))));
     }
     let (UncopiedTables { count, names }, which) = match method {
         CopyMethod::Clone => (
@@ -87,7 +87,7 @@ async fn tables_of(
 /// Lists up to 20 tablespaces outside the data directory. A copy would use the same paths, where the recipient may have
 /// files of its own.
 pub async fn files_outside(client: &MysqlClient, deadline: Duration) -> Result<Vec<String>, SqlError> {
-    let what = "looking for tablespaces outside of the data folder";
+    let what = "looking for tablespaces outside of the data directory";
     let sql = |dialect: &Dialect| {
         let (name, files) = match dialect.is_mariadb() {
             true => ("FILENAME", "INNODB_SYS_TABLESPACES WHERE TRUE"),
@@ -120,7 +120,7 @@ pub async fn clone_obstacle(options: &xenon_mysqld::MysqldOptions) -> Option<Str
 fn library_missing(options: &xenon_mysqld::MysqldOptions) -> Option<String> {
     let defaults = xenon_mysqld::Defaults::of(options).ok()?;
     // Only the server knows its default plugin directory, so check only a configured one.
-    let folder = std::path::PathBuf::from(defaults.value("plugin_dir")?);
-    let missing = folder.is_dir() && !folder.join(LIBRARY).exists();
-    missing.then(|| format!("its server's plugin_dir {} has no {LIBRARY}", folder.display()))
+    let dir = std::path::PathBuf::from(defaults.value("plugin_dir")?);
+    let missing = dir.is_dir() && !dir.join(LIBRARY).exists();
+    missing.then(|| format!("its server's plugin_dir {} has no {LIBRARY}", dir.display()))
 }

@@ -36,8 +36,8 @@ pub enum CopyError {
     )]
     TooSlow { what: String, state: &'static str, after_ms: u64 },
     /// The copy is incomplete or damaged.
-    #[error("{folder}: {why}")]
-    Incomplete { folder: PathBuf, why: String },
+    #[error("{dir}: {why}")]
+    Incomplete { dir: PathBuf, why: String },
     /// The node's keyring cannot decrypt the copy.
     #[error(
         "the copy needs the encryption key(s) {}, and a server with this node's keyring cannot read it ({cause}). \
@@ -88,7 +88,7 @@ impl CopyError {
         Self::Impossible { what: what.to_owned(), why: why.into() }
     }
 
-    pub(crate) fn incomplete(folder: &Path, why: impl Into<String>) -> Self {
-        Self::Incomplete { folder: folder.to_owned(), why: why.into() }
+    pub(crate) fn incomplete(dir: &Path, why: impl Into<String>) -> Self {
+        Self::Incomplete { dir: dir.to_owned(), why: why.into() }
     }
 }

@@ -9,7 +9,7 @@
 //! | Replace the data directory with a copy, or roll that back | [`Layout`], [`Swap`] |
 //! | Take, verify or restore a backup | [`take_backup`], [`check_backup`], [`copy_backup`] |
 //!
-//! A copy never overwrites data: [`Swap`] renames the old directory, and [`WorkFolder`] removes only its own files (W4).
+//! A copy never overwrites data: [`Swap`] renames the old directory, and [`WorkDir`] removes only its own files (W4).
 
 mod archive;
 mod clone;
@@ -41,7 +41,7 @@ pub use data_dir::layout::{Layout, LogsOutside};
 pub use data_dir::node_files::copy_node_files;
 pub use data_dir::required_keys::check_keys;
 pub use data_dir::{
-    DirectorySize, check_complete, chown_like, folder_facts, strip_identity, sync_all, sync_generated_files,
+    DirectorySize, check_complete, chown_like, dir_facts, strip_identity, sync_all, sync_generated_files,
 };
 pub use donor::{UncopiedTables, clone_obstacle, files_outside, left_out_by_clone, physical_copy_obstacle};
 pub use error::CopyError;
@@ -62,7 +62,7 @@ pub use stream::tools::{BackupToolPaths, BackupTools, Tool, find_backup_tools};
 pub use stream::{StreamLimits, StreamSettings};
 pub use swap::keep_stopped::with_mysqld_stopped;
 pub use swap::{Swap, SwapState};
-pub use work_dir::WorkFolder;
+pub use work_dir::WorkDir;
 
 /// Returns the server program that reads the option files of unit tests.
 #[cfg(test)]

@@ -93,8 +93,8 @@ fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, String> {
 }
 
 /// Finds the default base name `HOST-bin`, which applies when `log-bin` has no value.
-fn default_binlog_base(folder: &Path) -> Result<Option<String>, String> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+fn default_binlog_base(dir: &Path) -> Result<Option<String>, String> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let hosts = names.filter_map(|name| name.strip_suffix("-bin.index").map(str::to_owned));
     let mut bases = hosts.filter(|host| !host.ends_with("-relay"));
@@ -176,8 +176,8 @@ mod tests {
     #[tokio::test]
     async fn unreadable_log_is_an_error() {
         for (text, says) in [(None, None), (Some("no log at all"), Some("binlog.000001"))] {
-            let folder = tempfile::tempdir().expect("folder");
-            let root = std::fs::canonicalize(folder.path()).expect("canonical");
+            let dir = tempfile::tempdir().expect("directory");
+            let root = std::fs::canonicalize(dir.path()).expect("canonical");
             std::fs::create_dir(root.join("logs")).expect("create");
             if let Some(text) = text {
                 std::fs::write(root.join("logs/binlog.000001"), text).expect("write");
@@ -193,8 +193,8 @@ mod tests {
     /// With a GTID of MariaDB a server has all numbers before it, and most of them are no transactions.
     #[tokio::test]
     async fn mariadb_transactions_are_kept_by_their_last_numbers() {
-        let folder = tempfile::tempdir().expect("folder");
-        let root = std::fs::canonicalize(folder.path()).expect("canonical");
+        let dir = tempfile::tempdir().expect("directory");
+        let root = std::fs::canonicalize(dir.path()).expect("canonical");
         std::fs::create_dir(root.join("logs")).expect("create");
         let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../binlog/tests/fixtures/mariadb-10.11");
         for number in 1..=3 {
@@ -206,7 +206,7 @@ mod tests {
         // Only the rows before the first term are elsewhere: what is lacking begins with its marker.
         old.known = set("0-1-8,3-1-1");
         old.errant = set("0-1-1099511627795").subtract(&old.known);
-        let kept = quarantine_old_data(&old, 1 << 20, LIMITS).await.expect("kept").expect("a folder");
+        let kept = quarantine_old_data(&old, 1 << 20, LIMITS).await.expect("kept").expect("a directory");
         let summary = xenon_mysqld::read_summary(&kept).expect("a summary");
         assert_eq!((summary.count, summary.gtids.count()), (20, 20));
 
@@ -225,13 +225,13 @@ mod tests {
 
     #[test]
     fn logs_named_after_the_host_are_found() {
-        let folder = tempfile::tempdir().expect("folder");
-        assert_eq!(default_binlog_base(folder.path()), Ok(None));
+        let dir = tempfile::tempdir().expect("directory");
+        assert_eq!(default_binlog_base(dir.path()), Ok(None));
         for name in ["db1-bin.index", "db1-bin.000001", "db1-relay-bin.index"] {
-            std::fs::write(folder.path().join(name), "").expect("write");
+            std::fs::write(dir.path().join(name), "").expect("write");
         }
-        assert_eq!(default_binlog_base(folder.path()), Ok(Some("db1-bin".to_owned())));
-        std::fs::write(folder.path().join("db2-bin.index"), "").expect("write");
-        assert!(default_binlog_base(folder.path()).is_err(), "the host had another name before");
+        assert_eq!(default_binlog_base(dir.path()), Ok(Some("db1-bin".to_owned())));
+        std::fs::write(dir.path().join("db2-bin.index"), "").expect("write");
+        assert!(default_binlog_base(dir.path()).is_err(), "the host had another name before");
     }
 }

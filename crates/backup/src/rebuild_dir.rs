@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use xenon_mysqld::MysqldOptions;
 
 use crate::task::blocking;
-use crate::{CopyError, Layout, Scratch, WorkFolder, kill_tools_of};
+use crate::{CopyError, Layout, Scratch, WorkDir, kill_tools_of};
 
 /// Part of the work directory's name.
 const WORK: &str = "xenon-rebuild";
@@ -13,17 +13,17 @@ const WORK: &str = "xenon-rebuild";
 const SHARED: &str = ".xenon-rebuild";
 
 /// Creates the work directory or opens the existing one. Blocking.
-pub fn open(layout: &Layout) -> Result<WorkFolder, CopyError> {
-    WorkFolder::open(layout.work_parent(), &layout.entry_name(WORK), &ownership_source(layout).0)
+pub fn open(layout: &Layout) -> Result<WorkDir, CopyError> {
+    WorkDir::open(layout.work_parent(), &layout.entry_name(WORK), &ownership_source(layout).0)
 }
 
 /// Checks that no unrelated file has the work directory's name. Blocking.
 pub fn check_name(layout: &Layout) -> Result<(), CopyError> {
-    WorkFolder::check_name(layout.work_parent(), &layout.entry_name(WORK))
+    WorkDir::check_name(layout.work_parent(), &layout.entry_name(WORK))
 }
 
 /// Opens the work directory, and clears the processes and files of earlier attempts.
-pub async fn open_empty(options: &MysqldOptions) -> Result<(Layout, WorkFolder), CopyError> {
+pub async fn open_empty(options: &MysqldOptions) -> Result<(Layout, WorkDir), CopyError> {
     let options = options.clone();
     let (layout, work) = blocking(move || {
         let layout = Layout::of(&options)?;
@@ -35,13 +35,13 @@ pub async fn open_empty(options: &MysqldOptions) -> Result<(Layout, WorkFolder),
     clear(&work).await?;
     // These leftovers only waste space, so a failure is not fatal.
     if let Err(error) = remove_leftovers(&layout).await {
-        tracing::warn!(%error, "leftovers of an earlier rebuild beside the data folder could not be removed");
+        tracing::warn!(%error, "leftovers of an earlier rebuild beside the data directory could not be removed");
     }
     Ok((layout, work))
 }
 
 /// Removes the copy and the scratch data.
-pub async fn clear(work: &WorkFolder) -> Result<(), CopyError> {
+pub async fn clear(work: &WorkDir) -> Result<(), CopyError> {
     let work = work.clone();
     blocking(move || ["data", "scratch-data"].iter().try_for_each(|name| work.clear(name))).await
 }
@@ -51,7 +51,7 @@ pub async fn remove(options: &MysqldOptions) -> Result<(), CopyError> {
     let options = options.clone();
     let (layout, work) = blocking(move || {
         let layout = Layout::of(&options)?;
-        let work = WorkFolder::find(layout.work_parent(), &layout.entry_name(WORK));
+        let work = WorkDir::find(layout.work_parent(), &layout.entry_name(WORK));
         Ok((layout, work))
     })
     .await?;
@@ -76,14 +76,14 @@ async fn remove_leftovers(layout: &Layout) -> Result<(), CopyError> {
 }
 
 /// Kills the backup tools and scratch servers of the directory.
-pub async fn kill_processes(work: &WorkFolder) -> Result<(), CopyError> {
+pub async fn kill_processes(work: &WorkDir) -> Result<(), CopyError> {
     kill_tools_of(work.path()).await?;
     Scratch::kill_stale(work.path()).await.map(drop)
 }
 
 /// Finds an earlier version's work directory, unless it could belong to another node. Blocking.
-fn shared(layout: &Layout) -> Option<WorkFolder> {
-    WorkFolder::find(layout.work_parent(), SHARED).filter(|_| !layout.inside && layout.is_only_instance())
+fn shared(layout: &Layout) -> Option<WorkDir> {
+    WorkDir::find(layout.work_parent(), SHARED).filter(|_| !layout.inside && layout.is_only_instance())
 }
 
 /// Returns the directory whose owner and mode the copy inherits: the data directory (with `true`), or its parent if the

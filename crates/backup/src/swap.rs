@@ -66,7 +66,7 @@ impl Swap {
     /// becomes part of the old data's name. Creates the copy's log directories and stages its engine files, but leaves
     /// the old data untouched. Blocking.
     pub fn plan(layout: Layout, new: &Path, stamp: &str) -> Result<Self, CopyError> {
-        let what = "replacing the data folder";
+        let what = "replacing the data directory";
         let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | ':');
         if stamp.is_empty() || stamp.len() > STAMP_BYTES_MAX || !stamp.chars().all(good) {
             return Err(CopyError::impossible(what, format!("'{stamp}' cannot be part of a file name")));
@@ -76,7 +76,7 @@ impl Swap {
             let inside = new.strip_prefix(&layout.data).ok().and_then(|inside| inside.components().next());
             if !inside.is_some_and(|first| first.as_os_str().to_string_lossy().starts_with(AGENT_PREFIX)) {
                 let why = format!(
-                    "{} cannot be renamed, so a copy must be made inside it, in a folder whose name begins with \
+                    "{} cannot be renamed, so a copy must be made inside it, in a directory whose name begins with \
                      {AGENT_PREFIX}",
                     layout.data.display()
                 );
@@ -95,8 +95,8 @@ impl Swap {
             );
             return Err(CopyError::impossible(what, why));
         }
-        for subfolder in &layout.subfolders {
-            create_dir_like(&new.join(subfolder), &new)?;
+        for subdir in &layout.subdirs {
+            create_dir_like(&new.join(subdir), &new)?;
         }
         let had_data = layout.data.exists();
         let copy = inode(&new);
@@ -205,7 +205,7 @@ impl Swap {
                 return Err(CopyError::incomplete(
                     data,
                     format!(
-                        "another program created this folder before {} could be moved there; move it away if you do \
+                        "another program created this directory before {} could be moved there; move it away if you do \
                          not need it",
                         new.display()
                     ),
@@ -277,7 +277,7 @@ impl Swap {
             return Err(CopyError::incomplete(
                 data,
                 format!(
-                    "another program created this folder; move it away, so that {} can be restored",
+                    "another program created this directory; move it away, so that {} can be restored",
                     old.display()
                 ),
             ));
@@ -308,7 +308,7 @@ impl Swap {
         if all_aside.exists() {
             return Ok(());
         }
-        create_dir(&aside, &log.folder)?;
+        create_dir(&aside, &log.dir)?;
         for file in log.files()? {
             rename(&file, &aside.join(file.file_name().unwrap_or_default()))?;
         }
@@ -330,7 +330,7 @@ impl Swap {
             unmark(&all_aside)?;
         }
         for name in all_entries(&aside)? {
-            rename(&aside.join(&name), &log.folder.join(&name))?;
+            rename(&aside.join(&name), &log.dir.join(&name))?;
         }
         remove_empty(&aside)
     }

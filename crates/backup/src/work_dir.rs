@@ -9,17 +9,18 @@ use crate::CopyError;
 
 /// The marker file that identifies a directory as the agent's.
 pub(crate) const MARK: &str = "made-by-xenon";
-const MARK_TEXT: &str = "Xenon made this folder for a copy and removes it when it is done or has failed.\n";
+const MARK_TEXT: &str =
+    "Xenon made this directory for a copy and removes it when it is done or has failed.\n";
 
 /// A directory with mode 0700 and a marker file. The agent never removes a directory without that marker.
 ///
 /// Dropping this value keeps the directory, so that a restarted agent can continue with it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WorkFolder {
+pub struct WorkDir {
     path: PathBuf,
 }
 
-impl WorkFolder {
+impl WorkDir {
     /// Creates `parent/name`, or opens it if it has the marker. It gets the owner of `owner_of`, because mysqld must
     /// write there. Blocking.
     pub fn open(parent: &Path, name: &str, owner_of: &Path) -> Result<Self, CopyError> {
@@ -41,11 +42,11 @@ impl WorkFolder {
             xenon_host::set_owner(&path, meta.uid(), meta.gid())
                 .map_err(|error| CopyError::io("cannot change the owner of", &path, error))?;
         }
-        sync_folder(parent)?;
+        sync_dir(parent)?;
         Ok(Self { path })
     }
 
-    /// Checks that [`WorkFolder::open`] may use this name. Changes nothing. Blocking.
+    /// Checks that [`WorkDir::open`] may use this name. Changes nothing. Blocking.
     pub fn check_name(parent: &Path, name: &str) -> Result<(), CopyError> {
         let path = parent.join(name);
         if path.symlink_metadata().is_err() || is_empty(&path) || path.join(MARK).is_file() {
@@ -82,7 +83,7 @@ impl WorkFolder {
             || name == ".."
             || !self.path.join(MARK).is_file()
         {
-            let source = io::Error::other("it is not inside a folder made by Xenon");
+            let source = io::Error::other("it is not inside a directory made by Xenon");
             return Err(CopyError::io("cannot remove", &self.path.join(name), source));
         }
         remove(&self.path.join(name))
@@ -100,7 +101,7 @@ impl WorkFolder {
             }
         }
         remove(&self.path.join(MARK))?;
-        sync_folder(&self.path)?;
+        sync_dir(&self.path)?;
         Ok(self.path)
     }
 
@@ -126,16 +127,16 @@ impl WorkFolder {
 }
 
 /// Writes the marker durably. Without it, files left by a power loss would never be removed.
-fn mark(folder: &Path) -> Result<(), CopyError> {
-    let path = folder.join(MARK);
+fn mark(dir: &Path) -> Result<(), CopyError> {
+    let path = dir.join(MARK);
     std::fs::write(&path, MARK_TEXT)
         .and_then(|()| File::open(&path)?.sync_all())
         .map_err(|error| CopyError::io("cannot write", &path, error))?;
-    sync_folder(folder)
+    sync_dir(dir)
 }
 
-fn is_empty(folder: &Path) -> bool {
-    std::fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_none())
+fn is_empty(dir: &Path) -> bool {
+    std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none())
 }
 
 pub(crate) fn remove(path: &Path) -> Result<(), CopyError> {
@@ -150,8 +151,8 @@ pub(crate) fn remove(path: &Path) -> Result<(), CopyError> {
 }
 
 /// Syncs a directory, so that changes to its entries survive a power loss. Blocking.
-pub(crate) fn sync_folder(folder: &Path) -> Result<(), CopyError> {
-    xenon_host::sync_dir(folder).map_err(|error| CopyError::io("cannot sync", folder, error))
+pub(crate) fn sync_dir(dir: &Path) -> Result<(), CopyError> {
+    xenon_host::sync_dir(dir).map_err(|error| CopyError::io("cannot sync", dir, error))
 }
 
 #[cfg(test)]
@@ -160,17 +161,17 @@ mod tests {
 
     #[test]
     fn removes_only_marked_directories() {
-        let parent = tempfile::tempdir().expect("folder");
+        let parent = tempfile::tempdir().expect("directory");
         let theirs = parent.path().join("theirs");
         std::fs::create_dir(&theirs).expect("create");
         std::fs::write(theirs.join("x"), "").expect("write");
-        assert!(WorkFolder::open(parent.path(), "theirs", parent.path()).is_err());
-        assert_eq!(WorkFolder::find(parent.path(), "theirs"), None);
+        assert!(WorkDir::open(parent.path(), "theirs", parent.path()).is_err());
+        assert_eq!(WorkDir::find(parent.path(), "theirs"), None);
 
         // A power loss left the directory without its marker.
         std::fs::create_dir(parent.path().join("work")).expect("create");
-        let work = WorkFolder::open(parent.path(), "work", parent.path()).expect("made");
-        assert_eq!(WorkFolder::open(parent.path(), "work", parent.path()).expect("again"), work);
+        let work = WorkDir::open(parent.path(), "work", parent.path()).expect("made");
+        assert_eq!(WorkDir::open(parent.path(), "work", parent.path()).expect("again"), work);
         std::fs::create_dir(work.path().join("data")).expect("create");
         std::os::unix::fs::symlink(&theirs, work.path().join("link")).expect("link");
         assert!(work.clear("..").is_err() && work.clear("a/b").is_err() && work.clear("").is_err());

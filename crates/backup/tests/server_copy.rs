@@ -1,4 +1,4 @@
-//! Copying data: CLONE from another server and of itself, scratch servers, the swap of a real server's data folder.
+//! Copying data: CLONE from another server and of itself, scratch servers, the swap of a real server's data directory.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::future::pending;
@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 use tokio::sync::watch;
 use xenon_backup::{
     CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, Scratch, ScratchOptions,
-    Swap, SwapState, WorkFolder, check_complete, chown_like, clone_data, files_outside, folder_facts,
+    Swap, SwapState, WorkDir, check_complete, chown_like, clone_data, dir_facts, files_outside,
     left_out_by_clone, strip_identity, sync_all,
 };
 use xenon_mysql::{PeerTls, Secret};
@@ -84,19 +84,19 @@ async fn checksum(
     conn.query_first(sql).await.unwrap().unwrap()
 }
 
-fn scratch_options(server: &Server, work: &WorkFolder) -> ScratchOptions {
+fn scratch_options(server: &Server, work: &WorkDir) -> ScratchOptions {
     ScratchOptions { mysqld: server.options.clone(), work: work.clone(), buffer_pool_mib: 32 }
 }
 
-fn work_folder(server: &Server) -> WorkFolder {
-    WorkFolder::open(server.folder.path(), ".xenon-copy", &server.data_dir()).unwrap()
+fn work_dir(server: &Server) -> WorkDir {
+    WorkDir::open(server.dir.path(), ".xenon-copy", &server.data_dir()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn remote_clone_is_verified_and_swapped_in() {
     let donor = with_rows(31, "").await;
     let mut server = Server::start(32).await;
-    let work = work_folder(&server);
+    let work = work_dir(&server);
     let to = work.path().join("data");
     // Own binlog and account: what a node has of its own, and loses in the swap.
     let before = server.mysql_client.observe(LONG).await.unwrap();
@@ -112,7 +112,7 @@ async fn remote_clone_is_verified_and_swapped_in() {
     assert!(cloned.progress.copied_bytes > 50_000_000 && cloned.progress.network_bytes > 50_000_000);
     assert_eq!(*told.borrow(), cloned.progress);
     check_complete(&to).unwrap();
-    let facts = folder_facts(&to).unwrap();
+    let facts = dir_facts(&to).unwrap();
     println!("{facts:?}");
     assert!(facts.bytes > 50_000_000 && facts.files > 6);
     // The limits are as they were.
@@ -167,7 +167,7 @@ async fn nightly_server_scratch_server_receives_clone_and_is_cleaned_up() {
     let server = Server::start(34).await;
     server.mysqld.kill().unwrap();
     server.mysqld.gone(LONG).await.unwrap();
-    let work = work_folder(&server);
+    let work = work_dir(&server);
     let options = scratch_options(&server, &work);
     let started = Instant::now();
     let scratch = Scratch::start_empty(&options, MINUTE).await.unwrap();
@@ -184,14 +184,14 @@ async fn nightly_server_scratch_server_receives_clone_and_is_cleaned_up() {
     assert!(Scratch::kill_stale(work.path()).await.unwrap());
     assert!(!Scratch::kill_stale(work.path()).await.unwrap());
     eventually("gone", || async { !Path::new(&format!("/proc/{pid}")).exists() }).await;
-    // And one whose folder has been removed below it.
+    // And one whose directory has been removed below it.
     let scratch = Scratch::start_empty(&options, MINUTE).await.unwrap();
     // It makes files while they are removed.
     eventually("removed", || async { work.clear("scratch-data").is_ok() }).await;
     assert!(Scratch::kill_stale(work.path()).await.unwrap());
     assert!(!scratch.mysqld().is_alive());
 
-    // A damaged copy says so in the server's words; a folder with nothing in it does.
+    // A damaged copy says so in the server's words; a directory with nothing in it does.
     let damaged = work.path().join("damaged");
     std::fs::create_dir(&damaged).unwrap();
     let error = Scratch::start_on(&options, &damaged, LONG).await.unwrap_err();
@@ -213,7 +213,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     // CLONE's limits take hold after a second (seen on 9.7.4): what it has copied until then must not be all.
     donor.sql("CREATE TABLE d.large (id INT PRIMARY KEY) AUTOEXTEND_SIZE = 512M").await;
     let server = Server::start_with(36, "general-log = 1\ngeneral-log-file = general").await;
-    let work = work_folder(&server);
+    let work = work_dir(&server);
     let slow = |to: &str, deadline: Duration| {
         let mut request = request(CloneFrom::Donor(donor_of(&donor)), &work.path().join(to));
         request.limits =
@@ -324,7 +324,7 @@ async fn explains_invalid_clone_requests() {
     let elsewhere = tempfile::tempdir().unwrap();
     let donor = with_rows(38, &format!("innodb-directories = {}", elsewhere.path().display())).await;
     let server = Server::start(39).await;
-    let work = work_folder(&server);
+    let work = work_dir(&server);
     let to = work.path().join("data");
     let good = donor_of(&donor);
     let try_from = async |change: &dyn Fn(&mut Donor), to: &Path| {
@@ -356,7 +356,7 @@ async fn explains_invalid_clone_requests() {
     donor.sql("SET sql_log_bin = 0; GRANT BACKUP_ADMIN ON *.* TO repl").await;
     for (to, says) in [
         (PathBuf::from("relative"), "absolute"),
-        (server.data_dir().join("inside"), "inside the data folder"),
+        (server.data_dir().join("inside"), "inside the data directory"),
         (work.path().to_owned(), "there already"),
     ] {
         let error = try_from(&|_| {}, &to).await;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use xenon_backup::{
     BackupOrigin, BackupProgress, BackupReceiver, BackupRequest, BackupSender, BackupToolPaths, BackupTools,
-    CopyPosition, ScratchOptions, ServeRequest, StreamLimits, StreamSettings, Tool, WorkFolder, check_backup,
+    CopyPosition, ScratchOptions, ServeRequest, StreamLimits, StreamSettings, Tool, WorkDir, check_backup,
     check_complete, copy_backup, copy_node_files, finalize_copy, find_backup_tools, prepare_copy,
     read_backup, read_position, remove_non_data_files, take_backup,
 };
@@ -38,38 +38,38 @@ fn program(base: &Path, name: &str) -> PathBuf {
     places.into_iter().find(|path| path.is_file()).expect(name)
 }
 
-/// A server in a folder of its own. Killed when dropped.
+/// A server in a directory of its own. Killed when dropped.
 struct MariaDb {
     base: PathBuf,
-    folder: PathBuf,
+    dir: PathBuf,
     port: u16,
     child: Option<Child>,
 }
 
 impl MariaDb {
     /// Its option file, without a server and without data.
-    fn at(base: &Path, folder: &Path, id: u32) -> Self {
-        std::fs::create_dir_all(folder.join("meta")).unwrap();
+    fn at(base: &Path, dir: &Path, id: u32) -> Self {
+        std::fs::create_dir_all(dir.join("meta")).unwrap();
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let text = format!(
-            "[mysqld]\nuser = root\ndatadir = {folder}/data\nsocket = {folder}/s\npid-file = {folder}/pid\n\
-             tmpdir = {folder}\nbind-address = 127.0.0.1\nport = {port}\nserver-id = {id}\nlog-bin = bin\nlog-slave-updates\n\
+            "[mysqld]\nuser = root\ndatadir = {dir}/data\nsocket = {dir}/s\npid-file = {dir}/pid\n\
+             tmpdir = {dir}\nbind-address = 127.0.0.1\nport = {port}\nserver-id = {id}\nlog-bin = bin\nlog-slave-updates\n\
              gtid-strict-mode\nskip-slave-start\nrpl-semi-sync-slave-enabled\ninnodb-buffer-pool-size = 32M\n\
              innodb-log-file-size = 8M\nlc-messages-dir = {share}\ncharacter-sets-dir = {share}/charsets\n",
-            folder = folder.display(),
+            dir = dir.display(),
             share = base.join("share/mysql").display(),
         );
-        std::fs::write(folder.join("my.cnf"), text).unwrap();
-        Self { base: base.to_owned(), folder: folder.to_owned(), port, child: None }
+        std::fs::write(dir.join("my.cnf"), text).unwrap();
+        Self { base: base.to_owned(), dir: dir.to_owned(), port, child: None }
     }
 
     /// With data of its own, running.
-    fn new(base: &Path, folder: &Path, id: u32) -> Self {
-        Self::at(base, folder, id).initialized()
+    fn new(base: &Path, dir: &Path, id: u32) -> Self {
+        Self::at(base, dir, id).initialized()
     }
 
     fn with_options(self, lines: &str) -> Self {
-        let path = self.folder.join("my.cnf");
+        let path = self.dir.join("my.cnf");
         std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + lines).unwrap();
         self
     }
@@ -93,23 +93,23 @@ impl MariaDb {
     }
 
     fn data(&self) -> PathBuf {
-        self.folder.join("data")
+        self.dir.join("data")
     }
 
     fn mysqld(&self) -> Command {
         let mut command = Command::new(program(&self.base, "mariadbd"));
-        command.arg(format!("--defaults-file={}", self.folder.join("my.cnf").display()));
+        command.arg(format!("--defaults-file={}", self.dir.join("my.cnf").display()));
         command
     }
 
     fn start(&mut self) {
-        let log = std::fs::File::create(self.folder.join("log")).unwrap();
+        let log = std::fs::File::create(self.dir.join("log")).unwrap();
         let mut command = self.mysqld();
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         self.child = Some(command.spawn().unwrap());
         let began = Instant::now();
         while self.client("root", "SELECT 1").is_err() {
-            let log = std::fs::read_to_string(self.folder.join("log")).unwrap_or_default();
+            let log = std::fs::read_to_string(self.dir.join("log")).unwrap_or_default();
             assert!(self.child.as_mut().unwrap().try_wait().unwrap().is_none(), "it has ended: {log}");
             assert!(began.elapsed() < LONG, "it does not serve: {log}");
             std::thread::sleep(Duration::from_millis(50));
@@ -119,7 +119,7 @@ impl MariaDb {
     fn client(&self, user: &str, sql: &str) -> Result<String, String> {
         let output = Command::new(program(&self.base, "mariadb"))
             .args(["--no-defaults", "-N", "-B", "-u", user, "-e", sql])
-            .arg(format!("--socket={}", self.folder.join("s").display()))
+            .arg(format!("--socket={}", self.dir.join("s").display()))
             .stdin(Stdio::null())
             .output()
             .unwrap();
@@ -138,7 +138,7 @@ impl MariaDb {
         MysqlClient::new(MysqlClientOptions {
             host: "localhost".to_owned(),
             port: self.port,
-            socket: Some(self.folder.join("s")),
+            socket: Some(self.dir.join("s")),
             user: "agent".to_owned(),
             password: PASSWORD.into(),
             connect_deadline: Duration::from_secs(5),
@@ -148,11 +148,11 @@ impl MariaDb {
     fn options(&self) -> MysqldOptions {
         MysqldOptions {
             mysqld: program(&self.base, "mariadbd"),
-            defaults_file: self.folder.join("my.cnf"),
+            defaults_file: self.dir.join("my.cnf"),
             extra_args: vec![],
             data_dir: None,
             user: None,
-            meta_dir: self.folder.join("meta"),
+            meta_dir: self.dir.join("meta"),
         }
     }
 
@@ -163,9 +163,9 @@ impl MariaDb {
     fn serve_request(&self) -> ServeRequest {
         ServeRequest {
             mysql_client: self.mysql_client(),
-            defaults_file: self.folder.join("my.cnf"),
+            defaults_file: self.dir.join("my.cnf"),
             data_dir: self.data(),
-            parent: self.folder.join("meta"),
+            parent: self.dir.join("meta"),
             parallel: 2,
             iops: 100_000,
             throttle_mib_s: 0,
@@ -206,7 +206,7 @@ async fn copied(kit: &BackupTools, donor: &MariaDb, to: &Path, work: &Path) -> u
     }
     let bytes = give.finish().await.expect("the tool says that it is done");
     take.finish().await.expect("unpacked");
-    assert!(!donor.folder.join("meta/stream-give/login.cnf").exists(), "the password's file is gone");
+    assert!(!donor.dir.join("meta/stream-give/login.cnf").exists(), "the password's file is gone");
     prepare_copy(kit, to, work, 64 << 20, limits).await.expect("prepared");
     bytes
 }
@@ -215,9 +215,9 @@ async fn copied(kit: &BackupTools, donor: &MariaDb, to: &Path, work: &Path) -> u
 #[tokio::test]
 async fn server_mariadb_rebuilt_node_recovers_its_own_transactions() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let old = MariaDb::new(&base, &folder.path().join("1"), 1);
-    let donor = MariaDb::new(&base, &folder.path().join("2"), 2);
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let old = MariaDb::new(&base, &dir.path().join("1"), 1);
+    let donor = MariaDb::new(&base, &dir.path().join("2"), 2);
     old.sql(
         "CREATE DATABASE app; CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY, b VARCHAR(2000));
          CREATE TABLE app.aria (a INT) ENGINE = Aria; INSERT INTO app.aria VALUES (1);
@@ -236,9 +236,9 @@ async fn server_mariadb_rebuilt_node_recovers_its_own_transactions() {
     let kit =
         find_backup_tools(Tool::Mariabackup, &donor.places()).await.expect("beside the server's program");
     assert!(kit.version.contains("MariaDB") && kit.program.starts_with(&base), "{kit:?}");
-    let new = folder.path().join("3");
+    let new = dir.path().join("3");
     let mut node = MariaDb::at(&base, &new, 1);
-    let work = WorkFolder::open(&new, "work", &new).unwrap();
+    let work = WorkDir::open(&new, "work", &new).unwrap();
     let copy = work.path().join("data");
     let bytes = copied(&kit, &donor, &copy, work.path()).await;
     assert!(bytes > 4 << 20, "{bytes} bytes");
@@ -291,8 +291,8 @@ async fn server_mariadb_rebuilt_node_recovers_its_own_transactions() {
 #[tokio::test]
 async fn server_mariadb_says_why_its_tool_has_failed() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let donor = MariaDb::new(&base, folder.path(), 1);
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let donor = MariaDb::new(&base, dir.path(), 1);
     donor.sql("REVOKE ALL PRIVILEGES, GRANT OPTION FROM agent@localhost");
     let kit = find_backup_tools(Tool::Mariabackup, &donor.places()).await.expect("the tools");
     let mut give =
@@ -313,10 +313,10 @@ async fn server_mariadb_says_why_its_tool_has_failed() {
 #[tokio::test]
 async fn server_mariadb_is_backed_up_and_restored() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     // The tool finds both only in the copy's backup-my.cnf.
     let options = "innodb-page-size = 8k\ninnodb-data-file-path = ibdata1:12M;ibdata2:12M:autoextend\n";
-    let server = MariaDb::at(&base, &folder.path().join("1"), 1).with_options(options).initialized();
+    let server = MariaDb::at(&base, &dir.path().join("1"), 1).with_options(options).initialized();
     server.sql("CREATE DATABASE shared; SET GLOBAL innodb_file_per_table = OFF;
          CREATE TABLE shared.t SELECT REPEAT('x', 1000000) b FROM shared.seq_1_to_12; SET GLOBAL innodb_file_per_table = ON");
     server.sql(
@@ -324,7 +324,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
          SET SESSION server_id = 9; INSERT INTO app.t VALUES (1, REPEAT('x', 3000000)); SET SESSION server_id = 1;
          CREATE TABLE app.old (a INT) ENGINE = MyISAM; INSERT INTO app.old VALUES (7)",
     );
-    let to = std::fs::canonicalize(folder.path()).unwrap().join("backup");
+    let to = std::fs::canonicalize(dir.path()).unwrap().join("backup");
     let request = BackupRequest {
         mysqld: server.options(),
         mysql_client: server.mysql_client(),
@@ -346,7 +346,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
     let state: GtidSet = set_of(&server.sql("SELECT @@gtid_binlog_state")).unwrap();
     assert_eq!((manifest.server, manifest.method.as_str()), (Flavor::MariaDb, "mariabackup"));
     assert_eq!((&manifest.gtid_executed, manifest.tables, manifest.page_bytes), (&state, 3, 8192));
-    assert!(!server.folder.join("meta/stream-backup").exists(), "no file with a password is left");
+    assert!(!server.dir.join("meta/stream-backup").exists(), "no file with a password is left");
     assert_eq!(std::fs::read_dir(&to).unwrap().count(), 3);
     assert_eq!(read_backup(&to).await.expect("read"), manifest);
     check_backup(&to, &manifest, never.clone(), |_| {}).await.expect("sound");
@@ -363,9 +363,9 @@ async fn server_mariadb_is_backed_up_and_restored() {
     });
     assert!(ended.expect_err("cancelled").to_string().contains("cancelled"));
     assert_eq!(read_backup(&to).await.expect("read"), manifest);
-    assert!(!folder.path().join("backup.incomplete").exists());
+    assert!(!dir.path().join("backup.incomplete").exists());
 
-    let mut node = MariaDb::at(&base, &folder.path().join("2"), 2).with_options(options);
+    let mut node = MariaDb::at(&base, &dir.path().join("2"), 2).with_options(options);
     copy_backup(&to, &manifest, &node.data(), never, |_| {}).await.expect("copied");
     node.start();
     let client = node.mysql_client();
@@ -381,8 +381,8 @@ async fn server_mariadb_is_backed_up_and_restored() {
 #[tokio::test]
 async fn server_mariadb_is_copied_after_a_failed_file_creation() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let donor = MariaDb::new(&base, folder.path(), 1);
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let donor = MariaDb::new(&base, dir.path(), 1);
     donor.sql("CREATE DATABASE app");
     let (obstacle, create) = (donor.data().join("app/t.ibd"), "CREATE TABLE app.t (id INT)");
     std::fs::write(&obstacle, "").unwrap();
@@ -391,7 +391,7 @@ async fn server_mariadb_is_copied_after_a_failed_file_creation() {
     let _ = std::fs::remove_file(obstacle);
     donor.sql(create);
     let kit = find_backup_tools(Tool::Mariabackup, &donor.places()).await.expect("the tools");
-    let copy = folder.path().join("copy");
-    copied(&kit, &donor, &copy, folder.path()).await;
+    let copy = dir.path().join("copy");
+    copied(&kit, &donor, &copy, dir.path()).await;
     assert!(copy.join("app/t.ibd").is_file());
 }

@@ -6,7 +6,7 @@ use std::future::pending;
 use crate::support::*;
 use tokio::sync::watch;
 use xenon_backup::{
-    CloneFrom, CloneLimits, CloneRequest, CopyPosition, CopyProgress, Scratch, ScratchOptions, WorkFolder,
+    CloneFrom, CloneLimits, CloneRequest, CopyPosition, CopyProgress, Scratch, ScratchOptions, WorkDir,
     clone_data, finalize_copy, read_position, remove_non_data_files, strip_identity,
 };
 use xenon_dialect::ServerVersion;
@@ -20,7 +20,7 @@ async fn server_a_copy_gets_the_position_that_its_tool_has_noted() {
     server.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1)").await;
     let state = server.mysql_client.observe(LONG).await.unwrap();
     let (executed, version) = (state.executed, state.version);
-    let work = WorkFolder::open(server.folder.path(), ".xenon-copy", &server.data_dir()).unwrap();
+    let work = WorkDir::open(server.dir.path(), ".xenon-copy", &server.data_dir()).unwrap();
     let copy = work.path().join("data");
     let request = CloneRequest { from: CloneFrom::Local, to: copy.clone(), limits: CloneLimits::default() };
     server.mysql_client.control(LONG).await.unwrap().load_clone_plugin(LONG).await.unwrap();

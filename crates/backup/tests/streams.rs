@@ -20,32 +20,32 @@ const LIMITS: StreamLimits = StreamLimits {
 };
 
 struct TimeoutNow {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     kit: BackupTools,
 }
 
 impl TimeoutNow {
     async fn new(mode: &str) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let tools = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools").canonicalize().unwrap();
         for name in ["xtrabackup", "xbstream"] {
-            symlink(tools.join(name), folder.path().join(name)).unwrap();
+            symlink(tools.join(name), dir.path().join(name)).unwrap();
         }
-        std::fs::write(folder.path().join("mode"), format!("plain {mode}")).unwrap();
-        let source = folder.path().join("source");
+        std::fs::write(dir.path().join("mode"), format!("plain {mode}")).unwrap();
+        let source = dir.path().join("source");
         std::fs::create_dir_all(source.join("app")).unwrap();
         std::fs::write(source.join("ibdata1"), vec![7; 3_000_000]).unwrap();
         std::fs::write(source.join("app/t.ibd"), "rows").unwrap();
-        std::fs::write(folder.path().join("my.cnf"), "[mysqld]\n").unwrap();
-        std::fs::create_dir(folder.path().join("meta")).unwrap();
-        std::fs::create_dir(folder.path().join("work")).unwrap();
-        let places = BackupToolPaths { bindir: folder.path().to_owned(), mysqld: "mysqld".into() };
+        std::fs::write(dir.path().join("my.cnf"), "[mysqld]\n").unwrap();
+        std::fs::create_dir(dir.path().join("meta")).unwrap();
+        std::fs::create_dir(dir.path().join("work")).unwrap();
+        let places = BackupToolPaths { bindir: dir.path().to_owned(), mysqld: "mysqld".into() };
         let kit = find_backup_tools(Tool::Xtrabackup, &places).await.unwrap();
-        Self { folder, kit }
+        Self { dir, kit }
     }
 
     fn at(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     fn request(&self) -> ServeRequest {

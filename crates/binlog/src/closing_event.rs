@@ -3,7 +3,7 @@
 use crate::header::{EventKind, HEADER_BYTES, Header};
 
 /// The maximum size of a closing event: header, position, a file name of 511 bytes and checksum.
-pub const LAST_BYTES: usize = HEADER_BYTES + 8 + 511 + 4;
+pub const CLOSING_EVENT_BYTES_MAX: usize = HEADER_BYTES + 8 + 511 + 4;
 
 /// The event that closed a binary log file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub enum ClosedBy {
     Nothing,
 }
 
-/// Identifies the closing event. `end` holds at least the last [`LAST_BYTES`] of the file, or all of it.
+/// Identifies the closing event. `end` holds at least the last [`CLOSING_EVENT_BYTES_MAX`] of the file, or all of it.
 pub fn closed_by(end: &[u8], file_bytes: u64) -> ClosedBy {
     let is_last = |header: &Header, length: usize| {
         // The header's length and end position must both match the end of the file.

@@ -36,19 +36,19 @@ pub enum ScanError {
     },
     /// The file is longer than its initial length.
     #[error(
-        "it changed from {promised_bytes} to at least {seen_bytes} bytes while it was read; is mysqld running?"
+        "it changed from {expected_bytes} to at least {seen_bytes} bytes while it was read; is mysqld running?"
     )]
     Grew {
         /// The file's length at the start of the scan.
-        promised_bytes: u64,
+        expected_bytes: u64,
         /// The number of bytes read.
         seen_bytes: u64,
     },
     /// The file is shorter than its initial length.
-    #[error("it changed from {promised_bytes} to {seen_bytes} bytes while it was read; is mysqld running?")]
+    #[error("it changed from {expected_bytes} to {seen_bytes} bytes while it was read; is mysqld running?")]
     Shrank {
         /// The file's length at the start of the scan.
-        promised_bytes: u64,
+        expected_bytes: u64,
         /// The number of bytes read.
         seen_bytes: u64,
     },

@@ -23,7 +23,7 @@
 //! The crate supports MySQL 8.0 to 9.7 and MariaDB 10.6 and later. It checks every header, and every checksum according
 //! to the current format description (a relay log has its own, followed by the source's). It parses Format_description,
 //! Previous_gtids, all Gtid events, Rotate, and the start of Query and XA_prepare, and skips other types. It
-//! decompresses nothing; a compressed transaction is one event. [`Touched`] lists the tables that a transaction
+//! decompresses nothing; a compressed transaction is one event. [`ChangedTables`] lists the tables that a transaction
 //! changes.
 //!
 //! # MariaDB
@@ -55,7 +55,7 @@ mod transaction;
 pub mod xa;
 
 pub use boundary::Head;
-pub use closing_event::{ClosedBy, LAST_BYTES, closed_by};
+pub use closing_event::{CLOSING_EVENT_BYTES_MAX, ClosedBy, closed_by};
 pub use end::{End, Tear, TearKind};
 pub use error::{Damage, ScanError};
 pub use header::EventKind;
@@ -64,7 +64,7 @@ pub use mariadb::add_received;
 pub use preamble::{EventRole, WRITTEN_BY_BYTES, event_role, preamble_end, written_by};
 pub use scan::{Scan, Summary, Unfinished, scan};
 pub use tail::Outside;
-pub use touched::{Packed, Touched};
+pub use touched::{ChangedTables, CompressedPayload};
 pub use transaction::{Transaction, TransactionKind};
 
 /// The kind of log file, which cannot be detected reliably from its contents.

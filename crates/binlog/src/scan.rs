@@ -185,7 +185,7 @@ impl Scan {
     pub fn feed(&mut self, bytes: &[u8], mut each: impl FnMut(&Transaction)) -> Result<(), ScanError> {
         let end = self.at.saturating_add(bytes.len() as u64);
         if end > self.file_bytes {
-            return Err(ScanError::Grew { promised_bytes: self.file_bytes, seen_bytes: end });
+            return Err(ScanError::Grew { expected_bytes: self.file_bytes, seen_bytes: end });
         }
         let mut left = bytes;
         self.take_magic(&mut left)?;
@@ -235,7 +235,7 @@ impl Scan {
     /// The file was shorter than its declared length.
     pub fn finish(self) -> Result<Summary, ScanError> {
         if self.at < self.file_bytes {
-            return Err(ScanError::Shrank { promised_bytes: self.file_bytes, seen_bytes: self.at });
+            return Err(ScanError::Shrank { expected_bytes: self.file_bytes, seen_bytes: self.at });
         }
         let open = self.boundary.open();
         let torn = |at, kind| End::Torn(Tear { at, kind, incomplete: open.and_then(|open| open.gtid()) });

@@ -16,7 +16,7 @@ const TABLES_MAX: usize = 1000;
 
 /// The location of a compressed transaction, which the caller must decompress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Packed {
+pub struct CompressedPayload {
     /// The start offset of the compressed bytes in the input.
     pub start: u64,
     /// The end offset of the compressed bytes.
@@ -29,12 +29,12 @@ pub struct Packed {
 ///
 /// [`Scan`](crate::Scan) has already verified the checksums.
 #[derive(Debug, Default)]
-pub struct Touched {
+pub struct ChangedTables {
     header: HeaderBytes,
     event: Option<Event>,
     seen_bytes: u64,
     tables: BTreeSet<(String, String)>,
-    packed: Vec<Packed>,
+    packed: Vec<CompressedPayload>,
     incomplete: bool,
 }
 
@@ -58,7 +58,7 @@ impl Event {
     }
 }
 
-impl Touched {
+impl ChangedTables {
     /// Consumes a chunk of any size. Invalid data marks the result as incomplete.
     pub fn feed(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
@@ -128,7 +128,7 @@ impl Touched {
 
     /// Returns the payloads to decompress and feed to another collector. They contain events without checksums.
     #[must_use]
-    pub fn packed(&self) -> &[Packed] {
+    pub fn packed(&self) -> &[CompressedPayload] {
         &self.packed
     }
 
@@ -157,7 +157,7 @@ fn text(bytes: &mut Bytes<'_>) -> Option<String> {
 ///
 /// Source: `Transaction_payload_event` of MySQL's binlog library: 1 the length of the compressed bytes, 2 how they are
 /// compressed (0 zstd, 255 not at all), 3 their length when unpacked.
-fn packed(body: &[u8], body_start: u64) -> Option<Packed> {
+fn packed(body: &[u8], body_start: u64) -> Option<CompressedPayload> {
     let mut bytes = Bytes(body);
     let (mut length, mut zstd) = (None, true);
     loop {
@@ -173,7 +173,7 @@ fn packed(body: &[u8], body_start: u64) -> Option<Packed> {
         }
     }
     let start = body_start + (body.len() - bytes.0.len()) as u64;
-    Some(Packed { start, end: start.checked_add(length?)?, zstd })
+    Some(CompressedPayload { start, end: start.checked_add(length?)?, zstd })
 }
 
 #[cfg(test)]
@@ -202,7 +202,7 @@ mod tests {
         event(19, &body)
     }
 
-    fn named(touched: &Touched) -> Vec<String> {
+    fn named(touched: &ChangedTables) -> Vec<String> {
         touched.tables().iter().map(|(schema, name)| format!("{schema}/{name}")).collect()
     }
 
@@ -212,7 +212,7 @@ mod tests {
             [map("app", "a.b"), event(30, &[0; 900]), map("app", "a.b"), event(16, &[0; 8]), map("b", "c")];
         let bytes = parts.concat();
         for size in [1, 7, 600, bytes.len()] {
-            let mut touched = Touched::default();
+            let mut touched = ChangedTables::default();
             bytes.chunks(size).for_each(|chunk| touched.feed(chunk));
             assert_eq!(named(&touched), ["app/a.b", "b/c"], "{size} bytes at once");
             assert!(!touched.is_incomplete());
@@ -225,10 +225,10 @@ mod tests {
         let mut bytes = map("a", "b");
         let before = bytes.len();
         bytes.extend(event(40, &[&body[..], &[5; 304]].concat()));
-        let mut touched = Touched::default();
+        let mut touched = ChangedTables::default();
         touched.feed(&bytes);
         let start = (before + HEADER_BYTES + body.len()) as u64;
-        assert_eq!(touched.packed(), [Packed { start, end: start + 300, zstd: true }]);
+        assert_eq!(touched.packed(), [CompressedPayload { start, end: start + 300, zstd: true }]);
     }
 
     #[test]
@@ -242,7 +242,7 @@ mod tests {
             ("BEGIN\x01\x02\x03\x04", false),
             ("INSERT INTO t VALUES (1)", true),
         ] {
-            let mut touched = Touched::default();
+            let mut touched = ChangedTables::default();
             touched.feed(&[query("BEGIN"), map("a", "b"), query(words)].concat());
             assert_eq!(touched.is_incomplete(), changes, "{words}");
         }
@@ -254,7 +254,7 @@ mod tests {
         for bytes in
             [&whole[..whole.len() - 1], &whole[..5], &[0; 40], &event(19, &[1, 2, 3]), &event(40, &[1])]
         {
-            let mut touched = Touched::default();
+            let mut touched = ChangedTables::default();
             touched.feed(bytes);
             assert!(touched.is_incomplete(), "{bytes:?}");
         }

@@ -19,8 +19,8 @@ fn fixture(index: usize) -> Vec<u8> {
         "mariadb-11.8/bin.000002",
         "mariadb-11.8/relay.000003",
     ];
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
-    std::fs::read(folder.join(names[index % names.len()])).unwrap()
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
+    std::fs::read(dir.join(names[index % names.len()])).unwrap()
 }
 
 fn check_both_log_kinds(bytes: &[u8]) {

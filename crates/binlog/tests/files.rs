@@ -279,7 +279,7 @@ fn rejects_invalid_logs() {
     let mut scan = Scan::new(log, 400);
     assert!(matches!(
         scan.feed(&bytes, |_| ()),
-        Err(ScanError::Grew { promised_bytes: 400, seen_bytes: 880 })
+        Err(ScanError::Grew { expected_bytes: 400, seen_bytes: 880 })
     ));
     let mut scan = Scan::new(log, 1000);
     scan.feed(&bytes, |_| ()).unwrap();

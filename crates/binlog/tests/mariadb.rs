@@ -15,12 +15,12 @@ const VERSIONS: [&str; 2] = ["10.11", "11.8"];
 const BINLOGS: [&str; 3] = ["bin.000001", "bin.000002", "bin.000003"];
 const RELAY_LOGS: usize = 8;
 
-fn folder(version: &str) -> PathBuf {
+fn dir(version: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/mariadb-{version}"))
 }
 
 fn bytes(version: &str, name: &str) -> Vec<u8> {
-    std::fs::read(folder(version).join(name)).unwrap()
+    std::fs::read(dir(version).join(name)).unwrap()
 }
 
 fn relay_logs(version: &str) -> Vec<Vec<u8>> {
@@ -56,7 +56,7 @@ fn gtid(text: &str) -> Gtid {
 
 /// GTID, start and end of each transaction, and the list, as the server shows them.
 fn listed(version: &str, name: &str, file_bytes: u64) -> (Option<GtidSet>, Vec<(Gtid, u64, u64)>) {
-    let text = std::fs::read_to_string(folder(version).join(format!("{name}.events"))).unwrap();
+    let text = std::fs::read_to_string(dir(version).join(format!("{name}.events"))).unwrap();
     let (mut list, mut open, mut all) = (None, None, Vec::new());
     for line in text.lines().skip(1) {
         let columns: Vec<&str> = line.split('\t').collect();

@@ -5,7 +5,7 @@ use crate::frames::{Reader, STREAM_TYPE};
 use crate::identity::Identity;
 use crate::limits::ClientOptions;
 use crate::pool::{Connection, Pool, Progress, Stage};
-use crate::stream_reader::{Inflow, StreamBounds};
+use crate::stream_reader::{StreamBounds, StreamReader};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{CONTENT_TYPE, HOST, HeaderValue};
@@ -124,7 +124,7 @@ impl Client {
         request: &Req,
         deadline: Duration,
         bounds: StreamBounds,
-    ) -> Result<Inflow, ChannelError>
+    ) -> Result<StreamReader, ChannelError>
     where
         Req: Serialize + ?Sized,
     {
@@ -206,7 +206,7 @@ impl Call<'_> {
         self.finish(fresh, response).await
     }
 
-    async fn open(&self, bounds: StreamBounds) -> Result<Inflow, ChannelError> {
+    async fn open(&self, bounds: StreamBounds) -> Result<StreamReader, ChannelError> {
         let slot = self.pool.streams.clone().acquire_owned().await;
         let slot = slot.map_err(|_| self.protocol("the client is closed"))?;
         let (connection, response) = self.send_on_new_connection().await?;
@@ -217,7 +217,7 @@ impl Call<'_> {
         if response.headers().get(CONTENT_TYPE).map(HeaderValue::as_bytes) != Some(STREAM_TYPE.as_bytes()) {
             return Err(self.protocol(&format!("its answer to {} is not a stream", self.path)));
         }
-        Ok(Inflow {
+        Ok(StreamReader {
             peer: self.pool.endpoint.clone(),
             path: self.path.to_owned(),
             naming: self.pool.naming,

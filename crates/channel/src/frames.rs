@@ -23,7 +23,7 @@ const FAILED: u8 = b'F';
 
 /// The length and checksum that prove a stream complete.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EndMark {
+pub struct StreamDigest {
     /// Bytes of the stream.
     pub bytes: u64,
     /// Their SHA-256.
@@ -36,7 +36,7 @@ pub(crate) fn chunk(bytes: &[u8]) -> Bytes {
 }
 
 /// Encodes the final frame of a complete stream.
-pub(crate) fn end(mark: &EndMark) -> Bytes {
+pub(crate) fn end(mark: &StreamDigest) -> Bytes {
     let mut payload = [0; MARK_BYTES];
     let (bytes, sha256) = payload.split_at_mut(8);
     bytes.copy_from_slice(&mark.bytes.to_be_bytes());
@@ -65,7 +65,7 @@ pub(crate) enum Read {
     /// Bytes of the stream.
     Chunk(Bytes),
     /// The sender declares the stream complete.
-    End(EndMark),
+    End(StreamDigest),
     /// The sender aborted the stream.
     Failed(String),
     NeedMore,
@@ -139,7 +139,7 @@ impl Reader {
         // `buffer_prefix` has checked both lengths.
         let bytes = bytes.try_into().map_or(0, u64::from_be_bytes);
         let sha256 = sha256.try_into().unwrap_or([0; 32]);
-        Read::End(EndMark { bytes, sha256 })
+        Read::End(StreamDigest { bytes, sha256 })
     }
 
     /// Buffers the first `wanted` bytes of the current frame. Returns `false` if more input is needed.
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn round_trips_with_any_chunk_size() {
-        let mark = EndMark { bytes: 7, sha256: [9; 32] };
+        let mark = StreamDigest { bytes: 7, sha256: [9; 32] };
         let sent = [chunk(b"abcd"), chunk(b"efg"), end(&mark)].concat();
         for cut in 1..=sent.len() {
             let (got, last) = read_all(&sent, cut).unwrap();

@@ -4,7 +4,7 @@
 //! - [`Server`]: answers requests with a [`Handler`], which learns from [`Peer`] whom the certificate names.
 //! - [`Client`]: calls a peer and waits for its answer, within a deadline.
 //! - [`Link`]: sends messages to a peer in order, without waiting for what becomes of them; as bare frames, not as requests.
-//! - [`stream`] answers a request with bytes of unknown length, [`Client::open`] receives them: an [`Inflow`] that ends
+//! - [`stream`] answers a request with bytes of unknown length, [`Client::open`] receives them: an [`StreamReader`] that ends
 //!   well is proved to be whole.
 //!
 //! The crate knows nothing of elections or MySQL. Nothing in it depends on the hosts' clocks being right (the expiry
@@ -37,7 +37,7 @@ mod stream_writer;
 pub use client::Client;
 pub use error::ChannelError;
 pub use expiry::certificate_expiry;
-pub use frames::EndMark;
+pub use frames::StreamDigest;
 pub use handler::{Answer, Handler, HandlerFuture, Incoming, Outgoing, Peer};
 pub use hyper::body::Bytes;
 pub use identity::{Identity, IdentityError};
@@ -46,5 +46,5 @@ pub use link::Link;
 pub use names::CLI_NAME;
 pub use server::{BindError, Server, ServerState};
 pub use sockets::look_up;
-pub use stream_reader::{Inflow, StreamBounds};
-pub use stream_writer::{HungUp, Outflow, StreamedAnswer, stream};
+pub use stream_reader::{StreamBounds, StreamReader};
+pub use stream_writer::{CallerDisconnected, StreamWriter, StreamedAnswer, stream};

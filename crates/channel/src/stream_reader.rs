@@ -1,7 +1,7 @@
 //! The receiving end of a stream.
 
 use crate::error::ChannelError;
-use crate::frames::{EndMark, Read, Reader};
+use crate::frames::{Read, Reader, StreamDigest};
 use crate::names::Naming;
 use crate::pool::Connection;
 use http_body_util::BodyExt;
@@ -24,7 +24,7 @@ pub struct StreamBounds {
 /// A stream that is being received. Dropping it closes the connection, which notifies the sender.
 ///
 /// Each stream has its own connection, so it delays no call or message, and TCP back-pressure reaches the source.
-pub struct Inflow {
+pub struct StreamReader {
     pub(crate) peer: String,
     pub(crate) path: String,
     pub(crate) naming: Naming,
@@ -33,12 +33,12 @@ pub struct Inflow {
     pub(crate) reader: Reader,
     pub(crate) hash: Sha256,
     pub(crate) bytes: u64,
-    pub(crate) end: Option<EndMark>,
+    pub(crate) end: Option<StreamDigest>,
     pub(crate) _connection: Connection,
     pub(crate) _slot: OwnedSemaphorePermit,
 }
 
-impl Inflow {
+impl StreamReader {
     /// Returns the next bytes, or `None` once the stream has ended with the sender's length and SHA-256.
     ///
     /// The data is unverified until then. This method is cancel safe.
@@ -63,7 +63,8 @@ impl Inflow {
                     return Ok(Some(chunk));
                 }
                 Read::End(mark) => {
-                    let mine = EndMark { bytes: self.bytes, sha256: self.hash.clone().finalize().into() };
+                    let mine =
+                        StreamDigest { bytes: self.bytes, sha256: self.hash.clone().finalize().into() };
                     if mark != mine {
                         return Err(self.protocol(format!(
                             "the stream is truncated or corrupt: received {} of {} bytes",
@@ -85,7 +86,7 @@ impl Inflow {
     /// Reads a short stream into memory.
     ///
     /// # Errors
-    /// See [`Inflow::next`].
+    /// See [`StreamReader::next`].
     pub async fn all(mut self) -> Result<Vec<u8>, ChannelError> {
         let mut all = Vec::new();
         while let Some(chunk) = self.next().await? {
@@ -100,7 +101,7 @@ impl Inflow {
     }
 
     /// Returns the verified length and SHA-256 once the stream has ended.
-    pub fn end(&self) -> Option<&EndMark> {
+    pub fn end(&self) -> Option<&StreamDigest> {
         self.end.as_ref()
     }
 
@@ -145,7 +146,7 @@ impl Inflow {
     }
 }
 
-impl fmt::Debug for Inflow {
+impl fmt::Debug for StreamReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Inflow")
             .field("peer", &self.peer)

@@ -1,6 +1,6 @@
-//! The sending end of a stream: a bounded queue between an [`Outflow`] and the connection.
+//! The sending end of a stream: a bounded queue between an [`StreamWriter`] and the connection.
 
-use crate::frames::{self, CHUNK_BYTES_MAX, EndMark};
+use crate::frames::{self, CHUNK_BYTES_MAX, StreamDigest};
 use crate::phase::{Phase, PhaseClock};
 use crate::slots::Slot;
 use hyper::body::{Body, Bytes, Frame};
@@ -15,12 +15,12 @@ use tokio::sync::mpsc;
 const QUEUED_CHUNKS_MAX: usize = 8;
 
 /// Creates a streamed response and its writer. The response header is sent at once.
-pub fn stream() -> (Outflow, StreamedAnswer) {
+pub fn stream() -> (StreamWriter, StreamedAnswer) {
     let (pieces, waiting) = mpsc::channel(QUEUED_CHUNKS_MAX);
-    (Outflow { pieces, hash: Sha256::new(), bytes: 0 }, StreamedAnswer { waiting })
+    (StreamWriter { pieces, hash: Sha256::new(), bytes: 0 }, StreamedAnswer { waiting })
 }
 
-/// A response whose body is written through an [`Outflow`].
+/// A response whose body is written through an [`StreamWriter`].
 #[derive(Debug)]
 pub struct StreamedAnswer {
     waiting: mpsc::Receiver<Chunk>,
@@ -29,12 +29,12 @@ pub struct StreamedAnswer {
 #[derive(Debug)]
 enum Chunk {
     Bytes(Bytes),
-    End(EndMark),
+    End(StreamDigest),
     Failed(String),
 }
 
-/// The writer of a stream. Dropping it without [`Outflow::finish`] cuts the stream off, and the caller gets an error.
-pub struct Outflow {
+/// The writer of a stream. Dropping it without [`StreamWriter::finish`] cuts the stream off, and the caller gets an error.
+pub struct StreamWriter {
     pieces: mpsc::Sender<Chunk>,
     hash: Sha256,
     bytes: u64,
@@ -43,17 +43,17 @@ pub struct Outflow {
 /// The caller has hung up, or the connection broke: nothing more can be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the caller has disconnected")]
-pub struct HungUp;
+pub struct CallerDisconnected;
 
-impl Outflow {
+impl StreamWriter {
     /// Sends bytes, and waits while the queue is full.
     ///
     /// # Errors
     /// The caller disconnected, or read nothing for [`crate::Limits::stream_stall_timeout`].
-    pub async fn send(&mut self, mut bytes: Bytes) -> Result<(), HungUp> {
+    pub async fn send(&mut self, mut bytes: Bytes) -> Result<(), CallerDisconnected> {
         while !bytes.is_empty() {
             let chunk = bytes.split_to(bytes.len().min(CHUNK_BYTES_MAX));
-            let permit = self.pieces.reserve().await.map_err(|_| HungUp)?;
+            let permit = self.pieces.reserve().await.map_err(|_| CallerDisconnected)?;
             self.hash.update(&chunk);
             self.bytes += chunk.len() as u64;
             permit.send(Chunk::Bytes(chunk));
@@ -65,9 +65,9 @@ impl Outflow {
     ///
     /// # Errors
     /// The caller has disconnected.
-    pub async fn finish(self) -> Result<(), HungUp> {
-        let mark = EndMark { bytes: self.bytes, sha256: self.hash.finalize().into() };
-        self.pieces.send(Chunk::End(mark)).await.map_err(|_| HungUp)
+    pub async fn finish(self) -> Result<(), CallerDisconnected> {
+        let mark = StreamDigest { bytes: self.bytes, sha256: self.hash.finalize().into() };
+        self.pieces.send(Chunk::End(mark)).await.map_err(|_| CallerDisconnected)
     }
 
     /// Aborts the stream with an error message.
@@ -87,7 +87,7 @@ impl Outflow {
     }
 }
 
-impl fmt::Debug for Outflow {
+impl fmt::Debug for StreamWriter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Outflow").field("bytes", &self.bytes).finish_non_exhaustive()
     }

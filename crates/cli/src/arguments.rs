@@ -98,10 +98,10 @@ pub(crate) enum Command {
         xenoncli events --since 1h --kind trouble\n\n\
         --output json prints one object per line: {seq, unix_ms, node, kind, text, since_start_ms}")]
     Events(EventsArguments),
-    /// Back up this host's data into a folder, and verify the backup.
+    /// Back up this host's data into a directory, and verify the backup.
     #[command(after_help = "Example:\n  \
         xenoncli backup --to=/backup/2026-11-28\n\n\
-        The server stays online. DIR must be outside the data folder, and be new, empty or an older backup of this \
+        The server stays online. DIR must be outside the data directory, and be new, empty or an older backup of this \
         cluster. Details: xenoncli mysql backup --help")]
     Backup(BackupArguments),
     /// Replace this host's data with a backup.
@@ -196,7 +196,7 @@ pub(crate) enum Command {
     /// Write the manual pages, one file per command.
     #[command(after_help = "Example:\n  xenoncli man --dir /usr/local/share/man/man1")]
     Man {
-        /// Output folder, created if missing.
+        /// Output directory, created if missing.
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
     },

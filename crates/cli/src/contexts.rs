@@ -151,13 +151,13 @@ fn text(path: &Path) -> Outcome<String> {
 
 fn unwritable(path: &Path, error: &std::io::Error) -> Failure {
     Failure::new(format!("{} cannot be written: {error}", path.display()))
-        .hint("check the folder's owner and permissions, or set XDG_CONFIG_HOME")
+        .hint("check the directory's owner and permissions, or set XDG_CONFIG_HOME")
 }
 
 /// The contexts of this user.
 #[derive(Debug)]
 pub(crate) struct Contexts {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Contexts {
@@ -168,15 +168,15 @@ impl Contexts {
         };
         let config = set("XDG_CONFIG_HOME").or_else(|| set("HOME").map(|home| home.join(".config")));
         let config = config.ok_or_else(|| {
-            Failure::new("there is no folder for contexts: neither XDG_CONFIG_HOME nor HOME is set")
+            Failure::new("there is no directory for contexts: neither XDG_CONFIG_HOME nor HOME is set")
                 .hint("set one")
         })?;
-        Ok(Self { folder: config.join("xenon") })
+        Ok(Self { dir: config.join("xenon") })
     }
 
     /// The file of a context.
     pub(crate) fn path(&self, name: &Name) -> PathBuf {
-        self.folder.join("contexts").join(format!("{name}.json"))
+        self.dir.join("contexts").join(format!("{name}.json"))
     }
 
     pub(crate) fn read(&self, name: &Name) -> Outcome<Context> {
@@ -194,10 +194,10 @@ impl Contexts {
 
     /// Returns the sorted names of all contexts.
     pub(crate) fn names(&self) -> Outcome<Vec<Name>> {
-        let folder = self.folder.join("contexts");
-        let entries = match std::fs::read_dir(&folder) {
+        let dir = self.dir.join("contexts");
+        let entries = match std::fs::read_dir(&dir) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries.map_err(|error| Failure::new(format!("{}: {error}", folder.display())))?,
+            entries => entries.map_err(|error| Failure::new(format!("{}: {error}", dir.display())))?,
         };
         let name = |entry: std::fs::DirEntry| entry.file_name().to_str()?.strip_suffix(".json")?.parse().ok();
         let mut names: Vec<Name> = entries.filter_map(|entry| name(entry.ok()?)).collect();
@@ -224,7 +224,7 @@ impl Contexts {
     }
 
     fn chosen(&self) -> PathBuf {
-        self.folder.join("current-context")
+        self.dir.join("current-context")
     }
 
     /// The context that `context use` has chosen.
@@ -252,8 +252,8 @@ mod tests {
 
     #[test]
     fn rejects_invalid_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("c.json");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("c.json");
         let secret = "hush, hush, hush";
         let whole = format!(r#"{{"version": 1, "nodes": ["10.0.0.1:8801"], "secret": "{secret}"}}"#);
         let cases = [
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn context_round_trips() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let files = ["/ca.pem", "/cert.pem", "/key.pem"].map(PathBuf::from);
         let [ca, cert, key] = files;
         for proof in [
@@ -295,7 +295,7 @@ mod tests {
             Credentials::Certificate { ca, cert, key },
         ] {
             let context = Context { nodes: vec!["[fd00::1]:8801".to_owned()], proof };
-            let path = folder.path().join("new/c.json");
+            let path = dir.path().join("new/c.json");
             context.write(&path, true).unwrap();
             assert_eq!(Context::read(&path).unwrap(), context);
             let mode = std::fs::metadata(&path).unwrap().permissions().mode();

@@ -15,7 +15,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use xenon_api::{Call, NodeStatus, PATH_CALL, PROTOCOL_VERSION, Reply, Request, Response, as_of_one_moment};
+use xenon_api::{
+    Call, NodeStatus, PATH_CALL, PROTOCOL_VERSION, Reply, Request, Response, correct_observation_skew,
+};
 use xenon_channel::{ChannelError, Client};
 use xenon_config::Endpoint;
 use xenon_election::NodeId;
@@ -270,7 +272,7 @@ impl Session {
         };
         let mut answers = self.ask_each(&others, deadline).await;
         answers.insert(before.min(answers.len()), own);
-        as_of_one_moment(answers.iter_mut().filter_map(|answer| answer.status.as_deref_mut().ok()));
+        correct_observation_skew(answers.iter_mut().filter_map(|answer| answer.status.as_deref_mut().ok()));
         answers
     }
 }

@@ -431,10 +431,10 @@ impl Check<'_> {
             && !directory.is_absolute()
         {
             let what = format!(
-                "{} is relative, and it names the server's data folder",
+                "{} is relative, and it names the server's data directory",
                 crate::tree::quoted(&directory.to_string_lossy())
             );
-            self.warn("backup.backupdir", what, "give the data folder's full path");
+            self.warn("backup.backupdir", what, "give the data directory's full path");
         }
         if backup.throttle_mib_s > 65_536 {
             let what = format!("{} is too large: the unit is MiB per second", backup.throttle_mib_s);

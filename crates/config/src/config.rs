@@ -24,25 +24,25 @@ section! {
         /// Where the HTTP API listens: `host:port`, or `:port` for every address of the host.
         "peer-address" peer_address: ListenAddress = ListenAddress::default(),
         /// A file with tokens for the HTTP API, one per line: role (`read` or `operate`), token, owner. Readable by the
-        /// agent's user only. Relative to the folder of xenon.json.
+        /// agent's user only. Relative to the directory of xenon.json.
         "api-tokens-file" api_tokens_file: Option<PathBuf> = None,
-        /// PEM file with the HTTP API's certificate; together with `api-tls-key`. Relative to the folder of xenon.json.
+        /// PEM file with the HTTP API's certificate; together with `api-tls-key`. Relative to the directory of xenon.json.
         "api-tls-cert" api_tls_cert: Option<PathBuf> = None,
-        /// PEM file with the private key of `api-tls-cert`. Relative to the folder of xenon.json.
+        /// PEM file with the private key of `api-tls-cert`. Relative to the directory of xenon.json.
         "api-tls-key" api_tls_key: Option<PathBuf> = None,
         /// Random text that all agents share, from which their certificates are made. Without it or `secret-file` it is
         /// derived from the replication account.
         "secret" secret: Option<Secret> = None,
-        /// A file that holds the secret instead, readable by the agent's user only. Relative to the folder of
+        /// A file that holds the secret instead, readable by the agent's user only. Relative to the directory of
         /// xenon.json.
         "secret-file" secret_file: Option<PathBuf> = None,
         /// PEM file with the authorities that sign the agents' certificates; instead of `secret`, with `tls-cert` and
         /// `tls-key`. Every certificate that they sign may command the cluster: use an authority for this cluster
-        /// alone. Relative to the folder of xenon.json.
+        /// alone. Relative to the directory of xenon.json.
         "tls-ca" tls_ca: Option<PathBuf> = None,
-        /// PEM file with this agent's certificate. Relative to the folder of xenon.json.
+        /// PEM file with this agent's certificate. Relative to the directory of xenon.json.
         "tls-cert" tls_cert: Option<PathBuf> = None,
-        /// PEM file with the private key of `tls-cert`. Relative to the folder of xenon.json.
+        /// PEM file with the private key of `tls-cert`. Relative to the directory of xenon.json.
         "tls-key" tls_key: Option<PathBuf> = None,
     }
 }
@@ -50,7 +50,7 @@ section! {
 section! {
     /// Elections and what happens around them.
     Raft = "raft" {
-        /// Folder of the agent's durable record.
+        /// Directory of the agent's durable record.
         "meta-datadir" meta_datadir: PathBuf = PathBuf::from("."),
         /// Interval between the leader's heartbeats, milliseconds. When only `election-timeout` is given: a fifth of
         /// it, at most 200.
@@ -114,7 +114,7 @@ section! {
         "socket" socket: Option<PathBuf> = None,
         /// Server family; accepted from files of the Go tool, but the agent detects the real version.
         "version" version: String = "mysql57".to_owned(),
-        /// Folder of the server's installation.
+        /// Directory of the server's installation.
         "basedir" basedir: PathBuf = PathBuf::from("/u01/mysql_20160606/"),
         /// The mysqld binary. Defaults to the one under `basedir`.
         "mysqld" mysqld: Option<PathBuf> = None,
@@ -192,7 +192,7 @@ section! {
         "max-connections" max_connections: u32 = 2000,
         /// PEM file with the certificate for clients; together with `tls-key`. By default the agent generates one at
         /// every start.
-        /// Relative to the folder of xenon.json.
+        /// Relative to the directory of xenon.json.
         "tls-cert" tls_cert: Option<PathBuf> = None,
         /// PEM file with the private key of `tls-cert`.
         "tls-key" tls_key: Option<PathBuf> = None,
@@ -215,10 +215,10 @@ section! {
         "ssh-passwd" ssh_passwd: Secret = Secret::default(),
         /// Accepted from files of the Go tool; not needed.
         "ssh-port" ssh_port: u16 = 22,
-        /// The data folder of mysqld, for checking its disk while the server does not answer. A rebuild replaces the
+        /// The data directory of mysqld, for checking its disk while the server does not answer. A rebuild replaces the
         /// `datadir` that the option file or the server names, never the Go tool's default (/u01/backup).
         "backupdir" backupdir: Option<PathBuf> = None,
-        /// Folder of xtrabackup and xbstream (or mariadb-backup and mbstream). If it lacks them, or is `.`, they are
+        /// Directory of xtrabackup and xbstream (or mariadb-backup and mbstream). If it lacks them, or is `.`, they are
         /// looked for on PATH, MariaDB's beside the server's program first.
         "xtrabackup-bindir" xtrabackup_bindir: PathBuf = PathBuf::from("."),
         /// The tool's `--throttle` while a copy is served by stream; xtrabackup counts 10 MB a second.
@@ -263,7 +263,7 @@ section! {
         /// Events to send: `primary` (a new one), `trouble` (warnings and their end), or any other kind of event.
         "events" events: Vec<WebhookEvent> = vec![WebhookEvent::PRIMARY, WebhookEvent::TROUBLE],
         /// A file with a token that is sent along as `Authorization: Bearer …`. Readable by the agent's user only. Relative
-        /// to the folder of xenon.json.
+        /// to the directory of xenon.json.
         "token-file" token_file: Option<PathBuf> = None,
         /// JSON to send instead of the event: `{text}`, `{node}` and its other fields are filled in.
         "body" body: Option<WebhookBody> = None,

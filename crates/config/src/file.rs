@@ -97,7 +97,7 @@ fn read_bytes(path: &Path, limit: u64) -> Result<(Vec<u8>, Metadata), Finding> {
     // Check the type first, because opening a pipe would block.
     let before = std::fs::metadata(path).map_err(unreadable)?;
     if !before.is_file() {
-        let what = if before.is_dir() { "is a folder" } else { "is not a regular file" };
+        let what = if before.is_dir() { "is a directory" } else { "is not a regular file" };
         return Err(Finding::new(Severity::Error, None, "", what, "name the file"));
     }
     let mut file = File::open(path).map_err(unreadable)?;

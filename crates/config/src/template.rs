@@ -104,7 +104,7 @@ pub fn template(options: &InitOptions) -> String {
     };
     let datadir = options.datadir.as_ref().map_or(String::new(), |path| {
         format!(
-            "\n    // The data folder of mysqld, as its option file names it.\n    \"backupdir\": {}\n  ",
+            "\n    // The data directory of mysqld, as its option file names it.\n    \"backupdir\": {}\n  ",
             json_path(path)
         )
     });

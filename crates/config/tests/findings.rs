@@ -424,7 +424,7 @@ fn secrets_certificates_and_accounts() {
         (
             "backup",
             r#""backupdir": "data""#,
-            r#"15:14: warning: backup.backupdir: "data" is relative, and it names the server's data folder; give the data folder's full path"#,
+            r#"15:14: warning: backup.backupdir: "data" is relative, and it names the server's data directory; give the data directory's full path"#,
         ),
         (
             "backup",

@@ -40,7 +40,7 @@ fn default(key: &Value) -> String {
 
 /// The key's description, without what the top of the page says of all keys, and with the words that it takes.
 fn meaning(key: &Value) -> String {
-    let text = key["description"].as_str().unwrap().replace(" Relative to the folder of xenon.json.", "");
+    let text = key["description"].as_str().unwrap().replace(" Relative to the directory of xenon.json.", "");
     let words = key["enum"].as_array().or(key["items"]["enum"].as_array()).into_iter().flatten();
     let others: Vec<&str> = words.filter_map(Value::as_str).filter(|word| !text.contains(word)).collect();
     cell(&if others.is_empty() { text } else { format!("{text} Also: {}.", others.join(", ")) })
@@ -74,7 +74,7 @@ The file holds passwords, so give it to the agent's user with mode 0600. Changes
 validates a file without changing anything.
 
 Each value has the type of its default. Keys without a default take a string, except for `webhook.body`. Files that the sections `server`, `client`
-and `webhook` name are relative to the folder of `xenon.json`.
+and `webhook` name are relative to the directory of `xenon.json`.
 
 <!-- Written from crates/config: XENON_UPDATE=1 cargo test -p xenon-config reference:: -->
 "

@@ -9,9 +9,9 @@ use xenon_config::{ClusterSecretSource, Findings, Loaded, SecretNotRead, explain
 
 const GOOD: &str = "f3a9c1d47be8025613fa9d0e84c7b265";
 
-fn file(folder: &Path, name: &str, text: &str, mode: u32) {
-    fs::write(folder.join(name), text).unwrap();
-    fs::set_permissions(folder.join(name), Permissions::from_mode(mode)).unwrap();
+fn file(dir: &Path, name: &str, text: &str, mode: u32) {
+    fs::write(dir.join(name), text).unwrap();
+    fs::set_permissions(dir.join(name), Permissions::from_mode(mode)).unwrap();
 }
 
 fn config(server: &str) -> String {
@@ -21,12 +21,12 @@ fn config(server: &str) -> String {
 }
 
 /// Returns the findings of `load` without the directory name.
-fn reported(folder: &Path, result: &Result<Loaded, Findings>) -> String {
+fn reported(dir: &Path, result: &Result<Loaded, Findings>) -> String {
     let findings = match result {
         Ok(loaded) => &loaded.warnings,
         Err(findings) => findings,
     };
-    let lines = findings.to_string().replace(&format!("{}/", folder.display()), "");
+    let lines = findings.to_string().replace(&format!("{}/", dir.display()), "");
     lines
         .lines()
         .filter(|line| !line.contains("backup.ssh-passwd: not used"))
@@ -36,35 +36,32 @@ fn reported(folder: &Path, result: &Result<Loaded, Findings>) -> String {
 
 #[test]
 fn tokens_of_the_api_are_for_their_owner_only() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let token = "0123456789abcdef0123456789abcdef";
     file(
-        folder.path(),
+        dir.path(),
         "xenon.json",
         &config(&format!(", \"secret\": \"{GOOD}\", \"api-tokens-file\": \"tokens\"")),
         0o600,
     );
-    let load = || load(&folder.path().join("xenon.json"));
+    let load = || load(&dir.path().join("xenon.json"));
     let at = "xenon.json:2:77: server.api-tokens-file: tokens";
+    assert_eq!(reported(dir.path(), &load()), format!("{at}: no such file; make it, or correct the path\n"));
+    file(dir.path(), "tokens", &format!("operate {token} ann\n"), 0o644);
     assert_eq!(
-        reported(folder.path(), &load()),
-        format!("{at}: no such file; make it, or correct the path\n")
-    );
-    file(folder.path(), "tokens", &format!("operate {token} ann\n"), 0o644);
-    assert_eq!(
-        reported(folder.path(), &load()),
+        reported(dir.path(), &load()),
         format!(
             "{at}: tokens in a file that everybody on this host can read (mode 0644); chmod 600 tokens\n"
         )
     );
-    file(folder.path(), "tokens", &format!("operator {token} ann\n"), 0o600);
-    let findings = reported(folder.path(), &load());
+    file(dir.path(), "tokens", &format!("operator {token} ann\n"), 0o600);
+    let findings = reported(dir.path(), &load());
     assert!(
         findings.starts_with(&format!("{at}: line 1 does not begin with a role; write: read")),
         "{findings}"
     );
     assert!(!findings.contains(token));
-    file(folder.path(), "tokens", &format!("operate {token} ann\n"), 0o600);
+    file(dir.path(), "tokens", &format!("operate {token} ann\n"), 0o600);
     let loaded = load().unwrap();
     assert_eq!(loaded.config.api_tokens.len(), 1);
     assert!(!format!("{loaded:?}").contains(token));
@@ -95,12 +92,12 @@ fn no_secret_is_ever_printed() {
 
 #[test]
 fn where_the_cluster_secret_comes_from() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let secret = |server: &str| {
-        file(folder.path(), "xenon.json", &config(server), 0o600);
-        load(&folder.path().join("xenon.json")).unwrap().config.cluster_secret().unwrap()
+        file(dir.path(), "xenon.json", &config(server), 0o600);
+        load(&dir.path().join("xenon.json")).unwrap().config.cluster_secret().unwrap()
     };
-    file(folder.path(), "key", &format!("{GOOD}\n"), 0o600);
+    file(dir.path(), "key", &format!("{GOOD}\n"), 0o600);
 
     let explicit = secret(&format!(", \"secret\": \"{GOOD}\""));
     assert_eq!(
@@ -122,8 +119,8 @@ fn where_the_cluster_secret_comes_from() {
 
 #[test]
 fn files_that_others_can_read() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("xenon.json");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("xenon.json");
     let inline = format!(", \"secret\": \"{GOOD}\"");
     let table = [
         (inline.as_str(), 0o600, ""),
@@ -154,26 +151,26 @@ fn files_that_others_can_read() {
         ),
     ];
     for (server, mode, wanted) in table {
-        file(folder.path(), "xenon.json", &config(server), mode);
+        file(dir.path(), "xenon.json", &config(server), mode);
         let result = load(&path);
         assert!(result.is_ok());
-        assert_eq!(reported(folder.path(), &result), wanted, "{mode:o} {server}");
+        assert_eq!(reported(dir.path(), &result), wanted, "{mode:o} {server}");
     }
     // A file without secrets may be world-readable.
-    file(folder.path(), "xenon.json", "{server: {endpoint: 'h:1'}, mysql: {}, replication: {}}", 0o644);
-    assert!(!reported(folder.path(), &load(&path)).contains("mode"));
+    file(dir.path(), "xenon.json", "{server: {endpoint: 'h:1'}, mysql: {}, replication: {}}", 0o644);
+    assert!(!reported(dir.path(), &load(&path)).contains("mode"));
 }
 
 #[test]
 fn reads_secret_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("xenon.json");
-    file(folder.path(), "xenon.json", &config(", \"secret-file\": \"key\""), 0o600);
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("xenon.json");
+    file(dir.path(), "xenon.json", &config(", \"secret-file\": \"key\""), 0o600);
     let at = "xenon.json:2:31";
     let result = load(&path);
     assert!(result.is_err());
     assert_eq!(
-        reported(folder.path(), &result),
+        reported(dir.path(), &result),
         format!("{at}: server.secret-file: key: no such file; make it, or correct the path\n")
     );
 
@@ -211,30 +208,30 @@ fn reads_secret_file() {
         ),
     ];
     for (text, mode, loads, wanted) in table {
-        file(folder.path(), "key", text, mode);
+        file(dir.path(), "key", text, mode);
         let result = load(&path);
-        assert_eq!((result.is_ok(), reported(folder.path(), &result)), (loads, wanted), "{text:?} {mode:o}");
+        assert_eq!((result.is_ok(), reported(dir.path(), &result)), (loads, wanted), "{text:?} {mode:o}");
     }
-    fs::remove_file(folder.path().join("key")).unwrap();
-    fs::create_dir(folder.path().join("key")).unwrap();
+    fs::remove_file(dir.path().join("key")).unwrap();
+    fs::create_dir(dir.path().join("key")).unwrap();
     assert_eq!(
-        reported(folder.path(), &load(&path)),
-        format!("{at}: server.secret-file: key: is a folder; name the file\n")
+        reported(dir.path(), &load(&path)),
+        format!("{at}: server.secret-file: key: is a directory; name the file\n")
     );
 }
 
 #[test]
 fn files_that_cannot_be_read() {
-    let folder = tempfile::tempdir().unwrap();
-    let at = |name: &str| folder.path().join(name);
-    let tell = |name: &str| reported(folder.path(), &load(&at(name)));
+    let dir = tempfile::tempdir().unwrap();
+    let at = |name: &str| dir.path().join(name);
+    let tell = |name: &str| reported(dir.path(), &load(&at(name)));
 
     assert_eq!(
         tell("absent.json"),
         "absent.json: no such file; name the file with -c, or make one with xenoncli init\n"
     );
     fs::create_dir(at("d.json")).unwrap();
-    assert_eq!(tell("d.json"), "d.json: is a folder; name the file\n");
+    assert_eq!(tell("d.json"), "d.json: is a directory; name the file\n");
     assert_eq!(
         load(Path::new("/dev/null")).unwrap_err().to_string(),
         "/dev/null: is not a regular file; name the file"
@@ -255,7 +252,7 @@ fn files_that_cannot_be_read() {
 /// it.
 #[test]
 fn reads_other_encodings() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let text = format!("{{\"备注\": \"主库\",\r\n{}", &config("").replace('\n', "\r\n")[1..]);
     let utf16 = |unit: fn(u16) -> [u8; 2]| {
         std::iter::once(0xfeff).chain(text.encode_utf16()).flat_map(unit).collect::<Vec<u8>>()
@@ -266,10 +263,10 @@ fn reads_other_encodings() {
         ("little", utf16(u16::to_le_bytes)),
         ("big", utf16(u16::to_be_bytes)),
     ] {
-        file(folder.path(), name, "", 0o600);
-        fs::write(folder.path().join(name), bytes).unwrap();
-        let loaded = load(&folder.path().join(name));
-        assert_eq!(reported(folder.path(), &loaded), "", "{name}");
+        file(dir.path(), name, "", 0o600);
+        fs::write(dir.path().join(name), bytes).unwrap();
+        let loaded = load(&dir.path().join(name));
+        assert_eq!(reported(dir.path(), &loaded), "", "{name}");
         assert_eq!(loaded.unwrap().config, plain, "{name}");
     }
 
@@ -278,32 +275,32 @@ fn reads_other_encodings() {
         bytes.extend(section.bytes().chain(config("").bytes().skip(1)));
         bytes
     };
-    file(folder.path(), "gbk", "", 0o600);
-    fs::write(folder.path().join("gbk"), gbk("")).unwrap();
-    let loaded = load(&folder.path().join("gbk"));
+    file(dir.path(), "gbk", "", 0o600);
+    fs::write(dir.path().join("gbk"), gbk("")).unwrap();
+    let loaded = load(&dir.path().join("gbk"));
     assert_eq!(
-        reported(folder.path(), &loaded),
+        reported(dir.path(), &loaded),
         "gbk:1:11: warning: not UTF-8 from here on; save it as UTF-8\n"
     );
     assert_eq!(loaded.unwrap().config, plain);
 
-    fs::write(folder.path().join("gbk"), b"{\"mysql\": {\"passwd\": \"\xc3\xdc\"}}").unwrap();
+    fs::write(dir.path().join("gbk"), b"{\"mysql\": {\"passwd\": \"\xc3\xdc\"}}").unwrap();
     let wanted = "gbk:1:22: mysql.passwd: holds characters that are not UTF-8; save the file as UTF-8\n";
-    let reported = reported(folder.path(), &load(&folder.path().join("gbk")));
+    let reported = reported(dir.path(), &load(&dir.path().join("gbk")));
     assert!(reported.contains(wanted), "{reported}");
 }
 
 #[test]
 fn passwords_are_read_from_their_own_files() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let load_with = |mysql: &str| {
-        let path = folder.path().join("xenon.json");
+        let path = dir.path().join("xenon.json");
         std::fs::write(&path, format!("{{mysql: {{{mysql}}}, replication: {{'passwd-file': 'repl'}}}}"))
             .unwrap();
         xenon_config::load(&path).map_err(|findings| findings.to_string())
     };
-    std::fs::write(folder.path().join("admin"), "first secret\r\n").unwrap();
-    std::fs::write(folder.path().join("repl"), "second secret").unwrap();
+    std::fs::write(dir.path().join("admin"), "first secret\r\n").unwrap();
+    std::fs::write(dir.path().join("repl"), "second secret").unwrap();
     let config = load_with("'passwd-file': 'admin'").unwrap().config;
     assert_eq!(config.mysql.passwd.expose(), "first secret");
     assert_eq!(config.replication.passwd.expose(), "second secret");

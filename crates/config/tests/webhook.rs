@@ -111,13 +111,13 @@ fn reports_invalid_settings() {
 
 #[test]
 fn the_token_comes_from_its_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("xenon.json");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("xenon.json");
     fs::write(&path, config("url: 'https://h/', 'token-file': 'token'")).unwrap();
     fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
     let with = |token: &str, mode: u32| {
-        fs::write(folder.path().join("token"), token).unwrap();
-        fs::set_permissions(folder.path().join("token"), fs::Permissions::from_mode(mode)).unwrap();
+        fs::write(dir.path().join("token"), token).unwrap();
+        fs::set_permissions(dir.path().join("token"), fs::Permissions::from_mode(mode)).unwrap();
         load(&path)
     };
     assert!(load(&path).unwrap_err().to_string().contains("no such file; make it, or correct the path"));

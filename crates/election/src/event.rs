@@ -201,7 +201,7 @@ pub struct ServerView {
     /// `server_uuid`.
     pub server_uuid: Uuid,
     /// The data directory's ID, where `server_uuid` does not identify it; all zeros if the ID cannot be written.
-    pub folder: Option<Uuid>,
+    pub dir: Option<Uuid>,
     /// received(n): the union of the executed and the retrieved GTID set.
     pub received: GtidSet,
     /// The transactions missing from the binary logs, because they were purged or came with a copy.

@@ -74,17 +74,17 @@ impl Election {
             self.dirty = true;
             if known.is_some() {
                 self.possible_loss(
-                    "mysqld has another server_uuid: its data folder was replaced",
+                    "mysqld has another server_uuid: its data directory was replaced",
                     PossibleLoss::with_holes,
                     out,
                 );
             }
         }
-        let folder = server.folder.filter(|mark| *mark != Uuid::default());
-        if server.folder.is_some() && folder != self.record.folder {
+        let dir = server.dir.filter(|mark| *mark != Uuid::default());
+        if server.dir.is_some() && dir != self.record.dir {
             self.dirty = true;
-            if std::mem::replace(&mut self.record.folder, folder).is_some() {
-                self.possible_loss("mysqld runs on another data folder", PossibleLoss::with_holes, out);
+            if std::mem::replace(&mut self.record.dir, dir).is_some() {
+                self.possible_loss("mysqld runs on another data directory", PossibleLoss::with_holes, out);
             }
         }
         if let Some((uuid, received)) = &self.last_received {
@@ -140,9 +140,9 @@ impl Election {
         self.observe_first = true;
         self.last_received = None;
         self.dirty = true;
-        (self.record.server_uuid, self.record.folder) = match by {
+        (self.record.server_uuid, self.record.dir) = match by {
             // Any other UUID still counts as an unexpected data directory.
-            Replaced::Rewound { server_uuid } => (Some(server_uuid), self.record.folder),
+            Replaced::Rewound { server_uuid } => (Some(server_uuid), self.record.dir),
             Replaced::Copied => (None, None),
         };
         self.possible_loss(reason, PossibleLoss::of_tail, out);

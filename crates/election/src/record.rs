@@ -38,7 +38,8 @@ pub struct Record {
     pub server_uuid: Option<Uuid>,
     /// MariaDB: the data directory's ID, which serves the same purpose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub folder: Option<Uuid>,
+    #[serde(rename = "folder")]
+    pub dir: Option<Uuid>,
     /// C5: the config that this node saw settle as leader. If it needs every voter, every election needs this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settled: Option<ConfigId>,

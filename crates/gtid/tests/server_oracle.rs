@@ -1,7 +1,7 @@
 //! The crate against a real server: thousands of generated texts and pairs of sets, each answer compared.
 //!
 //! The server is the one of `scripts/mysql` (`MYSQL_BASEDIR` names another). It runs for this test alone, in a temporary
-//! folder, on a socket there.
+//! directory, on a socket there.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap is a failed test, in its helpers too")]
 

@@ -91,7 +91,7 @@ pub struct Link {
     /// The cached binary log filters of a MariaDB server.
     pub(crate) unlogged: Option<String>,
     /// The cached ID of a MariaDB server's data directory.
-    pub(crate) folder: Option<xenon_gtid::Uuid>,
+    pub(crate) dir: Option<xenon_gtid::Uuid>,
     /// The time and result, in microseconds, of the last lag measurement.
     pub(crate) lag: Option<(Instant, u64)>,
 }
@@ -134,7 +134,7 @@ impl Link {
             mariadb_cache: Arc::default(),
             client: WeakClient::default(),
             unlogged: None,
-            folder: None,
+            dir: None,
             lag: None,
         };
         // Asked first and alone: an unsupported server gets a clear refusal and none of our session settings.

@@ -144,8 +144,8 @@ async fn count_expired(
     let Some(seconds) = configured_s.or_else(chosen).filter(|seconds| *seconds > 0) else {
         return Ok((files.len(), None));
     };
-    let folder = Path::new(&column(0)).parent().unwrap_or(Path::new("")).to_owned();
-    let paths: Vec<PathBuf> = files.iter().map(|file| folder.join(&file.name)).collect();
+    let dir = Path::new(&column(0)).parent().unwrap_or(Path::new("")).to_owned();
+    let paths: Vec<PathBuf> = files.iter().map(|file| dir.join(&file.name)).collect();
     // The server's expiry also uses the modification time. An inaccessible file is kept.
     let is_old = move |path: &PathBuf| {
         let written = std::fs::metadata(path).and_then(|meta| meta.modified()).ok();

@@ -23,9 +23,9 @@ impl MysqlClient {
             sets.first().and_then(|rows| rows.first()).ok_or_else(|| SqlError::decode(WHAT, "no row"))?;
         let data = PathBuf::from(text(row, 0).unwrap_or_default());
         // Relative paths start at the data directory.
-        let folder = |path: String| (!path.is_empty()).then(|| data.join(path));
-        let binlog = text(row, 1).and_then(folder).and_then(|base| base.parent().map(Path::to_path_buf));
-        let redo = text(row, 2).and_then(folder);
+        let dir = |path: String| (!path.is_empty()).then(|| data.join(path));
+        let binlog = text(row, 1).and_then(dir).and_then(|base| base.parent().map(Path::to_path_buf));
+        let redo = text(row, 2).and_then(dir);
         if link.dialect().has_extra_port() {
             // MariaDB's extra port has its own connection limit.
             let sets = link.query(WHAT, "SELECT @@extra_port", until).await?;

@@ -74,12 +74,15 @@ const FIXED: [(&str, &str); 6] = [
     ("log_slave_updates", "without it no replica could take over"),
     (
         "lower_case_table_names",
-        "it is fixed when the data folder is initialized, and the server would not start",
+        "it is fixed when the data directory is initialized, and the server would not start",
     ),
-    ("innodb_page_size", "it is fixed when the data folder is initialized, and the server would not start"),
+    (
+        "innodb_page_size",
+        "it is fixed when the data directory is initialized, and the server would not start",
+    ),
     (
         "innodb_data_file_path",
-        "it is fixed when the data folder is initialized, and the server would not start",
+        "it is fixed when the data directory is initialized, and the server would not start",
     ),
     (
         "disabled_storage_engines",

@@ -17,7 +17,7 @@ use xenon_plan::observation::{ReceiverState, ServerState, SourceAddress};
 const LONG: Duration = Duration::from_secs(10);
 const CLUSTER: Uuid = Uuid::from_bytes([7; 16]);
 
-/// The base folder of MariaDB; `None` says how to have the test run.
+/// The base directory of MariaDB; `None` says how to have the test run.
 fn base() -> Option<PathBuf> {
     let base = std::env::var_os("MARIADB_BASEDIR").filter(|base| !base.is_empty()).map(PathBuf::from);
     if base.is_none() {
@@ -27,11 +27,11 @@ fn base() -> Option<PathBuf> {
 }
 
 /// A client without a connection yet.
-fn agent(folder: &Path, port: u16) -> MysqlClient {
+fn agent(dir: &Path, port: u16) -> MysqlClient {
     MysqlClient::new(MysqlClientOptions {
         host: "127.0.0.1".to_owned(),
         port,
-        socket: Some(folder.join("s")),
+        socket: Some(dir.join("s")),
         user: "agent".to_owned(),
         password: "secret".into(),
         connect_deadline: Duration::from_secs(5),
@@ -40,7 +40,7 @@ fn agent(folder: &Path, port: u16) -> MysqlClient {
 
 struct MariaDb {
     base: PathBuf,
-    folder: PathBuf,
+    dir: PathBuf,
     id: u32,
     port: u16,
     child: Option<Child>,
@@ -48,13 +48,13 @@ struct MariaDb {
 }
 
 impl MariaDb {
-    /// Makes the server number `id` below `folder` and starts it.
-    fn start(base: &Path, folder: &Path, id: u32) -> Self {
-        let folder = folder.join(format!("s{id}"));
-        std::fs::create_dir_all(folder.join("data")).unwrap();
+    /// Makes the server number `id` below `dir` and starts it.
+    fn start(base: &Path, dir: &Path, id: u32) -> Self {
+        let dir = dir.join(format!("s{id}"));
+        std::fs::create_dir_all(dir.join("data")).unwrap();
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let client = agent(&folder, port);
-        let mut server = Self { base: base.to_owned(), folder, id, port, child: None, client };
+        let client = agent(&dir, port);
+        let mut server = Self { base: base.to_owned(), dir, id, port, child: None, client };
         let mut sql = b"CREATE DATABASE mysql;\nUSE mysql;\n".to_vec();
         for file in ["mysql_system_tables.sql", "mysql_system_tables_data.sql"] {
             sql.extend(sql_files::read(base, file));
@@ -69,14 +69,14 @@ impl MariaDb {
     }
 
     fn program(&self) -> Command {
-        let places = ["bin", "sbin"].map(|folder| self.base.join(folder).join("mariadbd"));
+        let places = ["bin", "sbin"].map(|dir| self.base.join(dir).join("mariadbd"));
         let mut command = Command::new(places.into_iter().find(|path| path.is_file()).unwrap());
-        let (folder, share) = (self.folder.display(), self.base.join("share/mysql"));
+        let (dir, share) = (self.dir.display(), self.base.join("share/mysql"));
         command.args(["--no-defaults", "--user=root", "--bind-address=127.0.0.1", "--skip-name-resolve"]);
-        command.arg(format!("--datadir={folder}/data")).arg(format!("--socket={folder}/s"));
-        // A server that starts removes what others have in a folder that they share.
-        command.arg(format!("--tmpdir={folder}"));
-        command.arg(format!("--pid-file={folder}/pid")).arg(format!("--port={}", self.port));
+        command.arg(format!("--datadir={dir}/data")).arg(format!("--socket={dir}/s"));
+        // A server that starts removes what others have in a directory that they share.
+        command.arg(format!("--tmpdir={dir}"));
+        command.arg(format!("--pid-file={dir}/pid")).arg(format!("--port={}", self.port));
         command.arg(format!("--lc-messages-dir={}", share.display()));
         command.arg(format!("--character-sets-dir={}", share.join("charsets").display()));
         command.arg(format!("--server-id={}", self.id)).arg("--innodb-buffer-pool-size=32M");
@@ -85,7 +85,7 @@ impl MariaDb {
 
     /// Starts it closed, as an agent does.
     fn run(&mut self) {
-        let log = std::fs::File::create(self.folder.join("log")).unwrap();
+        let log = std::fs::File::create(self.dir.join("log")).unwrap();
         let mut command = self.program();
         command.args([
             "--log-bin=bin",
@@ -103,8 +103,8 @@ impl MariaDb {
         command.args(["--rpl-semi-sync-slave-enabled=ON", "--rpl-semi-sync-slave-kill-conn-timeout=1"]);
         self.child = Some(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().unwrap());
         let began = Instant::now();
-        while std::os::unix::net::UnixStream::connect(self.folder.join("s")).is_err() {
-            let log = std::fs::read_to_string(self.folder.join("log")).unwrap_or_default();
+        while std::os::unix::net::UnixStream::connect(self.dir.join("s")).is_err() {
+            let log = std::fs::read_to_string(self.dir.join("log")).unwrap_or_default();
             assert!(self.child.as_mut().unwrap().try_wait().unwrap().is_none(), "it has ended: {log}");
             assert!(began.elapsed() < Duration::from_secs(30), "it does not serve: {log}");
             std::thread::sleep(Duration::from_millis(20));
@@ -117,7 +117,7 @@ impl MariaDb {
             let _ = child.kill();
             let _ = child.wait();
         }
-        let _ = std::fs::remove_file(self.folder.join("s"));
+        let _ = std::fs::remove_file(self.dir.join("s"));
     }
 
     /// As the agent's account, over a client of its own.
@@ -129,7 +129,7 @@ impl MariaDb {
         let output = Command::new(self.base.join("bin/mariadb"))
             .args(["--no-defaults", "-N", "-B", "-u", user, "-e", sql])
             .env("MYSQL_PWD", "secret")
-            .arg(format!("--socket={}", self.folder.join("s").display()))
+            .arg(format!("--socket={}", self.dir.join("s").display()))
             .stdin(Stdio::null())
             .output()
             .unwrap();
@@ -183,9 +183,9 @@ async fn follow(server: &MariaDb, source: &MariaDb) {
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_leads_follows_and_keeps_what_it_has_received() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let one = MariaDb::start(&base, folder.path(), 1);
-    let mut two = MariaDb::start(&base, folder.path(), 2);
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let one = MariaDb::start(&base, dir.path(), 1);
+    let mut two = MariaDb::start(&base, dir.path(), 2);
     for server in [&one, &two] {
         server.client.set_cluster(Some(CLUSTER));
         let state = server.client.observe(LONG).await.unwrap();
@@ -255,8 +255,8 @@ async fn server_mariadb_leads_follows_and_keeps_what_it_has_received() {
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_frozen_beside_a_silent_source_receives_nothing_more_and_loses_nothing() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let (one, two) = (MariaDb::start(&base, folder.path(), 1), MariaDb::start(&base, folder.path(), 2));
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let (one, two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
     one.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").unwrap();
     follow(&two, &one).await;
@@ -302,8 +302,8 @@ async fn server_mariadb_frozen_beside_a_silent_source_receives_nothing_more_and_
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_refuses_to_remove_gtids_before_later_writes() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let one = MariaDb::start(&base, folder.path(), 1);
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let one = MariaDb::start(&base, dir.path(), 1);
     lead(&one, 1, 0).await;
     let executed = async |sql: &str| {
         one.sql(sql).unwrap();
@@ -328,8 +328,8 @@ async fn server_mariadb_refuses_to_remove_gtids_before_later_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_does_not_repeat_ddl_after_crash() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let (one, mut two) = (MariaDb::start(&base, folder.path(), 1), MariaDb::start(&base, folder.path(), 2));
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let (one, mut two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
     one.sql("CREATE DATABASE d").unwrap();
     for (table, has_received_more) in [("d.t", false), ("d.u", true)] {
@@ -366,8 +366,8 @@ async fn server_mariadb_does_not_repeat_ddl_after_crash() {
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let (one, two) = (MariaDb::start(&base, folder.path(), 1), MariaDb::start(&base, folder.path(), 2));
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let (one, two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
     one.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").unwrap();
     two.sql("SET GLOBAL rpl_semi_sync_slave_enabled = 0").unwrap();
@@ -375,7 +375,7 @@ async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {
     let all = one.client.observe(LONG).await.unwrap().executed;
     observed(&two, "it follows", |state| state.executed.contains_set(&all)).await;
     one.client.control(LONG).await.unwrap().semi_sync_source(true, 1, false, LONG).await.unwrap();
-    let socket = format!("--socket={}", one.folder.join("s").display());
+    let socket = format!("--socket={}", one.dir.join("s").display());
     let mut insert = Command::new(base.join("bin/mariadb"))
         .args(["--no-defaults", "-u", "agent", "-e", "INSERT INTO d.t VALUES (1)", &socket])
         .env("MYSQL_PWD", "secret")
@@ -400,8 +400,8 @@ async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_marker_that_nobody_acknowledges_counts_for_nothing() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let one = MariaDb::start(&base, folder.path(), 1);
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let one = MariaDb::start(&base, dir.path(), 1);
     one.client.set_cluster(Some(CLUSTER));
     let mut control = one.client.control(LONG).await.unwrap();
     let password = "re'pl".into();
@@ -417,7 +417,7 @@ async fn server_mariadb_marker_that_nobody_acknowledges_counts_for_nothing() {
     assert_eq!(state.unacknowledged_marker, Some(3), "{state:?}");
     assert!(state.received().last_number(&CLUSTER) == Some(3), "an election counts it");
     // Its session is ended without telling anybody that it succeeded, and the next one has its turn.
-    let two = MariaDb::start(&base, folder.path(), 2);
+    let two = MariaDb::start(&base, dir.path(), 2);
     let mut control = one.client.control(LONG).await.unwrap();
     one.sql("SET SESSION lock_wait_timeout = 5; BACKUP STAGE START; BACKUP STAGE END")
         .expect("a backup can begin");
@@ -433,8 +433,8 @@ async fn server_mariadb_marker_that_nobody_acknowledges_counts_for_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_goes_on_after_a_replica_has_written_something_of_its_own() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let (one, two) = (MariaDb::start(&base, folder.path(), 1), MariaDb::start(&base, folder.path(), 2));
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let (one, two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
     one.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").unwrap();
     follow(&two, &one).await;
@@ -468,8 +468,8 @@ async fn server_mariadb_goes_on_after_a_replica_has_written_something_of_its_own
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_killed_while_it_forgets_its_own_transactions_lacks_nothing() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let (one, mut two) = (MariaDb::start(&base, folder.path(), 1), MariaDb::start(&base, folder.path(), 2));
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let (one, mut two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
     one.sql("SET SESSION server_id = 9; CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").unwrap();
     one.sql("INSERT INTO d.t VALUES (1)").unwrap();
@@ -489,7 +489,7 @@ async fn server_mariadb_killed_while_it_forgets_its_own_transactions_lacks_nothi
     ))
     .unwrap();
     // A session keeps the rights that it began with.
-    let again = agent(&two.folder, two.port);
+    let again = agent(&two.dir, two.port);
     again.control(LONG).await.unwrap().forget_own(&own, LONG).await.unwrap_err();
     assert_eq!(two.sql_as("other", "SELECT @@gtid_binlog_state").unwrap(), "");
     two.kill();
@@ -505,14 +505,14 @@ async fn server_mariadb_killed_while_it_forgets_its_own_transactions_lacks_nothi
     assert_eq!(state.executed, all, "{state:?}");
     let logged = two.sql("SELECT @@gtid_binlog_state").unwrap();
     assert!(logged.contains("0-9-"), "{logged}");
-    assert!(!two.folder.join("data/xenon-binlog-state").exists());
+    assert!(!two.dir.join("data/xenon-binlog-state").exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_offline_mode_preserves_init_connect() {
     let Some(base) = base() else { return };
-    let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
-    let one = MariaDb::start(&base, folder.path(), 1);
+    let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
+    let one = MariaDb::start(&base, dir.path(), 1);
     one.sql("CREATE USER app IDENTIFIED BY 'secret'; SET GLOBAL init_connect = 'SET @of = 7'").unwrap();
     let app = || one.sql_as("app", "SELECT @of");
     assert_eq!(app().unwrap(), "7");

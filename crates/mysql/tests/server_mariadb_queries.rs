@@ -21,8 +21,8 @@ const SOON: Duration = Duration::from_secs(1);
 async fn open(number: u8, settings: &str) -> Option<Server> {
     let base = PathBuf::from(std::env::var_os("MARIADB_BASEDIR").unwrap_or_default());
     let places = ["lib/mysql/plugin", "lib/plugin", "lib64/mysql/plugin", "usr/lib/mysql/plugin"];
-    let plugins = places.into_iter().map(|place| base.join(place)).find(|folder| folder.is_dir());
-    let plugins = plugins.map_or(String::new(), |folder| format!("plugin-dir = {}\n", folder.display()));
+    let plugins = places.into_iter().map(|place| base.join(place)).find(|dir| dir.is_dir());
+    let plugins = plugins.map_or(String::new(), |dir| format!("plugin-dir = {}\n", dir.display()));
     let server = Server::start_mariadb(number, &format!("{plugins}{settings}")).await?;
     server.sql("SET GLOBAL read_only = 0").await;
     Some(server)

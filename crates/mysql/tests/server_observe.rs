@@ -81,7 +81,7 @@ async fn errors_say_what_to_do() {
     assert!(matches!(error, SqlError::Unreachable { nobody_listens: true, .. }), "{error}");
     // The socket, and TLS where it is demanded.
     let mut by_socket = mysql_client_options("nowhere.invalid", 1);
-    by_socket.socket = Some(server.folder.path().join("s"));
+    by_socket.socket = Some(server.dir.path().join("s"));
     MysqlClient::new(by_socket).observe(LONG).await.unwrap();
     server.sql("SET GLOBAL require_secure_transport = 1").await;
     let demanding = MysqlClient::new(mysql_client_options(&server.host, server.port));

@@ -14,7 +14,7 @@ async fn lose_data(server: &mut Server) {
     server.mysqld.kill().unwrap();
     server.mysqld.gone(LONG).await.unwrap();
     std::fs::remove_dir_all(server.data_dir()).unwrap();
-    copy_template(server.folder.path());
+    copy_template(server.dir.path());
     server.mysqld = Mysqld::start(&server.options).await.expect("start");
     server.wait_serving().await;
 }

@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
 use ruzstd::decoding::StreamingDecoder;
-use xenon_binlog::{Packed, Touched, Transaction, TransactionKind};
+use xenon_binlog::{ChangedTables, CompressedPayload, Transaction, TransactionKind};
 
 use crate::BinlogTail;
 
@@ -62,8 +62,8 @@ impl TableCollector {
     }
 
     /// Collects the tables of these events, and returns the compressed payloads for the caller to unpack.
-    fn see(&mut self, mut events: impl Read) -> io::Result<Vec<Packed>> {
-        let mut touched = Touched::default();
+    fn see(&mut self, mut events: impl Read) -> io::Result<Vec<CompressedPayload>> {
+        let mut touched = ChangedTables::default();
         let mut chunk = vec![0; CHUNK_BYTES];
         loop {
             let count = match events.read(&mut chunk) {

@@ -35,7 +35,7 @@ pub use options::mysqld_safe::{SafeSection, ignored_mysqld_safe_options};
 pub use options::persisted::persist_read_only;
 pub use options::safe_start::missing_safe_start_options;
 pub use process::arguments::has_memory_for_appliers;
-pub use process::data_dir::folder_of;
+pub use process::data_dir::dir_of;
 pub use process::error::StartError;
 pub use process::exit::{ExitRecord, shutdown_had_begun};
 pub use process::find::{find_all_below, find_in_data_dir, pid_in_data_dir};

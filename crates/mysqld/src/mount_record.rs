@@ -30,10 +30,10 @@ fn data_dir(options: &MysqldOptions) -> Option<PathBuf> {
 /// Records the current mount point and `server_uuid`. Call this while the server is serving. Blocking.
 pub fn record_mount(options: &MysqldOptions) -> io::Result<()> {
     let Some(data) = data_dir(options) else { return Ok(()) };
-    let folder = std::fs::canonicalize(&data)?;
-    let server_uuid = server_uuid_in(&folder).ok().flatten();
+    let dir = std::fs::canonicalize(&data)?;
+    let server_uuid = server_uuid_in(&dir).ok().flatten();
     let record = MountRecord {
-        mounted_at: folder.ancestors().find(|mount_point| is_mount_point(mount_point)).map(Path::to_owned),
+        mounted_at: dir.ancestors().find(|mount_point| is_mount_point(mount_point)).map(Path::to_owned),
         data,
         server_uuid,
     };
@@ -63,11 +63,11 @@ pub fn remove_mount_record(options: &MysqldOptions) -> io::Result<()> {
 
 /// Returns the missing mount point if another server's data lies beneath it. Data that an operator has moved there has
 /// the recorded `server_uuid`, and is accepted.
-pub(crate) fn missing_mount_over_foreign_data(options: &MysqldOptions, folder: &Path) -> Option<PathBuf> {
-    let record = read(&options.disk_path()).filter(|record| record.data == folder)?;
+pub(crate) fn missing_mount_over_foreign_data(options: &MysqldOptions, dir: &Path) -> Option<PathBuf> {
+    let record = read(&options.disk_path()).filter(|record| record.data == dir)?;
     let mount_point = record.mounted_at.filter(|mount_point| !is_mount_point(mount_point))?;
     let known = record.server_uuid?;
-    let found = server_uuid_in(folder).ok().flatten()?;
+    let found = server_uuid_in(dir).ok().flatten()?;
     (found != known).then_some(mount_point)
 }
 
@@ -76,9 +76,9 @@ fn read(path: &Path) -> Option<MountRecord> {
 }
 
 /// Detects a mount point by its device number. The mount table would also list a service manager's bind mounts.
-fn is_mount_point(folder: &Path) -> bool {
-    let device = |folder: &Path| std::fs::metadata(folder).map(|meta| meta.dev()).ok();
-    match (device(folder), folder.parent().map(device)) {
+fn is_mount_point(dir: &Path) -> bool {
+    let device = |dir: &Path| std::fs::metadata(dir).map(|meta| meta.dev()).ok();
+    match (device(dir), dir.parent().map(device)) {
         (Some(own), Some(Some(above))) => own != above,
         _ => false,
     }
@@ -88,8 +88,8 @@ fn is_mount_point(folder: &Path) -> bool {
 mod tests {
     use super::*;
 
-    fn options(folder: &Path, data: &Path) -> MysqldOptions {
-        let defaults_file = folder.join("my.cnf");
+    fn options(dir: &Path, data: &Path) -> MysqldOptions {
+        let defaults_file = dir.join("my.cnf");
         std::fs::write(&defaults_file, format!("[mysqld]\ndatadir={}/\n", data.display())).expect("write");
         MysqldOptions {
             data_dir: None,
@@ -97,16 +97,16 @@ mod tests {
             defaults_file,
             extra_args: vec![],
             user: None,
-            meta_dir: folder.to_owned(),
+            meta_dir: dir.to_owned(),
         }
     }
 
     #[test]
     fn detects_unmounted_disk() {
-        let folder = tempfile::tempdir().expect("folder");
-        let data = folder.path().join("data");
+        let dir = tempfile::tempdir().expect("directory");
+        let data = dir.path().join("data");
         std::fs::create_dir(&data).expect("create");
-        let options = options(folder.path(), &data);
+        let options = options(dir.path(), &data);
         assert_eq!(disk_missing(&options), None, "nothing is known");
         record_mount(&options).expect("noted");
         assert_eq!(disk_missing(&options), None);
@@ -115,7 +115,7 @@ mod tests {
         let [old, new] = ["0f0f0f0f-0000-0000-0000-000000000001", "0f0f0f0f-0000-0000-0000-000000000002"];
         let record = |data: &Path| MountRecord {
             data: data.to_owned(),
-            mounted_at: Some(folder.path().join("data")),
+            mounted_at: Some(dir.path().join("data")),
             server_uuid: old.parse().ok(),
         };
         let write = |record: &MountRecord| {
@@ -129,8 +129,8 @@ mod tests {
             missing_mount_over_foreign_data(&options, &data)
         };
         assert_eq!((of(old), of(new)), (None, Some(data.clone())));
-        write(&record(&folder.path().join("elsewhere")));
-        assert_eq!(disk_missing(&options), None, "the option file names another folder now");
+        write(&record(&dir.path().join("elsewhere")));
+        assert_eq!(disk_missing(&options), None, "the option file names another directory now");
         remove_mount_record(&options).expect("forgotten");
         remove_mount_record(&options).expect("nothing to forget");
     }

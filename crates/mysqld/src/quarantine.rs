@@ -17,7 +17,7 @@ use crate::quarantine::summary::{
     Dropped, DroppedTransaction, QuarantineSummary, compact_time, describe_kind, readable, text,
 };
 
-const FOLDER: &str = "quarantine";
+const DIR: &str = "quarantine";
 /// The extension of an incomplete directory.
 const PART: &str = "part";
 /// The summary for programs.
@@ -30,7 +30,7 @@ const SUMMARY_TEXT: &str = "summary.txt";
 const DESCRIPTION_BYTES_MAX: u32 = 1024;
 /// Magic, and the header of the first event.
 const BEGINNING_BYTES: usize = 4 + 19;
-const FOLDERS_MAX: usize = 10_000;
+const DIRS_MAX: usize = 10_000;
 
 /// The dropped transactions could not be saved.
 #[derive(Debug, thiserror::Error)]
@@ -45,14 +45,14 @@ pub struct QuarantineError {
 }
 
 /// Reads the summary of a quarantine directory. Blocking.
-pub fn read_summary(folder: &Path) -> io::Result<QuarantineSummary> {
-    let file = File::open(folder.join(SUMMARY_JSON))?;
+pub fn read_summary(dir: &Path) -> io::Result<QuarantineSummary> {
+    let file = File::open(dir.join(SUMMARY_JSON))?;
     serde_json::from_reader(io::BufReader::new(file.take(SUMMARY_BYTES_MAX))).map_err(io::Error::other)
 }
 
 /// Returns the quarantine's root directory.
 pub fn quarantine_root(meta_dir: &Path) -> PathBuf {
-    meta_dir.join(FOLDER)
+    meta_dir.join(DIR)
 }
 
 /// Saves a binlog tail and its summaries durably, and returns their directory. Blocking.
@@ -65,31 +65,31 @@ pub fn quarantine_tail(
     dropped: Dropped,
 ) -> Result<PathBuf, QuarantineError> {
     let root = quarantine_root(meta_dir);
-    make_folder(&root)?;
+    make_dir(&root)?;
     remove_parts(&root);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let (part, folder) = unused_name(&root, &format!("{}-{}", compact_time(now), dropped.reason))?;
-    make_folder(&part)?;
+    let (part, dir) = unused_name(&root, &format!("{}-{}", compact_time(now), dropped.reason))?;
+    make_dir(&part)?;
     let kept = fill(&part, tail, dropped, now);
-    if let Err(error) = kept.and_then(|()| sync_folder(&part)) {
+    if let Err(error) = kept.and_then(|()| sync_dir(&part)) {
         let _ = std::fs::remove_dir_all(&part);
         return Err(error);
     }
-    std::fs::rename(&part, &folder).map_err(|source| QuarantineError { path: folder.clone(), source })?;
-    sync_folder(&root)?;
-    sync_folder(meta_dir)?;
-    Ok(folder)
+    std::fs::rename(&part, &dir).map_err(|source| QuarantineError { path: dir.clone(), source })?;
+    sync_dir(&root)?;
+    sync_dir(meta_dir)?;
+    Ok(dir)
 }
 
 /// Returns the quarantine's disk usage and its number of directories. Blocking.
 pub fn quarantine_usage(meta_dir: &Path) -> (u64, usize) {
     use std::os::unix::fs::MetadataExt;
     let mut sum = (0_u64, 0);
-    let Ok(folders) = std::fs::read_dir(quarantine_root(meta_dir)) else { return sum };
-    for folder in folders.flatten().take(FOLDERS_MAX) {
-        let Ok(files) = std::fs::read_dir(folder.path()) else { continue };
+    let Ok(dirs) = std::fs::read_dir(quarantine_root(meta_dir)) else { return sum };
+    for dir in dirs.flatten().take(DIRS_MAX) {
+        let Ok(files) = std::fs::read_dir(dir.path()) else { continue };
         sum.1 += 1;
-        for file in files.flatten().take(FOLDERS_MAX) {
+        for file in files.flatten().take(DIRS_MAX) {
             // Count allocated blocks, because files may be sparse.
             sum.0 += file.metadata().map_or(0, |meta| meta.blocks().saturating_mul(512));
         }
@@ -97,11 +97,11 @@ pub fn quarantine_usage(meta_dir: &Path) -> (u64, usize) {
     sum
 }
 
-fn fill(folder: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<(), QuarantineError> {
+fn fill(dir: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<(), QuarantineError> {
     let (mut names, mut bytes, mut moved) = (Vec::new(), 0, 0);
     for (number, path) in tail.files().enumerate() {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let to = folder.join(&name);
+        let to = dir.join(&name);
         let from = if number == 0 { tail.start } else { 0 };
         let copied = copy(path, &to, from).map_err(|source| QuarantineError { path: to.clone(), source })?;
         if number == 0 {
@@ -138,12 +138,10 @@ fn fill(folder: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<
         more_tables: !complete,
         transactions,
     };
-    let json = serde_json::to_vec_pretty(&summary).map_err(|error| QuarantineError {
-        path: folder.join(SUMMARY_JSON),
-        source: io::Error::other(error),
-    })?;
-    write_new(&folder.join(SUMMARY_JSON), &json)?;
-    write_new(&folder.join(SUMMARY_TEXT), text(&summary).as_bytes())
+    let json = serde_json::to_vec_pretty(&summary)
+        .map_err(|error| QuarantineError { path: dir.join(SUMMARY_JSON), source: io::Error::other(error) })?;
+    write_new(&dir.join(SUMMARY_JSON), &json)?;
+    write_new(&dir.join(SUMMARY_TEXT), text(&summary).as_bytes())
 }
 
 /// The extent of a file's copied part.
@@ -183,14 +181,14 @@ fn write_new(path: &Path, bytes: &[u8]) -> Result<(), QuarantineError> {
     written().map_err(|source| QuarantineError { path: path.to_owned(), source })
 }
 
-fn make_folder(path: &Path) -> Result<(), QuarantineError> {
+fn make_dir(path: &Path) -> Result<(), QuarantineError> {
     match DirBuilder::new().mode(0o700).create(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
         outcome => outcome.map_err(|source| QuarantineError { path: path.to_owned(), source }),
     }
 }
 
-fn sync_folder(path: &Path) -> Result<(), QuarantineError> {
+fn sync_dir(path: &Path) -> Result<(), QuarantineError> {
     let synced = xenon_host::sync_dir(path);
     synced.map_err(|source| QuarantineError { path: path.to_owned(), source })
 }
@@ -198,7 +196,7 @@ fn sync_folder(path: &Path) -> Result<(), QuarantineError> {
 /// Removes partial directories left by a crash. Their transactions had not been dropped yet.
 fn remove_parts(root: &Path) {
     let Ok(entries) = std::fs::read_dir(root) else { return };
-    for entry in entries.flatten().take(FOLDERS_MAX) {
+    for entry in entries.flatten().take(DIRS_MAX) {
         if entry.path().extension().is_some_and(|extension| extension == PART) {
             let _ = std::fs::remove_dir_all(entry.path());
         }
@@ -209,9 +207,9 @@ fn remove_parts(root: &Path) {
 fn unused_name(root: &Path, name: &str) -> Result<(PathBuf, PathBuf), QuarantineError> {
     for number in 1..100 {
         let name = if number == 1 { name.to_owned() } else { format!("{name}-{number}") };
-        let folder = root.join(&name);
-        if !folder.exists() {
-            return Ok((root.join(format!("{name}.{PART}")), folder));
+        let dir = root.join(&name);
+        if !dir.exists() {
+            return Ok((root.join(format!("{name}.{PART}")), dir));
         }
     }
     let source = io::ErrorKind::AlreadyExists.into();

@@ -319,6 +319,6 @@ fn replace(path: &Path, bytes: &[u8], like: Option<&std::fs::Metadata>) -> Resul
 }
 
 fn sync_parent(path: &Path) -> Result<(), RewindError> {
-    let Some(folder) = path.parent() else { return Ok(()) };
-    xenon_host::sync_dir(folder).map_err(io_error("make durable", folder))
+    let Some(dir) = path.parent() else { return Ok(()) };
+    xenon_host::sync_dir(dir).map_err(io_error("make durable", dir))
 }

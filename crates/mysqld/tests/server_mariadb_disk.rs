@@ -103,7 +103,7 @@ async fn recover(server: &Server, options: &[String]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_dead_replica_has_what_its_relay_logs_have() {
     let Some(source) = source(53, "").await else { return };
-    // In a folder of their own, and begun again wherever they are full.
+    // In a directory of their own, and begun again wherever they are full.
     let logs = tempfile::tempdir().unwrap();
     let settings = format!(
         "log-bin = {0}/own\nrelay-log = {0}/got\nmax-relay-log-size = 4096\nsync-relay-log = 1",
@@ -302,12 +302,12 @@ async fn server_mariadb_crashed_primary_comes_back_without_its_tail() {
         server_uuid: uuid_of(0, 58).to_string(),
         told_ok: "None was acknowledged to a client".to_owned(),
     };
-    let folder = quarantine_tail(&meta, &tail, dropped).unwrap();
-    assert_eq!(read_summary(&folder).unwrap().tables, [("d".to_owned(), "t".to_owned())]);
+    let dir = quarantine_tail(&meta, &tail, dropped).unwrap();
+    assert_eq!(read_summary(&dir).unwrap().tables, [("d".to_owned(), "t".to_owned())]);
     let (old, new) = (uuid_of(0, 58), uuid_of(0, 1058));
-    let refused = Rewind::of(&places, &tail, old, [7; 16].into(), folder.clone()).unwrap_err();
+    let refused = Rewind::of(&places, &tail, old, [7; 16].into(), dir.clone()).unwrap_err();
     assert!(refused.to_string().contains("cannot go on as"), "{refused}");
-    let rewind = Rewind::of(&places, &tail, old, new, folder).unwrap();
+    let rewind = Rewind::of(&places, &tail, old, new, dir).unwrap();
     assert_eq!(rewind.expected, tail.remaining);
     rewind.save(&meta).unwrap();
     assert_eq!(start_options(&meta).unwrap(), ["--server-id=1058"], "nothing is cut yet");
@@ -435,8 +435,8 @@ async fn nightly_server_mariadb_killed_under_writes_again_and_again() {
 
 #[test]
 fn saved_server_id_is_passed_at_start() {
-    let folder = tempfile::tempdir().unwrap();
-    let meta = folder.path();
+    let dir = tempfile::tempdir().unwrap();
+    let meta = dir.path();
     assert_eq!(start_options(meta).unwrap(), [""; 0]);
     save_server_id(meta, 7).unwrap();
     assert_eq!(start_options(meta).unwrap(), ["--server-id=7"]);

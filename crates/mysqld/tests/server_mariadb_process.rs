@@ -41,10 +41,10 @@ async fn server_mariadb_is_found_again_and_seen_dying() {
     let by_record = Mysqld::find(&server.options, nowhere.observe(SECOND)).await.expect("by record");
     assert_eq!(by_record.pid(), server.mysqld.pid());
     std::fs::remove_file(server.options.meta_dir.join("mysqld.pid")).unwrap();
-    let by_folder = Mysqld::find(&server.options, nowhere.observe(SECOND)).await.expect("by its data folder");
-    assert_eq!(by_folder.pid(), server.mysqld.pid());
+    let by_dir = Mysqld::find(&server.options, nowhere.observe(SECOND)).await.expect("by its data directory");
+    assert_eq!(by_dir.pid(), server.mysqld.pid());
 
-    let (exit, killed) = tokio::join!(server.mysqld.wait_exit(), async { by_folder.kill() });
+    let (exit, killed) = tokio::join!(server.mysqld.wait_exit(), async { by_dir.kill() });
     killed.unwrap();
     exit.unwrap();
     server.mysqld.gone(LONG).await.unwrap();

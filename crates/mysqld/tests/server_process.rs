@@ -77,11 +77,11 @@ async fn a_kill_is_seen_at_once_and_the_process_is_found_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_loop_reports_error_log() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     // What looks like data.
-    std::fs::create_dir_all(folder.path().join("data/mysql")).unwrap();
+    std::fs::create_dir_all(dir.path().join("data/mysql")).unwrap();
     let options =
-        write_defaults(folder.path(), "127.0.71.22", free_port("127.0.71.22"), 22, "no-such-option = 1");
+        write_defaults(dir.path(), "127.0.71.22", free_port("127.0.71.22"), 22, "no-such-option = 1");
     let mut policy = RestartPolicy::default();
     let verdict = loop {
         let started = Instant::now();
@@ -102,15 +102,15 @@ async fn crash_loop_reports_error_log() {
 
 #[tokio::test]
 async fn explains_start_failures() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut options = write_defaults(folder.path(), "127.0.71.23", 1, 23, "");
-    options.mysqld = folder.path().join("nothing/mysqld");
+    let dir = tempfile::tempdir().unwrap();
+    let mut options = write_defaults(dir.path(), "127.0.71.23", 1, 23, "");
+    options.mysqld = dir.path().join("nothing/mysqld");
     let error = Mysqld::start(&options).await.unwrap_err();
     assert!(error.to_string().contains("mysql.basedir"), "{error}");
     options.mysqld = "/bin/true".into();
     assert!(matches!(Mysqld::start(&options).await.unwrap_err(), StartError::Program { .. }));
     options.mysqld = xenon_mysqld::find_mysqld(&basedir()).unwrap();
-    options.defaults_file = folder.path().join("none.cnf");
+    options.defaults_file = dir.path().join("none.cnf");
     let error = Mysqld::start(&options).await.unwrap_err();
     assert!(error.to_string().contains("mysql.defaults-file"), "{error}");
     if rustix::process::geteuid().is_root() {
@@ -122,10 +122,10 @@ async fn explains_start_failures() {
 
 #[tokio::test]
 async fn names_missing_data_dir() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut options = write_defaults(folder.path(), "127.0.71.24", 1, 24, "");
+    let dir = tempfile::tempdir().unwrap();
+    let mut options = write_defaults(dir.path(), "127.0.71.24", 1, 24, "");
     options.user = Some("root".to_owned());
-    let data = folder.path().join("data");
+    let data = dir.path().join("data");
     for make in [|_: &std::path::Path| {}, |data: &std::path::Path| std::fs::create_dir(data).unwrap()] {
         make(&data);
         let error = Mysqld::start(&options).await.unwrap_err();

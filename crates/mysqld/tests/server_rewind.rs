@@ -247,12 +247,12 @@ async fn everything(server: &Server) -> BTreeMap<String, String> {
     prepared.sort();
     all.insert("prepared".to_owned(), prepared.join(" "));
     let mut files = Vec::new();
-    for folder in ["d", "gone", "fresh", "."] {
-        let Ok(entries) = std::fs::read_dir(server.data_dir().join(folder)) else { continue };
+    for dir in ["d", "gone", "fresh", "."] {
+        let Ok(entries) = std::fs::read_dir(server.data_dir().join(dir)) else { continue };
         for entry in entries.flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
-            if folder != "." || name.ends_with(".ibd") {
-                files.push(format!("{folder}/{name}"));
+            if dir != "." || name.ends_with(".ibd") {
+                files.push(format!("{dir}/{name}"));
             }
         }
     }
@@ -305,9 +305,9 @@ fn dropped(places: &LogPaths) -> Dropped {
 }
 
 fn kept(places: &LogPaths, tail: &BinlogTail, meta: &Path, number: usize) -> Rewind {
-    let folder = quarantine_tail(meta, tail, dropped(places)).unwrap();
+    let dir = quarantine_tail(meta, tail, dropped(places)).unwrap();
     let new: Uuid = format!("{NEW}{number:012}").parse().unwrap();
-    Rewind::of(places, tail, places.server_uuid.unwrap(), new, folder).unwrap()
+    Rewind::of(places, tail, places.server_uuid.unwrap(), new, dir).unwrap()
 }
 
 /// The kept files hold the tail, as the server's own program reads it.
@@ -392,8 +392,8 @@ async fn undone_or_refused(cases: Vec<&Case>) {
         assert_eq!(state.server_uuid, rewind.new_server_uuid, "{name}");
         assert_eq!(everything(&server).await, before, "{name}");
     }
-    let (bytes, folders) = quarantine_usage(meta.path());
-    assert_eq!(folders, cases.iter().filter(|case| case.refused().is_none()).count());
+    let (bytes, dirs) = quarantine_usage(meta.path());
+    assert_eq!(dirs, cases.iter().filter(|case| case.refused().is_none()).count());
     assert!(bytes < 40_000_000, "{bytes}");
     assert_eq!(Rewind::load(meta.path()).unwrap(), None);
 }

@@ -46,7 +46,7 @@ pub enum Condition {
     /// The server has more than one applier thread.
     ParallelApplier,
     /// The host has the memory for many applier threads, and the server keeps their commit order by default.
-    RoomForAppliers,
+    MemoryForAppliers,
     /// The agent leaves the purging of binary logs to the server.
     ServerPurges,
 }

@@ -184,7 +184,7 @@ pub const SETTINGS: &[Setting] = &[
     // The agent passes this option and the next one to the MySQL versions that need them.
     Setting {
         templates: &[MySql],
-        condition: Condition::RoomForAppliers,
+        condition: Condition::MemoryForAppliers,
         accepts: Accepts::AtLeast(5),
         risk: LAG,
         ..setting("applier-threads", "replica_parallel_workers", "32", Warning)
@@ -199,7 +199,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         templates: &[MariaDb],
         in_file: &[MariaDb],
-        condition: Condition::RoomForAppliers,
+        condition: Condition::MemoryForAppliers,
         accepts: Accepts::AtLeast(2),
         risk: LAG,
         ..setting("applier-threads", "slave_parallel_threads", "8", Warning)

@@ -151,7 +151,7 @@ impl HistoryWatch {
         // While the applier is stopped, the target advances, so that it includes the failed transaction.
         self.target.take_if(|(target_term, _)| *target_term != term || !is_applying);
         let (_, target) = self.target.get_or_insert_with(|| (term, history.union(&server.unapplied())));
-        self.is_applied = if server.takes_in_order {
+        self.is_applied = if server.has_ordered_gtids {
             // A MariaDB replica that was set up from a position does not list the servers that wrote before it.
             let executed = last_of_domains(&server.executed);
             let wanted = last_of_domains(target);

@@ -152,7 +152,7 @@ impl fmt::Display for Disk {
 /// Returns the directory whose disk is in the worst state, and that state.
 pub fn worst<'a>(disks: impl IntoIterator<Item = (&'a str, Disk)>) -> (String, Disk) {
     let worst = disks.into_iter().max_by_key(|(_, disk)| disk.severity());
-    worst.map_or_else(Default::default, |(folder, disk)| (folder.to_owned(), disk))
+    worst.map_or_else(Default::default, |(dir, disk)| (dir.to_owned(), disk))
 }
 
 /// Tracks the disk probes of one directory.

@@ -9,7 +9,7 @@ use xenon_gtid::GtidSet;
 
 /// The state of the data directory, judged by the working directory of mysqld.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Folder {
+pub enum DataDirState {
     /// There is no process, or no permission to inspect it.
     #[default]
     Unknown,
@@ -23,10 +23,10 @@ pub enum Folder {
     Missing,
 }
 
-impl Folder {
+impl DataDirState {
     /// Returns whether a restart would find no data, so that received transactions are not durable.
     pub fn is_lost(&self) -> bool {
-        matches!(self, Folder::Moved(_) | Folder::Deleted | Folder::Missing)
+        matches!(self, DataDirState::Moved(_) | DataDirState::Deleted | DataDirState::Missing)
     }
 }
 
@@ -47,11 +47,11 @@ pub enum LockedOut {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Faults {
     /// The data directory, as the server reports it.
-    pub data_folder: String,
+    pub data_dir: String,
     /// The state of the data directory.
-    pub folder: Folder,
+    pub dir: DataDirState,
     /// The directory whose disk is in the worst state.
-    pub disk_folder: String,
+    pub disk_dir: String,
     /// The state of that disk.
     pub disk: Disk,
     /// Commits that do not end.
@@ -75,23 +75,23 @@ pub struct Faults {
 impl Faults {
     /// Why the local server cannot be a primary; `None` when it can.
     pub fn cannot_serve(&self) -> Option<String> {
-        match &self.folder {
-            Folder::Moved(to) => {
-                return Some(format!("its data folder {} was moved to {to} while it runs", self.data_folder));
+        match &self.dir {
+            DataDirState::Moved(to) => {
+                return Some(format!("its data directory {} was moved to {to} while it runs", self.data_dir));
             }
-            Folder::Deleted => {
-                return Some(format!("its data folder {} was deleted while it runs", self.data_folder));
+            DataDirState::Deleted => {
+                return Some(format!("its data directory {} was deleted while it runs", self.data_dir));
             }
-            Folder::Missing => {
+            DataDirState::Missing => {
                 return Some(format!(
-                    "its data folder {} holds no data: it was deleted or moved away, or its disk is not mounted",
-                    self.data_folder
+                    "its data directory {} holds no data: it was deleted or moved away, or its disk is not mounted",
+                    self.data_dir
                 ));
             }
-            Folder::Unknown | Folder::InPlace => {}
+            DataDirState::Unknown | DataDirState::InPlace => {}
         }
         if let Some(why) = self.disk.cannot_serve() {
-            return Some(format!("the disk of {} {why}", self.disk_folder));
+            return Some(format!("the disk of {} {why}", self.disk_dir));
         }
         match self.commit_stall {
             Some(CommitStall::NoAcknowledgements { waited_ms }) => Some(format!(
@@ -109,23 +109,23 @@ impl Faults {
     /// Returns a warning with advice for each fault.
     pub fn warnings(&self) -> Vec<Warning> {
         let mut warnings = Vec::from_iter(self.released_commits.map(released_warning));
-        match &self.folder {
-            Folder::Moved(to) => warnings.push(Code::DataDirectoryLost.warning(format!(
-                "the data folder {} was moved to {to} under the running mysqld: move it back, or stop mysqld \
+        match &self.dir {
+            DataDirState::Moved(to) => warnings.push(Code::DataDirectoryLost.warning(format!(
+                "the data directory {} was moved to {to} under the running mysqld: move it back, or stop mysqld \
                  (xenoncli mysql shutdown) and rebuild this node",
-                self.data_folder
+                self.data_dir
             ))),
-            Folder::Deleted => warnings.push(Code::DataDirectoryLost.warning(format!(
-                "the data folder {} was deleted under the running mysqld: its data exists only in open files, and \
+            DataDirState::Deleted => warnings.push(Code::DataDirectoryLost.warning(format!(
+                "the data directory {} was deleted under the running mysqld: its data exists only in open files, and \
                  is lost when it exits; rebuild this node",
-                self.data_folder
+                self.data_dir
             ))),
-            Folder::Missing => warnings.push(Code::DataDirectoryLost.warning(format!(
-                "the data folder {} holds no data, so mysqld is not started: it was deleted or moved away, or its \
+            DataDirState::Missing => warnings.push(Code::DataDirectoryLost.warning(format!(
+                "the data directory {} holds no data, so mysqld is not started: it was deleted or moved away, or its \
                  disk is not mounted. Bring it back, or rebuild this node",
-                self.data_folder
+                self.data_dir
             ))),
-            Folder::Unknown | Folder::InPlace => {}
+            DataDirState::Unknown | DataDirState::InPlace => {}
         }
         if self.disk.cannot_serve().is_some() || matches!(self.disk, Disk::Low { .. } | Disk::Slow { .. }) {
             let code =
@@ -133,8 +133,8 @@ impl Faults {
             let hint = self.disk.hint();
             let hint = if hint.is_empty() { String::new() } else { format!("; {hint}") };
             warnings.push(
-                code.warning(format!("the disk of {} {}{hint}", self.disk_folder, self.disk))
-                    .about(&self.disk_folder),
+                code.warning(format!("the disk of {} {}{hint}", self.disk_dir, self.disk))
+                    .about(&self.disk_dir),
             );
         }
         if let Some(CommitStall::Stuck { .. }) = self.commit_stall

@@ -11,7 +11,7 @@ use crate::xa::undecided_reason;
 /// Why the local server could not be a primary; `None` when it could.
 pub fn unfit(seen: &Seen) -> Option<String> {
     if seen.process != Process::Running {
-        if let Some(why) = seen.faults.cannot_serve().filter(|_| seen.faults.folder.is_lost()) {
+        if let Some(why) = seen.faults.cannot_serve().filter(|_| seen.faults.dir.is_lost()) {
             return Some(why);
         }
         return Some("its mysqld does not run".to_owned());
@@ -72,7 +72,7 @@ pub fn cannot_apply(seen: &Seen) -> bool {
 /// Why this server could not even be a replica; `None` when it could.
 pub fn never_follows(server: &ServerState) -> Option<String> {
     if !server.gtid_mode_on {
-        return Some(match server.takes_in_order {
+        return Some(match server.has_ordered_gtids {
             true => "gtid_strict_mode is not ON: SET GLOBAL gtid_strict_mode = ON, and in its option file"
                 .to_owned(),
             false => "gtid_mode is not ON: set gtid_mode=ON and enforce_gtid_consistency=ON".to_owned(),
@@ -129,7 +129,7 @@ pub fn lacks_rows(server: &ServerState) -> Option<UnsafeSetting> {
         return Some(UnsafeSetting {
             check: "replication-filters",
             what: format!("its replication filters skip data ({filters})"),
-            hint: match server.takes_in_order {
+            hint: match server.has_ordered_gtids {
                 true => "remove them from its option file and restart mysqld; it needs a rebuild then",
                 false => {
                     "remove them (CHANGE REPLICATION FILTER, and the option file); it needs a rebuild then"

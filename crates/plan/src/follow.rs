@@ -25,7 +25,7 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
         return;
     }
     let own = seen.harmless_here.intersect(&server.executed);
-    if server.takes_in_order && !own.is_empty() && seen.binlog_reset == BinlogReset::Allowed {
+    if server.has_ordered_gtids && !own.is_empty() && seen.binlog_reset == BinlogReset::Allowed {
         // On a former primary they may still wait for an acknowledgement, and must commit before the log is reset.
         semi_sync_source_off(server, seen, plan);
         plan.push(
@@ -151,7 +151,7 @@ fn keeps_relay_logs(
     server: &ServerState,
     seen: &Seen,
 ) -> bool {
-    if server.relay_logs_end_with_source {
+    if server.repoint_drops_relay_logs {
         // The server deletes them when a thread is started while both are stopped.
         let starts_anew = !replication.applier_running
             && replication.receiver == ReceiverState::Stopped
@@ -318,7 +318,7 @@ fn reset_source(
 /// start its applier threads, and a campaign that waits for them times out.
 fn applier_can_wait(server: &ServerState, seen: &Seen) -> bool {
     seen.other_leader == OtherLeader::Applying
-        && !server.relay_logs_end_with_source
+        && !server.repoint_drops_relay_logs
         && server.unapplied().is_empty()
 }
 

@@ -54,7 +54,7 @@ pub use connections::{ConnectionLimit, Connections, is_too_many_connections};
 pub use crash_loss::{lost_rows, may_reuse_gtids, reused_gtids_reason};
 pub use depose::looks_like_primary;
 pub use duplicate_uuid::DuplicateUuid;
-pub use faults::{Faults, Folder, LockedOut};
+pub use faults::{DataDirState, Faults, LockedOut};
 pub use fitness::{UnsafeSetting, cannot_apply, dangers, lacks_rows, logs_statements, never_follows, unfit};
 pub use follow::{is_ahead_of_source, lacks_purged, relay_logs_block_following};
 pub use freeze::freezable;
@@ -120,7 +120,7 @@ pub fn plan(role: &DesiredRole, seen: &Seen) -> Plan {
         }
         DesiredRole::Replica { source, acknowledge } => {
             // A replica may acknowledge only transactions that survive its restart.
-            let acknowledge = *acknowledge && !seen.faults.folder.is_lost();
+            let acknowledge = *acknowledge && !seen.faults.dir.is_lost();
             follow::plan(source, acknowledge, seen, &mut plan);
         }
         DesiredRole::Suspended { reason } => depose::plan_suspended(reason, seen, &mut plan),

@@ -11,7 +11,7 @@ pub struct ServerState {
     /// `@@server_uuid`.
     pub server_uuid: Uuid,
     /// MariaDB: the ID that the agent keeps in the data directory, which `server_uuid` does not identify.
-    pub folder: Option<Uuid>,
+    pub dir: Option<Uuid>,
     /// `@@gtid_domain_id` (MariaDB).
     pub gtid_domain: u32,
     /// `@@version`, as printed (`9.7.4-1`).
@@ -45,9 +45,9 @@ pub struct ServerState {
     /// `@@offline_mode`: the server refuses unprivileged clients.
     pub offline_mode: bool,
     /// MariaDB: relay logs are deleted when the source changes, or replication starts with both threads stopped.
-    pub relay_logs_end_with_source: bool,
+    pub repoint_drops_relay_logs: bool,
     /// MariaDB: the binary log requires increasing sequence numbers, so a local write blocks replication.
-    pub takes_in_order: bool,
+    pub has_ordered_gtids: bool,
     /// Its commits wait for one acknowledgement, and cannot wait for more (MariaDB).
     pub waits_for_one: bool,
     /// MariaDB: the number of commits that ended without an acknowledgement (`Rpl_semi_sync_master_no_tx`).

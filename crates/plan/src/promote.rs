@@ -188,7 +188,7 @@ fn inject_empty_transactions(server: &ServerState, seen: &Seen, plan: &mut Plan)
     let acknowledged = server.semi_sync_source.is_none_or(|source| {
         !source.enabled || source.waiting_sessions == 0 && source.clients >= source.wait_for_replicas
     });
-    if lacked.is_empty() || !acknowledged || seen.clients_first || server.takes_in_order {
+    if lacked.is_empty() || !acknowledged || seen.clients_first || server.has_ordered_gtids {
         return;
     }
     let (mut gtids, mut left) = (GtidSet::new(), EMPTY_BATCH_MAX);

@@ -123,7 +123,7 @@ pub struct Seen {
 impl Seen {
     /// Returns the harmless local transactions that block the applier of a server that follows no leader.
     pub(crate) fn blocking_gtids(&self) -> GtidSet {
-        let waits = |server: &&Arc<ServerState>| server.takes_in_order && !server.unapplied().is_empty();
+        let waits = |server: &&Arc<ServerState>| server.has_ordered_gtids && !server.unapplied().is_empty();
         self.server
             .as_ref()
             .filter(waits)

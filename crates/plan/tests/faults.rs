@@ -5,12 +5,12 @@ use xenon_gtid::Gtid;
 use xenon_plan::disk::Disk;
 use xenon_plan::health::Verdict;
 use xenon_plan::{
-    Address, CommitStall, DesiredRole, Faults, Folder, LockedOut, OldSessions, Process, Seen, Step, plan,
-    unfit,
+    Address, CommitStall, DataDirState, DesiredRole, Faults, LockedOut, OldSessions, Process, Seen, Step,
+    plan, unfit,
 };
 
-fn moved() -> Folder {
-    Folder::Moved("/old".to_owned())
+fn moved() -> DataDirState {
+    DataDirState::Moved("/old".to_owned())
 }
 
 #[test]
@@ -29,13 +29,17 @@ fn fatal_faults_make_node_unfit_and_warn() {
             "has not finished a write for 8 s",
             "dmesg",
         ),
-        (|faults| faults.folder = moved(), "its data folder /data was moved to /old", "move it back"),
+        (|faults| faults.dir = moved(), "its data directory /data was moved to /old", "move it back"),
         (
-            |faults| faults.folder = Folder::Missing,
-            "its data folder /data holds no data",
+            |faults| faults.dir = DataDirState::Missing,
+            "its data directory /data holds no data",
             "rebuild this node",
         ),
-        (|faults| faults.folder = Folder::Deleted, "its data folder /data was deleted", "rebuild this node"),
+        (
+            |faults| faults.dir = DataDirState::Deleted,
+            "its data directory /data was deleted",
+            "rebuild this node",
+        ),
         (
             |faults| faults.commit_stall = Some(CommitStall::Stuck { sessions: 3, waited_ms: 8_000 }),
             "no commit has ended for 8 s, 3 of them under way",
@@ -49,8 +53,8 @@ fn fatal_faults_make_node_unfit_and_warn() {
     ];
     for (make, why, hint) in table {
         let mut seen = replica_of("old");
-        seen.faults.data_folder = "/data".to_owned();
-        seen.faults.disk_folder = "/data".to_owned();
+        seen.faults.data_dir = "/data".to_owned();
+        seen.faults.disk_dir = "/data".to_owned();
         make(&mut seen.faults);
         let said = unfit(&seen).unwrap_or_default();
         assert!(said.contains(why), "{why}: {said}");
@@ -63,14 +67,14 @@ fn fatal_faults_make_node_unfit_and_warn() {
 }
 
 #[test]
-fn a_lost_data_folder_is_a_better_reason_than_a_server_that_does_not_run() {
+fn a_lost_data_dir_is_a_better_reason_than_a_server_that_does_not_run() {
     let mut seen = Seen { process: Process::Down, server: None, ..replica_of("old") };
     assert_eq!(unfit(&seen).as_deref(), Some("its mysqld does not run"));
-    seen.faults.folder = Folder::Missing;
+    seen.faults.dir = DataDirState::Missing;
     assert!(unfit(&seen).is_some_and(|why| why.contains("was deleted or moved away")));
     assert!(warnings(&DesiredRole::Hold, &seen).contains("mysqld is not started"));
     // A disk is no reason of its own: it may be what the server died of, or not.
-    seen.faults.folder = Folder::Unknown;
+    seen.faults.dir = DataDirState::Unknown;
     seen.faults.disk = Disk::Full;
     assert_eq!(unfit(&seen).as_deref(), Some("its mysqld does not run"));
 }
@@ -88,10 +92,10 @@ fn minor_faults_only_warn() {
 }
 
 #[test]
-fn a_voter_whose_data_folder_is_lost_acknowledges_nothing_more() {
-    for folder in [Folder::Deleted, moved()] {
+fn a_voter_whose_data_dir_is_lost_acknowledges_nothing_more() {
+    for dir in [DataDirState::Deleted, moved()] {
         let mut seen = replica_of("old");
-        seen.faults.folder = folder;
+        seen.faults.dir = dir;
         assert_eq!(names(&follow("old"), &seen), ["semi-sync-replica", "stop-receiver", "start-receiver"]);
         assert_eq!(steps(&follow("old"), &seen)[0], Step::SemiSyncReplica { on: false });
     }

@@ -298,7 +298,7 @@ fn d2_an_applier_never_starts_while_its_commits_would_wait_for_acknowledgements(
 #[test]
 fn s3_relay_logs_that_end_with_their_source_are_applied_first() {
     let mut seen = replica_of("old");
-    server_of(&mut seen).relay_logs_end_with_source = true;
+    server_of(&mut seen).repoint_drops_relay_logs = true;
     assert!(names(&follow("old"), &seen).is_empty());
     assert_eq!(
         names(&follow("new"), &seen),
@@ -335,7 +335,7 @@ fn f2_removes_local_gtids_that_block_replication() {
     let mut seen = replica_of("new");
     seen.harmless_here = set("b:9-12");
     assert!(names(&follow("new"), &seen).is_empty(), "the leader writes them, too");
-    server_of(&mut seen).takes_in_order = true;
+    server_of(&mut seen).has_ordered_gtids = true;
     assert_eq!(steps(&follow("new"), &seen), [Step::ForgetOwn { gtids: set("b:9-10") }]);
 }
 

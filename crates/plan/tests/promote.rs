@@ -385,7 +385,7 @@ fn f2_removes_blocking_gtids_before_applying() {
     replication_of(&mut seen).applier_running = false;
     replication_of(&mut seen).applier_error = "error 1950: out of order".to_owned();
     assert!(unfit(&seen).is_some());
-    server_of(&mut seen).takes_in_order = true;
+    server_of(&mut seen).has_ordered_gtids = true;
     assert_eq!(unfit(&seen), None, "it may lead, for it can mend that");
     assert_eq!(steps(&primary(), &seen), [Step::ForgetOwn { gtids: set("b:9-10") }]);
 }

@@ -4,7 +4,7 @@
 
 use crate::support::*;
 use xenon_gtid::GtidSet;
-use xenon_plan::Folder;
+use xenon_plan::DataDirState;
 use xenon_plan::rebuild::*;
 
 fn set(text: &str) -> GtidSet {
@@ -161,35 +161,45 @@ fn detects_reasons_for_rebuild() {
     let errant = set(&format!("{UUID}:3"));
     let mut seen = replica_of("old");
     let server = server_of(&mut seen);
-    let need = |folder: Folder, server: Option<&_>, errant: &GtidSet| {
-        RebuildReason::of(&folder, server, errant, None)
+    let need = |dir: DataDirState, server: Option<&_>, errant: &GtidSet| {
+        RebuildReason::of(&dir, server, errant, None)
     };
-    assert_eq!(need(Folder::InPlace, Some(server), &none), None);
+    assert_eq!(need(DataDirState::InPlace, Some(server), &none), None);
     assert_eq!(
-        need(Folder::InPlace, Some(server), &errant),
+        need(DataDirState::InPlace, Some(server), &errant),
         Some(RebuildReason::Invalid { errant: errant.clone() })
     );
-    assert!(matches!(need(Folder::Missing, None, &errant), Some(RebuildReason::DataLost { .. })));
-    assert!(matches!(need(Folder::Deleted, Some(server), &none), Some(RebuildReason::DataLost { .. })));
-    assert_eq!(need(Folder::Moved("/elsewhere".to_owned()), Some(server), &errant), None, "it may come back");
-    let lost = RebuildReason::of(&Folder::InPlace, Some(server), &none, Some("the host lost power"));
+    assert!(matches!(need(DataDirState::Missing, None, &errant), Some(RebuildReason::DataLost { .. })));
+    assert!(matches!(need(DataDirState::Deleted, Some(server), &none), Some(RebuildReason::DataLost { .. })));
+    assert_eq!(
+        need(DataDirState::Moved("/elsewhere".to_owned()), Some(server), &errant),
+        None,
+        "it may come back"
+    );
+    let lost = RebuildReason::of(&DataDirState::InPlace, Some(server), &none, Some("the host lost power"));
     assert_eq!(
         lost.map(|need| need.to_string()).as_deref(),
         Some("its tables may lack rows: the host lost power")
     );
     let replication = server.replication.as_mut().expect("a replica");
     replication.receiver_error = "Got fatal error 1236: cannot connect".to_owned();
-    assert_eq!(need(Folder::InPlace, Some(server), &none), None);
+    assert_eq!(need(DataDirState::InPlace, Some(server), &none), None);
     let replication = server.replication.as_mut().expect("a replica");
     replication.receiver_error = "Got fatal error 1236: the source purged required binary logs".to_owned();
-    assert!(matches!(need(Folder::InPlace, Some(server), &none), Some(RebuildReason::CannotFollow { .. })));
+    assert!(matches!(
+        need(DataDirState::InPlace, Some(server), &none),
+        Some(RebuildReason::CannotFollow { .. })
+    ));
     // As MariaDB 10.11 says it.
     let replication = server.replication.as_mut().expect("a replica");
     replication.receiver_error = "Got fatal error 1236: 'Error: connecting slave requested to start from GTID 0-2-7, \
          which is not in the master's binlog. Since the master's binlog contains GTIDs with higher sequence numbers, it \
          probably means that the slave has diverged due to executing extra erroneous transactions'"
         .to_owned();
-    assert!(matches!(need(Folder::InPlace, Some(server), &none), Some(RebuildReason::CannotFollow { .. })));
+    assert!(matches!(
+        need(DataDirState::InPlace, Some(server), &none),
+        Some(RebuildReason::CannotFollow { .. })
+    ));
 }
 
 #[test]

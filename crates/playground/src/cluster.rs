@@ -5,7 +5,7 @@ use crate::caller::Caller;
 use crate::directory::{check_space, clear, create_private_dir, take_lock};
 use crate::files::{self, Accounts, Settings, random_text};
 use crate::guard::Guard;
-use crate::installation::{Base, Bins};
+use crate::installation::{Executables, Installation};
 use crate::node::{Account, Node};
 use crate::reaper::Reaper;
 use crate::state::State;
@@ -30,9 +30,9 @@ pub struct Options {
     /// Whether to keep the data after shutdown.
     pub keep: bool,
     /// The server installation.
-    pub base: Base,
+    pub base: Installation,
     /// The Xenon executables.
-    pub bins: Bins,
+    pub bins: Executables,
     /// Additions to the nodes' configuration.
     pub settings: Settings,
 }
@@ -40,9 +40,9 @@ pub struct Options {
 /// A cluster owned by this process. Dropping it stops all its processes.
 #[derive(Debug)]
 pub struct Cluster {
-    folder: PathBuf,
-    base: Base,
-    bins: Bins,
+    dir: PathBuf,
+    base: Installation,
+    bins: Executables,
     settings: Settings,
     addresses: AddressBlock,
     template: DataTemplate,
@@ -82,11 +82,11 @@ impl Cluster {
     ) -> Result<Self> {
         let Options { dir: path, keep, base, bins, settings } = options;
         create_private_dir(&path)?;
-        let folder = path.canonicalize().with_context(|| format!("cannot resolve {}", path.display()))?;
-        let lock = take_lock(&folder)?;
-        clear(&folder)?;
-        check_space(&folder)?;
-        let template = DataTemplate::obtain(&base, addresses.client_subnet, &folder)?;
+        let dir = path.canonicalize().with_context(|| format!("cannot resolve {}", path.display()))?;
+        let lock = take_lock(&dir)?;
+        clear(&dir)?;
+        check_space(&dir)?;
+        let template = DataTemplate::obtain(&base, addresses.client_subnet, &dir)?;
         let replication = Account { user: "repl".to_owned(), password: random_text(24) };
         let accounts = Accounts {
             admin: template.logins.admin.clone(),
@@ -95,11 +95,11 @@ impl Cluster {
             replication,
         };
         let state = State::new(&base.dir, accounts, keep);
-        state.write(&folder)?;
+        state.write(&dir)?;
         Ok(Self {
             caller: Caller::new(state.accounts.secret.as_bytes())?,
-            guard: Mutex::new(Some(Guard::start(&bins.xenoncli, &folder)?)),
-            folder,
+            guard: Mutex::new(Some(Guard::start(&bins.xenoncli, &dir)?)),
+            dir,
             base,
             bins,
             settings,
@@ -121,7 +121,7 @@ impl Cluster {
         let address = self.addresses.address(index)?;
         Ok(Node {
             endpoint: format!("{address}:{}", self.addresses.agent_port),
-            folder: self.folder.join(&name),
+            dir: self.dir.join(&name),
             name,
             address,
             mysql_port: self.addresses.mysql_port,
@@ -138,7 +138,7 @@ impl Cluster {
         let socket = node.socket();
         ensure!(
             socket.as_os_str().len() < SOCKET_PATH_MAX,
-            "{} is too long for the path of a socket; choose a folder with a shorter path",
+            "{} is too long for the path of a socket; choose a directory with a shorter path",
             socket.display()
         );
         let mut state = lock(&self.state);
@@ -147,8 +147,8 @@ impl Cluster {
             None => state.nodes.push(node.clone()),
         }
         // Record the node first, so that cleanup finds its directory after an error.
-        state.write(&self.folder)?;
-        create_private_dir(&node.folder)?;
+        state.write(&self.dir)?;
+        create_private_dir(&node.dir)?;
         files::write(node, &state.accounts, &self.base, &self.settings)
     }
 
@@ -165,17 +165,17 @@ impl Cluster {
     }
 
     /// The cluster's directory.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// The server's installation.
-    pub fn base(&self) -> &Base {
+    pub fn base(&self) -> &Installation {
         &self.base
     }
 
     /// The Xenon executables.
-    pub fn bins(&self) -> &Bins {
+    pub fn bins(&self) -> &Executables {
         &self.bins
     }
 
@@ -210,7 +210,7 @@ impl Cluster {
         let mut state = lock(&self.state);
         phase.clone_into(&mut state.phase);
         state.ready = ready;
-        state.write(&self.folder)
+        state.write(&self.dir)
     }
 
     /// Starts the agents of all nodes.
@@ -247,7 +247,7 @@ impl Cluster {
         command
             .arg("-c")
             .arg(node.config())
-            .current_dir(&node.folder)
+            .current_dir(&node.dir)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
@@ -284,7 +284,7 @@ impl Cluster {
         for (_, mut child) in std::mem::take(&mut *lock(&self.agents)) {
             child.wait()?;
         }
-        state.clean_up(&self.folder)?;
+        state.clean_up(&self.dir)?;
         if let Some(guard) = guard.take() {
             guard.dismiss();
         }
@@ -296,7 +296,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if let Err(error) = self.end() {
             // `Drop` cannot return the error.
-            eprintln!("the cluster in {} did not end cleanly: {error:#}", self.folder.display());
+            eprintln!("the cluster in {} did not end cleanly: {error:#}", self.dir.display());
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The files of a node: the server's option file, the agent's configuration, and logins for client programs.
 
-use crate::installation::Base;
+use crate::installation::Installation;
 use crate::node::{Account, Node};
 use crate::template::REDO_CAPACITY;
 use anyhow::{Context, Result};
@@ -31,7 +31,12 @@ pub fn random_text(length: usize) -> String {
 }
 
 /// Writes all files of a node.
-pub(crate) fn write(node: &Node, accounts: &Accounts, base: &Base, settings: &Settings) -> Result<()> {
+pub(crate) fn write(
+    node: &Node,
+    accounts: &Accounts,
+    base: &Installation,
+    settings: &Settings,
+) -> Result<()> {
     write_private(&node.defaults_file(), &option_file(node, base, settings))?;
     write_private(&node.config(), &configuration(node, accounts, base, settings)?)?;
     write_private(&node.admin_login(), &login(node, &accounts.admin))?;
@@ -61,12 +66,12 @@ impl Settings {
 
 /// Returns a private `tmpdir` option, because a starting server deletes all temporary tables in its `tmpdir`. Returns
 /// `None` for a path with a colon, which the server treats as a separator.
-pub fn own_tmpdir(folder: &Path) -> Option<String> {
-    folder.to_str().filter(|path| !path.contains(':')).map(|path| format!("tmpdir={path}"))
+pub fn own_tmpdir(dir: &Path) -> Option<String> {
+    dir.to_str().filter(|path| !path.contains(':')).map(|path| format!("tmpdir={path}"))
 }
 
 /// Returns the recommended option file with this node's own lines and the caller's.
-fn option_file(node: &Node, base: &Base, settings: &Settings) -> String {
+fn option_file(node: &Node, base: &Installation, settings: &Settings) -> String {
     let recommended = xenon_options::option_file(base.template());
     let mut lines: Vec<String> =
         recommended.map(|setting| format!("{}={}", setting.name, setting.value)).collect();
@@ -79,12 +84,12 @@ fn option_file(node: &Node, base: &Base, settings: &Settings) -> String {
 }
 
 /// Returns the paths, the identity and the memory sizes of a node. No other option may differ from the recommended file.
-fn host_lines(node: &Node, base: &Base, settings: &Settings) -> Vec<String> {
+fn host_lines(node: &Node, base: &Installation, settings: &Settings) -> Vec<String> {
     let Node { address, mysql_port, server_id, .. } = node;
     let mut lines = vec![
         format!("datadir={}", node.data().display()),
         format!("socket={}", node.socket().display()),
-        format!("pid-file={}", node.folder.join("mysqld.pid").display()),
+        format!("pid-file={}", node.dir.join("mysqld.pid").display()),
         format!("log-error={}", node.server_log().display()),
         format!("bind-address={address}"),
         format!("port={mysql_port}"),
@@ -93,8 +98,8 @@ fn host_lines(node: &Node, base: &Base, settings: &Settings) -> Vec<String> {
         "max-connections=500".to_owned(),
         "innodb-buffer-pool-size=64M".to_owned(),
     ];
-    lines.extend(node.binlog().map(|folder| format!("log-bin={}", folder.join("binlog").display())));
-    lines.extend(own_tmpdir(&node.folder));
+    lines.extend(node.binlog().map(|dir| format!("log-bin={}", dir.join("binlog").display())));
+    lines.extend(own_tmpdir(&node.dir));
     match base.flavor {
         Flavor::MySql => lines.extend([
             "loose-mysqlx=0".to_owned(),
@@ -119,7 +124,12 @@ fn host_lines(node: &Node, base: &Base, settings: &Settings) -> Vec<String> {
     lines
 }
 
-fn configuration(node: &Node, accounts: &Accounts, base: &Base, settings: &Settings) -> Result<String> {
+fn configuration(
+    node: &Node,
+    accounts: &Accounts,
+    base: &Installation,
+    settings: &Settings,
+) -> Result<String> {
     let mut config = serde_json::json!({
         "server": { "endpoint": node.endpoint, "peer-address": node.http(), "secret": accounts.secret },
         "raft": { "meta-datadir": node.meta() },
@@ -182,11 +192,11 @@ mod tests {
 
     #[test]
     fn writes_the_recommended_options_and_a_valid_private_configuration() {
-        let folder = tempfile::tempdir().expect("folder");
+        let dir = tempfile::tempdir().expect("directory");
         let node = Node {
             name: "node1".to_owned(),
             endpoint: "127.0.9.1:8801".to_owned(),
-            folder: folder.path().to_owned(),
+            dir: dir.path().to_owned(),
             address: Ipv4Addr::new(127, 0, 9, 1),
             mysql_port: 3306,
             server_id: 1,
@@ -210,8 +220,8 @@ mod tests {
             (Flavor::MySql, "5.7.44", Template::MySql57),
             (Flavor::MySql, "8.4.3", Template::MySql),
         ] {
-            let (dir, mysqld) = (folder.path().to_owned(), folder.path().join("bin/mysqld"));
-            let base = Base { dir, mysqld, flavor, version: version.to_owned() };
+            let (dir, mysqld) = (dir.path().to_owned(), dir.path().join("bin/mysqld"));
+            let base = Installation { dir, mysqld, flavor, version: version.to_owned() };
             write(&node, &accounts, &base, &settings).expect("files");
             let text = std::fs::read_to_string(node.defaults_file()).expect("my.cnf");
             assert_eq!(deviations(&text, template), ["adds innodb_io_capacity"], "{version}");

@@ -17,9 +17,9 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    pub(crate) fn start(xenoncli: &Path, folder: &Path) -> Result<Self> {
+    pub(crate) fn start(xenoncli: &Path, dir: &Path) -> Result<Self> {
         let mut command = Command::new(xenoncli);
-        command.args(["playground", SUBCOMMAND, "--dir"]).arg(folder);
+        command.args(["playground", SUBCOMMAND, "--dir"]).arg(dir);
         let mut child = command
             .stdin(Stdio::piped())
             .stdout(Stdio::null())

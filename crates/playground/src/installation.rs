@@ -15,7 +15,7 @@ pub(crate) const SERVERS: [&str; 2] = ["mysqld", "mariadbd"];
 
 /// A server's installation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Base {
+pub struct Installation {
     /// The base directory.
     pub dir: PathBuf,
     /// The server executable.
@@ -26,15 +26,14 @@ pub struct Base {
     pub version: String,
 }
 
-impl Base {
+impl Installation {
     /// Inspects the installation in `dir`.
     ///
     /// # Errors
     /// The server is missing, does not run, or is too old.
     pub fn at(dir: &Path) -> Result<Self> {
         let dir = dir.canonicalize().with_context(|| format!("cannot access {}", dir.display()))?;
-        let mut candidates =
-            SERVERS.iter().flat_map(|name| BIN_DIRS.map(|folder| dir.join(folder).join(name)));
+        let mut candidates = SERVERS.iter().flat_map(|name| BIN_DIRS.map(|bin| dir.join(bin).join(name)));
         let mysqld = candidates
             .find(|path| path.is_file())
             .ok_or_else(|| anyhow!("{} holds no bin/mysqld, sbin/mysqld or bin/mariadbd", dir.display()))?;
@@ -42,7 +41,7 @@ impl Base {
         Ok(Self { dir, mysqld, flavor, version })
     }
 
-    /// Like [`Base::at`], but requires the given family.
+    /// Like [`Installation::at`], but requires the given family.
     ///
     /// # Errors
     /// The installation is unusable or of the other family.
@@ -67,12 +66,12 @@ impl Base {
         let variable = flavor.basedir_variable();
         if let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()) {
             return Self::of(flavor, Path::new(&dir)).map(Some).with_context(|| {
-                format!("{variable} is {}, which is no {flavor} server's base folder", dir.display())
+                format!("{variable} is {}, which is no {flavor} server's base directory", dir.display())
             });
         }
         let path = std::env::var_os("PATH").unwrap_or_default();
         let found = std::env::split_paths(&path)
-            .map(|folder| folder.join(flavor.program()))
+            .map(|dir| dir.join(flavor.program()))
             .filter_map(|program| program.canonicalize().ok())
             .filter_map(|program| Some(program.parent()?.parent()?.to_owned()))
             .find_map(|dir| Self::of(flavor, &dir).ok());
@@ -131,14 +130,14 @@ fn version_in(text: &str) -> Option<(Flavor, String)> {
 
 /// The paths of the Xenon executables.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Bins {
+pub struct Executables {
     /// The agent.
     pub xenon: PathBuf,
     /// The command line.
     pub xenoncli: PathBuf,
 }
 
-impl Bins {
+impl Executables {
     /// Finds the executables in `XENON_BIN_DIR`. Without that variable, searches the directory of the running program
     /// and its two parents, which covers cargo's test executables.
     ///
@@ -154,8 +153,8 @@ impl Bins {
         let exe = exe.canonicalize().unwrap_or(exe);
         exe.ancestors().skip(1).take(3).find_map(Self::at).ok_or_else(|| {
             anyhow!(
-                "the programs xenon and xenoncli are neither beside {} nor in a folder above it; build them with \
-                 `cargo build --bins`, install both in one folder, or set {XENON_BIN_DIR}",
+                "the programs xenon and xenoncli are neither beside {} nor in a directory above it; build them with \
+                 `cargo build --bins`, install both in one directory, or set {XENON_BIN_DIR}",
                 exe.display()
             )
         })
@@ -194,8 +193,12 @@ mod tests {
 
     #[test]
     fn client_programs_have_each_familys_names() {
-        let base =
-            |flavor| Base { dir: "/b".into(), mysqld: "/b/bin/x".into(), flavor, version: String::new() };
+        let base = |flavor| Installation {
+            dir: "/b".into(),
+            mysqld: "/b/bin/x".into(),
+            flavor,
+            version: String::new(),
+        };
         let names = |flavor| ["mysql", "mysqladmin"].map(|name| base(flavor).client(name));
         assert_eq!(names(Flavor::MySql), ["/b/bin/mysql", "/b/bin/mysqladmin"].map(PathBuf::from));
         assert_eq!(names(Flavor::MariaDb), ["/b/bin/mariadb", "/b/bin/mariadb-admin"].map(PathBuf::from));

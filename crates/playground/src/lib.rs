@@ -22,7 +22,7 @@ pub use address::AddressBlock;
 pub use caller::Caller;
 pub use cluster::{Cluster, Options};
 pub use files::{Accounts, Settings, own_tmpdir, random_text};
-pub use installation::{Base, Bins};
+pub use installation::{Executables, Installation};
 pub use node::{Account, Node};
 pub use process::{Process, Signal};
 pub use state::{LOG_FILE, STATE_FILE, State};

@@ -32,7 +32,8 @@ pub struct Node {
     /// The agent's endpoint, which is the node's name in the cluster.
     pub endpoint: String,
     /// The node's directory.
-    pub folder: PathBuf,
+    #[serde(rename = "folder")]
+    pub dir: PathBuf,
     /// The address of agent and server.
     pub address: Ipv4Addr,
     /// The server's port.
@@ -74,12 +75,12 @@ impl Node {
 
     /// The agent's configuration.
     pub fn config(&self) -> PathBuf {
-        self.folder.join("xenon.json")
+        self.dir.join("xenon.json")
     }
 
     /// The server's option file.
     pub fn defaults_file(&self) -> PathBuf {
-        self.folder.join("my.cnf")
+        self.dir.join("my.cnf")
     }
 
     /// The server's data directory.
@@ -99,34 +100,34 @@ impl Node {
 
     fn volume_path(&self, volume: Volume) -> PathBuf {
         if self.disks.contains(&volume) {
-            return volume.on_disk(&self.folder);
+            return volume.on_disk(&self.dir);
         }
-        self.folder.join(volume.name())
+        self.dir.join(volume.name())
     }
 
     /// The agent's log.
     pub fn agent_log(&self) -> PathBuf {
-        self.folder.join("xenon.log")
+        self.dir.join("xenon.log")
     }
 
     /// The server's log.
     pub fn server_log(&self) -> PathBuf {
-        self.folder.join("mysqld.log")
+        self.dir.join("mysqld.log")
     }
 
     /// The server's socket.
     pub fn socket(&self) -> PathBuf {
-        self.folder.join("mysqld.sock")
+        self.dir.join("mysqld.sock")
     }
 
     /// Option file with which a client program logs in as the administrator.
     pub fn admin_login(&self) -> PathBuf {
-        self.folder.join("admin.cnf")
+        self.dir.join("admin.cnf")
     }
 
     /// Option file with which a client program logs in as the application.
     pub fn app_login(&self) -> PathBuf {
-        self.folder.join("app.cnf")
+        self.dir.join("app.cnf")
     }
 
     /// Returns the agent process, if it is running.
@@ -151,7 +152,7 @@ impl Node {
 
     /// Returns the temporary servers that receive or verify a copy, found by their working directory.
     pub fn scratch_servers(&self) -> Vec<Process> {
-        Process::working_below(&SERVERS, &self.folder)
+        Process::working_below(&SERVERS, &self.dir)
     }
 }
 

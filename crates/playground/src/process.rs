@@ -32,13 +32,12 @@ impl Process {
         Self::of(rustix::process::getpid().as_raw_nonzero().get())
     }
 
-    /// Returns the processes of `programs` whose working directory is in or below `folder`.
-    pub(crate) fn working_below(programs: &[&str], folder: &std::path::Path) -> Vec<Self> {
+    /// Returns the processes of `programs` whose working directory is in or below `dir`.
+    pub(crate) fn working_below(programs: &[&str], dir: &std::path::Path) -> Vec<Self> {
         let Ok(processes) = std::fs::read_dir("/proc") else { return Vec::new() };
         let pids = processes.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
         pids.filter(|pid| {
-            let works =
-                std::fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|cwd| cwd.starts_with(folder));
+            let works = std::fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|cwd| cwd.starts_with(dir));
             works && Stat::read(*pid).is_some_and(|stat| programs.contains(&stat.name.as_str()))
         })
         .filter_map(Self::of)

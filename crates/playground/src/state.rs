@@ -60,8 +60,8 @@ impl State {
     ///
     /// # Errors
     /// The file is unreadable, invalid or of another version.
-    pub fn read(folder: &Path) -> Result<Option<Self>> {
-        let path = folder.join(STATE_FILE);
+    pub fn read(dir: &Path) -> Result<Option<Self>> {
+        let path = dir.join(STATE_FILE);
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -75,33 +75,33 @@ impl State {
         })?;
         if state.version != VERSION {
             bail!(
-                "{} is of another version of xenoncli; use that one, or remove the folder by hand",
+                "{} is of another version of xenoncli; use that one, or remove the directory by hand",
                 path.display()
             );
         }
         Ok(Some(state))
     }
 
-    pub(crate) fn write(&self, folder: &Path) -> Result<()> {
-        write_private(&folder.join(STATE_FILE), &(serde_json::to_string_pretty(self)? + "\n"))
+    pub(crate) fn write(&self, dir: &Path) -> Result<()> {
+        write_private(&dir.join(STATE_FILE), &(serde_json::to_string_pretty(self)? + "\n"))
     }
 
     /// Stops the cluster's processes and removes its files, unless `keep` is set.
     ///
     /// # Errors
     /// A process does not exit, or a file cannot be removed.
-    pub fn shut_down(&self, folder: &Path) -> Result<()> {
+    pub fn shut_down(&self, dir: &Path) -> Result<()> {
         self.stop_processes()?;
-        self.clean_up(folder)
+        self.clean_up(dir)
     }
 
     /// Removes the files of a stopped cluster, or records that they are kept.
-    pub(crate) fn clean_up(&self, folder: &Path) -> Result<()> {
+    pub(crate) fn clean_up(&self, dir: &Path) -> Result<()> {
         if !self.keep {
-            return self.remove(folder);
+            return self.remove(dir);
         }
         let phase = "ended; its data is kept".to_owned();
-        Self { owner: None, ready: false, phase, ..self.clone() }.write(folder)
+        Self { owner: None, ready: false, phase, ..self.clone() }.write(dir)
     }
 
     /// Returns whether the owner is alive.
@@ -117,7 +117,7 @@ impl State {
     /// Stops all agents and servers. Servers shut down cleanly if their data is kept.
     pub(crate) fn stop_processes(&self) -> Result<()> {
         for node in &self.nodes {
-            volume::thaw_below(&node.folder);
+            volume::thaw_below(&node.dir);
         }
         // Kill the agents first, or they would restart their servers. A graceful stop would waste time on handovers.
         for agent in self.nodes.iter().filter_map(Node::agent) {
@@ -152,26 +152,26 @@ impl State {
     }
 
     /// Removes the cluster's files, and its directory if that is then empty.
-    fn remove(&self, folder: &Path) -> Result<()> {
-        self.remove_files(folder)?;
-        remove(fs::remove_file(folder.join(LOCK_FILE)), &folder.join(LOCK_FILE))?;
+    fn remove(&self, dir: &Path) -> Result<()> {
+        self.remove_files(dir)?;
+        remove(fs::remove_file(dir.join(LOCK_FILE)), &dir.join(LOCK_FILE))?;
         // The directory stays if it contains unrelated files.
-        let _ = fs::remove_dir(folder);
+        let _ = fs::remove_dir(dir);
         Ok(())
     }
 
     /// Like [`State::remove`], but keeps the directory and its lock file.
-    pub(crate) fn remove_files(&self, folder: &Path) -> Result<()> {
+    pub(crate) fn remove_files(&self, dir: &Path) -> Result<()> {
         for node in &self.nodes {
             // Remove only direct children, because the state file may have been edited.
-            if node.folder.parent() == Some(folder) {
-                volume::unmount_below(&node.folder)?;
-                remove(fs::remove_dir_all(&node.folder), &node.folder)?;
+            if node.dir.parent() == Some(dir) {
+                volume::unmount_below(&node.dir)?;
+                remove(fs::remove_dir_all(&node.dir), &node.dir)?;
             }
         }
         // Remove the state file last, because it lists what else to remove.
         for file in [LOG_FILE, STATE_FILE] {
-            remove(fs::remove_file(folder.join(file)), &folder.join(file))?;
+            remove(fs::remove_file(dir.join(file)), &dir.join(file))?;
         }
         Ok(())
     }

@@ -6,7 +6,7 @@
 
 use crate::directory::create_private_dir;
 use crate::files::{own_tmpdir, random_text, write_private};
-use crate::installation::Base;
+use crate::installation::Installation;
 use crate::node::Account;
 use anyhow::{Context, Result, anyhow, bail};
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ const SYSTEM_TABLES: [&str; 5] = [
 /// A directory with fresh data of one server version.
 #[derive(Debug, Clone)]
 pub struct DataTemplate {
-    folder: PathBuf,
+    dir: PathBuf,
     /// The accounts in it.
     pub logins: Logins,
 }
@@ -56,7 +56,7 @@ pub struct Logins {
 impl DataTemplate {
     /// Returns the cached template for this server and the account host `clients`, creating it if needed. Uses `fallback`
     /// if there is no cache directory.
-    pub fn obtain(base: &Base, clients: &str, fallback: &Path) -> Result<Self> {
+    pub fn obtain(base: &Installation, clients: &str, fallback: &Path) -> Result<Self> {
         let cache = cache_dir().filter(|cache| create_private_dir(cache).is_ok());
         let parent = cache.as_deref().unwrap_or(fallback);
         let from = clients.split('/').next().unwrap_or_default();
@@ -65,8 +65,8 @@ impl DataTemplate {
             Flavor::MariaDb => format!("mariadb-{}", base.version),
         };
         let name = format!("data-{version}-{LAYOUT_VERSION}-{from}-{}", rustix::process::geteuid().as_raw());
-        let folder = parent.join(&name);
-        if let Some(found) = Self::at(&folder) {
+        let dir = parent.join(&name);
+        if let Some(found) = Self::at(&dir) {
             return Ok(found);
         }
         remove_abandoned(parent, &name);
@@ -77,39 +77,39 @@ impl DataTemplate {
         initialize(base, clients, staging.path())?;
         // Another process may have created an equivalent template in the meantime.
         let made = staging.keep();
-        if fs::rename(&made, &folder).is_err() {
-            let found = Self::at(&folder);
+        if fs::rename(&made, &dir).is_err() {
+            let found = Self::at(&dir);
             if found.is_none() {
                 // An invalid template occupies the path.
-                let _ = fs::remove_dir_all(&folder);
-                fs::rename(&made, &folder).with_context(|| format!("cannot create {}", folder.display()))?;
+                let _ = fs::remove_dir_all(&dir);
+                fs::rename(&made, &dir).with_context(|| format!("cannot create {}", dir.display()))?;
             } else {
                 let _ = fs::remove_dir_all(&made);
             }
         }
-        Self::at(&folder).ok_or_else(|| anyhow!("{} was made, but cannot be read", folder.display()))
+        Self::at(&dir).ok_or_else(|| anyhow!("{} was made, but cannot be read", dir.display()))
     }
 
-    fn at(folder: &Path) -> Option<Self> {
+    fn at(dir: &Path) -> Option<Self> {
         // This file is written last, so it marks a complete template.
-        let text = fs::read_to_string(folder.join("logins.json")).ok()?;
+        let text = fs::read_to_string(dir.join("logins.json")).ok()?;
         let logins = serde_json::from_str(&text).ok()?;
-        Some(Self { folder: folder.to_owned(), logins })
+        Some(Self { dir: dir.to_owned(), logins })
     }
 
     /// Copies the data to a new directory.
     pub fn copy_to(&self, data: &Path) -> Result<()> {
-        copy_dir(&self.folder.join("data"), data)
-            .with_context(|| format!("the data folder {} cannot be filled", data.display()))
+        copy_dir(&self.dir.join("data"), data)
+            .with_context(|| format!("the data directory {} cannot be filled", data.display()))
     }
 }
 
 fn cache_dir() -> Option<PathBuf> {
     let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     from("XENON_CACHE")
-        .or_else(|| from("XDG_CACHE_HOME").map(|folder| folder.join("xenon")))
+        .or_else(|| from("XDG_CACHE_HOME").map(|dir| dir.join("xenon")))
         .or_else(|| from("HOME").or_else(std::env::home_dir).map(|home| home.join(".cache/xenon")))
-        .filter(|folder| folder.is_absolute())
+        .filter(|dir| dir.is_absolute())
 }
 
 fn remove_abandoned(parent: &Path, name: &str) {
@@ -125,17 +125,17 @@ fn remove_abandoned(parent: &Path, name: &str) {
     }
 }
 
-fn initialize(base: &Base, clients: &str, folder: &Path) -> Result<()> {
+fn initialize(base: &Installation, clients: &str, dir: &Path) -> Result<()> {
     let account = |user: &str| Account { user: user.to_owned(), password: random_text(24) };
     let logins = Logins { admin: account("root"), app: account("app") };
-    let (init, data) = (folder.join("init.sql"), folder.join("data"));
+    let (init, data) = (dir.join("init.sql"), dir.join("data"));
     let accounts = init_statements(base.flavor, &logins, clients);
     let mut command = Command::new(&base.mysqld);
     command
         .arg("--no-defaults")
         .arg(with_path("--basedir=", &base.dir))
         .arg(with_path("--datadir=", &data))
-        .args(own_tmpdir(folder).map(|option| format!("--{option}")))
+        .args(own_tmpdir(dir).map(|option| format!("--{option}")))
         .arg("--innodb-buffer-pool-size=64M")
         // An interrupted initialization is repeated, so its commits need not be durable.
         .arg("--innodb-flush-log-at-trx-commit=2");
@@ -159,7 +159,7 @@ fn initialize(base: &Base, clients: &str, folder: &Path) -> Result<()> {
     if rustix::process::geteuid().is_root() {
         command.arg("--user=root");
     }
-    let log = folder.join("initialize.log");
+    let log = dir.join("initialize.log");
     let output_text = File::create(&log).with_context(|| format!("cannot write {}", log.display()))?;
     let mut child = command
         .arg(mode)
@@ -189,18 +189,18 @@ fn initialize(base: &Base, clients: &str, folder: &Path) -> Result<()> {
     // Each copy must generate its own server_uuid.
     fs::remove_file(data.join("auto.cnf")).ok();
     fs::remove_file(&init)?;
-    write_private(&folder.join("logins.json"), &serde_json::to_string(&logins)?)
+    write_private(&dir.join("logins.json"), &serde_json::to_string(&logins)?)
 }
 
 /// Reads MariaDB's bootstrap scripts, whose paths depend on the version and the package.
 fn system_tables(base: &Path) -> Result<String> {
-    let folders = ["share/mysql", "share/mariadb", "share"].map(|folder| base.join(folder));
+    let dirs = ["share/mysql", "share/mariadb", "share"].map(|dir| base.join(dir));
     let mut statements = "CREATE DATABASE mysql;\nUSE mysql;\n".to_owned();
     for name in SYSTEM_TABLES {
         let names = [name.to_owned(), name.replacen("mysql_", "mariadb_", 1)];
-        let file = folders
+        let file = dirs
             .iter()
-            .flat_map(|folder| names.each_ref().map(|name| folder.join(name)))
+            .flat_map(|dir| names.each_ref().map(|name| dir.join(name)))
             .find(|file| file.is_file())
             .ok_or_else(|| {
                 anyhow!(
@@ -295,15 +295,15 @@ mod tests {
 
     #[test]
     fn sparse_copy_has_the_same_content() {
-        let folder = tempfile::tempdir().expect("folder");
-        let from = folder.path().join("from");
-        fs::create_dir_all(from.join("inner")).expect("folder");
+        let dir = tempfile::tempdir().expect("directory");
+        let from = dir.path().join("from");
+        fs::create_dir_all(from.join("inner")).expect("directory");
         let mut bytes = vec![0_u8; 3 * CHUNK_BYTES + 17];
         bytes[CHUNK_BYTES + 5] = 7;
         fs::write(from.join("inner/holes"), &bytes).expect("write");
         fs::write(from.join("zeros"), vec![0_u8; 100]).expect("write");
         fs::write(from.join("empty"), b"").expect("write");
-        let to = folder.path().join("to");
+        let to = dir.path().join("to");
         copy_dir(&from, &to).expect("copy");
         assert_eq!(fs::read(to.join("inner/holes")).expect("read"), bytes);
         assert_eq!(fs::read(to.join("zeros")).expect("read"), vec![0_u8; 100]);

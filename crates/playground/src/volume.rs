@@ -37,20 +37,20 @@ impl Volume {
     }
 
     /// Returns the volume's mount point in a node's directory.
-    pub fn mount_point(self, folder: &Path) -> PathBuf {
-        folder.join(format!("{}-disk", self.name()))
+    pub fn mount_point(self, dir: &Path) -> PathBuf {
+        dir.join(format!("{}-disk", self.name()))
     }
 
     /// Returns the volume's path when it has a separate disk.
-    pub(crate) fn on_disk(self, folder: &Path) -> PathBuf {
-        self.mount_point(folder).join(self.name())
+    pub(crate) fn on_disk(self, dir: &Path) -> PathBuf {
+        self.mount_point(dir).join(self.name())
     }
 }
 
 /// Mount points below a directory, the innermost first.
-pub fn mounts_below(folder: &Path) -> Vec<PathBuf> {
+pub fn mounts_below(dir: &Path) -> Vec<PathBuf> {
     let mut points: Vec<PathBuf> =
-        mount_points().into_iter().filter(|point| point != folder && point.starts_with(folder)).collect();
+        mount_points().into_iter().filter(|point| point != dir && point.starts_with(dir)).collect();
     points.reverse();
     points
 }
@@ -62,16 +62,16 @@ pub fn mount_points() -> Vec<PathBuf> {
 }
 
 /// Unfreezes all file systems below a directory. A process that waits for a frozen one cannot be killed.
-pub fn thaw_below(folder: &Path) {
-    for point in mounts_below(folder) {
+pub fn thaw_below(dir: &Path) {
+    for point in mounts_below(dir) {
         // The command fails harmlessly on a disk that is not frozen.
         let _ = Command::new("fsfreeze").arg("--unfreeze").arg(&point).output();
     }
 }
 
 /// Unmounts all disks below a directory.
-pub fn unmount_below(folder: &Path) -> Result<()> {
-    mounts_below(folder).iter().try_for_each(|point| unmount(point))
+pub fn unmount_below(dir: &Path) -> Result<()> {
+    mounts_below(dir).iter().try_for_each(|point| unmount(point))
 }
 
 /// Unmounts with retries: a killed process looks dead before its last thread has closed its files.

@@ -57,7 +57,7 @@ impl Cluster {
     ) -> Result<Waited<T>> {
         match wait_until(timeout, what, condition).await {
             Ok(waited) => Ok(waited),
-            Err(error) => Err(anyhow!("{error}\n{}", self.picture().await)),
+            Err(error) => Err(anyhow!("{error}\n{}", self.diagnostics().await)),
         }
     }
 
@@ -140,7 +140,7 @@ impl Cluster {
     }
 
     /// Returns all statuses and log tails, for failure messages.
-    pub async fn picture(&self) -> String {
+    pub async fn diagnostics(&self) -> String {
         let mut text = String::new();
         let statuses = self.statuses().await;
         // A summary comes first, because CI systems truncate long output.

@@ -38,4 +38,4 @@ pub use login::AgentAccount;
 pub use peers::{PeerAnswer, Peers};
 pub use routes::{Port, Routes, Target};
 pub use sessions::{PinReason, PinnedSession};
-pub use tls::{Tls, TlsError, tls_from_files, tls_of_its_own};
+pub use tls::{Tls, TlsError, self_signed_tls, tls_from_files};

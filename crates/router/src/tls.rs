@@ -51,7 +51,7 @@ pub fn tls_from_files(certificate: &Path, key: &Path) -> Result<Tls, TlsError> {
 ///
 /// # Errors
 /// Key generation fails.
-pub fn tls_of_its_own(name: &str) -> Result<Tls, TlsError> {
+pub fn self_signed_tls(name: &str) -> Result<Tls, TlsError> {
     let failed = |error: rcgen::Error| TlsError::Pair(error.to_string());
     let made = rcgen::generate_simple_self_signed([name.to_owned()]).map_err(failed)?;
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());

@@ -6,7 +6,7 @@ use crate::world::queue::{Event, MS, SECOND, Us};
 use xenon_node::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskProbe, DiskTarget, Input};
 use xenon_plan::disk::{DiskReport, WriteResult};
 use xenon_plan::health::Probe;
-use xenon_plan::{Folder, SqlError};
+use xenon_plan::{DataDirState, SqlError};
 
 const OBSERVE_INTERVAL: Us = SECOND;
 const OBSERVE_TIMEOUT: Us = 2 * SECOND;
@@ -155,9 +155,9 @@ impl World {
         };
         let runs = server.process != Process::Down && target.worker.is_some();
         let event = DiskProbe {
-            folder: target.folder.clone(),
+            dir: target.dir.clone(),
             report,
-            place: if runs { Folder::InPlace } else { Folder::Unknown },
+            place: if runs { DataDirState::InPlace } else { DataDirState::Unknown },
             binlog_bytes: target.binlog.as_ref().map(|_| server.binlog.len() as u64 * 100),
         };
         self.send_input(at, MS, Input::Disk(Box::new(event)));

@@ -123,8 +123,8 @@ impl World {
         let copied = if server.answers() && server.number == process && is_open {
             let keeps = self.setup.mutant == Some(Mutant::CopyKeepsItsUuid);
             let uuid = if keeps { self.nodes[donor].mysqld.uuid } else { self.uuid_of_copy(at) };
-            let folder = self.next_uuid();
-            self.nodes[at].rebuild_files.copy = Some(self.nodes[donor].mysqld.copy(uuid, folder));
+            let dir = self.next_uuid();
+            self.nodes[at].rebuild_files.copy = Some(self.nodes[donor].mysqld.copy(uuid, dir));
             Ok(())
         } else {
             Err("the donor was lost".to_owned())

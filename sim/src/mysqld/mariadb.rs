@@ -187,9 +187,9 @@ impl World {
             purged: GtidSet::new(),
             super_read_only: state.read_only,
             replication,
-            relay_logs_end_with_source: true,
-            folder: Some(server.folder),
-            takes_in_order: true,
+            repoint_drops_relay_logs: true,
+            dir: Some(server.dir),
+            has_ordered_gtids: true,
             waits_for_one: true,
             unacknowledged_marker: self.unacknowledged_marker(at),
             binlog_file: String::new(),
@@ -204,7 +204,7 @@ impl World {
     pub(crate) fn position(&self, at: usize, state: &ServerState) -> GtidSet {
         let says_it = self.nodes[at].mysqld.io_pos.is_some();
         match self.setup.mutant {
-            Some(Mutant::ForgetRelayFiles) if state.relay_logs_end_with_source && !says_it => {
+            Some(Mutant::ForgetRelayFiles) if state.repoint_drops_relay_logs && !says_it => {
                 state.executed.clone()
             }
             _ => state.received(),

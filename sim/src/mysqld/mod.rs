@@ -101,7 +101,7 @@ pub(crate) struct Mysqld {
     // On disk.
     pub(crate) uuid: Uuid,
     /// The agent's mark in a MariaDB data directory.
-    pub(crate) folder: Uuid,
+    pub(crate) dir: Uuid,
     pub(crate) binlog: Vec<Tx>,
     /// The binlog as a set.
     pub(crate) in_binlog: GtidSet,
@@ -201,7 +201,7 @@ pub(crate) struct Mysqld {
 #[derive(Debug)]
 pub(crate) struct Data {
     uuid: Uuid,
-    folder: Uuid,
+    dir: Uuid,
     binlog: Vec<Tx>,
     harmless: GtidSet,
     channel: Option<Channel>,
@@ -226,7 +226,7 @@ impl Mysqld {
         Mysqld {
             is_mariadb: false,
             uuid,
-            folder: Uuid::from_bytes([0xf0; 16]),
+            dir: Uuid::from_bytes([0xf0; 16]),
             binlog: Vec::new(),
             in_binlog: GtidSet::new(),
             harmless: GtidSet::new(),
@@ -287,10 +287,10 @@ impl Mysqld {
     }
 
     /// Returns a copy of the committed data, without binary logs.
-    pub(crate) fn copy(&self, uuid: Uuid, folder: Uuid) -> Data {
+    pub(crate) fn copy(&self, uuid: Uuid, dir: Uuid) -> Data {
         Data {
             uuid,
-            folder,
+            dir,
             binlog: self.binlog[..self.committed].to_vec(),
             harmless: self.harmless.intersect(&self.executed),
             channel: self.channel.clone(),
@@ -307,7 +307,7 @@ impl Mysqld {
     /// Replaces the data directory of a stopped server, and returns the old one.
     pub(crate) fn swap(&mut self, mut data: Data) -> Data {
         std::mem::swap(&mut self.uuid, &mut data.uuid);
-        std::mem::swap(&mut self.folder, &mut data.folder);
+        std::mem::swap(&mut self.dir, &mut data.dir);
         std::mem::swap(&mut self.binlog, &mut data.binlog);
         std::mem::swap(&mut self.harmless, &mut data.harmless);
         std::mem::swap(&mut self.channel, &mut data.channel);

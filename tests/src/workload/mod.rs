@@ -127,7 +127,7 @@ impl Workload {
             found.is_empty(),
             "the workload's data is wrong:\n{}\n{}",
             found.join("\n"),
-            cluster.picture().await
+            cluster.diagnostics().await
         );
         Ok(format!("{}; all nodes are equal", self.shared.journal().summary()))
     }

@@ -4,7 +4,7 @@ use crate::cluster::LocalCluster;
 use crate::dialect;
 use crate::history::{History, Outcome};
 use crate::sql::Sql;
-use crate::watch::Sighting;
+use crate::watch::WritableOverlap;
 use crate::writers::{Delay, second_writers, turns};
 use anyhow::{Context, Result, anyhow, bail};
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ pub struct Check<'a> {
     /// The inserts of the clients, with their answers.
     pub histories: Vec<&'a History>,
     /// The moments at which [`crate::WriterWatch`] saw two writable servers.
-    pub sightings: Vec<Sighting>,
+    pub sightings: Vec<WritableOverlap>,
     /// The times in which a node's answers did not reach the clients.
     pub delays: Vec<Delay>,
     /// Nodes, counted from 0, whose data is not compared: they are down, or known to be INVALID.
@@ -115,7 +115,7 @@ pub async fn check(cluster: &LocalCluster, input: Check<'_>) -> Result<Checked> 
     violations.extend(sightings(&input.sightings));
     if !violations.is_empty() {
         let list: Vec<String> = violations.iter().map(|violation| format!("- {violation}")).collect();
-        return Err(anyhow!("{}\n{}", list.join("\n"), cluster.picture().await))
+        return Err(anyhow!("{}\n{}", list.join("\n"), cluster.diagnostics().await))
             .context("the checker found violations");
     }
 
@@ -288,7 +288,7 @@ fn more_primaries_than_terms(histories: &[&History], terms: u64) -> Option<Viola
     })
 }
 
-fn sightings(sightings: &[Sighting]) -> Option<Violation> {
+fn sightings(sightings: &[WritableOverlap]) -> Option<Violation> {
     let (first, last) = (sightings.first()?, sightings.last()?);
     let lasted = last.at.duration_since(first.at);
     Some(Violation(format!("{first}; seen {} times in {:.3} s", sightings.len(), lasted.as_secs_f64())))

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use xenon_api::{NodeStatus, Request};
 use xenon_playground::volume::{Volume, mounts_below};
 use xenon_playground::{
-    Account, AddressBlock, Base, Bins, Cluster, Node, Process, Settings, Signal, random_text,
+    Account, AddressBlock, Cluster, Executables, Installation, Node, Process, Settings, Signal, random_text,
 };
 
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,9 +34,9 @@ pub struct Options {
     /// Whether to keep the data after shutdown.
     pub keep: bool,
     /// The server installation.
-    pub base: Base,
+    pub base: Installation,
     /// The Xenon executables.
-    pub bins: Bins,
+    pub bins: Executables,
     /// More lines for the servers' option files.
     pub server_lines: Vec<String>,
     /// More keys for the agents' configurations: section, key, value.
@@ -61,7 +61,7 @@ pub struct Options {
 
 impl Options {
     /// Returns the options for a temporary cluster.
-    pub fn new(nodes: usize, base: Base, bins: Bins) -> Self {
+    pub fn new(nodes: usize, base: Installation, bins: Executables) -> Self {
         Self {
             nodes,
             dir: None,
@@ -150,7 +150,7 @@ impl LocalCluster {
             network.add_host(index)?;
         }
         for volume in &node.disks {
-            Disk::of(*volume, &node.folder).create()?;
+            Disk::of(*volume, &node.dir).create()?;
         }
         self.fill(&node)?;
         if let Some(user) = self.user {
@@ -302,21 +302,21 @@ fn chown_node(node: &Node, user: u32) -> Result<()> {
         std::os::unix::fs::lchown(path, Some(user), Some(user))
             .with_context(|| format!("cannot change the owner of {}", path.display()))
     };
-    let mount_points = mounts_below(&node.folder);
-    let mut folders = vec![node.folder.clone()];
-    while let Some(folder) = folders.pop() {
-        if !mount_points.contains(&folder) {
-            own(&folder)?;
+    let mount_points = mounts_below(&node.dir);
+    let mut dirs = vec![node.dir.clone()];
+    while let Some(dir) = dirs.pop() {
+        if !mount_points.contains(&dir) {
+            own(&dir)?;
         }
-        for entry in fs::read_dir(&folder)? {
+        for entry in fs::read_dir(&dir)? {
             let entry = entry?;
             match entry.file_type()?.is_dir() {
-                true => folders.push(entry.path()),
+                true => dirs.push(entry.path()),
                 false => own(&entry.path())?,
             }
         }
     }
     // The user must be able to traverse the parent directory.
-    let above = node.folder.parent().unwrap_or(&node.folder);
+    let above = node.dir.parent().unwrap_or(&node.dir);
     Ok(fs::set_permissions(above, fs::Permissions::from_mode(0o711))?)
 }

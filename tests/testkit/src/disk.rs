@@ -29,12 +29,12 @@ pub enum Damage {
 #[derive(Debug, Clone)]
 pub(crate) struct Disk {
     volume: Volume,
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Disk {
-    pub(crate) fn of(volume: Volume, folder: &Path) -> Self {
-        Self { volume, folder: folder.to_owned() }
+    pub(crate) fn of(volume: Volume, dir: &Path) -> Self {
+        Self { volume, dir: dir.to_owned() }
     }
 
     /// Formats and mounts the disk image.
@@ -130,23 +130,23 @@ impl Disk {
     }
 
     fn mount_point(&self) -> PathBuf {
-        self.volume.mount_point(&self.folder)
+        self.volume.mount_point(&self.dir)
     }
 
     fn image(&self) -> PathBuf {
-        self.folder.join(format!("{}-disk.img", self.volume.name()))
+        self.dir.join(format!("{}-disk.img", self.volume.name()))
     }
 }
 
 /// Cleans up abandoned clusters with disks. Their mounts outlive both the owner and the guard.
 pub(crate) fn sweep() {
     for point in mount_points() {
-        let Some(folder) = point.parent().and_then(Path::parent) else { continue };
-        if let Ok(Some(state)) = State::read(folder)
+        let Some(dir) = point.parent().and_then(Path::parent) else { continue };
+        if let Ok(Some(state)) = State::read(dir)
             && !state.is_owned()
         {
             // A failure does not affect the new cluster, and the next sweep retries.
-            let _ = state.shut_down(folder);
+            let _ = state.shut_down(dir);
         }
     }
 }
@@ -194,12 +194,12 @@ mod tests {
             xenon_skip::unsupported("separate disks need root and loop devices");
             return;
         }
-        let folder = tempfile::tempdir().expect("folder");
-        let _out = UnmountGuard(folder.path().to_owned());
-        let disk = Disk::of(Volume::Record, folder.path());
+        let dir = tempfile::tempdir().expect("directory");
+        let _out = UnmountGuard(dir.path().to_owned());
+        let disk = Disk::of(Volume::Record, dir.path());
         disk.create().expect("a disk");
         let mount_point = disk.mount_point();
-        assert_eq!(mounts_below(folder.path()), std::slice::from_ref(&mount_point));
+        assert_eq!(mounts_below(dir.path()), std::slice::from_ref(&mount_point));
         // A small write could fit into already allocated space.
         let write =
             |name: &str| fs::write(mount_point.join(name), vec![7; 100_000]).map_err(|error| error.kind());
@@ -229,8 +229,8 @@ mod tests {
         assert!(mount_point.join("synced").exists() && !mount_point.join("not synced").exists());
 
         disk.damage(Damage::Stalled).expect("stall");
-        thaw_below(folder.path());
-        unmount_below(folder.path()).expect("unmount");
-        assert!(mounts_below(folder.path()).is_empty());
+        thaw_below(dir.path());
+        unmount_below(dir.path()).expect("unmount");
+        assert!(mounts_below(dir.path()).is_empty());
     }
 }

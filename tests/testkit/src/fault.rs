@@ -2,7 +2,7 @@
 
 use crate::cluster::LocalCluster;
 use crate::disk::{Damage, Disk};
-use crate::network::{Network, Reach, Way};
+use crate::network::{Direction, Network, Reach};
 use crate::sql::Sql;
 use crate::{Node, Process, Signal, Volume};
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -21,7 +21,7 @@ const REMOVAL_PASSES_MAX: usize = 20;
 
 /// The processes of a node that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Whom {
+pub enum FaultTarget {
     /// The server.
     Mysqld,
     /// The agent.
@@ -34,11 +34,11 @@ pub enum Whom {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
     /// The node's packets are dropped. Requires network namespaces.
-    Cut(usize, Way, Reach),
+    Cut(usize, Direction, Reach),
     /// Processes hang, and keep their locks and connections (SIGSTOP).
-    Stop(usize, Whom),
+    Stop(usize, FaultTarget),
     /// Processes are killed. Healing restarts the agent, which starts the server.
-    Kill(usize, Whom),
+    Kill(usize, FaultTarget),
     /// A disk fails. The volume must be listed in `Options::disks`.
     Disk(usize, Volume, Damage),
     /// The data directory is moved away under the running server, and later back.
@@ -71,7 +71,7 @@ impl Fault {
         matches!(
             self,
             Self::Cut(_, _, Reach::Everybody)
-                | Self::Stop(_, Whom::Mysqld | Whom::Both)
+                | Self::Stop(_, FaultTarget::Mysqld | FaultTarget::Both)
                 | Self::Disk(_, _, Damage::Stalled)
         )
     }
@@ -79,17 +79,17 @@ impl Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let target = |target: &Whom| match target {
-            Whom::Mysqld => "mysqld",
-            Whom::Agent => "agent",
-            Whom::Both => "agent and mysqld",
+        let target = |target: &FaultTarget| match target {
+            FaultTarget::Mysqld => "mysqld",
+            FaultTarget::Agent => "agent",
+            FaultTarget::Both => "agent and mysqld",
         };
         let text = match self {
             Self::Cut(_, way, reach) => {
                 let way = match way {
-                    Way::Both => "all packets dropped",
-                    Way::Incoming => "incoming packets dropped",
-                    Way::Outgoing => "outgoing packets dropped",
+                    Direction::Both => "all packets dropped",
+                    Direction::Incoming => "incoming packets dropped",
+                    Direction::Outgoing => "outgoing packets dropped",
                 };
                 let reach = match reach {
                     Reach::Nodes => "(nodes only)",
@@ -107,8 +107,8 @@ impl fmt::Display for Fault {
                 };
                 format!("disk of {} {damage}", volume.name())
             }
-            Self::DataMoved(_) => "data folder moved away".to_owned(),
-            Self::DataDeleted(_) => "data folder deleted".to_owned(),
+            Self::DataMoved(_) => "data directory moved away".to_owned(),
+            Self::DataDeleted(_) => "data directory deleted".to_owned(),
             Self::Connections(_) => "no connection left".to_owned(),
             Self::Behind(_) => "applier held".to_owned(),
         };
@@ -134,7 +134,7 @@ enum Held {
     Nothing,
     Processes(Vec<Process>),
     Connections(Vec<Sql>),
-    Folder(PathBuf),
+    DataDirState(PathBuf),
 }
 
 impl LocalCluster {
@@ -162,7 +162,7 @@ impl LocalCluster {
                 for process in &processes {
                     process.signal(Signal::KILL)?;
                 }
-                if target != Whom::Mysqld {
+                if target != FaultTarget::Mysqld {
                     self.wait_for_agent_exit(index, KILL_TIMEOUT)?;
                 }
                 Held::Nothing
@@ -176,7 +176,7 @@ impl LocalCluster {
             Fault::DataMoved(_) => {
                 let away = node.data().with_extension("away");
                 std::fs::rename(node.data(), &away)?;
-                Held::Folder(away)
+                Held::DataDirState(away)
             }
             Fault::DataDeleted(_) => {
                 // A pass fails if the server creates a file concurrently, as it does with spare redo logs soon after
@@ -214,16 +214,16 @@ impl LocalCluster {
                 }
                 Ok(())
             }
-            (Fault::Kill(_, Whom::Mysqld), _) => Ok(()),
+            (Fault::Kill(_, FaultTarget::Mysqld), _) => Ok(()),
             (Fault::Kill(index, _), _) => self.start_agent(index),
             (Fault::Disk(index, volume, Damage::ReadOnly), _) => {
-                self.switch_off(index)?;
+                self.kill_node(index)?;
                 disk(&node, volume)?.mend(Damage::ReadOnly)?;
                 self.start_agent(index)
             }
             (Fault::Disk(_, volume, damage), _) => disk(&node, volume)?.mend(damage),
-            (Fault::DataMoved(index), Held::Folder(away)) => {
-                self.switch_off(index)?;
+            (Fault::DataMoved(index), Held::DataDirState(away)) => {
+                self.kill_node(index)?;
                 remove_dir_if_exists(&node.data())?;
                 std::fs::rename(&away, node.data())?;
                 self.start_agent(index)
@@ -242,7 +242,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// A process does not exit.
-    pub fn switch_off(&self, index: usize) -> Result<()> {
+    pub fn kill_node(&self, index: usize) -> Result<()> {
         let node = self.node(index)?;
         if node.agent().is_some() {
             self.kill_agent(index)?;
@@ -264,7 +264,7 @@ impl LocalCluster {
     pub fn sync_disks(&self) -> Result<()> {
         let nodes = self.nodes();
         let disks =
-            nodes.iter().flat_map(|node| node.disks.iter().map(|volume| Disk::of(*volume, &node.folder)));
+            nodes.iter().flat_map(|node| node.disks.iter().map(|volume| Disk::of(*volume, &node.dir)));
         disks.into_iter().try_for_each(|disk| disk.sync())
     }
 
@@ -274,7 +274,7 @@ impl LocalCluster {
     /// The node has no separate disks, or a process does not exit.
     pub fn lose_power(&self, index: usize) -> Result<()> {
         let node = self.node(index)?;
-        let disks: Vec<Disk> = node.disks.iter().map(|volume| Disk::of(*volume, &node.folder)).collect();
+        let disks: Vec<Disk> = node.disks.iter().map(|volume| Disk::of(*volume, &node.dir)).collect();
         if disks.is_empty() {
             bail!("{} has no disk of its own", node.name);
         }
@@ -283,7 +283,7 @@ impl LocalCluster {
             let _ = process.signal(Signal::STOP);
         }
         disks.iter().try_for_each(Disk::lose_power)?;
-        self.switch_off(index)?;
+        self.kill_node(index)?;
         disks.iter().try_for_each(Disk::power_up)
     }
 
@@ -293,7 +293,7 @@ impl LocalCluster {
     /// # Errors
     /// A process does not exit, or files cannot be written.
     fn reinitialize(&self, index: usize) -> Result<()> {
-        self.switch_off(index)?;
+        self.kill_node(index)?;
         let node = self.node(index)?;
         remove_dir_if_exists(&node.data())?;
         if let Some(binlog) = node.binlog() {
@@ -308,14 +308,14 @@ impl LocalCluster {
         self.network().ok_or_else(|| anyhow!("the nodes of this cluster do not run in network namespaces"))
     }
 
-    fn processes(&self, node: &Node, target: Whom) -> Result<Vec<Process>> {
+    fn processes(&self, node: &Node, target: FaultTarget) -> Result<Vec<Process>> {
         let agent = || node.agent().ok_or_else(|| anyhow!("the agent of {} does not run", node.name));
         let mysqld = || node.mysqld().ok_or_else(|| anyhow!("the mysqld of {} does not run", node.name));
         // Find both before signalling either: a lookup takes milliseconds, in which the other would react.
         Ok(match target {
-            Whom::Mysqld => vec![mysqld()?],
-            Whom::Agent => vec![agent()?],
-            Whom::Both => vec![agent()?, mysqld()?],
+            FaultTarget::Mysqld => vec![mysqld()?],
+            FaultTarget::Agent => vec![agent()?],
+            FaultTarget::Both => vec![agent()?, mysqld()?],
         })
     }
 
@@ -339,13 +339,13 @@ fn disk(node: &Node, volume: Volume) -> Result<Disk> {
     if !node.disks.contains(&volume) {
         bail!("{} has no disk of its own for {}", node.name, volume.name());
     }
-    Ok(Disk::of(volume, &node.folder))
+    Ok(Disk::of(volume, &node.dir))
 }
 
-fn remove_dir_if_exists(folder: &std::path::Path) -> Result<()> {
-    match std::fs::remove_dir_all(folder) {
+fn remove_dir_if_exists(dir: &std::path::Path) -> Result<()> {
+    match std::fs::remove_dir_all(dir) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(error).with_context(|| format!("{} cannot be removed", folder.display()))
+            Err(error).with_context(|| format!("{} cannot be removed", dir.display()))
         }
         Ok(()) | Err(_) => Ok(()),
     }

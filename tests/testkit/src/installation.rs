@@ -1,16 +1,16 @@
 //! Finds or downloads the server installation for tests and benchmarks.
 
-use crate::{Base, Flavor};
+use crate::{Flavor, Installation};
 use anyhow::{Context, Result, bail};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Like [`Base::from_environment`], but falls back to the workspace's download script.
+/// Like [`Installation::from_environment`], but falls back to the workspace's download script.
 ///
 /// # Errors
 /// The script fails. The error includes its output.
-pub fn find_or_fetch_server(flavor: Flavor, workspace: &Path) -> Result<Base> {
-    if let Some(found) = Base::from_environment(flavor)? {
+pub fn find_or_fetch_server(flavor: Flavor, workspace: &Path) -> Result<Installation> {
+    if let Some(found) = Installation::from_environment(flavor)? {
         return Ok(found);
     }
     let script = workspace.join(match flavor {
@@ -25,5 +25,5 @@ pub fn find_or_fetch_server(flavor: Flavor, workspace: &Path) -> Result<Base> {
     if !output.status.success() {
         bail!("{} basedir failed: {}", script.display(), String::from_utf8_lossy(&output.stderr).trim());
     }
-    Base::of(flavor, Path::new(String::from_utf8_lossy(&output.stdout).trim()))
+    Installation::of(flavor, Path::new(String::from_utf8_lossy(&output.stdout).trim()))
 }

@@ -27,17 +27,17 @@ pub use checker::{Check, Checked, Violation, check};
 pub use cluster::{LocalCluster, Options};
 pub use disk::Damage;
 pub use dns::Names;
-pub use fault::{Fault, InjectedFault, Whom};
+pub use fault::{Fault, FaultTarget, InjectedFault};
 pub use history::{Attempt, History, Outcome};
 pub use inserter::{Inserter, InserterOptions};
 pub use installation::find_or_fetch_server;
-pub use network::{FirewallRule, Network, Reach, Way};
+pub use network::{Direction, FirewallRule, Network, Reach};
 pub use plain::PlainServer;
 pub use sql::Sql;
-pub use watch::{Sighting, WriterWatch};
+pub use watch::{WritableOverlap, WriterWatch};
 pub use writers::Delay;
 pub use xenon_playground::volume::Volume;
 pub use xenon_playground::{
-    Account, Accounts, Base, Bins, Caller, Flavor, LOG_FILE, Node, Process, STATE_FILE, Signal, State,
-    Waited, random_text, wait_until,
+    Account, Accounts, Caller, Executables, Flavor, Installation, LOG_FILE, Node, Process, STATE_FILE,
+    Signal, State, Waited, random_text, wait_until,
 };

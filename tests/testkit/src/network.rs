@@ -26,7 +26,7 @@ pub(crate) const CLIENT_SUBNET: &str = "10.77.0.0/255.255.255.0";
 
 /// The direction in which a partition drops a host's packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Way {
+pub enum Direction {
     /// Packets in both directions.
     Both,
     /// Packets to the host.
@@ -55,7 +55,7 @@ pub struct Network {
 #[derive(Debug, Default)]
 struct Hosts {
     namespaces: BTreeMap<usize, Namespace>,
-    partitions: BTreeSet<(usize, Way, Reach)>,
+    partitions: BTreeSet<(usize, Direction, Reach)>,
     firewall: BTreeSet<FirewallRule>,
     is_relayed: bool,
 }
@@ -160,7 +160,7 @@ impl Network {
     ///
     /// # Errors
     /// The rules cannot be set.
-    pub fn cut(&self, host: usize, way: Way, reach: Reach) -> Result<()> {
+    pub fn cut(&self, host: usize, way: Direction, reach: Reach) -> Result<()> {
         self.change(|hosts| {
             hosts.partitions.insert((host, way, reach));
         })
@@ -170,7 +170,7 @@ impl Network {
     ///
     /// # Errors
     /// The rules cannot be set.
-    pub fn mend(&self, host: usize, way: Way, reach: Reach) -> Result<()> {
+    pub fn mend(&self, host: usize, way: Direction, reach: Reach) -> Result<()> {
         self.change(|hosts| {
             hosts.partitions.remove(&(host, way, reach));
         })
@@ -200,7 +200,7 @@ impl Network {
     ///
     /// # Errors
     /// A server cannot be started.
-    pub fn serve_names(&self) -> Result<Names> {
+    pub fn start_dns(&self) -> Result<Names> {
         let hosts = self.lock();
         let mut names = Names::default();
         for server in name_servers() {
@@ -247,10 +247,10 @@ fn rules(hosts: &Hosts) -> String {
             Reach::Nodes => (" iifname != \"clients\"", " oifname != \"clients\""),
             Reach::Everybody => ("", ""),
         };
-        if *way != Way::Outgoing {
+        if *way != Direction::Outgoing {
             let _ = writeln!(text, "add rule bridge faults cuts oifname \"{port}\"{from_clients} drop");
         }
-        if *way != Way::Incoming {
+        if *way != Direction::Incoming {
             let _ = writeln!(text, "add rule bridge faults cuts iifname \"{port}\"{to_clients} drop");
         }
     }
@@ -266,7 +266,8 @@ mod tests {
 
     #[test]
     fn generates_drop_rules() {
-        let partitions = BTreeSet::from([(0, Way::Both, Reach::Everybody), (1, Way::Outgoing, Reach::Nodes)]);
+        let partitions =
+            BTreeSet::from([(0, Direction::Both, Reach::Everybody), (1, Direction::Outgoing, Reach::Nodes)]);
         let firewall = BTreeSet::from([FirewallRule { from: 0, to: 2, port: 3306 }]);
         assert_eq!(
             rules(&Hosts { partitions, firewall, ..Hosts::default() }),
@@ -297,9 +298,9 @@ mod tests {
         };
         let (short, generous) = (Duration::from_millis(300), Duration::from_secs(30));
         assert!(responds(generous));
-        network.cut(0, Way::Both, Reach::Nodes).expect("cut");
+        network.cut(0, Direction::Both, Reach::Nodes).expect("cut");
         assert!(responds(generous), "clients still reach the host");
-        for way in [Way::Both, Way::Incoming, Way::Outgoing] {
+        for way in [Direction::Both, Direction::Incoming, Direction::Outgoing] {
             network.cut(0, way, Reach::Everybody).expect("cut");
             assert!(!responds(short), "{way:?}");
             network.mend(0, way, Reach::Everybody).expect("heal");

@@ -1,6 +1,6 @@
 //! A single writable server without an agent.
 
-use crate::{Account, Base, Flavor};
+use crate::{Account, Flavor, Installation};
 use anyhow::{Result, ensure};
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ impl PlainServer {
     ///
     /// # Errors
     /// The server does not start. The error includes its log.
-    pub fn start(base: &Base) -> Result<Self> {
+    pub fn start(base: &Installation) -> Result<Self> {
         let (directory, block) =
             (tempfile::Builder::new().prefix("xenon-plain-").tempdir()?, AddressBlock::on_loopback()?);
         let path = directory.path();

@@ -20,7 +20,7 @@ const SIGHTINGS_MAX: usize = 1_000;
 
 /// Two servers were writable at the same time.
 #[derive(Debug, Clone)]
-pub struct Sighting {
+pub struct WritableOverlap {
     /// The time since the watch began.
     pub after: Duration,
     /// The time of the observation.
@@ -29,7 +29,7 @@ pub struct Sighting {
     pub nodes: (String, String),
 }
 
-impl fmt::Display for Sighting {
+impl fmt::Display for WritableOverlap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { after, nodes: (one, two), .. } = self;
         write!(f, "{one} and {two} were both writable {:.3} s after the watch began", after.as_secs_f64())
@@ -40,7 +40,7 @@ impl fmt::Display for Sighting {
 #[derive(Debug)]
 pub struct WriterWatch {
     stop: Arc<AtomicBool>,
-    seen: Arc<Mutex<Vec<Sighting>>>,
+    seen: Arc<Mutex<Vec<WritableOverlap>>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -69,7 +69,7 @@ impl WriterWatch {
     ///
     /// # Errors
     /// The thread panicked.
-    pub fn finish(mut self) -> Result<Vec<Sighting>> {
+    pub fn finish(mut self) -> Result<Vec<WritableOverlap>> {
         self.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
             thread.join().map_err(|_| anyhow!("the watch's thread has panicked"))?;
@@ -108,7 +108,7 @@ impl Probe {
     }
 }
 
-async fn watch(mut probes: Vec<Probe>, stop: &AtomicBool, seen: &Mutex<Vec<Sighting>>) {
+async fn watch(mut probes: Vec<Probe>, stop: &AtomicBool, seen: &Mutex<Vec<WritableOverlap>>) {
     let began = Instant::now();
     while !stop.load(Ordering::Relaxed) {
         let writable = writable_servers(&mut probes).await;
@@ -128,7 +128,7 @@ async fn watch(mut probes: Vec<Probe>, stop: &AtomicBool, seen: &Mutex<Vec<Sight
                     let nodes = (name(*one), name(*two));
                     let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
                     if seen.len() < SIGHTINGS_MAX {
-                        seen.push(Sighting { after: began.elapsed(), at: Instant::now(), nodes });
+                        seen.push(WritableOverlap { after: began.elapsed(), at: Instant::now(), nodes });
                     }
                 }
             }

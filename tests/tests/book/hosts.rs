@@ -13,7 +13,7 @@ pub(crate) const TOKEN: &str = "6a0c2d5e8f1b4a7c9d3e6f80";
 /// Runs all steps, and prints a transcript from which examples can be copied.
 pub(crate) async fn run_story(story: &str, cluster: &LocalCluster) -> Result<()> {
     for node in cluster.nodes() {
-        std::fs::create_dir(node.folder.join("backup"))?;
+        std::fs::create_dir(node.dir.join("backup"))?;
     }
     let hosts = Hosts { cluster };
     let start = Instant::now();
@@ -22,7 +22,7 @@ pub(crate) async fn run_story(story: &str, cluster: &LocalCluster) -> Result<()>
         match hosts.run(&step).await {
             Ok(output) => println!("{output}"),
             Err(error) => {
-                bail!("line {}: {}: {error:#}\n{}", step.line, step.command, cluster.picture().await)
+                bail!("line {}: {}: {error:#}\n{}", step.line, step.command, cluster.diagnostics().await)
             }
         }
     }
@@ -67,8 +67,8 @@ impl Hosts<'_> {
         let mut output = shell::output(self.shell(own, command)?)?;
         for (host, node) in (1..).zip(self.cluster.nodes()) {
             output = output.replace(&format!("{}:", node.address), &format!("10.0.0.{host}:"));
-            output = output.replace(&node.folder.join("meta").display().to_string(), "/var/lib/xenon");
-            output = output.replace(&node.folder.display().to_string(), "");
+            output = output.replace(&node.dir.join("meta").display().to_string(), "/var/lib/xenon");
+            output = output.replace(&node.dir.display().to_string(), "");
         }
         Ok(output)
     }
@@ -91,7 +91,7 @@ impl Hosts<'_> {
         command = command.replace("/etc/xenon/xenon.json", &own.config().display().to_string());
         command = command.replace("/run/mysqld/mysqld.sock", &own.socket().display().to_string());
         command = command.replace("/etc/my.cnf", &own.defaults_file().display().to_string());
-        command = command.replace("/backup/", &format!("{}/backup/", own.folder.display()));
+        command = command.replace("/backup/", &format!("{}/backup/", own.dir.display()));
         command =
             command.replace("root:PASSWORD", &format!("root:{}", self.cluster.accounts().admin.password));
         ensure!(!command.contains('…'), "cannot run an incomplete command: {command}");
@@ -103,7 +103,7 @@ impl Hosts<'_> {
         let agent = node.agent().map(|agent| agent.pid.to_string()).unwrap_or_default();
         let script = format!("pidof() {{ echo {agent}; }}\n{command}");
         let mut shell =
-            shell::bash(&script, &node.folder, &self.cluster.bins().xenoncli, &self.cluster.base().dir)?;
+            shell::bash(&script, &node.dir, &self.cluster.bins().xenoncli, &self.cluster.base().dir)?;
         shell
             .env("XENON_CONFIG", node.config())
             .env("TOKEN", TOKEN)

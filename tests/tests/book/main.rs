@@ -34,7 +34,7 @@ async fn guides_print_the_documented_output() -> Result<()> {
     options.agent_keys.push(("server".to_owned(), "api-tokens-file".to_owned(), "tokens".into()));
     let cluster = LocalCluster::create(options)?;
     for node in cluster.nodes() {
-        let tokens = node.folder.join("tokens");
+        let tokens = node.dir.join("tokens");
         std::fs::write(&tokens, format!("operate {} ann\n", hosts::TOKEN))?;
         xenon_tests::make_private(&tokens)?;
     }

@@ -291,16 +291,16 @@ fn tokens(line: &str) -> Vec<Token> {
 
 /// Reads the Markdown files at the root and below `docs`.
 pub(crate) fn documents(root: &Path) -> std::io::Result<Vec<(PathBuf, String)>> {
-    let mut folders = vec![root.join("docs")];
+    let mut dirs = vec![root.join("docs")];
     let mut files: Vec<PathBuf> = ["README.md", "README.zh-CN.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
         .iter()
         .map(|name| root.join(name))
         .collect();
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder)? {
+    while let Some(dir) = dirs.pop() {
+        for entry in std::fs::read_dir(dir)? {
             let path = entry?.path();
             if path.is_dir() {
-                folders.push(path);
+                dirs.push(path);
             } else if path.extension().is_some_and(|extension| extension == "md") {
                 files.push(path);
             }

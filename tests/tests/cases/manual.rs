@@ -36,7 +36,7 @@ fn tables() -> Result<String> {
 fn manual_is_made_of_the_tables() -> Result<()> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
-        .context("the workspace's folder")?
+        .context("the workspace's directory")?
         .join("docs/pitfalls.md");
     let there = std::fs::read_to_string(&path)?;
     let (by_hand, _) = there.split_once(MARK).with_context(|| format!("{} lacks {MARK}", path.display()))?;

@@ -4,7 +4,7 @@ use crate::{Case, On, Step};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::NodeStatus;
-use xenon_testkit::{Base, Fault, InjectedFault, LocalCluster, Options, Sql, Whom};
+use xenon_testkit::{Fault, FaultTarget, InjectedFault, Installation, LocalCluster, Options, Sql};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options, xenoncli};
 
 /// A statement of the administrator's ends within this.
@@ -20,7 +20,7 @@ async fn play(case: &Case) -> Result<()> {
     let (mut made, mut steps) = (options(3)?, case.steps);
     if let [Step::Only(flavor), rest @ ..] = steps {
         if *flavor != made.base.flavor {
-            let Some(base) = Base::from_environment(*flavor)? else {
+            let Some(base) = Installation::from_environment(*flavor)? else {
                 xenon_skip::missing(flavor);
                 return Ok(());
             };
@@ -92,7 +92,7 @@ impl Scene {
             }
             Step::Kill(on) => {
                 for node in self.nodes(on)? {
-                    let struck = self.story.strike(Fault::Kill(node, Whom::Mysqld)).await?;
+                    let struck = self.story.strike(Fault::Kill(node, FaultTarget::Mysqld)).await?;
                     self.fault = Some(struck.at);
                     self.struck.push(struck);
                 }

@@ -4,16 +4,16 @@ use anyhow::{Result, ensure};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
-use xenon_testkit::Bins;
+use xenon_testkit::Executables;
 use xenon_tests::{COMES_UP, Story, options};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/schemathesis");
 
 #[test]
 fn nightly_generated_requests_are_answered_as_described() -> Result<()> {
-    let bins = Bins::find()?;
-    let folder = bins.xenoncli.parent().unwrap_or(Path::new("."));
-    let status = Command::new(SCRIPT).arg("25").env("XENON_BIN_DIR", folder).status()?;
+    let bins = Executables::find()?;
+    let dir = bins.xenoncli.parent().unwrap_or(Path::new("."));
+    let status = Command::new(SCRIPT).arg("25").env("XENON_BIN_DIR", dir).status()?;
     ensure!(status.success(), "scripts/schemathesis found something; its words are above");
     Ok(())
 }
@@ -22,8 +22,8 @@ fn nightly_generated_requests_are_answered_as_described() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_generated_requests_of_a_reader_move_no_cluster() -> Result<()> {
     const TOKEN: &str = "fuzz-0123456789abcdef";
-    let folder = tempfile::tempdir()?;
-    let tokens = folder.path().join("tokens");
+    let dir = tempfile::tempdir()?;
+    let tokens = dir.path().join("tokens");
     std::fs::write(&tokens, format!("read {TOKEN} fuzz\n"))?;
     std::fs::set_permissions(&tokens, std::fs::Permissions::from_mode(0o600))?;
     let mut options = options(3)?;

@@ -111,8 +111,8 @@ async fn nightly_what_is_written_at_the_last_moment_is_kept() -> Result<()> {
     println!("{:.1} s: {:?}", at.elapsed().as_secs_f64(), job.lines.last());
     let quarantine =
         std::fs::read_dir(story.cluster.node(node)?.meta().join("quarantine")).context("it is kept")?;
-    let folders: Vec<_> = quarantine.flatten().map(|entry| entry.path()).collect();
-    let summary = std::fs::read_to_string(folders.first().context("a folder")?.join("summary.txt"))?;
+    let dirs: Vec<_> = quarantine.flatten().map(|entry| entry.path()).collect();
+    let summary = std::fs::read_to_string(dirs.first().context("a directory")?.join("summary.txt"))?;
     ensure!(summary.starts_with("1 transaction(s) dropped by a rebuild"), "{summary}");
     story.end(2, Vec::new()).await?;
     Ok(())

@@ -26,7 +26,7 @@ async fn refused(story: &Story, node: usize, words: &[&str], says: &str) -> Resu
 async fn goes_well(story: &Story, node: usize, words: &[&str]) -> Result<String> {
     let output = story.xenoncli(node, words).await?;
     if !output.status.success() {
-        return Err(anyhow!("{words:?}\n{}", story.cluster.picture().await));
+        return Err(anyhow!("{words:?}\n{}", story.cluster.diagnostics().await));
     }
     Ok(text(&output.stdout))
 }
@@ -60,18 +60,18 @@ async fn new_log(story: &Story, node: usize) -> Result<String> {
 async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
-    let folder = tempfile::tempdir()?;
-    let backups = std::fs::canonicalize(folder.path())?;
+    let dir = tempfile::tempdir()?;
+    let backups = std::fs::canonicalize(dir.path())?;
     let (one, two) = (backups.join("one"), backups.join("two"));
-    let to = |folder: &Path| format!("--to={}", folder.display());
-    let from = |folder: &Path| format!("--from={}", folder.display());
+    let to = |dir: &Path| format!("--to={}", dir.display());
+    let from = |dir: &Path| format!("--from={}", dir.display());
 
     // Told before it starts.
     let inside = story.cluster.node(node)?.data().join("b");
     for (words, says) in [
         (to(&backups.join("no/such")), "make it first"),
-        (to(&inside), "inside the data folder"),
-        (to(story.cluster.folder()), "not empty"),
+        (to(&inside), "inside the data directory"),
+        (to(story.cluster.dir()), "not empty"),
     ] {
         refused(&story, node, &["mysql", "backup", &words], says).await?;
     }
@@ -198,10 +198,10 @@ async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
 async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_force() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (node, third) = ((leader + 1) % 3, (leader + 2) % 3);
-    let folder = tempfile::tempdir()?;
-    let backups = std::fs::canonicalize(folder.path())?;
+    let dir = tempfile::tempdir()?;
+    let backups = std::fs::canonicalize(dir.path())?;
     let (good, slow) = (backups.join("good"), backups.join("slow"));
-    let to = |folder: &Path| format!("--to={}", folder.display());
+    let to = |dir: &Path| format!("--to={}", dir.display());
     let left = || -> Result<Vec<PathBuf>> {
         Ok(std::fs::read_dir(&backups)?.flatten().map(|entry| entry.path()).collect())
     };
@@ -289,8 +289,8 @@ async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_
     let said = goes_well(&story, third, &["mysql", "restore", &from, "--force"]).await?;
     ensure!(said.contains("is kept in"), "{said}");
     ensure!(story.cluster.status(third).await?.mysql.server_uuid != before);
-    let folder = story.cluster.node(third)?.data();
-    let beside = folder.parent().context("a folder above it")?;
+    let dir = story.cluster.node(third)?.data();
+    let beside = dir.parent().context("a directory above it")?;
     let kept = std::fs::read_dir(beside)?
         .flatten()
         .find(|entry| text(entry.file_name().as_encoded_bytes()).contains("xenon-old"));
@@ -331,8 +331,8 @@ async fn nightly_a_backup_whose_disk_fills_or_whose_server_dies() -> Result<()> 
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     story.fill(leader, 11).await?;
-    let folder = tempfile::tempdir()?;
-    let disk = SmallDisk::mount(std::fs::canonicalize(folder.path())?.join("disk"), 2048)?;
+    let dir = tempfile::tempdir()?;
+    let disk = SmallDisk::mount(std::fs::canonicalize(dir.path())?.join("disk"), 2048)?;
     let (to, filler) = (format!("--to={}", disk.0.join("one").display()), disk.0.join("filler"));
     let begin = async || {
         goes_well(&story, node, &["mysql", "backup", &to, "--throttle=5", "--detach"]).await?;
@@ -379,8 +379,8 @@ async fn nightly_the_agent_is_killed_at_every_phase_of_a_restore() -> Result<()>
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;
-    let folder = tempfile::tempdir()?;
-    let backup = std::fs::canonicalize(folder.path())?.join("one");
+    let dir = tempfile::tempdir()?;
+    let backup = std::fs::canonicalize(dir.path())?.join("one");
     goes_well(&story, leader, &["mysql", "backup", &format!("--to={}", backup.display())]).await?;
     let manifest: Manifest = serde_json::from_slice(&std::fs::read(backup.join("manifest.json"))?)?;
     let fourth = story.cluster.add_node()?;

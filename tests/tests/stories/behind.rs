@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_testkit::{Fault, Whom};
+use xenon_testkit::{Fault, FaultTarget};
 use xenon_tests::{HEALS, SERVES_AGAIN, on_hosts};
 
 /// So long they fall behind.
@@ -21,7 +21,7 @@ fn by(held: Duration) -> Result<()> {
             })
             .await?;
         story.some_more().await?;
-        let killed = story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+        let killed = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
         // Whoever held the appliers lets go when the primary is gone, as a long query does.
         for lock in locks {
             story.heal(lock).await?;

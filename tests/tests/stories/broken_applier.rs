@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{Request, Response};
 use xenon_election::Standing;
-use xenon_testkit::{Fault, Flavor, LocalCluster, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, options_of};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -61,7 +61,7 @@ async fn commit_and_lose_primary(story: &Story, primary: usize, behind: usize) -
          FLUSH BINARY LOGS; INSERT INTO app.orders VALUES (5, '')";
     run(cluster, primary, orders).await?;
     story.some_more().await?;
-    let lost = story.strike(Fault::Kill(primary, Whom::Both)).await?;
+    let lost = story.strike(Fault::Kill(primary, FaultTarget::Both)).await?;
     cluster.start_agent(behind)?;
     Ok(lost.at)
 }

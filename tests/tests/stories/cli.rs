@@ -135,7 +135,7 @@ async fn a_cluster_by_hand() -> Result<()> {
     let gone = nodes[follower].endpoint.clone();
     let removed = xenoncli(&cluster, &config, &["cluster", "remove", &gone]);
     if !removed.get_output().status.success() {
-        anyhow::bail!("{}\n{}", text(&removed.get_output().stderr), cluster.picture().await);
+        anyhow::bail!("{}\n{}", text(&removed.get_output().stderr), cluster.diagnostics().await);
     }
     xenoncli(&cluster, &nodes[target].config(), &["cluster", "remove", &gone]).success();
     let left = json(&xenoncli(&cluster, &nodes[target].config(), &["raft", "status"]).success());
@@ -206,7 +206,7 @@ async fn nodes_that_do_not_answer_and_wrong_secrets() -> Result<()> {
     cluster.kill_agent(2)?;
     looks("killed");
 
-    let wrong = cluster.folder().join("wrong.json");
+    let wrong = cluster.dir().join("wrong.json");
     let good = std::fs::read_to_string(&config)?;
     let secret = cluster.accounts().secret;
     std::fs::write(&wrong, good.replace(&secret, &"x".repeat(secret.len())))?;

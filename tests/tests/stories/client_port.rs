@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use xenon_testkit::{Base, Fault, Flavor, LocalCluster, Options, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor, Installation, LocalCluster, Options};
 use xenon_tests::{COMES_UP, HEALS, Story, on_hosts_with, options};
 
 /// An answer through the port, a change of the primary included.
@@ -123,7 +123,7 @@ async fn switch_over_and_over((story, mut leader): (Story, usize), count: usize)
         // may be behind, also after the handover has begun.
         let (node, wait) = (cluster.node(target)?.endpoint, HEALS.as_secs().to_string());
         let done = story.xenoncli(leader, &["cluster", "switchover", &node, "--wait", &wait]).await?;
-        ensure!(done.status.success(), "switchover {}: see above\n{}", turn + 1, cluster.picture().await);
+        ensure!(done.status.success(), "switchover {}: see above\n{}", turn + 1, cluster.diagnostics().await);
         let what = format!("node{} leads, and the others follow it", target + 1);
         cluster
             .wait_until(HEALS, &what, async || {
@@ -188,8 +188,8 @@ async fn a_write_within_a_setting_is_executed_once() -> Result<()> {
 }
 
 /// The server to test MariaDB with; `None`, and a word about it, where there is none.
-fn mariadb() -> Result<Option<Base>> {
-    let base = Base::from_environment(Flavor::MariaDb)?;
+fn mariadb() -> Result<Option<Installation>> {
+    let base = Installation::from_environment(Flavor::MariaDb)?;
     if base.is_none() {
         xenon_skip::missing_mariadb();
     }
@@ -248,7 +248,7 @@ async fn sessions_go_on_after_the_primary_is_killed() -> Result<()> {
     let mut tied = connect(cluster, &port, true).await?;
     run(&mut tied, "CREATE TEMPORARY TABLE mine (id INT)").await?;
 
-    let struck = story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+    let struck = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     // One that comes now waits for the new primary.
     let mut new = connect(cluster, &port, false).await?;
     run(&mut new, "INSERT INTO kept (n) VALUES (9)").await?;

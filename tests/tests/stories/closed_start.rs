@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use xenon_testkit::{Fault, LocalCluster, Node, Whom};
+use xenon_testkit::{Fault, FaultTarget, LocalCluster, Node};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
 
 const STATEMENT: Duration = Duration::from_secs(5);
@@ -70,7 +70,7 @@ async fn a_crashed_primary_whose_variables_say_otherwise() -> Result<()> {
         "SET PERSIST super_read_only = OFF, PERSIST read_only = OFF, PERSIST_ONLY relay_log_recovery = ON";
     story.cluster.admin(leader).await?.run(persist, STATEMENT).await?;
     let at = Instant::now();
-    story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+    story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     story.taken_over(at, TAKEN_OVER).await?;
     story.end_with_returned(leader).await?;
     Ok(())
@@ -86,7 +86,7 @@ async fn a_crashed_primary_that_a_service_starts_again() -> Result<()> {
     };
     story.cluster.wait_until(HEALS, "the primary will start read-only", is_kept).await?;
     let at = Instant::now();
-    story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+    story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     story.taken_over(at, TAKEN_OVER).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     drop(services);

@@ -2,7 +2,7 @@
 //! Go tool switches semi-sync off at that moment, which tells them so.
 
 use anyhow::Result;
-use xenon_testkit::{Fault, Reach, Way};
+use xenon_testkit::{Direction, Fault, Reach};
 use xenon_tests::{HEALS, SERVES_AGAIN, on_hosts};
 
 #[test]
@@ -11,7 +11,7 @@ fn nightly_of_thirty_clients() -> Result<()> {
         story.add_clients(29).await?;
         story.some_more().await?;
         // Acknowledgements do not reach it, clients do: all of them wait for it.
-        let struck = story.strike(Fault::Cut(leader, Way::Incoming, Reach::Nodes)).await?;
+        let struck = story.strike(Fault::Cut(leader, Direction::Incoming, Reach::Nodes)).await?;
         story.taken_over(struck.at, SERVES_AGAIN).await?;
         // Cut off as it is, it lets no client in any more, and none of those that wait is told anything.
         story.steps_down(leader, HEALS).await?;

@@ -3,7 +3,7 @@
 
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
-use xenon_testkit::{Fault, Sql, Whom};
+use xenon_testkit::{Fault, FaultTarget, Sql};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, on_hosts_with, options};
 
 /// So few that a test takes them all in a moment.
@@ -41,7 +41,7 @@ fn nightly_none_is_left_and_the_agent_is_restarted() -> Result<()> {
     on_hosts_with(3, few, async |mut story, leader| {
         let struck = story.strike(Fault::Connections(leader)).await?;
         let begun = struck.at;
-        let killed = story.strike(Fault::Kill(leader, Whom::Agent)).await?;
+        let killed = story.strike(Fault::Kill(leader, FaultTarget::Agent)).await?;
         story.heal(killed).await?;
         // It gets in or it is replaced: either way somebody serves.
         story.served_again(begun, SERVES_AGAIN).await?;
@@ -65,7 +65,7 @@ async fn replicas_that_come_back_get_in() -> Result<()> {
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     let at = Instant::now();
     for node in (0..3).filter(|node| *node != leader) {
-        story.strike(Fault::Kill(node, Whom::Mysqld)).await?;
+        story.strike(Fault::Kill(node, FaultTarget::Mysqld)).await?;
     }
     let (node, account) = (story.cluster.node(leader)?, story.cluster.accounts().app);
     let (let_go, mut wait) = tokio::sync::oneshot::channel::<()>();
@@ -82,7 +82,7 @@ async fn replicas_that_come_back_get_in() -> Result<()> {
     story.served_again(at, SERVES_AGAIN).await?;
     story.warning(leader, "clients held all 40 connections", at, SEEN).await?;
     // The next agent knows what was usual.
-    let killed = story.strike(Fault::Kill(leader, Whom::Agent)).await?;
+    let killed = story.strike(Fault::Kill(leader, FaultTarget::Agent)).await?;
     let mut story = story;
     // The crowd may take its connections, too: then it is replaced before it can close its server.
     story.old_primary_has_no_agent();

@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 use std::time::Duration;
-use xenon_testkit::{Fault, Reach, Way};
+use xenon_testkit::{Direction, Fault, Reach};
 use xenon_tests::{HEALS, SERVES_AGAIN, on_hosts};
 
 /// The primary is cut off while clients still reach it: it is the one that could go on alone.
-fn primary(way: Way, reach: Reach) -> Result<()> {
+fn primary(way: Direction, reach: Reach) -> Result<()> {
     on_hosts(3, async move |mut story, leader| {
         let struck = story.strike(Fault::Cut(leader, way, reach)).await?;
         story.taken_over(struck.at, SERVES_AGAIN).await?;
@@ -20,26 +20,26 @@ fn primary(way: Way, reach: Reach) -> Result<()> {
 
 #[test]
 fn the_primary_from_the_other_nodes_but_not_from_clients() -> Result<()> {
-    primary(Way::Both, Reach::Nodes)
+    primary(Direction::Both, Reach::Nodes)
 }
 
 #[test]
 fn nightly_the_primary_from_everybody() -> Result<()> {
-    primary(Way::Both, Reach::Everybody)
+    primary(Direction::Both, Reach::Everybody)
 }
 
 #[test]
 fn nightly_a_primary_that_hears_no_other_node() -> Result<()> {
-    primary(Way::Incoming, Reach::Nodes)
+    primary(Direction::Incoming, Reach::Nodes)
 }
 
 #[test]
 fn nightly_a_primary_that_no_other_node_hears() -> Result<()> {
-    primary(Way::Outgoing, Reach::Nodes)
+    primary(Direction::Outgoing, Reach::Nodes)
 }
 
 /// A replica is cut off, and nobody notices: not when it goes, and not when it comes back.
-fn replica(way: Way) -> Result<()> {
+fn replica(way: Direction) -> Result<()> {
     on_hosts(3, async move |mut story, leader| {
         let replica = (leader + 1) % 3;
         let term = story.cluster.status(leader).await?.view_id;
@@ -71,12 +71,12 @@ fn replica(way: Way) -> Result<()> {
 
 #[test]
 fn nightly_a_replica() -> Result<()> {
-    replica(Way::Both)
+    replica(Direction::Both)
 }
 
 #[test]
 fn nightly_a_replica_that_nobody_hears() -> Result<()> {
-    replica(Way::Outgoing)
+    replica(Direction::Outgoing)
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn nightly_a_majority_and_back() -> Result<()> {
         let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
         let mut struck = Vec::new();
         for other in &others {
-            struck.push(story.strike(Fault::Cut(*other, Way::Both, Reach::Everybody)).await?);
+            struck.push(story.strike(Fault::Cut(*other, Direction::Both, Reach::Everybody)).await?);
         }
         // Nobody acknowledges alone, and the one that led says so.
         story.steps_down(leader, HEALS).await?;

@@ -15,7 +15,7 @@ use xenon_tests::{COMES_UP, Story, http, options};
 /// A browser's script ends within this.
 const SCRIPT: Duration = Duration::from_secs(280);
 
-/// The folder that `scripts/browser dir` prints; `None` where there is none to be had.
+/// The directory that `scripts/browser dir` prints; `None` where there is none to be had.
 fn browser() -> Option<PathBuf> {
     let named = std::env::var_os("XENON_BROWSER").filter(|name| !name.is_empty()).map(PathBuf::from);
     let cache = || {
@@ -70,10 +70,10 @@ async fn before_real_servers(long: bool) -> Result<()> {
         "user": admin.user,
         "password": admin.password,
         "pictures": std::env::var("XENON_PICTURES").ok(),
-        "seen": story.cluster.node(0)?.folder.join("seen.json"),
+        "seen": story.cluster.node(0)?.dir.join("seen.json"),
     });
     if let Err(error) = run(&browser, "cluster.test.mjs", long, &input).await {
-        bail!("{error:#}\n{}", story.cluster.picture().await);
+        bail!("{error:#}\n{}", story.cluster.diagnostics().await);
     }
     told_alike(&story).await?;
     // Whatever was pressed, nothing that a client was told OK for is lost.
@@ -84,8 +84,7 @@ async fn before_real_servers(long: bool) -> Result<()> {
 /// What the page said of the failover is what the API, the command line and the new primary's log say of it.
 async fn told_alike(story: &Story) -> Result<()> {
     let nodes = story.cluster.nodes();
-    let seen: Value =
-        serde_json::from_slice(&std::fs::read(story.cluster.node(0)?.folder.join("seen.json"))?)?;
+    let seen: Value = serde_json::from_slice(&std::fs::read(story.cluster.node(0)?.dir.join("seen.json"))?)?;
     let output = story.xenoncli(0, &["failover", "list", "-o", "json"]).await?;
     let listed: Value = serde_json::from_slice(&output.stdout)?;
     let mut heads = listed["reports"].as_array().context("reports")?.iter();

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use std::time::Duration;
-use xenon_testkit::{Damage, Fault, Options, Volume, Whom};
+use xenon_testkit::{Damage, Fault, FaultTarget, Options, Volume};
 use xenon_tests::{HEALS, SERVES_AGAIN, Story, on_hosts_with};
 
 fn on_disks(
@@ -54,7 +54,7 @@ fn record(damage: Damage, primary: bool) -> Result<()> {
         let struck = story.strike(Fault::Disk(node, Volume::Record, damage)).await?;
         story.some_more().await?;
         // The next term wants a record: of this node, too, if it can.
-        let killed = story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+        let killed = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
         story.served_again(killed.at, SERVES_AGAIN).await?;
         story.heal(killed).await?;
         story.cluster.wait_for_leader(SERVES_AGAIN).await?;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use xenon_testkit::{Fault, Whom};
+use xenon_testkit::{Fault, FaultTarget};
 use xenon_tests::{COMES_UP, HEALS, Story, options, strike, xenoncli};
 
 async fn begin() -> Result<(Story, usize)> {
@@ -93,7 +93,7 @@ async fn an_idle_transaction_and_a_hung_agent_do_not_block_a_switchover() -> Res
     let mut idle = connect(&story, target).await?;
     run(&mut idle, "BEGIN").await?;
     run(&mut idle, "SELECT * FROM pairs").await?;
-    let hung = story.strike(Fault::Stop(third, Whom::Agent)).await?;
+    let hung = story.strike(Fault::Stop(third, FaultTarget::Agent)).await?;
     switch_over(&story, target)?;
     story.event(primary, "did not finish draining", Instant::now(), HEALS).await?;
     story.heal(hung).await?;

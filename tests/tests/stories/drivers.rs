@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 use xenon_api::{Reply, Request};
-use xenon_testkit::{Base, Flavor, LocalCluster};
+use xenon_testkit::{Flavor, Installation, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, make_private, options_of};
 
 const TABLES: &str = r#"CREATE TABLE app.debits (id SERIAL PRIMARY KEY, client TEXT);
@@ -26,7 +26,7 @@ async fn behave_as_with_a_direct_connection_on_mysql() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn behave_as_with_a_direct_connection_on_mariadb() -> Result<()> {
-    if Base::from_environment(Flavor::MariaDb)?.is_none() {
+    if Installation::from_environment(Flavor::MariaDb)?.is_none() {
         xenon_skip::missing_mariadb();
         return Ok(());
     }
@@ -68,7 +68,12 @@ async fn run_drivers(flavor: Flavor) -> Result<()> {
     test.retry_lost_transfers().await?;
     test.check_stored_transfers().await;
     test.failures.extend(on_each(&mut test.clients, "exit", Client::stop).await);
-    ensure!(test.failures.is_empty(), "{}\n{}", test.failures.join("\n"), test.story.cluster.picture().await);
+    ensure!(
+        test.failures.is_empty(),
+        "{}\n{}",
+        test.failures.join("\n"),
+        test.story.cluster.diagnostics().await
+    );
     test.story.end(2, Vec::new()).await.map(drop)
 }
 

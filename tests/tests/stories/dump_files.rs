@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use assert_cmd::Command;
 use std::time::Duration;
-use xenon_testkit::{Base, Flavor, LocalCluster};
+use xenon_testkit::{Flavor, Installation, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of};
 
 const STATEMENT: Duration = Duration::from_secs(30);
@@ -50,7 +50,7 @@ impl Import {
             let output = Command::new("sh")
                 .args(["-c", &format!(r#"exec "$0" --defaults-file="$1" {arguments}"#)])
                 .args([self.source.base().client(program), node.admin_login()])
-                .current_dir(self.source.folder())
+                .current_dir(self.source.dir())
                 .timeout(HEALS)
                 .output()?;
             ensure!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
@@ -98,7 +98,7 @@ async fn mysqldump_files_reach_every_node() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_dump_file_reaches_every_node() -> Result<()> {
-    if Base::from_environment(Flavor::MariaDb)?.is_none() {
+    if Installation::from_environment(Flavor::MariaDb)?.is_none() {
         xenon_skip::missing_mariadb();
         return Ok(());
     }

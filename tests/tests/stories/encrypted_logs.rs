@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 use tempfile::TempDir;
 use xenon_election::Rejoin;
-use xenon_testkit::{Base, Flavor, LocalCluster, Options};
+use xenon_testkit::{Flavor, Installation, LocalCluster, Options};
 use xenon_tests::{HEALS, REBUILT, Story, options_of};
 
 /// Enough transactions for more than one page of a listing.
 const ROWS: u64 = 600;
 
 /// The same server with a keyring, as it is installed: a manifest beside `mysqld`, its configuration among the plugins.
-fn with_keyring(base: &Base, folder: &Path) -> Result<Base> {
-    let (bin, lib) = (folder.join("bin"), folder.join("lib"));
+fn with_keyring(base: &Installation, dir: &Path) -> Result<Installation> {
+    let (bin, lib) = (dir.join("bin"), dir.join("lib"));
     // Some look for plugins in the one, some in the other.
-    let plugins = ["lib/plugin", "lib/mysql/plugin"].map(|below| (base.dir.join(below), folder.join(below)));
+    let plugins = ["lib/plugin", "lib/mysql/plugin"].map(|below| (base.dir.join(below), dir.join(below)));
     std::fs::create_dir_all(&bin)?;
     let links = |from: &Path, to: &Path| -> Result<()> {
         for entry in std::fs::read_dir(from)? {
@@ -32,7 +32,7 @@ fn with_keyring(base: &Base, folder: &Path) -> Result<Base> {
     // Not a link: it looks for its manifest where it really is.
     std::fs::copy(base.dir.join("bin/mysqld"), bin.join("mysqld"))?;
     std::fs::write(bin.join("mysqld.my"), r#"{"components":"file://component_keyring_file"}"#)?;
-    // Each server's own is named in its data folder.
+    // Each server's own is named in its data directory.
     let keyring = r#"{"read_local_config":true}"#;
     for (from, to) in plugins {
         std::fs::create_dir_all(&to)?;
@@ -43,8 +43,8 @@ fn with_keyring(base: &Base, folder: &Path) -> Result<Base> {
     }
     links(&base.dir.join("bin"), &bin)?;
     links(&base.dir.join("lib"), &lib)?;
-    links(&base.dir, folder)?;
-    Base::at(folder)
+    links(&base.dir, dir)?;
+    Installation::at(dir)
 }
 
 /// Creates a cluster with `binlog_encryption=ON`, and the directory of its programs. `None` without a keyring component.
@@ -54,8 +54,8 @@ pub(crate) fn encrypted_mysql(mut options: Options) -> Result<Option<(LocalClust
         xenon_skip::unsupported(format!("this server has no keyring: {}", component.display()));
         return Ok(None);
     }
-    let folder = tempfile::tempdir()?;
-    options.base = with_keyring(&options.base, folder.path())?;
+    let dir = tempfile::tempdir()?;
+    options.base = with_keyring(&options.base, dir.path())?;
     options.server_lines.push("binlog_encryption=ON".to_owned());
     let cluster = LocalCluster::create(options)?;
     for node in cluster.nodes() {
@@ -63,13 +63,13 @@ pub(crate) fn encrypted_mysql(mut options: Options) -> Result<Option<(LocalClust
             serde_json::json!({ "path": node.data().with_extension("keyring"), "read_only": false });
         std::fs::write(node.data().join("component_keyring_file.cnf"), keyring.to_string())?;
     }
-    Ok(Some((cluster, folder)))
+    Ok(Some((cluster, dir)))
 }
 
 /// Creates a cluster with `encrypt_binlog=ON`, and the directory of its key.
 pub(crate) fn encrypted_mariadb() -> Result<(LocalCluster, TempDir)> {
-    let folder = tempfile::tempdir()?;
-    let keys = folder.path().join("keys");
+    let dir = tempfile::tempdir()?;
+    let keys = dir.path().join("keys");
     std::fs::write(&keys, format!("1;{}\n", "5a".repeat(32)))?;
     let mut options = options_of(Flavor::MariaDb, 3)?;
     options.server_lines.extend([
@@ -78,7 +78,7 @@ pub(crate) fn encrypted_mariadb() -> Result<(LocalCluster, TempDir)> {
         "encrypt_binlog=ON".to_owned(),
     ]);
     options.agent_keys.push(("raft".to_owned(), "purge-binlog-interval".to_owned(), 1_000.into()));
-    Ok((LocalCluster::create(options)?, folder))
+    Ok((LocalCluster::create(options)?, dir))
 }
 
 /// Starts the cluster with one row. Automatic rebuilds are off, so they cannot hide a failure.
@@ -99,12 +99,12 @@ async fn expect_rows_everywhere(story: &Story, rows: u64) -> Result<()> {
 
 /// Stops all nodes when only `replica` has acknowledged the rows, and has applied none. Returns its newest relay log.
 async fn crash_with_unapplied_rows(story: &Story, leader: usize, replica: usize) -> Result<PathBuf> {
-    story.cluster.switch_off(3 - leader - replica)?;
+    story.cluster.kill_node(3 - leader - replica)?;
     let mut lock = story.cluster.admin(replica).await?;
     lock.run("LOCK TABLES app.t READ", HEALS).await?;
     story.insert_ids(leader, 1..ROWS).await?;
-    story.cluster.switch_off(replica)?;
-    story.cluster.switch_off(leader)?;
+    story.cluster.kill_node(replica)?;
+    story.cluster.kill_node(leader)?;
     let data = story.cluster.node(replica)?.data();
     let index = std::fs::read_to_string(data.join("relay.index"))?;
     Ok(data.join(index.lines().last().context("the relay log index is empty")?))
@@ -119,7 +119,7 @@ async fn mysql_replicas_take_over_after_a_flush_and_a_real_write_is_errant() -> 
     for replica in [(leader + 1) % 3, (leader + 2) % 3] {
         story.run_on(replica, "FLUSH SLOW LOGS").await?;
     }
-    story.cluster.switch_off(leader)?;
+    story.cluster.kill_node(leader)?;
     let primary = story.cluster.wait_all_following(1, HEALS).await?.value;
     story.insert_ids(primary, 1..2).await?;
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use xenon_testkit::{Fault, Flavor, Sql, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor, Sql};
 use xenon_tests::{COMES_UP, HEALS, Story, options_of};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -175,7 +175,7 @@ async fn a_prepared_transaction_is_named_after_a_failover_and_can_be_committed()
     for statement in prepare_xa(1) {
         client.run(&statement.replace("'1'", xid), STATEMENT_TIMEOUT).await?;
     }
-    story.strike(Fault::Kill(old, Whom::Mysqld)).await?;
+    story.strike(Fault::Kill(old, FaultTarget::Mysqld)).await?;
     let is_replaced = async || cluster.leader().await.filter(|leader| *leader != old);
     let new = cluster.wait_until(HEALS, "another node leads", is_replaced).await?.value;
     story.warning(new, xid, Instant::now(), HEALS).await?;

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_testkit::{Fault, Signal, Whom};
+use xenon_testkit::{Fault, FaultTarget, Signal};
 use xenon_tests::{HEALS, Story, strike};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,7 +31,7 @@ async fn only_its_agent() -> Result<()> {
     let follower = (leader + 1) % 3;
     let id = story.cluster.node(follower)?.id();
     // The agent hangs, and then it is dead: its server replicates on.
-    story.strike(Fault::Stop(follower, Whom::Agent)).await?;
+    story.strike(Fault::Stop(follower, FaultTarget::Agent)).await?;
     let says = async |words: &[&str], text: String| {
         let said = async || {
             let output = story.xenoncli(leader, words).await.ok()?;

@@ -3,7 +3,7 @@
 use crate::encrypted_logs::{encrypted_mariadb, encrypted_mysql};
 use anyhow::{Result, ensure};
 use std::time::Instant;
-use xenon_testkit::{Fault, Flavor, LocalCluster, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of, xenoncli};
 
 /// The repair must find the end of a row with any of these column types.
@@ -71,7 +71,7 @@ async fn acknowledged_rows_win(flavor: Flavor, before: &str, after: &str) -> Res
     cluster.admin(primary).await?.run(ACKNOWLEDGED, HEALS).await?;
     let expected = contents(cluster, primary).await?;
     story.some_more().await?;
-    story.strike(Fault::Kill(primary, Whom::Both)).await?;
+    story.strike(Fault::Kill(primary, FaultTarget::Both)).await?;
 
     run_printed_command(&story, replicas[0], "overwritten").await?;
     let chosen = cluster.wait_for_leader(HEALS).await?.value;
@@ -132,7 +132,7 @@ async fn skips_only_announced_changes(cluster: LocalCluster, flavor: Flavor, exp
          {compress}; INSERT INTO t VALUES (3, 1, NULL, REPEAT('a', 9000)); INSERT INTO t VALUES (6, 1, 9, '')"
     );
     story.run_on(primary, &acknowledged).await?;
-    cluster.switch_off(primary)?;
+    cluster.kill_node(primary)?;
 
     let status = story.wait_for_output(replicas[0], &["status"], "no command can repair").await?;
     ensure!(!status.contains("--confirm"), "{status}");
@@ -198,7 +198,7 @@ async fn mariadb_with_an_undecided_xa_branch() -> Result<()> {
     let mut session = story.cluster.admin(node).await?;
     session.run(branch, HEALS).await?;
     story.some_more().await?;
-    story.strike(Fault::Kill(node, Whom::Mysqld)).await?;
+    story.strike(Fault::Kill(node, FaultTarget::Mysqld)).await?;
     run_printed_command(&story, node, "'x'").await?;
     story.served_again(Instant::now(), HEALS).await?;
     let ids: Vec<u32> = story.cluster.admin(node).await?.rows("SELECT id FROM app.xa", HEALS).await?;

@@ -9,7 +9,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
-use xenon_testkit::{Base, LocalCluster, Signal};
+use xenon_testkit::{Installation, LocalCluster, Signal};
 use xenon_tests::{COMES_UP, HEALS, Story, strike, xenoncli};
 
 /// The user `nobody`.
@@ -44,7 +44,7 @@ fn delete_data(story: &Story, node: usize) -> Result<()> {
 
 async fn rebuild(story: &Story, node: usize) -> Result<()> {
     let output = story.xenoncli(node, &["mysql", "rebuildme"]).await?;
-    ensure!(output.status.success(), "rebuildme failed\n{}", story.cluster.picture().await);
+    ensure!(output.status.success(), "rebuildme failed\n{}", story.cluster.diagnostics().await);
     Ok(())
 }
 
@@ -148,13 +148,13 @@ fn nightly_two_nodes_of_5_7_20() -> Result<()> {
 }
 
 /// Copies the server out of root's cache, to where other users can read it.
-fn public_copy(base: &Base, to: &Path) -> Result<Base> {
+fn public_copy(base: &Installation, to: &Path) -> Result<Installation> {
     fs::set_permissions(to, fs::Permissions::from_mode(0o755))?;
     fs::create_dir(to.join("bin"))?;
     for file in ["bin/mysqld", "errmsg.sys", "semisync_master.so", "semisync_slave.so"] {
         fs::copy(base.dir.join(file), to.join(file))?;
     }
-    Base::at(to)
+    Installation::at(to)
 }
 
 #[test]
@@ -166,9 +166,9 @@ fn nightly_an_agent_as_root_rebuilds_5_7_20_for_the_servers_user() -> Result<()>
             .server_lines
             .extend(["user=nobody".to_owned(), format!("basedir={}", programs.path().display())]);
         let cluster = LocalCluster::create(options)?;
-        fs::set_permissions(cluster.folder(), fs::Permissions::from_mode(0o755))?;
+        fs::set_permissions(cluster.dir(), fs::Permissions::from_mode(0o755))?;
         for node in cluster.nodes() {
-            ensure!(Command::new("chown").args(["-R", "nobody:"]).arg(&node.folder).status()?.success());
+            ensure!(Command::new("chown").args(["-R", "nobody:"]).arg(&node.dir).status()?.success());
         }
         let story = form_of_separate_servers(cluster).await?;
         let primary = settle(&story, 2).await?;

@@ -143,7 +143,7 @@ async fn the_advice_for_new_addresses_restores_the_cluster() -> Result<()> {
 
     for (index, node) in cluster.nodes().iter().enumerate() {
         cluster.stop_agent(index, COMES_UP)?;
-        std::fs::rename(node.meta().join("xenon.record"), node.folder.join("xenon.record.old"))?;
+        std::fs::rename(node.meta().join("xenon.record"), node.dir.join("xenon.record.old"))?;
     }
     cluster.start_agents()?;
     for node in 0..3 {

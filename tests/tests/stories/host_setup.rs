@@ -58,7 +58,7 @@ async fn a_stopped_server_stays_down_and_mysqld_safe_is_reported() -> Result<()>
     ensure!(log.contains(": Shutdown complete"), "{output:?}\n{log}");
 
     // The test installations lack the script. Like it, this shell stays the server's parent.
-    let script = node.folder.join("mysqld_safe");
+    let script = node.dir.join("mysqld_safe");
     std::fs::write(&script, "\"$@\"\nexit\n")?;
     let mut command = Command::new("sh");
     command
@@ -86,7 +86,7 @@ async fn stopping_hosts_restarts_no_server_and_acknowledges_no_waiting_commit() 
     ensure!(mysqld.wait_dead(HEALS));
     strike(agent, Signal::TERM)?;
     strike(agent, Signal::CONT)?;
-    ensure!(agent.wait_dead(HEALS), "{}", cluster.picture().await);
+    ensure!(agent.wait_dead(HEALS), "{}", cluster.diagnostics().await);
     let log = std::fs::read_to_string(cluster.node(first)?.agent_log())?;
     let (_, stopping) = log.split_once("asked to stop").context("the log names the signal")?;
     ensure!(

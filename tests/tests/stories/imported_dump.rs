@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
-use xenon_testkit::{Fault, Sql, Whom};
+use xenon_testkit::{Fault, FaultTarget, Sql};
 use xenon_tests::{HEALS, REBUILT, Story};
 
 const SHORT: Duration = Duration::from_secs(15);
@@ -75,7 +75,7 @@ async fn rebuilds_replicas_that_cannot_reconnect() -> Result<()> {
 async fn keeps_the_only_copy_after_a_failover() -> Result<()> {
     let (mut story, leader) = Story::begin(3).await?;
     finish_import(&mut begin_import(&story, leader).await?).await?;
-    let killed = story.strike(Fault::Kill(leader, Whom::Both)).await?;
+    let killed = story.strike(Fault::Kill(leader, FaultTarget::Both)).await?;
     story.served_again(Instant::now(), HEALS).await?;
     story.heal(killed).await?;
     story.warning(leader, "only copy", Instant::now(), HEALS).await?;

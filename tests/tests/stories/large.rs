@@ -3,7 +3,7 @@
 use anyhow::{Result, anyhow};
 use std::path::Path;
 use std::time::Duration;
-use xenon_testkit::{Fault, LocalCluster, Sql, Whom};
+use xenon_testkit::{Fault, FaultTarget, LocalCluster, Sql};
 use xenon_tests::{HEALS, SERVES_AGAIN, Story, on_hosts};
 
 /// One statement may take so long.
@@ -46,7 +46,7 @@ async fn die_meanwhile(
             (count > 0 || asking.is_finished()).then_some(())
         })
         .await?;
-    let killed = story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+    let killed = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     story.served_again(killed.at, SERVES_AGAIN).await?;
     story.heal(killed).await?;
     println!(
@@ -93,7 +93,7 @@ fn nightly_a_transaction_of_100_megabytes_that_is_being_sent() -> Result<()> {
             now.zip(&before).all(|(now, before)| now > before + 20_000_000).then_some(())
         };
         story.cluster.wait_until(HEALS, "a part of it is with both replicas", came).await?;
-        let killed = story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+        let killed = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
         story.served_again(killed.at, SERVES_AGAIN).await?;
         story.heal(killed).await?;
         println!("the commit itself: {:?}", committing.await?.map_err(|error| error.to_string()));

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use xenon_api::{Finding, Level};
 use xenon_backup::Manifest;
 use xenon_election::Rejoin;
-use xenon_testkit::{Base, Flavor, LocalCluster, Node};
+use xenon_testkit::{Flavor, Installation, LocalCluster, Node};
 use xenon_tests::{HEALS, REBUILT, Story, options_of, options_of_release};
 
 /// Each node's key file, relative to its data directory.
@@ -50,18 +50,18 @@ fn read_json(path: &Path) -> Result<Value> {
 impl Scenario {
     /// Starts the cluster with its redo logs on another file system, and with one encrypted table.
     async fn start(cluster: LocalCluster, encryption: &str) -> Result<Self> {
-        let in_memory = cluster.folder().starts_with("/dev/shm");
+        let in_memory = cluster.dir().starts_with("/dev/shm");
         let redo_disk = tempfile::tempdir_in(if in_memory { "/tmp" } else { "/dev/shm" })?;
         for node in cluster.nodes() {
             std::fs::create_dir_all(node.data().join("#keys"))?;
-            let (redo, innodb) = (redo_disk.path().join(&node.name), node.folder.join("innodb"));
+            let (redo, innodb) = (redo_disk.path().join(&node.name), node.dir.join("innodb"));
             relocate(&node, "innodb_log_group_home_dir", &redo, &["#innodb_redo", "ib_logfile"])?;
             relocate(&node, "innodb_undo_directory", &innodb, &["undo"])?;
             relocate(&node, "innodb_data_home_dir", &innodb, &["ibdata", "#ib_"])?;
             if cluster.base().flavor == Flavor::MariaDb {
                 relocate(&node, "aria_log_dir_path", &node.data().join("#aria"), &["aria_log"])?;
             }
-            std::fs::create_dir_all(node.folder.join("binlog"))?;
+            std::fs::create_dir_all(node.dir.join("binlog"))?;
             add_option(&node, "log-bin=../binlog/mysql-bin")?;
         }
         let (story, leader) = Story::quiet_on(cluster).await?;
@@ -86,13 +86,13 @@ impl Scenario {
     /// Runs `xenoncli mysql`, which must succeed, and returns its output.
     async fn run(&self, node: usize, words: &[&str]) -> Result<String> {
         let output = self.story.xenoncli(node, &[&["mysql"], words].concat()).await?;
-        ensure!(output.status.success(), "{words:?}\n{}", self.story.cluster.picture().await);
+        ensure!(output.status.success(), "{words:?}\n{}", self.story.cluster.diagnostics().await);
         Ok(String::from_utf8([output.stderr, output.stdout].concat())?)
     }
 
     /// Makes a backup. Returns the `--from` argument and the keys, which it removes as if the manifest were older.
     async fn back_up(&self) -> Result<(String, Vec<String>)> {
-        let backup = self.story.cluster.folder().join("backup");
+        let backup = self.story.cluster.dir().join("backup");
         self.run(self.source, &["backup", &format!("--to={}", backup.display())]).await?;
         let mut manifest: Manifest = serde_json::from_value(read_json(&backup.join("manifest.json"))?)?;
         ensure!(!manifest.files.iter().any(|file| file.path.ends_with(".cnf") || file.path == KEY_FILE));
@@ -134,8 +134,8 @@ impl Scenario {
     /// Damages the target so that a scratch server must receive the copy, and rebuilds it.
     async fn rebuild_without_undo_logs(&self) -> Result<String> {
         let cluster = &self.story.cluster;
-        cluster.switch_off(self.target)?;
-        let directory = cluster.node(self.target)?.folder.join("innodb");
+        cluster.kill_node(self.target)?;
+        let directory = cluster.node(self.target)?.dir.join("innodb");
         std::fs::remove_dir_all(&directory)?;
         std::fs::create_dir(&directory)?;
         cluster.start_agent(self.target)?;
@@ -207,7 +207,7 @@ async fn nightly_mysql_with_a_keyring_plugin_is_rebuilt_and_restored() -> Result
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_is_rebuilt_and_restored_only_with_the_keys() -> Result<()> {
-    if Base::from_environment(Flavor::MariaDb)?.is_none() {
+    if Installation::from_environment(Flavor::MariaDb)?.is_none() {
         xenon_skip::missing_mariadb();
         return Ok(());
     }
@@ -238,7 +238,7 @@ async fn mariadb_is_rebuilt_and_restored_only_with_the_keys() -> Result<()> {
 
     // `doctor` and the rebuild report the same obstacle.
     add_option(&node, "innodb_undo_directory=../missing")?;
-    let obstacle = format!("cannot write to {}", node.folder.canonicalize()?.join("missing").display());
+    let obstacle = format!("cannot write to {}", node.dir.canonicalize()?.join("missing").display());
     it.story.doctor_error(it.target, &obstacle, HEALS).await?;
     let refused = it.story.xenoncli(it.target, &["mysql", "rebuildme"]).await?;
     ensure!(String::from_utf8(refused.stderr)?.contains(&obstacle));

@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 use xenon_backup::Manifest;
-use xenon_testkit::{Base, Flavor, Options};
+use xenon_testkit::{Flavor, Installation, Options};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of, options_of_release};
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(20);
@@ -54,7 +54,7 @@ async fn assert_equal(story: &Story, primary: usize, replica: usize) -> Result<(
 async fn rebuilds_backs_up_and_restores(mut options: Options) -> Result<()> {
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3_000.into()));
     let cluster = xenon_testkit::LocalCluster::create(options)?;
-    let outside = |node: &xenon_testkit::Node| node.folder.join("outside");
+    let outside = |node: &xenon_testkit::Node| node.dir.join("outside");
     for node in cluster.nodes() {
         std::fs::create_dir(outside(&node))?;
         let text = std::fs::read_to_string(node.defaults_file())?;
@@ -82,7 +82,7 @@ async fn rebuilds_backs_up_and_restores(mut options: Options) -> Result<()> {
     std::fs::write(cluster.node(replica)?.data().join("outside.isl"), old_file.display().to_string())?;
 
     let term = cluster.status(primary).await?.view_id;
-    let backup = cluster.folder().join("backup");
+    let backup = cluster.dir().join("backup");
     let path = backup.to_string_lossy();
     let copies = async {
         xenoncli(&story, replica, &["mysql", "rebuildme"]).await?;
@@ -125,7 +125,7 @@ async fn copies_mariadb_without_its_backup_tool() -> Result<()> {
     for part in ["bin/mariadbd", "sbin", "lib", "share", "usr"] {
         symlink(options.base.dir.join(part), base.path().join(part))?;
     }
-    options.base = Base::of(Flavor::MariaDb, base.path())?;
+    options.base = Installation::of(Flavor::MariaDb, base.path())?;
     rebuilds_backs_up_and_restores(options).await
 }
 
@@ -135,12 +135,12 @@ async fn copies_a_primary_whose_commits_wait() -> Result<()> {
     let Some(options) = options_of_release("5.7.20", 3)? else { return Ok(()) };
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
     let (empty, lost) = ((primary + 1) % 3, (primary + 2) % 3);
-    story.cluster.switch_off(empty)?;
+    story.cluster.kill_node(empty)?;
     std::fs::remove_dir_all(story.cluster.node(empty)?.data())?;
     story.cluster.start_agent(empty)?;
     let hears = async || story.cluster.status(empty).await.ok()?.leader;
     story.cluster.wait_until(HEALS, "the empty node hears the leader", hears).await?;
-    story.cluster.switch_off(lost)?;
+    story.cluster.kill_node(lost)?;
     story.rebuilt(empty, REBUILT).await?;
     story.end(1, vec![lost]).await.map(drop)
 }

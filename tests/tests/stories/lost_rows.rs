@@ -36,7 +36,7 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 /// every transaction.
 async fn lose_power(story: &Story, node: usize) -> Result<()> {
     let at = story.cluster.node(node)?;
-    let (data, disk) = (at.data(), at.folder.join("disk"));
+    let (data, disk) = (at.data(), at.dir.join("disk"));
     story.cluster.kill_agent(node)?;
     let mysqld = story.cluster.mysqld(node)?;
     mysqld.signal(Signal::STOP)?;
@@ -50,7 +50,7 @@ async fn lose_power(story: &Story, node: usize) -> Result<()> {
             copy(&entry.path(), &disk)?;
         }
     }
-    story.cluster.switch_off(node)?;
+    story.cluster.kill_node(node)?;
     std::fs::remove_dir_all(&data)?;
     std::fs::rename(&disk, &data)?;
     another_boot(&at)
@@ -101,7 +101,7 @@ async fn status_names_the_command_when_all_nodes_may_lack_rows() -> Result<()> {
     }
     (0..3).try_for_each(|node| story.cluster.kill_agent(node))?;
     for node in 0..3 {
-        story.cluster.switch_off(node)?;
+        story.cluster.kill_node(node)?;
         another_boot(&story.cluster.node(node)?)?;
     }
     story.cluster.start_agents()?;
@@ -152,7 +152,7 @@ async fn the_only_one_with_data_leads_on_under_another_server_uuid() -> Result<(
         std::fs::read_to_string(&file).is_ok_and(|note| note.contains("\"binlog\":false")).then_some(())
     };
     story.cluster.wait_until(HEALS, "it is noted that the binary log is not synced", noted).await?;
-    story.cluster.switch_off(leader)?;
+    story.cluster.kill_node(leader)?;
     another_boot(&story.cluster.node(leader)?)?;
     story.cluster.start_agent(leader)?;
     story.some_more().await?;

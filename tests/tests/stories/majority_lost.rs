@@ -4,14 +4,14 @@ use anyhow::{Context, Result, ensure};
 use std::time::Duration;
 use xenon_api::ReportOutcome;
 use xenon_election::Standing;
-use xenon_testkit::{Fault, LocalCluster, Whom};
+use xenon_testkit::{Fault, FaultTarget, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, options, wait_for_report, xenoncli};
 
 /// The host is gone with all that was on it.
 async fn lose(story: &Story, node: usize) -> Result<()> {
-    story.strike(Fault::Kill(node, Whom::Both)).await?;
-    let folder = story.cluster.node(node)?.folder;
-    std::fs::remove_dir_all(&folder).with_context(|| folder.display().to_string())
+    story.strike(Fault::Kill(node, FaultTarget::Both)).await?;
+    let dir = story.cluster.node(node)?.dir;
+    std::fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())
 }
 
 /// While the others may still be heard it is refused.

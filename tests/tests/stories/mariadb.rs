@@ -7,14 +7,16 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 use xenon_api::Request;
 use xenon_election::Standing;
-use xenon_testkit::{Base, Bins, Fault, Flavor, Options, Reach, Signal, Way, Whom};
+use xenon_testkit::{
+    Direction, Executables, Fault, FaultTarget, Flavor, Installation, Options, Reach, Signal,
+};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, on_hosts_with, strike};
 
 const STATEMENT: Duration = Duration::from_secs(10);
 
 /// The server to test with; `None`, and a word about it, where there is none.
-fn base() -> Result<Option<Base>> {
-    let base = Base::from_environment(Flavor::MariaDb)?;
+fn base() -> Result<Option<Installation>> {
+    let base = Installation::from_environment(Flavor::MariaDb)?;
     if base.is_none() {
         xenon_skip::missing_mariadb();
     }
@@ -23,7 +25,7 @@ fn base() -> Result<Option<Base>> {
 
 async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
     let Some(base) = base()? else { return Ok(None) };
-    Story::begin_with(Options::new(nodes, base, Bins::find()?), COMES_UP).await.map(Some)
+    Story::begin_with(Options::new(nodes, base, Executables::find()?), COMES_UP).await.map(Some)
 }
 
 /// As [`begin`], with three nodes on hosts of their own.
@@ -75,22 +77,22 @@ async fn three_serve_hand_over_and_survive_a_killed_primary() -> Result<()> {
     end(story).await
 }
 
-/// S3: the same `server_id` on a new data folder. With its vote the third node would be elected, and lack rows.
+/// S3: the same `server_id` on a new data directory. With its vote the third node would be elected, and lack rows.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_data_folder_that_was_initialised_again_elects_nobody() -> Result<()> {
+async fn a_data_dir_that_was_initialised_again_elects_nobody() -> Result<()> {
     let Some((story, leader)) = begin(3).await? else { return Ok(()) };
     let (only, away) = ((leader + 1) % 3, (leader + 2) % 3);
-    story.cluster.switch_off(away)?;
+    story.cluster.kill_node(away)?;
     story.some_more().await?;
-    story.cluster.switch_off(leader)?;
-    story.cluster.switch_off(only)?;
+    story.cluster.kill_node(leader)?;
+    story.cluster.kill_node(only)?;
     let emptied = story.cluster.node(only)?;
     std::fs::remove_dir_all(emptied.data())?;
     story.cluster.fill(&emptied)?;
     let begun = Instant::now();
     story.cluster.start_agent(only)?;
     story.cluster.start_agent(away)?;
-    story.event(only, "another data folder", begun, HEALS).await?;
+    story.event(only, "another data directory", begun, HEALS).await?;
     story.event(away, "must come back, too", begun, HEALS).await?;
     story.cluster.start_agent(leader)?;
     end(story).await
@@ -123,7 +125,7 @@ async fn nightly_ten_switchovers_and_ten_killed_primaries() -> Result<()> {
 #[test]
 fn nightly_a_lost_host() -> Result<()> {
     on_hosts(async |mut story, leader| {
-        let lost = story.strike(Fault::Cut(leader, Way::Both, Reach::Everybody)).await?;
+        let lost = story.strike(Fault::Cut(leader, Direction::Both, Reach::Everybody)).await?;
         story.taken_over(lost.at, SERVES_AGAIN).await?;
         story.some_more().await?;
         story.heal(lost).await?;
@@ -138,7 +140,7 @@ fn nightly_clients_whose_commits_wait_are_told_nothing() -> Result<()> {
     on_hosts(async |mut story, leader| {
         story.add_clients(14).await?;
         story.some_more().await?;
-        let struck = story.strike(Fault::Cut(leader, Way::Incoming, Reach::Nodes)).await?;
+        let struck = story.strike(Fault::Cut(leader, Direction::Incoming, Reach::Nodes)).await?;
         story.taken_over(struck.at, SERVES_AGAIN).await?;
         story.steps_down(leader, HEALS).await?;
         story.some_more().await?;
@@ -170,13 +172,13 @@ async fn nightly_unapplied_rows_outlive_the_replica_and_then_the_primary() -> Re
     let Some((story, leader)) = begin(3).await? else { return Ok(()) };
     let (only, away) = ((leader + 1) % 3, (leader + 2) % 3);
     let held = story.strike(Fault::Behind(only)).await?;
-    story.cluster.switch_off(away)?;
+    story.cluster.kill_node(away)?;
     // Acknowledged by one replica, which applies nothing.
     story.some_more().await?;
     strike(story.cluster.mysqld(only)?, Signal::KILL)?;
     drop(held);
     let lost = Instant::now();
-    story.cluster.switch_off(leader)?;
+    story.cluster.kill_node(leader)?;
     story.cluster.start_agent(away)?;
     story.taken_over(lost, REBUILT).await?;
     story.some_more().await?;
@@ -288,10 +290,10 @@ async fn nightly_the_target_is_killed_in_the_middle_of_a_switchover() -> Result<
 fn nightly_a_playground() -> Result<()> {
     let Some(base) = base()? else { return Ok(()) };
     let parent = tempfile::tempdir()?;
-    let folder = parent.path().join("play");
+    let dir = parent.path().join("play");
     let playground = |words: &[&str]| -> Result<String> {
-        let mut command = Command::new(Bins::find()?.xenoncli);
-        command.arg("playground").args(words).arg("--dir").arg(&folder).timeout(2 * REBUILT);
+        let mut command = Command::new(Executables::find()?.xenoncli);
+        command.arg("playground").args(words).arg("--dir").arg(&dir).timeout(2 * REBUILT);
         let output = command.output()?;
         ensure!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
@@ -309,7 +311,7 @@ fn nightly_a_playground() -> Result<()> {
         .assert()
         .success();
     playground(&["stop"])?;
-    ensure!(!folder.exists(), "the data is left");
+    ensure!(!dir.exists(), "the data is left");
     Ok(())
 }
 
@@ -317,7 +319,7 @@ fn nightly_a_playground() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_hung_primary() -> Result<()> {
     let Some((mut story, leader)) = begin(3).await? else { return Ok(()) };
-    let hung = story.strike(Fault::Stop(leader, Whom::Mysqld)).await?;
+    let hung = story.strike(Fault::Stop(leader, FaultTarget::Mysqld)).await?;
     story.taken_over(hung.at, SERVES_AGAIN).await?;
     story.some_more().await?;
     story.heal(hung).await?;
@@ -337,7 +339,7 @@ async fn nightly_a_crashed_primary_is_rewound() -> Result<()> {
     // Their agents would start the receivers again. From here to the end less than a lease passes.
     let mut stopped = Vec::new();
     for node in &others {
-        stopped.push(story.strike(Fault::Stop(*node, Whom::Agent)).await?);
+        stopped.push(story.strike(Fault::Stop(*node, FaultTarget::Agent)).await?);
     }
     for replica in &mut replicas {
         replica.run("STOP SLAVE IO_THREAD", STATEMENT).await?;

@@ -4,17 +4,17 @@ use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_backup::{Manifest, ServerKind};
-use xenon_testkit::{Base, Bins, Fault, Flavor, Options, Signal};
+use xenon_testkit::{Executables, Fault, Flavor, Installation, Options, Signal};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, strike};
 
 const STATEMENT: Duration = Duration::from_secs(10);
 
 async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
-    let Some(base) = Base::from_environment(Flavor::MariaDb)? else {
+    let Some(base) = Installation::from_environment(Flavor::MariaDb)? else {
         xenon_skip::missing_mariadb();
         return Ok(None);
     };
-    Story::begin_with(Options::new(nodes, base, Bins::find()?), COMES_UP).await.map(Some)
+    Story::begin_with(Options::new(nodes, base, Executables::find()?), COMES_UP).await.map(Some)
 }
 
 async fn said(story: &Story, node: usize, words: &[&str]) -> Result<String> {
@@ -67,8 +67,8 @@ async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
     sql.run("CREATE TABLE app.old (id INT) ENGINE = MyISAM", STATEMENT).await?;
     sql.run("INSERT INTO app.old VALUES (7)", STATEMENT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
-    let folder = tempfile::tempdir()?;
-    let to = std::fs::canonicalize(folder.path())?.join("backup");
+    let dir = tempfile::tempdir()?;
+    let to = std::fs::canonicalize(dir.path())?.join("backup");
     let option = |name: &str, to: &Path| format!("--{name}={}", to.display());
     let begun = Instant::now();
     let text = said(&story, node, &["mysql", "backup", &option("to", &to)]).await?;

@@ -22,7 +22,7 @@ async fn start() -> Result<(Story, usize)> {
 async fn lagging_member_catches_up_from_a_flushed_replica_after_the_primary_is_lost() -> Result<()> {
     let (story, leader) = start().await?;
     let (flushed, behind) = ((leader + 1) % 3, (leader + 2) % 3);
-    story.cluster.switch_off(behind)?;
+    story.cluster.kill_node(behind)?;
     story.insert_ids(leader, 1..20).await?;
     story.wait_for_count(flushed, "app.t", 20).await?;
     story.run_on(flushed, "FLUSH PRIVILEGES").await?;
@@ -30,7 +30,7 @@ async fn lagging_member_catches_up_from_a_flushed_replica_after_the_primary_is_l
     story.insert_ids(leader, 20..40).await?;
     story.warning(flushed, "another member lacks transactions", Instant::now(), HEALS).await?;
 
-    story.cluster.switch_off(leader)?;
+    story.cluster.kill_node(leader)?;
     let has_no_leader =
         async || story.cluster.status(flushed).await.ok().filter(|status| status.leader.is_none());
     story.cluster.wait_until(HEALS, "the replica has lost its leader", has_no_leader).await?;

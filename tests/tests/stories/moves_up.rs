@@ -5,7 +5,7 @@ use assert_cmd::Command;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_election::Series;
-use xenon_testkit::{Base, Bins, Flavor, Options, wait_until};
+use xenon_testkit::{Executables, Flavor, Installation, Options, wait_until};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, configure, xenoncli};
 
 /// The old primary follows within this, if it can.
@@ -13,15 +13,15 @@ const SHORT: Duration = Duration::from_secs(10);
 /// The tables of the system are brought up to date within this.
 const UPGRADED: Duration = Duration::from_secs(120);
 
-/// The servers in the folders that these variables name; `None`, and a word about it, where one is missing.
-fn bases(variables: &[&str]) -> Result<Option<Vec<Base>>> {
-    let mut bases: Vec<Base> = Vec::new();
+/// The servers in the directories that these variables name; `None`, and a word about it, where one is missing.
+fn bases(variables: &[&str]) -> Result<Option<Vec<Installation>>> {
+    let mut bases: Vec<Installation> = Vec::new();
     for variable in variables {
         let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()) else {
             xenon_skip::missing(format!("a server in {variable} (make nightly-tests)"));
             return Ok(None);
         };
-        let base = Base::at(Path::new(&dir)).with_context(|| format!("{variable} is of no use"))?;
+        let base = Installation::at(Path::new(&dir)).with_context(|| format!("{variable} is of no use"))?;
         if let Some(before) = bases.last()
             && !series(before)?.is_too_old_for(series(&base)?)
         {
@@ -36,7 +36,7 @@ fn bases(variables: &[&str]) -> Result<Option<Vec<Base>>> {
     Ok(Some(bases))
 }
 
-fn series(base: &Base) -> Result<Series> {
+fn series(base: &Installation) -> Result<Series> {
     Series::of(&format!("{}-{}", base.version, base.flavor))
         .with_context(|| format!("the series of {}", base.version))
 }
@@ -45,8 +45,8 @@ fn series(base: &Base) -> Result<Series> {
 struct Upgrade {
     story: Story,
     /// Each node's server.
-    servers: Vec<Base>,
-    newer: Base,
+    servers: Vec<Installation>,
+    newer: Installation,
 }
 
 impl Upgrade {
@@ -92,7 +92,7 @@ impl Upgrade {
             if !output.status.success() {
                 let said = String::from_utf8_lossy(&output.stderr);
                 let said: Vec<_> = said.lines().take(3).collect();
-                bail!("mariadb-upgrade: {}\n{}", said.join("; "), cluster.picture().await);
+                bail!("mariadb-upgrade: {}\n{}", said.join("; "), cluster.diagnostics().await);
             }
         }
         xenoncli(cluster, node, &["maintenance", "--end"])?;
@@ -119,7 +119,7 @@ async fn nightly_mysql_from_8_0_over_8_4_to_9() -> Result<()> {
 /// One cluster and one client all the way.
 async fn through(variables: &[&str]) -> Result<()> {
     let Some(bases) = bases(variables)? else { return Ok(()) };
-    let mut options = Options::new(3, bases[0].clone(), Bins::find()?);
+    let mut options = Options::new(3, bases[0].clone(), Executables::find()?);
     // On a busy machine somebody else would be elected meanwhile, and that ends the session of mariadb-upgrade.
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3_000.into()));
     let (mut story, _) = Story::begin_with(options, COMES_UP).await?;
@@ -129,7 +129,7 @@ async fn through(variables: &[&str]) -> Result<()> {
     story.end(2, Vec::new()).await.map(drop)
 }
 
-async fn move_up(story: Story, old: Base, newer: Base) -> Result<Story> {
+async fn move_up(story: Story, old: Installation, newer: Installation) -> Result<Story> {
     let (from, to) = (series(&old)?, series(&newer)?);
     let first = story.cluster.wait_all_following(2, HEALS).await?.value;
     let begun = Instant::now();

@@ -28,7 +28,7 @@ async fn fails_over(story: &Story, leader: usize, bound: Duration) -> Result<usi
 #[test]
 fn addresses_everywhere_and_a_silent_name_server() -> Result<()> {
     on_hosts_with(3, looks_up_names, async |story, leader| {
-        let names = story.cluster.network().context("hosts")?.serve_names()?;
+        let names = story.cluster.network().context("hosts")?.start_dns()?;
         names.drop_queries(true);
         let output = story.xenoncli(leader, &["doctor", "-o", "json"]).await?;
         let json: serde_json::Value = serde_json::from_slice(&output.stdout)?;
@@ -50,7 +50,7 @@ fn replicas_that_log_in_for_long_are_waited_for() -> Result<()> {
         options.environment.push(("RES_OPTIONS".to_owned(), "timeout:5 attempts:2".to_owned()));
     };
     on_hosts_with(3, change, async |story, leader| {
-        let names = story.cluster.network().context("hosts")?.serve_names()?;
+        let names = story.cluster.network().context("hosts")?.start_dns()?;
         names.drop_queries(true);
         let begun = Instant::now();
         let now = fails_over(&story, leader, Duration::from_secs(25)).await?;
@@ -73,7 +73,7 @@ fn replicas_find_a_source_whose_name_has_no_address() -> Result<()> {
         looks_up_names(&mut options);
         options.network = Some(network.clone());
         let cluster = LocalCluster::create(options)?;
-        let names = network.serve_names()?;
+        let names = network.start_dns()?;
         configure(&cluster, "replication.host", |index, _| Names::of(index).into())?;
         let leader = cluster.serve(COMES_UP).await?;
         let story = Story::of(cluster).await?;
@@ -111,7 +111,7 @@ fn an_agent_starts_before_its_own_name_has_an_address() -> Result<()> {
         let node = cluster.node(0)?;
         let name = node.endpoint.replace(&node.address.to_string(), &Names::of(0));
         configure(&cluster, "server.endpoint", |_, _| name.as_str().into())?;
-        let names = network.serve_names()?;
+        let names = network.start_dns()?;
         let xenoncli = |words: &[&str]| {
             let mut command = Command::new(&cluster.bins().xenoncli);
             command.arg("-c").arg(node.config()).args(words);

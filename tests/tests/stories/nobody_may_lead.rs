@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::JobState;
 use xenon_election::Rejoin;
-use xenon_testkit::{Fault, Whom};
+use xenon_testkit::{Fault, FaultTarget};
 use xenon_tests::{HEALS, REBUILT, Story, xenoncli};
 
 /// Below the table, as a person reads it.
@@ -27,7 +27,7 @@ async fn two_invalid_replicas_and_a_lost_primary() -> Result<()> {
     }
     story.some_more().await?;
     let begun = Instant::now();
-    story.strike(Fault::Kill(lost, Whom::Both)).await?;
+    story.strike(Fault::Kill(lost, FaultTarget::Both)).await?;
 
     let text = said(&story, left[0], "--with-errant").await?;
     let is_named = |node: &usize| {
@@ -60,11 +60,11 @@ async fn all_leave_databases_out_of_their_binary_logs() -> Result<()> {
         std::fs::write(file, text + LINE)?;
     }
     for node in [(leader + 1) % 3, (leader + 2) % 3] {
-        let struck = story.strike(Fault::Kill(node, Whom::Mysqld)).await?;
+        let struck = story.strike(Fault::Kill(node, FaultTarget::Mysqld)).await?;
         story.unfit(node, "leaves out databases", struck.at, HEALS).await?;
         story.cluster.wait_all_following(2, HEALS).await?;
     }
-    let struck = story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+    let struck = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     let text = said(&story, leader, "no node may lead").await?;
     ensure!(text.contains("remove binlog-do-db") && text.contains("xenoncli mysql start"), "{text}");
 

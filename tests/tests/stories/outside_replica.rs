@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_testkit::{Fault, Flavor, Signal, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor, Signal};
 use xenon_tests::{COMES_UP, HEALS, Story, options_of, xenoncli};
 
 const STATEMENT: Duration = Duration::from_secs(10);
@@ -55,7 +55,7 @@ async fn one_that_hangs_keeps_nobody_waiting() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;
     let outside = follows_from_outside(&story, leader, true).await?;
     commits_wait_for(&story, leader, 2).await?;
-    let away = story.strike(Fault::Kill((leader + 1) % 3, Whom::Both)).await?;
+    let away = story.strike(Fault::Kill((leader + 1) % 3, FaultTarget::Both)).await?;
     let began = Instant::now();
     let hangs = story.cluster.mysqld(outside)?;
     hangs.signal(Signal::STOP)?;
@@ -88,7 +88,7 @@ async fn one_that_reads_is_named_when_the_primary_changes() -> Result<()> {
     };
     story.cluster.wait_until(HEALS, "every node knows it", all_know).await?;
     let began = Instant::now();
-    story.strike(Fault::Kill(leader, Whom::Both)).await?;
+    story.strike(Fault::Kill(leader, FaultTarget::Both)).await?;
     let now = async || {
         let now = story.cluster.wait_for_leader(Duration::ZERO).await.ok()?.value;
         (now != leader).then_some(now)

@@ -79,7 +79,7 @@ async fn two_servers_with_accounts_and_one_with_a_database() -> Result<()> {
     ensure!(
         leader == 1 && orders(&cluster, 0).await? == 1,
         "the orders are on both\n{}",
-        cluster.picture().await
+        cluster.diagnostics().await
     );
     Story::of(cluster).await?.end(1, Vec::new()).await?;
     Ok(())
@@ -117,7 +117,7 @@ async fn two_servers_with_databases_are_asked_about() -> Result<()> {
     ensure!(
         leader == 1 && orders(&cluster, 0).await? == 2,
         "the second one's orders\n{}",
-        cluster.picture().await
+        cluster.diagnostics().await
     );
     Story::of(cluster).await?.end(1, Vec::new()).await?;
     Ok(())
@@ -136,7 +136,7 @@ async fn a_server_with_accounts_comes_late() -> Result<()> {
     ensure!(
         leader == 0 && orders(&cluster, 1).await? == 1,
         "the orders are on both\n{}",
-        cluster.picture().await
+        cluster.diagnostics().await
     );
     Story::of(cluster).await?.end(1, Vec::new()).await?;
     Ok(())
@@ -166,7 +166,7 @@ async fn a_server_with_a_database_comes_late() -> Result<()> {
     ensure!(
         leader == 1 && orders(&cluster, 0).await? == 2,
         "the late one's orders\n{}",
-        cluster.picture().await
+        cluster.diagnostics().await
     );
     Story::of(cluster).await?.end(1, Vec::new()).await?;
     Ok(())
@@ -208,7 +208,7 @@ async fn replication_that_runs_is_taken_over() -> Result<()> {
     let said = xenoncli(&cluster, 2, &["cluster", "add", &asked])?;
     ensure!(said.contains("Its replicas keep their data, with 2 transaction(s) of their own"), "{said}");
     let leader = all_vote(&cluster).await?;
-    ensure!(leader == 0 && uuids().await? == before, "the primary stays it\n{}", cluster.picture().await);
+    ensure!(leader == 0 && uuids().await? == before, "the primary stays it\n{}", cluster.diagnostics().await);
     for index in [1, 2] {
         let status = cluster.status(index).await?;
         ensure!(status.errant.is_empty() && status.job.is_none(), "nothing is copied: {status:?}");
@@ -229,7 +229,7 @@ async fn a_database_that_no_gtid_tells_of() -> Result<()> {
     xenoncli(&cluster, 0, &["cluster", "add", &joined])?;
     let is_there = async || (orders(&cluster, 1).await.ok()? == 1).then_some(());
     cluster.wait_until(REBUILT + HEALS, "the orders are on both", is_there).await?;
-    ensure!(all_vote(&cluster).await? == 0, "the one that has them leads\n{}", cluster.picture().await);
+    ensure!(all_vote(&cluster).await? == 0, "the one that has them leads\n{}", cluster.diagnostics().await);
 
     let keep = ["cluster", "add", &joined, "--keep", &joined];
     let refused = xenoncli(&cluster, 0, &keep).err().context("a refusal")?.to_string();

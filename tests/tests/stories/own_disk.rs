@@ -1,4 +1,4 @@
-//! W4: the data folder is the top of a disk of its own, so that nobody can rename it; and that disk may not be mounted.
+//! W4: the data directory is the top of a disk of its own, so that nobody can rename it; and that disk may not be mounted.
 
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
@@ -25,9 +25,9 @@ fn run(program: &str, words: &[&str], paths: &[&Path]) -> Result<()> {
 
 /// Puts a node's data on a disk that is mounted right there, as `/var/lib/mysql` often is.
 async fn move_to_own_disk(story: &Story, node: usize) -> Result<()> {
-    story.cluster.switch_off(node)?;
-    let folder = story.cluster.node(node)?.folder;
-    let (data, image) = (story.cluster.node(node)?.data(), folder.join("own-disk.img"));
+    story.cluster.kill_node(node)?;
+    let dir = story.cluster.node(node)?.dir;
+    let (data, image) = (story.cluster.node(node)?.data(), dir.join("own-disk.img"));
     let away = data.with_extension("away");
     std::fs::rename(&data, &away)?;
     std::fs::create_dir(&data)?;
@@ -75,8 +75,8 @@ async fn nightly_is_filled_anew() -> Result<()> {
     is_tidy(&data)?;
 
     // From a backup.
-    let folder = tempfile::tempdir()?;
-    let backup = std::fs::canonicalize(folder.path())?.join("backup");
+    let dir = tempfile::tempdir()?;
+    let backup = std::fs::canonicalize(dir.path())?.join("backup");
     let to = format!("--to={}", backup.display());
     ensure!(story.xenoncli(other, &["mysql", "backup", &to]).await?.status.success(), "a backup");
     let from = format!("--from={}", backup.display());
@@ -102,8 +102,8 @@ async fn nightly_is_not_mounted() -> Result<()> {
     let node = (leader + 1) % 3;
     move_to_own_disk(&story, node).await?;
     let before = uuid(&story, node).await?;
-    let (data, folder) = (story.cluster.node(node)?.data(), story.cluster.node(node)?.folder);
-    story.cluster.switch_off(node)?;
+    let (data, dir) = (story.cluster.node(node)?.data(), story.cluster.node(node)?.dir);
+    story.cluster.kill_node(node)?;
     // A killed process counts as ended a moment before the last of its threads has closed its files.
     let unmounted = async || run("umount", &[], &[&data]).ok();
     story.cluster.wait_until(HEALS, "its disk is taken out", unmounted).await?;
@@ -131,12 +131,12 @@ async fn nightly_is_not_mounted() -> Result<()> {
     std::fs::remove_dir_all(&data)?;
     std::fs::create_dir(&data)?;
 
-    run("mount", &["-o", "loop"], &[&folder.join("own-disk.img"), &data])?;
+    run("mount", &["-o", "loop"], &[&dir.join("own-disk.img"), &data])?;
     story.cluster.wait_all_following(2, Duration::from_secs(120)).await?;
     ensure!(uuid(&story, node).await? == before, "its own data is back");
 
     // Gone for good: the operator says so.
-    story.cluster.switch_off(node)?;
+    story.cluster.kill_node(node)?;
     story.cluster.wait_until(HEALS, "its disk is taken out", unmounted).await?;
     let at = Instant::now();
     story.cluster.start_agent(node)?;

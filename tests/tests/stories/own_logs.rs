@@ -1,4 +1,4 @@
-//! W3, W4: binary logs outside of the data folder. They may be all that is left of a node, and hold what nobody else has.
+//! W3, W4: binary logs outside of the data directory. They may be all that is left of a node, and hold what nobody else has.
 
 use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
@@ -14,14 +14,14 @@ async fn begin() -> Result<(Story, usize)> {
     options.server_lines.push("log-bin=../logs/binlog".to_owned());
     let cluster = LocalCluster::create(options)?;
     for node in cluster.nodes() {
-        std::fs::create_dir(node.folder.join("logs"))?;
+        std::fs::create_dir(node.dir.join("logs"))?;
     }
     let leader = cluster.serve(COMES_UP).await?;
     Ok((Story::of(cluster).await?, leader))
 }
 
-fn named(folder: &Path, word: &str) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+fn named(dir: &Path, word: &str) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).filter(|path| path.to_string_lossy().contains(word)).collect()
 }
 
@@ -45,19 +45,19 @@ async fn gets_other_data(story: &Story, node: usize, words: &[&str]) -> Result<(
     Ok(())
 }
 
-/// The newest of so many folders in the quarantine has the making of this table, and nothing else.
+/// The newest of so many directories in the quarantine has the making of this table, and nothing else.
 fn is_kept(story: &Story, node: usize, count: usize, reason: &str, table: &str) -> Result<()> {
     let here = story.cluster.node(node)?;
     let mut kept = named(&here.meta().join("quarantine"), "Z-");
     kept.sort();
     ensure!(kept.len() == count, "{table}: what nobody else has is kept: {kept:?}");
-    let last = kept.last().context("a folder")?;
+    let last = kept.last().context("a directory")?;
     let said = std::fs::read_to_string(last.join("summary.txt"))?;
     println!("{said}");
     ensure!(said.starts_with(&format!("1 transaction(s) dropped by a {reason}")), "{said}");
     let log = std::fs::read(named(last, "binlog.0").first().context("a log")?)?;
     ensure!(log.windows(table.len()).any(|bytes| bytes == table.as_bytes()), "it is that one");
-    let hidden = named(&here.folder.join("logs"), ".xenon-");
+    let hidden = named(&here.dir.join("logs"), ".xenon-");
     ensure!(hidden.is_empty(), "nothing is left hidden: {hidden:?}");
     Ok(())
 }
@@ -88,8 +88,8 @@ async fn nightly_what_a_backup_lacks_is_kept() -> Result<()> {
     let (story, leader) = begin().await?;
     story.rejoin(Rejoin::Ask).await?;
     let (node, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let folder = tempfile::tempdir()?;
-    let backup = std::fs::canonicalize(folder.path())?.join("backup");
+    let dir = tempfile::tempdir()?;
+    let backup = std::fs::canonicalize(dir.path())?.join("backup");
     let to = format!("--to={}", backup.display());
     ensure!(story.xenoncli(other, &["mysql", "backup", &to]).await?.status.success(), "a backup");
     dies_with_more_than_the_others(&story, node, "later").await?;

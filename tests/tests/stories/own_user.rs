@@ -1,4 +1,4 @@
-//! W4: the agent is not root but mysqld's user, who owns the data folder and not the one above it: `mysql`,
+//! W4: the agent is not root but mysqld's user, who owns the data directory and not the one above it: `mysql`,
 //! `/var/lib/mysql` and `/var/lib`. That is how the package installs it.
 
 use anyhow::{Context, Result, ensure};
@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use xenon_testkit::{Base, Bins, Volume};
+use xenon_testkit::{Executables, Installation, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
 
 /// `nobody`, on every system that has one.
@@ -14,14 +14,14 @@ const USER: u32 = 65_534;
 const SEEN: Duration = Duration::from_secs(60);
 
 /// Server and programs where every user may read them: those of whoever runs this are in his home, perhaps.
-fn for_everybody(folder: &Path, base: &Base, bins: &Bins) -> Result<(Base, Bins)> {
-    std::fs::set_permissions(folder, std::fs::Permissions::from_mode(0o755))?;
-    let copied = Command::new("cp").arg("-a").arg(&base.dir).arg(folder.join("base")).status()?;
+fn for_everybody(dir: &Path, base: &Installation, bins: &Executables) -> Result<(Installation, Executables)> {
+    std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o755))?;
+    let copied = Command::new("cp").arg("-a").arg(&base.dir).arg(dir.join("base")).status()?;
     ensure!(copied.success(), "the server is copied");
-    name_loader_anew(&folder.join("base/bin/mysqld"), &base.dir, &folder.join("base"))?;
-    let xenon = folder.join("xenon");
+    name_loader_anew(&dir.join("base/bin/mysqld"), &base.dir, &dir.join("base"))?;
+    let xenon = dir.join("xenon");
     std::fs::copy(&bins.xenon, &xenon)?;
-    Ok((Base::at(&folder.join("base"))?, Bins { xenon, ..bins.clone() }))
+    Ok((Installation::at(&dir.join("base"))?, Executables { xenon, ..bins.clone() }))
 }
 
 /// A server that `scripts/mysql` has fetched names its loader by where it was unpacked.
@@ -45,11 +45,11 @@ fn name_loader_anew(program: &Path, before: &Path, now: &Path) -> Result<()> {
 
 /// All of it is the user's, and nobody else may enter.
 fn all_his(data: &Path) -> Result<()> {
-    let mut folders = vec![data.to_owned()];
-    while let Some(folder) = folders.pop() {
-        let meta = std::fs::metadata(&folder)?;
-        ensure!((meta.uid(), meta.gid()) == (USER, USER), "{} is {}'s", folder.display(), meta.uid());
-        for entry in std::fs::read_dir(&folder)?.flatten() {
+    let mut dirs = vec![data.to_owned()];
+    while let Some(dir) = dirs.pop() {
+        let meta = std::fs::metadata(&dir)?;
+        ensure!((meta.uid(), meta.gid()) == (USER, USER), "{} is {}'s", dir.display(), meta.uid());
+        for entry in std::fs::read_dir(&dir)?.flatten() {
             // A server that works there removes files meanwhile.
             let Ok(meta) = entry.metadata() else { continue };
             ensure!(
@@ -59,7 +59,7 @@ fn all_his(data: &Path) -> Result<()> {
                 meta.uid()
             );
             if meta.is_dir() {
-                folders.push(entry.path());
+                dirs.push(entry.path());
             }
         }
     }
@@ -68,7 +68,7 @@ fn all_his(data: &Path) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_owns_nothing_above_the_data_folder() -> Result<()> {
+async fn nightly_owns_nothing_above_the_data_dir() -> Result<()> {
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
         xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
@@ -81,16 +81,16 @@ async fn nightly_owns_nothing_above_the_data_folder() -> Result<()> {
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     let (node, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let data = story.cluster.node(node)?.data();
-    let above = data.parent().context("a folder above it")?.to_owned();
+    let above = data.parent().context("a directory above it")?.to_owned();
     ensure!(std::fs::metadata(&above)?.uid() == 0, "root's");
 
     story.make_invalid(node).await?;
     story.rebuilt(node, REBUILT).await?;
     all_his(&data)?;
 
-    let folder = tempfile::tempdir()?;
-    std::os::unix::fs::chown(folder.path(), Some(USER), Some(USER))?;
-    let backup = std::fs::canonicalize(folder.path())?.join("backup");
+    let dir = tempfile::tempdir()?;
+    std::os::unix::fs::chown(dir.path(), Some(USER), Some(USER))?;
+    let backup = std::fs::canonicalize(dir.path())?.join("backup");
     let to = format!("--to={}", backup.display());
     ensure!(story.xenoncli(other, &["mysql", "backup", &to]).await?.status.success(), "a backup");
     let from = format!("--from={}", backup.display());
@@ -98,10 +98,10 @@ async fn nightly_owns_nothing_above_the_data_folder() -> Result<()> {
     ensure!(restored.status.success(), "restored");
     all_his(&data)?;
 
-    // A folder that is gone only root can make anew.
+    // A directory that is gone only root can make anew.
     story.cluster.wait_all_following(2, HEALS).await?;
     let at = Instant::now();
-    story.cluster.switch_off(node)?;
+    story.cluster.kill_node(node)?;
     std::fs::remove_dir_all(&data)?;
     story.cluster.start_agent(node)?;
     story.warning(node, "create it, empty, for that user", at, SEEN).await?;
@@ -134,7 +134,7 @@ async fn rebuilds_a_writable_data_directory_of_another_owner() -> Result<()> {
     let (story, leader) = Story::quiet_on(cluster).await?;
     let replica = 1 - leader;
     let rebuilt = story.xenoncli(replica, &["mysql", "rebuildme", "--force"]).await?;
-    ensure!(rebuilt.status.success(), "{}", story.cluster.picture().await);
+    ensure!(rebuilt.status.success(), "{}", story.cluster.diagnostics().await);
     story.insert_ids(leader, 0..1).await?;
     story.wait_for_count(replica, "app.t", 1).await?;
     let data = story.cluster.node(replica)?.data().metadata()?;

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use std::io::Write;
 use std::time::Duration;
 use xenon_api::Request;
-use xenon_testkit::{Fault, Flavor, LocalCluster, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, options_of, wait_for_report};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -70,7 +70,7 @@ async fn kill_with_unapplied_rows(cluster: &LocalCluster, leader: usize, replica
     let mut lock = cluster.admin(replica).await?;
     lock.run("LOCK TABLES app.t READ", STATEMENT_TIMEOUT).await?;
     insert_rows(cluster, leader).await?;
-    cluster.switch_off(replica)
+    cluster.kill_node(replica)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -88,9 +88,9 @@ async fn killed_replica_replays_its_relay_logs_and_follows_again() -> Result<()>
 async fn replica_with_a_torn_relay_log_leads_with_all_acknowledged_rows() -> Result<()> {
     let (cluster, leader) = start_cluster(3).await?;
     let (replica, away) = ((leader + 1) % 3, (leader + 2) % 3);
-    cluster.switch_off(away)?;
+    cluster.kill_node(away)?;
     kill_with_unapplied_rows(&cluster, leader, replica).await?;
-    cluster.switch_off(leader)?;
+    cluster.kill_node(leader)?;
 
     let data = cluster.node(replica)?.data();
     let index = std::fs::read_to_string(data.join("relay.index"))?;
@@ -110,11 +110,11 @@ async fn replica_with_a_torn_relay_log_leads_with_all_acknowledged_rows() -> Res
 async fn replica_rescues_the_binary_log_of_a_dead_primary_and_leads() -> Result<()> {
     let (cluster, leader) = start_cluster(2).await?;
     let replica = 1 - leader;
-    cluster.switch_off(replica)?;
+    cluster.kill_node(replica)?;
     insert_rows(&cluster, leader).await?;
     let endpoint = cluster.node(leader)?.endpoint;
     cluster.caller().demand(&endpoint, Request::Monitor { on: false }, STATEMENT_TIMEOUT).await?;
-    cluster.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+    cluster.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
 
     cluster.start_agent(replica)?;
     expect_clean_replay(&cluster, replica).await?;

@@ -12,9 +12,9 @@ use xenon_tests::options;
 /// It serves, or has ended, within this.
 const BOUND: Duration = Duration::from_secs(120);
 
-fn playground(options: &Options, folder: &Path, words: &[&str]) -> Command {
+fn playground(options: &Options, dir: &Path, words: &[&str]) -> Command {
     let mut command = Command::new(&options.bins.xenoncli);
-    command.arg("playground").args(words).arg("--dir").arg(folder).env("MYSQL_BASEDIR", &options.base.dir);
+    command.arg("playground").args(words).arg("--dir").arg(dir).env("MYSQL_BASEDIR", &options.base.dir);
     command.timeout(BOUND);
     command
 }
@@ -29,8 +29,8 @@ impl Drop for Ends<'_> {
     }
 }
 
-fn status(options: &Options, folder: &Path) -> Result<Value> {
-    let output = playground(options, folder, &["status", "--output", "json"]).output()?;
+fn status(options: &Options, dir: &Path) -> Result<Value> {
+    let output = playground(options, dir, &["status", "--output", "json"]).output()?;
     serde_json::from_slice(&output.stdout)
         .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }
@@ -57,16 +57,16 @@ fn in_the_background() -> Result<()> {
     let options = options(3)?;
     let parent = tempfile::tempdir()?;
     // Where it is looked for without --dir, too.
-    let folder = parent.path().join("xenon/playground");
-    playground(&options, &folder, &["status"]).assert().code(1);
+    let dir = parent.path().join("xenon/playground");
+    playground(&options, &dir, &["status"]).assert().code(1);
     // Nothing to end is no failure.
-    playground(&options, &folder, &["stop"]).assert().success();
+    playground(&options, &dir, &["stop"]).assert().success();
 
-    let _ends = Ends(&options, &folder);
+    let _ends = Ends(&options, &dir);
     // A server that starts removes such files from its tmpdir. With an empty cache, one starts to make the data, too.
     let of_another_server = parent.path().join("#sql-temptable-1-1-1.MAD");
     std::fs::write(&of_another_server, "")?;
-    let started = playground(&options, &folder, &["--detach"])
+    let started = playground(&options, &dir, &["--detach"])
         .env("TMPDIR", parent.path())
         .env("XENON_CACHE", parent.path().join("cache"))
         .assert()
@@ -76,7 +76,7 @@ fn in_the_background() -> Result<()> {
     for words in ["HEALTHY", "READWRITE", "kill -9 ", "switchover node", "playground stop", "app.cnf"] {
         assert!(said.contains(words), "{words} is not in\n{said}");
     }
-    let twice = playground(&options, &folder, &["--detach"]).assert().code(1);
+    let twice = playground(&options, &dir, &["--detach"]).assert().code(1);
     let said = String::from_utf8_lossy(&twice.get_output().stderr).into_owned();
     assert!(said.contains("is running") && said.contains("stop"), "{said}");
 
@@ -85,11 +85,11 @@ fn in_the_background() -> Result<()> {
         let mut lost = Command::new(&options.bins.xenoncli);
         lost.arg("status").env_clear().env("XDG_STATE_HOME", parent.path()).current_dir(parent.path());
         let said = String::from_utf8(lost.timeout(BOUND).assert().code(1).get_output().stderr.clone())?;
-        let config = folder.canonicalize()?.join("node1/xenon.json");
+        let config = dir.canonicalize()?.join("node1/xenon.json");
         assert!(said.contains(&format!("export XENON_CONFIG={}", config.display())), "{said}");
     }
 
-    let seen = status(&options, &folder)?;
+    let seen = status(&options, &dir)?;
     assert_eq!(seen["ready"], true, "{seen}");
     let all = processes(&seen);
     assert_eq!(all.len(), 6, "{seen}");
@@ -106,16 +106,16 @@ fn in_the_background() -> Result<()> {
         .timeout(Duration::from_secs(20))
         .assert()
         .success();
-    no_secret_in_arguments(&folder, &all)?;
+    no_secret_in_arguments(&dir, &all)?;
 
-    playground(&options, &folder, &["stop"]).assert().success();
+    playground(&options, &dir, &["stop"]).assert().success();
     assert!(all.iter().all(|process| !process.is_alive()), "a process is left");
-    assert!(!folder.exists(), "the data is left");
+    assert!(!dir.exists(), "the data is left");
     Ok(())
 }
 
-fn no_secret_in_arguments(folder: &Path, processes: &[Process]) -> Result<()> {
-    let accounts = State::read(folder)?.context("a state")?.accounts;
+fn no_secret_in_arguments(dir: &Path, processes: &[Process]) -> Result<()> {
+    let accounts = State::read(dir)?.context("a state")?.accounts;
     let secrets =
         [accounts.admin.password, accounts.app.password, accounts.replication.password, accounts.secret];
     for process in processes {
@@ -145,23 +145,22 @@ fn killed_it_still_leaves_nothing() -> Result<()> {
     Ok(())
 }
 
-/// Starts one, kills the primary's server, ends it by a signal. Gives the events it showed, and whether the folder is left.
+/// Starts one, kills the primary's server, ends it by a signal. Gives the events it showed, and whether the directory is left.
 fn foreground(signal: Signal) -> Result<(String, bool)> {
     let options = options(2)?;
     let parent = tempfile::tempdir()?;
-    // To a server, a colon parts the folders of a list.
-    let folder = parent.path().join("play:here");
+    // To a server, a colon parts the directories of a list.
+    let dir = parent.path().join("play:here");
     let shown = parent.path().join("shown");
     let mut child = std::process::Command::new(&options.bins.xenoncli)
         .args(["playground", "--nodes", "2", "--dir"])
-        .arg(&folder)
+        .arg(&dir)
         .env("MYSQL_BASEDIR", &options.base.dir)
         .stdin(Stdio::null())
         .stdout(std::fs::File::create(&shown)?)
         .stderr(Stdio::null())
         .spawn()?;
-    let seen =
-        until("it serves", || status(&options, &folder).ok().filter(|status| status["ready"] == true))?;
+    let seen = until("it serves", || status(&options, &dir).ok().filter(|status| status["ready"] == true))?;
     let text = || std::fs::read_to_string(&shown).unwrap_or_default();
     until("it says that events follow", || text().contains("Events").then_some(()))?;
     let nodes = seen["nodes"].as_array().context("nodes")?;
@@ -171,12 +170,12 @@ fn foreground(signal: Signal) -> Result<(String, bool)> {
     let died = |text: &str| text.split_once("Events").is_some_and(|(_, events)| events.contains("mysqld"));
     until("its death is shown", || died(&text()).then_some(()))?;
 
-    let all = processes(&status(&options, &folder)?);
+    let all = processes(&status(&options, &dir)?);
     let own = Process::of(i32::try_from(child.id())?).context("the playground's process")?;
     own.signal(signal)?;
     child.wait()?;
     until("no process is left", || all.iter().all(|process| !process.is_alive()).then_some(()))?;
     // The guard removes the files a moment later.
-    let removed = until("the folder is removed", || (!folder.exists()).then_some(()));
+    let removed = until("the directory is removed", || (!dir.exists()).then_some(()));
     Ok((text(), removed.is_err()))
 }

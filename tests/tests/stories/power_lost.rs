@@ -1,12 +1,12 @@
-//! W4: power is lost while one data folder takes the place of another. What was not synced is gone; the node has a whole data
-//! folder all the same, the old or the new, and goes on by itself.
+//! W4: power is lost while one data directory takes the place of another. What was not synced is gone; the node has a whole data
+//! directory all the same, the old or the new, and goes on by itself.
 
 use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use xenon_election::Rejoin;
-use xenon_testkit::{Fault, Volume, Whom};
+use xenon_testkit::{Fault, FaultTarget, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
 
 const SEEN: Duration = Duration::from_secs(30);
@@ -71,13 +71,13 @@ async fn a_torn_relay_log_is_fetched_anew() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     // Its applier is behind, and its agent does not help it.
-    story.strike(Fault::Stop(node, Whom::Agent)).await?;
+    story.strike(Fault::Stop(node, FaultTarget::Agent)).await?;
     let mut sql = story.cluster.admin(node).await?;
     sql.run("STOP REPLICA SQL_THREAD", SEEN).await?;
     story.some_more().await?;
     sql.run("FLUSH LOCAL RELAY LOGS", SEEN).await?;
     story.some_more().await?;
-    story.cluster.switch_off(node)?;
+    story.cluster.kill_node(node)?;
     let entries = std::fs::read_dir(story.cluster.node(node)?.data())?.flatten().map(|entry| entry.path());
     let mut logs: Vec<PathBuf> =
         entries.filter(|path| path.to_string_lossy().contains("-relay-bin.0")).collect();
@@ -139,7 +139,7 @@ async fn nightly_within_the_swap() -> Result<()> {
     let node = (leader + 1) % 3;
     for renamed in 1..=2 {
         stands_at(&story, node, "swap").await?;
-        story.cluster.switch_off(node)?;
+        story.cluster.kill_node(node)?;
         let journal = std::fs::read(story.cluster.node(node)?.meta().join("rebuild.json"))?;
         let journal = serde_json::from_slice(&journal)?;
         let [data, new, old] = ["layout/data", "new", "old"].map(|what| planned(&journal, what));

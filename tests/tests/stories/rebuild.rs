@@ -69,12 +69,12 @@ async fn an_invalid_node_by_itself() -> Result<()> {
     let job = story.rebuilt(node, REBUILT).await?;
     ensure!(job.by == "policy" && job.tries == 1, "{job:?}");
     // W3: what only that node had is not thrown away; the rest of its old data is.
-    let named = |folder: &std::path::Path, word: &str| -> Vec<std::path::PathBuf> {
-        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let named = |dir: &std::path::Path, word: &str| -> Vec<std::path::PathBuf> {
+        let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
         entries.map(|entry| entry.path()).filter(|path| path.to_string_lossy().contains(word)).collect()
     };
     let here = story.cluster.node(node)?;
-    ensure!(named(&here.folder, "xenon-old").is_empty(), "the old data is removed: {:?}", job.lines);
+    ensure!(named(&here.dir, "xenon-old").is_empty(), "the old data is removed: {:?}", job.lines);
     let kept = named(&here.meta().join("quarantine"), "-rebuild");
     ensure!(kept.len() == 1, "what nobody else has is kept: {kept:?}");
     let said = std::fs::read_to_string(kept[0].join("summary.txt"))?;
@@ -90,7 +90,7 @@ async fn an_invalid_node_by_itself() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_replica_whose_data_folder_is_deleted_under_it() -> Result<()> {
+async fn nightly_a_replica_whose_data_dir_is_deleted_under_it() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     story.strike(Fault::DataDeleted(node)).await?;
@@ -123,9 +123,9 @@ async fn nightly_a_copy_that_turns_invalid_is_made_again() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_primary_whose_data_folder_is_lost_while_its_host_was_down() -> Result<()> {
+async fn nightly_a_primary_whose_data_dir_is_lost_while_its_host_was_down() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
-    story.cluster.switch_off(leader)?;
+    story.cluster.kill_node(leader)?;
     let at = Instant::now();
     std::fs::remove_dir_all(story.cluster.node(leader)?.data())?;
     story.taken_over(at, xenon_tests::SERVES_AGAIN).await?;
@@ -153,7 +153,7 @@ async fn nightly_a_new_empty_node_builds_itself() -> Result<()> {
 
 /// A new host on which nobody has initialised anything.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_node_without_a_data_folder_joins() -> Result<()> {
+async fn nightly_a_node_without_a_data_dir_joins() -> Result<()> {
     let (story, _) = Story::begin(3).await?;
     let fourth = story.cluster.add_node()?;
     let node = story.cluster.node(fourth)?;

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, JobState};
-use xenon_testkit::{Base, Flavor, LocalCluster};
+use xenon_testkit::{Flavor, Installation, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, configure, options_of, xenoncli};
 
 const SHORT: Duration = Duration::from_secs(15);
@@ -69,7 +69,7 @@ async fn rebuilds_two_replicas_with_stopped_appliers_without_force() -> Result<(
 /// The leader cannot open without the only other node, which lacks what the leader has purged.
 async fn rebuilds_from_an_elected_leader(flavor: Flavor) -> Result<()> {
     let (story, lost, [behind, ahead]) = begin(flavor).await?;
-    story.cluster.switch_off(behind)?;
+    story.cluster.kill_node(behind)?;
     story.some_more().await?;
     let written = story.cluster.status(lost).await?.mysql.executed;
     let applied = async || {
@@ -77,7 +77,7 @@ async fn rebuilds_from_an_elected_leader(flavor: Flavor) -> Result<()> {
     };
     story.cluster.wait_until(HEALS, "the other replica is ahead", applied).await?;
     story.purge_binlogs(&[ahead]).await?;
-    story.cluster.switch_off(lost)?;
+    story.cluster.kill_node(lost)?;
     story.cluster.start_agent(behind)?;
     story.rebuilt(behind, REBUILT).await?;
     let killed = story.events(ahead).await?.into_iter().find(|event| event.text.contains("session killed"));
@@ -118,13 +118,13 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
         session.run(sql, SHORT).await?;
     }
     story.some_more().await?;
-    story.cluster.switch_off(empty)?;
+    story.cluster.kill_node(empty)?;
     std::fs::remove_dir_all(story.cluster.node(empty)?.data())?;
     story.cluster.start_agent(empty)?;
     story.cluster.wait_for_agents(COMES_UP).await?;
     let hears = async || story.cluster.status(empty).await.ok()?.leader;
     story.cluster.wait_until(HEALS, "the empty node hears the leader", hears).await?;
-    story.cluster.switch_off(lost)?;
+    story.cluster.kill_node(lost)?;
     story.rebuilt(empty, REBUILT).await?;
     ensure!(story.cluster.status(leader).await?.mysqld.starts == 2, "expected one restart of the primary");
     let branches: Vec<mysql_async::Row> = story.cluster.admin(empty).await?.rows("XA RECOVER", SHORT).await?;
@@ -133,7 +133,7 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
 }
 
 fn lacks_mariadb() -> Result<bool> {
-    let is_missing = Base::from_environment(Flavor::MariaDb)?.is_none();
+    let is_missing = Installation::from_environment(Flavor::MariaDb)?.is_none();
     if is_missing {
         xenon_skip::missing_mariadb();
     }
@@ -150,7 +150,7 @@ async fn force_replaces_a_waiting_rebuild() -> Result<()> {
     story.begin_rebuild(node, None).await?;
     let job = story.stands_at(node, "stop").await?;
     ensure!(job.eta_s.is_none() && job.bytes_done == job.bytes_total, "the copy has finished: {job:?}");
-    story.cluster.switch_off(lost)?;
+    story.cluster.kill_node(lost)?;
     story.pause_at(node, "")?;
     blocked(&story.cluster, node, BlockCause::TooFewCopies).await?;
     ensure!(story.xenoncli(node, &["mysql", "rebuildme", "--force"]).await?.status.success());

@@ -22,7 +22,7 @@ async fn given_up(story: &Story, node: usize, why: &str) -> Result<()> {
     ensure!(job.state == JobState::Failed && job.phase == JobPhase::Follow && job.tries == 1, "{job:#?}");
     ensure!(job.last_error.contains(why), "{}", job.last_error);
     let kept = job.last_error.split_once("is kept in ").and_then(|(_, rest)| rest.split_once(": "));
-    let kept = std::path::PathBuf::from(kept.map_or("", |(folder, _)| folder));
+    let kept = std::path::PathBuf::from(kept.map_or("", |(dir, _)| dir));
     ensure!(kept.join("ibdata1").exists(), "{}", job.last_error);
     std::fs::remove_dir_all(kept)?;
     Ok(())

@@ -3,7 +3,7 @@
 use anyhow::{Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{JobPhase, JobState};
-use xenon_testkit::{Damage, Fault, InjectedFault, Reach, Signal, Volume, Way};
+use xenon_testkit::{Damage, Direction, Fault, InjectedFault, Reach, Signal, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, on_hosts, options, strike};
 
 const SEEN: Duration = Duration::from_secs(30);
@@ -53,7 +53,7 @@ async fn nightly_the_agent_is_killed_before_the_swap() -> Result<()> {
     story.cluster.wait_for_agents(COMES_UP).await?;
     story.stands_at(node, "stop").await?;
 
-    story.cluster.switch_off(other)?;
+    story.cluster.kill_node(other)?;
     strike(story.cluster.mysqld(node)?, Signal::KILL)?;
     story.pause_at(node, "")?;
     let kept =
@@ -187,7 +187,7 @@ async fn nightly_the_donors_mysqld_is_killed() -> Result<()> {
     Ok(())
 }
 
-/// What takes the data folder's place must start: else the old data is put back, whoever is killed meanwhile, and nothing was
+/// What takes the data directory's place must start: else the old data is put back, whoever is killed meanwhile, and nothing was
 /// lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_copy_that_does_not_start() -> Result<()> {
@@ -232,7 +232,7 @@ async fn nightly_a_copy_that_does_not_start() -> Result<()> {
 fn nightly_the_network_is_cut_while_it_copies() -> Result<()> {
     on_hosts(3, async |mut story, leader| {
         let node = (leader + 1) % 3;
-        let cut = Fault::Cut(node, Way::Both, Reach::Nodes);
+        let cut = Fault::Cut(node, Direction::Both, Reach::Nodes);
         let struck = struck_while_it_copies(&mut story, node, cut).await?;
         story.some_more().await?;
         // A short cut harms no connection: this one lasts until the copy is given up.

@@ -4,7 +4,7 @@
 use anyhow::{Context, Result, ensure};
 use xenon_api::{JobState, JobStatus};
 use xenon_election::Rejoin;
-use xenon_testkit::{Damage, Fault, Options, Reach, Volume, Way, Whom};
+use xenon_testkit::{Damage, Direction, Fault, FaultTarget, Options, Reach, Volume};
 use xenon_tests::{HEALS, REBUILT, Story, never_pauses, on_hosts_with};
 
 /// What becomes of a rebuild while the fault lasts.
@@ -20,8 +20,8 @@ enum Under {
 
 use Under::{Ends, Says, Waits};
 
-const DONOR: Fault = Fault::Kill(0, Whom::Both);
-const NETWORK: Fault = Fault::Cut(0, Way::Both, Reach::Nodes);
+const DONOR: Fault = Fault::Kill(0, FaultTarget::Both);
+const NETWORK: Fault = Fault::Cut(0, Direction::Both, Reach::Nodes);
 const DATA: Fault = Fault::Disk(0, Volume::Data, Damage::Full);
 const RECORD: Fault = Fault::Disk(0, Volume::Record, Damage::Full);
 

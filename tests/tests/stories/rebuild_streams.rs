@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use xenon_api::{CopyMethod, JobPhase, JobState, JobStatus, RebuildOptions, Request};
 use xenon_election::Rejoin;
-use xenon_testkit::{Damage, Fault, Options, Reach, Volume, Way};
+use xenon_testkit::{Damage, Direction, Fault, Options, Reach, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, on_hosts_with, options};
 
 const STATEMENT: Duration = Duration::from_secs(10);
@@ -16,7 +16,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// The stand-ins' folder, the same for all nodes.
+/// The stand-ins' directory, the same for all nodes.
 struct Tools(tempfile::TempDir);
 
 impl Tools {
@@ -34,7 +34,7 @@ impl Tools {
         Ok(())
     }
 
-    fn folder(&self) -> String {
+    fn dir(&self) -> String {
         self.0.path().to_string_lossy().into_owned()
     }
 
@@ -48,7 +48,7 @@ impl Tools {
 
     /// Programs of a stream that live, on any host of this machine that works for this test.
     fn running(&self) -> usize {
-        let ours = self.folder();
+        let ours = self.dir();
         let is_ours = |entry: &std::fs::DirEntry| {
             let command = text(&std::fs::read(entry.path().join("cmdline")).unwrap_or_default());
             command.contains(&format!("{ours}/xtrabackup")) || command.contains(&format!("{ours}/xbstream"))
@@ -68,7 +68,7 @@ impl Tools {
 
 async fn begin(tools: &Tools) -> Result<(Story, usize)> {
     let mut options = options(3)?;
-    options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), tools.folder().into()));
+    options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), tools.dir().into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     story.rejoin(Rejoin::Ask).await?;
     Ok((story, leader))
@@ -167,7 +167,7 @@ async fn nightly_a_node_is_rebuilt_by_a_tools_stream() -> Result<()> {
     let (purged,): (String,) = sql.row("SELECT REPLACE(@@global.gtid_purged, '\\n', '')", STATEMENT).await?;
     ensure!(purged.contains(':'), "gtid_purged is set: {purged}");
     for name in ["xtrabackup_info", "xtrabackup_binlog_info", "backup-my.cnf"] {
-        ensure!(!here.data().join(name).exists(), "{name} is no part of a data folder");
+        ensure!(!here.data().join(name).exists(), "{name} is no part of a data directory");
     }
     ensure!(
         !there.meta().join("stream-give").exists(),
@@ -201,9 +201,9 @@ async fn nightly_a_stream_that_fails_or_is_cancelled_touches_nothing() -> Result
     ensure!(cancelled.status.success(), "cancelled");
     tools.all_gone(Duration::from_secs(5)).await?;
     story.job(node, "it is cancelled", HEALS, |job| job.state == JobState::Cancelled).await?;
-    let folder = story.cluster.node(node)?.data().with_extension("xenon-rebuild");
+    let dir = story.cluster.node(node)?.data().with_extension("xenon-rebuild");
     let gift = story.cluster.node((leader + 2) % 3)?.meta().join("stream-give");
-    let gone = async || (!folder.exists() && !gift.exists()).then_some(());
+    let gone = async || (!dir.exists() && !gift.exists()).then_some(());
     story.cluster.wait_until(HEALS, "half a copy is on neither side", gone).await?;
     untouched(&story, node, &before).await?;
     story.end(2, Vec::new()).await?;
@@ -313,14 +313,14 @@ async fn nightly_what_strikes_while_the_tool_prepares() -> Result<()> {
     ensure!(cancelled.status.success(), "cancelled");
     tools.all_gone(Duration::from_secs(5)).await?;
     story.job(node, "it is cancelled", HEALS, |job| job.state == JobState::Cancelled).await?;
-    let folder = story.cluster.node(node)?.data().with_extension("xenon-rebuild");
-    let gone = async || (!folder.exists()).then_some(());
+    let dir = story.cluster.node(node)?.data().with_extension("xenon-rebuild");
+    let gone = async || (!dir.exists()).then_some(());
     story.cluster.wait_until(HEALS, "what was prepared is gone", gone).await?;
     untouched(&story, node, &before).await?;
     // The donor, agent and server: it has given all that it had to.
     by_stream(&story, node).await?;
     prepares(3).await?;
-    story.cluster.switch_off(donor)?;
+    story.cluster.kill_node(donor)?;
     tools.mode("")?;
     let kept = |job: &JobStatus| job.last_error.contains("is kept until the other nodes are healthy");
     story.job(node, "the copy is proved, and waits for the other nodes", REBUILT, kept).await?;
@@ -337,16 +337,16 @@ fn nightly_the_network_is_cut_during_the_stream() -> Result<()> {
     let tools = Tools::empty()?;
     tools.install()?;
     tools.mode("slow")?;
-    let folder = tools.folder();
+    let dir = tools.dir();
     let change = |options: &mut Options| {
-        options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), folder.into()));
+        options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), dir.into()));
     };
     on_hosts_with(3, change, async |mut story, leader| {
         story.rejoin(Rejoin::Ask).await?;
         let node = (leader + 1) % 3;
         by_stream(&story, node).await?;
         story.job(node, "the stream flows", HEALS, flows).await?;
-        let struck = story.strike(Fault::Cut(node, Way::Both, Reach::Nodes)).await?;
+        let struck = story.strike(Fault::Cut(node, Direction::Both, Reach::Nodes)).await?;
         let failed = |job: &JobStatus| !job.last_error.is_empty();
         story.job(node, "that try has failed", Duration::from_secs(120), failed).await?;
         tools.all_gone(Duration::from_secs(60)).await?;
@@ -369,7 +369,7 @@ async fn nightly_the_disk_fills_during_the_stream() -> Result<()> {
     tools.mode("slow")?;
     let mut options = options(3)?;
     options.disks = vec![Volume::Data];
-    options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), tools.folder().into()));
+    options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), tools.dir().into()));
     let (mut story, leader) = Story::begin_with(options, COMES_UP).await?;
     story.rejoin(Rejoin::Ask).await?;
     let node = (leader + 1) % 3;

@@ -14,7 +14,7 @@ async fn lose_primary_beside_a_gap() -> Result<(Story, usize, usize)> {
     for node in [replica, behind] {
         story.wait_for_count(node, "app.t", 1).await?;
     }
-    cluster.switch_off(behind)?;
+    cluster.kill_node(behind)?;
     story.run_on(replica, "SET sql_log_bin = 0; INSERT INTO app.t VALUES (1), (2)").await?;
     story.insert_ids(primary, 1..2).await?;
     story.run_on(replica, "FLUSH LOCAL RELAY LOGS").await?;
@@ -25,7 +25,7 @@ async fn lose_primary_beside_a_gap() -> Result<(Story, usize, usize)> {
     story.run_on(replica, "FLUSH LOCAL RELAY LOGS").await?;
     story.insert_ids(primary, 2..3).await?;
     cluster.kill_agent(replica)?;
-    cluster.switch_off(primary)?;
+    cluster.kill_node(primary)?;
 
     // The parallel applier moves its position like this only in a race. The server then purges, and stops at row 2.
     let skip = format!(

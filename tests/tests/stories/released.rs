@@ -3,16 +3,16 @@
 use anyhow::{Result, ensure};
 use assert_cmd::Command;
 use std::path::PathBuf;
-use xenon_testkit::{Bins, Node, Options, Signal};
+use xenon_testkit::{Executables, Node, Options, Signal};
 use xenon_tests::{COMES_UP, HEALS, Story, options, strike};
 
 /// Returns the programs in the directory that `variable` names.
-fn released(variable: &str) -> Option<Bins> {
-    let Some(folder) = std::env::var_os(variable).filter(|dir| !dir.is_empty()).map(PathBuf::from) else {
+fn released(variable: &str) -> Option<Executables> {
+    let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()).map(PathBuf::from) else {
         xenon_skip::missing(format!("an earlier release (scripts/released, {variable})"));
         return None;
     };
-    Some(Bins { xenon: folder.join("xenon"), xenoncli: folder.join("xenoncli") })
+    Some(Executables { xenon: dir.join("xenon"), xenoncli: dir.join("xenoncli") })
 }
 
 /// Waits until both replicas follow and the client is served. Returns the primary.
@@ -38,7 +38,7 @@ async fn fail_over(story: &Story) -> Result<()> {
 }
 
 /// Waits until this `xenoncli` reports a healthy cluster through each of the agents.
-async fn wait_healthy(story: &Story, bins: &Bins) -> Result<()> {
+async fn wait_healthy(story: &Story, bins: &Executables) -> Result<()> {
     for node in story.cluster.nodes() {
         let is_healthy = async || {
             let mut command = Command::new(&bins.xenoncli);
@@ -54,7 +54,7 @@ async fn wait_healthy(story: &Story, bins: &Bins) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn replaces_agents_of_the_previous_release_one_by_one() -> Result<()> {
     let Some(old) = released("XENON_PREVIOUS_BIN_DIR") else { return Ok(()) };
-    let new = Bins::find()?;
+    let new = Executables::find()?;
     let (story, last) = Story::begin_with(Options { bins: old.clone(), ..options(3)? }, COMES_UP).await?;
     let (first, second) = ((last + 1) % 3, (last + 2) % 3);
     let replace = async |node: usize| {
@@ -91,7 +91,7 @@ async fn nightly_rolling_operations_refuse_agents_of_the_first_release() -> Resu
         ["restart", &node.endpoint, "--yes"],
         ["set", "max_connections=400", "--yes"],
     ] {
-        let mut command = Command::new(Bins::find()?.xenoncli);
+        let mut command = Command::new(Executables::find()?.xenoncli);
         let output =
             command.arg("-c").arg(node.config()).arg("rolling").args(words).timeout(HEALS).output()?;
         let error = String::from_utf8_lossy(&output.stderr);

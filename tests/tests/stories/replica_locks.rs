@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_api::Request;
-use xenon_testkit::{Fault, Flavor, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options_of};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,7 +29,7 @@ async fn a_read_lock_on_the_only_acknowledging_replica_is_ended_in_a_failover() 
     // The old primary stays down, so it cannot acknowledge the marker.
     let request = Request::Monitor { on: false };
     cluster.caller().demand(&endpoint, request, STATEMENT_TIMEOUT).await?;
-    let killed = story.strike(Fault::Kill(primary, Whom::Mysqld)).await?;
+    let killed = story.strike(Fault::Kill(primary, FaultTarget::Mysqld)).await?;
     story.taken_over(killed.at, SERVES_AGAIN).await?;
     ensure!(dump.run("DO 1", STATEMENT_TIMEOUT).await.is_err(), "the session kept its lock");
     story.end(1, vec![primary]).await.map(drop)

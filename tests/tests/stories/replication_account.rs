@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_testkit::{Fault, LocalCluster, Whom};
+use xenon_testkit::{Fault, FaultTarget, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options, xenoncli};
 
 const STATEMENT: Duration = Duration::from_secs(5);
@@ -25,7 +25,7 @@ async fn it_has_expired_everywhere_when_the_primary_dies() -> Result<()> {
     let mut dba = story.cluster.admin(leader).await?;
     dba.run("ALTER USER repl PASSWORD EXPIRE", STATEMENT).await?;
     story.some_more().await?;
-    let killed = story.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+    let killed = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     story.taken_over(killed.at, SERVES_AGAIN).await?;
     story.heal(killed).await?;
     story.end_with_returned(leader).await?;

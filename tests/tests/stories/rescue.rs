@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, bail};
 use std::time::{Duration, Instant};
 use xenon_api::{NodeState, Reply, Request, Response};
-use xenon_testkit::{Fault, LocalCluster, Sql, Whom};
+use xenon_testkit::{Fault, FaultTarget, LocalCluster, Sql};
 use xenon_tests::{COMES_UP, FourPositions, HEALS, options, patient, wait_for_report, xenoncli};
 
 /// How long one call or statement may take.
@@ -46,14 +46,14 @@ async fn alone_and_dead(
     {
         sql.run(statement, CALL).await?;
     }
-    let replica = cluster.strike(Fault::Kill(1 - leader, Whom::Both)).await?;
+    let replica = cluster.strike(Fault::Kill(1 - leader, FaultTarget::Both)).await?;
     // Waits until nobody is waited for (C5).
     sql.run("INSERT INTO app.t (id) VALUES (2)", LARGE).await?;
     write(&mut sql).await?;
     // It is dead for good: nobody starts it.
     let endpoint = cluster.node(leader)?.endpoint;
     cluster.caller().demand(&endpoint, Request::Monitor { on: false }, CALL).await?;
-    cluster.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+    cluster.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     Ok((cluster, leader, replica))
 }
 
@@ -159,7 +159,7 @@ async fn nightly_by_a_candidate_whose_commits_wait_for_replicas() -> Result<()> 
     let has_stepped_down =
         async || (cluster.status(dead).await.ok()?.state != NodeState::Leader).then_some(());
     cluster.wait_until(LEADS, "the dead one leads no more", has_stepped_down).await?;
-    let silent = cluster.strike(Fault::Stop(dead, Whom::Agent)).await?;
+    let silent = cluster.strike(Fault::Stop(dead, FaultTarget::Agent)).await?;
     cluster.heal(replica).await?;
     let answers = async || cluster.admin(now).await.ok();
     let mut sql = cluster.wait_until(LEADS, "its server answers", answers).await?.value;
@@ -178,13 +178,13 @@ async fn nightly_by_a_candidate_whose_commits_wait_for_replicas() -> Result<()> 
 /// rest is fetched.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_rescue_that_is_cut_off_begins_anew() -> Result<()> {
-    ended_halfway(|dead| Fault::Kill(dead, Whom::Agent)).await
+    ended_halfway(|dead| Fault::Kill(dead, FaultTarget::Agent)).await
 }
 
 /// It stops sending, and keeps the connection: the candidate gives up in time.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_rescue_that_hangs_ends_and_begins_anew() -> Result<()> {
-    ended_halfway(|dead| Fault::Stop(dead, Whom::Agent)).await
+    ended_halfway(|dead| Fault::Stop(dead, FaultTarget::Agent)).await
 }
 
 async fn ended_halfway(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
@@ -265,8 +265,8 @@ async fn nightly_a_damaged_tail_is_refused_and_told() -> Result<()> {
     })
     .await?;
     let (now, node) = (1 - dead, cluster.node(dead)?);
-    let folder = node.binlog().unwrap_or_else(|| node.data());
-    let mut files: Vec<_> = std::fs::read_dir(folder)?.filter_map(|entry| Some(entry.ok()?.path())).collect();
+    let dir = node.binlog().unwrap_or_else(|| node.data());
+    let mut files: Vec<_> = std::fs::read_dir(dir)?.filter_map(|entry| Some(entry.ok()?.path())).collect();
     files.retain(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("binlog.0")));
     files.sort();
     let last = files.last().context("a binary log")?;

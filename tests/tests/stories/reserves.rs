@@ -11,7 +11,7 @@ async fn writes_continue_when_a_voter_returns_far_behind() -> Result<()> {
     let (reserve, behind) = ((leader + 1) % 3, (leader + 2) % 3);
     story.rejoin(Rejoin::Ask).await?;
     story.make_invalid(reserve).await?;
-    story.cluster.switch_off(behind)?;
+    story.cluster.kill_node(behind)?;
     story.some_more().await?;
     // Without these logs the returning voter stays behind for as long as the test needs.
     story.purge_binlogs(&[leader]).await?;

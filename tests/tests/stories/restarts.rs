@@ -15,7 +15,7 @@ async fn nightly_every_node_in_turn() -> Result<()> {
         story.cluster.stop_agent(index, Duration::from_secs(20))?;
         strike(mysqld, Signal::TERM)?;
         if !mysqld.wait_dead(Duration::from_secs(60)) {
-            bail!("the mysqld of node{} does not end\n{}", index + 1, story.cluster.picture().await);
+            bail!("the mysqld of node{} does not end\n{}", index + 1, story.cluster.diagnostics().await);
         }
         story.cluster.start_agent(index)?;
         story.cluster.wait_all_following(2, HEALS).await?;

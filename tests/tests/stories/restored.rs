@@ -9,13 +9,13 @@ use xenon_tests::{HEALS, REBUILT, Story};
 
 async fn done(story: &Story, node: usize, words: &[&str]) -> Result<()> {
     let output = story.xenoncli(node, words).await?;
-    ensure!(output.status.success(), "{words:?}\n{}", story.cluster.picture().await);
+    ensure!(output.status.success(), "{words:?}\n{}", story.cluster.diagnostics().await);
     Ok(())
 }
 
-/// A backup of that node, in a folder of its own.
-async fn backup(story: &Story, node: usize, folder: &Path) -> Result<String> {
-    let backup = std::fs::canonicalize(folder)?.join("backup");
+/// A backup of that node, in a directory of its own.
+async fn backup(story: &Story, node: usize, dir: &Path) -> Result<String> {
+    let backup = std::fs::canonicalize(dir)?.join("backup");
     done(story, node, &["mysql", "backup", &format!("--to={}", backup.display())]).await?;
     Ok(format!("--from={}", backup.display()))
 }
@@ -26,8 +26,8 @@ async fn nightly_a_backup_that_is_too_old() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     story.rejoin(Rejoin::Ask).await?;
     let node = (leader + 1) % 3;
-    let folder = tempfile::tempdir()?;
-    let from = backup(&story, node, folder.path()).await?;
+    let dir = tempfile::tempdir()?;
+    let from = backup(&story, node, dir.path()).await?;
     story.some_more().await?;
     story.purge_binlogs(&[0, 1, 2]).await?;
 
@@ -54,10 +54,10 @@ async fn nightly_a_backup_that_is_too_old() -> Result<()> {
 async fn nightly_while_another_node_is_away() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (node, away) = ((leader + 1) % 3, (leader + 2) % 3);
-    let folder = tempfile::tempdir()?;
-    let from = backup(&story, node, folder.path()).await?;
+    let dir = tempfile::tempdir()?;
+    let from = backup(&story, node, dir.path()).await?;
     story.some_more().await?;
-    story.cluster.switch_off(away)?;
+    story.cluster.kill_node(away)?;
     let restore = ["mysql", "restore", &from, "--force"];
     let refused = story.xenoncli(node, &restore).await?;
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();

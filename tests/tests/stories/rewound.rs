@@ -9,13 +9,12 @@ use xenon_tests::{COMES_UP, Story, last_report, never_rewinds, options};
 const BOUND: Duration = Duration::from_secs(30);
 const STATEMENT: Duration = Duration::from_secs(5);
 
-/// The folders of a node's quarantine, in order.
+/// The directories of a node's quarantine, in order.
 fn quarantine(story: &Story, node: usize) -> Result<Vec<PathBuf>> {
     let root = story.cluster.node(node)?.meta().join("quarantine");
-    let mut folders: Vec<_> =
-        std::fs::read_dir(root)?.map(|entry| Ok(entry?.path())).collect::<Result<_>>()?;
-    folders.sort();
-    Ok(folders)
+    let mut dirs: Vec<_> = std::fs::read_dir(root)?.map(|entry| Ok(entry?.path())).collect::<Result<_>>()?;
+    dirs.sort();
+    Ok(dirs)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,12 +40,12 @@ async fn by_itself_and_within_seconds() -> Result<()> {
     let rows: Vec<(u32,)> =
         story.cluster.admin(leader).await?.rows("SELECT id FROM app.t", STATEMENT).await?;
     ensure!(rows == [(1,)], "{rows:?}");
-    let folders = quarantine(&story, leader)?;
-    let folder = folders.first().context("something is kept")?;
-    let summary: serde_json::Value = serde_json::from_slice(&std::fs::read(folder.join("summary.json"))?)?;
+    let dirs = quarantine(&story, leader)?;
+    let dir = dirs.first().context("something is kept")?;
+    let summary: serde_json::Value = serde_json::from_slice(&std::fs::read(dir.join("summary.json"))?)?;
     let count = summary["count"].as_u64().context("a count")?;
     ensure!((2..=3).contains(&count), "two of ours, perhaps one of the story's client: {summary}");
-    println!("{}", std::fs::read_to_string(folder.join("summary.txt"))?);
+    println!("{}", std::fs::read_to_string(dir.join("summary.txt"))?);
     ensure!(
         summary["tables"].as_array().context("tables")?.contains(&serde_json::json!(["app", "t"])),
         "{summary}"
@@ -201,7 +200,7 @@ async fn nightly_not_when_commits_once_waited_for_nobody() -> Result<()> {
 /// Only its own server reads an encrypted binlog. What is in it cannot be told, so it is not cut off, and it is said why.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_an_encrypted_log_is_left_as_it_is() -> Result<()> {
-    let Some((story, leader, _folder)) = encrypted().await? else { return Ok(()) };
+    let Some((story, leader, _dir)) = encrypted().await? else { return Ok(()) };
     story.end(1, vec![leader]).await?;
     Ok(())
 }
@@ -209,7 +208,7 @@ async fn nightly_an_encrypted_log_is_left_as_it_is() -> Result<()> {
 /// A copy has the keyring of the node that it takes the place of, or its server would not start.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_and_a_copy_keeps_the_keyring() -> Result<()> {
-    let Some((story, leader, _folder)) = encrypted().await? else { return Ok(()) };
+    let Some((story, leader, _dir)) = encrypted().await? else { return Ok(()) };
     let config = story.cluster.node(leader)?.data().join("component_keyring_file.cnf");
     let before = std::fs::read(&config)?;
     let rebuilt = story.xenoncli(leader, &["mysql", "rebuildme", "--force"]).await?;
@@ -218,9 +217,9 @@ async fn nightly_and_a_copy_keeps_the_keyring() -> Result<()> {
     Ok(())
 }
 
-/// A crashed primary whose binlog is encrypted, and the folder of the servers' programs; `None` when the server has no keyring.
+/// A crashed primary whose binlog is encrypted, and the directory of the servers' programs; `None` when the server has no keyring.
 async fn encrypted() -> Result<Option<(Story, usize, tempfile::TempDir)>> {
-    let Some((cluster, folder)) = crate::encrypted_logs::encrypted_mysql(options(3)?)? else {
+    let Some((cluster, dir)) = crate::encrypted_logs::encrypted_mysql(options(3)?)? else {
         return Ok(None);
     };
     let leader = cluster.serve(COMES_UP).await?;
@@ -238,5 +237,5 @@ async fn encrypted() -> Result<Option<(Story, usize, tempfile::TempDir)>> {
         (status.state == NodeState::Invalid && status.errant.count() >= 1).then_some(())
     };
     story.cluster.wait_until(BOUND, "it is INVALID", invalid).await?;
-    Ok(Some((story, leader, folder)))
+    Ok(Some((story, leader, dir)))
 }

@@ -18,7 +18,7 @@ async fn xenoncli(story: &Story, node: usize, words: &[&str]) -> Result<String> 
     let output = story.xenoncli(node, words).await?;
     let said =
         [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
-    ensure!(output.status.success(), "{words:?} failed: {said}\n{}", story.cluster.picture().await);
+    ensure!(output.status.success(), "{words:?} failed: {said}\n{}", story.cluster.diagnostics().await);
     Ok(said)
 }
 
@@ -122,7 +122,7 @@ async fn over_http_it_is_begun_watched_stopped_and_done() -> Result<()> {
     let before: Vec<_> = (0..3).map(|node| cluster.mysqld(node)).collect::<Result<_>>()?;
     let done = work(&story, asked, (restart, json!({})), has_ended).await?;
     let count = done["ended"]["done"].as_array().map(Vec::len);
-    ensure!(done["ended"]["ok"] == true && count == Some(3), "{done}\n{}", cluster.picture().await);
+    ensure!(done["ended"]["ok"] == true && count == Some(3), "{done}\n{}", cluster.diagnostics().await);
     for (node, mysqld) in before.iter().enumerate() {
         ensure!(cluster.mysqld(node)? != *mysqld, "node{} was not restarted\n{done}", node + 1);
         story.wait_for_status(node, "maintenance has ended", |it| it.maintenance.is_empty()).await?;

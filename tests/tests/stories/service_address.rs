@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, Level, Request, Response};
-use xenon_testkit::{Fault, Reach, Way, Whom};
+use xenon_testkit::{Direction, Fault, FaultTarget, Reach};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options};
 
 #[test]
@@ -32,7 +32,7 @@ fn it_follows_the_primary() -> Result<()> {
         crate::service::whole(&story).await?;
 
         // The primary dies, and its agent gives the address up.
-        let struck = story.strike(Fault::Kill(target, Whom::Mysqld)).await?;
+        let struck = story.strike(Fault::Kill(target, FaultTarget::Mysqld)).await?;
         let now = watched.taken_over(&story, "kill -9 of mysqld", &struck, target).await?;
         crate::service::whole(&story).await?;
 
@@ -48,7 +48,7 @@ fn it_follows_the_primary() -> Result<()> {
 
         // The agent hangs: its guard takes the address away before anybody else may have it.
         story.old_primary_has_no_agent();
-        let struck = story.strike(Fault::Stop(now, Whom::Agent)).await?;
+        let struck = story.strike(Fault::Stop(now, FaultTarget::Agent)).await?;
         let next = watched.taken_over(&story, "SIGSTOP of the agent", &struck, now).await?;
         watched.wait_gone(&story, now).await?;
         let stopped = struck.at;
@@ -90,7 +90,7 @@ fn nightly_the_guard_takes_it_from_a_dead_agent() -> Result<()> {
 
         // Not restarted.
         story.old_primary_has_no_agent();
-        let struck = story.strike(Fault::Kill(leader, Whom::Agent)).await?;
+        let struck = story.strike(Fault::Kill(leader, FaultTarget::Agent)).await?;
         watched.taken_over(&story, "kill -9 of the agent", &struck, leader).await?;
         story.heal(struck).await?;
         watched.one_holder_at_a_time()?;
@@ -123,7 +123,7 @@ fn nightly_the_guard_is_killed_and_then_the_agent() -> Result<()> {
         // Both at once: what is left is the kernel, and an address that has its end with it.
         story.old_primary_has_no_agent();
         another.signal(xenon_testkit::Signal::STOP)?;
-        let struck = story.strike(Fault::Kill(leader, Whom::Agent)).await?;
+        let struck = story.strike(Fault::Kill(leader, FaultTarget::Agent)).await?;
         watched.taken_over(&story, "kill -9 of the agent, guard stopped", &struck, leader).await?;
         let left = watched.wait_gone(&story, leader).await?;
         println!("the kernel removed it {:.1} s after", left.duration_since(struck.at).as_secs_f64());
@@ -134,7 +134,7 @@ fn nightly_the_guard_is_killed_and_then_the_agent() -> Result<()> {
     })
 }
 
-fn cut_off(way: Way, reach: Reach) -> Result<()> {
+fn cut_off(way: Direction, reach: Reach) -> Result<()> {
     on_service_hosts(3, async move |mut story, leader, network| {
         let watched = Watched::begin(&story, network)?;
         watched.serves(&story, leader).await?;
@@ -151,17 +151,17 @@ fn cut_off(way: Way, reach: Reach) -> Result<()> {
 
 #[test]
 fn nightly_a_primary_that_is_cut_off_from_the_other_nodes() -> Result<()> {
-    cut_off(Way::Both, Reach::Nodes)
+    cut_off(Direction::Both, Reach::Nodes)
 }
 
 #[test]
 fn nightly_a_host_that_is_lost() -> Result<()> {
-    cut_off(Way::Both, Reach::Everybody)
+    cut_off(Direction::Both, Reach::Everybody)
 }
 
 #[test]
 fn nightly_a_primary_that_hears_no_other_node() -> Result<()> {
-    cut_off(Way::Incoming, Reach::Nodes)
+    cut_off(Direction::Incoming, Reach::Nodes)
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn nightly_two_nodes() -> Result<()> {
         watched.serves(&story, first).await?;
         ensure!(watched.gone_since(first, fault).is_none(), "the address was away meanwhile");
 
-        let struck = story.strike(Fault::Kill(first, Whom::Mysqld)).await?;
+        let struck = story.strike(Fault::Kill(first, FaultTarget::Mysqld)).await?;
         watched.taken_over(&story, "kill -9 of one of two mysqlds", &struck, first).await?;
         watched.one_holder_at_a_time()?;
         story.end_with_returned(first).await?;
@@ -273,7 +273,7 @@ fn nightly_a_start_hook_alone_runs_each_time() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_start_hook_that_still_runs_holds_up_no_stop_hook() -> Result<()> {
     let mut options = options(3)?;
-    // Until the folder is gone.
+    // Until the directory is gone.
     let start = format!("{NOTES}; while [ -e hooks ]; do sleep 0.1; done");
     hooks::give(&mut options, "leader-start-command", start);
     hooks::give(&mut options, "leader-stop-command", NOTES);
@@ -293,8 +293,8 @@ async fn nightly_a_start_hook_that_still_runs_holds_up_no_stop_hook() -> Result<
 /// An address follows the primary all the same, where keepalived moves it.
 #[test]
 fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let script = folder.path().join("xenon");
+    let dir = tempfile::tempdir()?;
+    let script = dir.path().join("xenon");
     let without = |options: &mut xenon_testkit::Options| {
         let lacks = "-net_admin,-net_raw";
         let real = options.bins.xenon.display();
@@ -328,7 +328,7 @@ fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Resul
         story.taken_over(asked, SERVES_AGAIN).await?;
         crate::service::whole(&story).await?;
         kept_at(target).await?;
-        let struck = story.strike(Fault::Kill(target, Whom::Mysqld)).await?;
+        let struck = story.strike(Fault::Kill(target, FaultTarget::Mysqld)).await?;
         story.taken_over(struck.at, SERVES_AGAIN).await?;
         let now = story.cluster.wait_for_leader(SOON).await?.value;
         ensure!(now != target, "no other node leads");

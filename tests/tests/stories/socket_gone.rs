@@ -1,4 +1,4 @@
-//! Something that cleans folders removes the file of the primary's socket, and its agent has to come in anew.
+//! Something that cleans directories removes the file of the primary's socket, and its agent has to come in anew.
 
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};

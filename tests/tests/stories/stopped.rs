@@ -3,13 +3,13 @@
 
 use anyhow::{Result, ensure};
 use std::time::Duration;
-use xenon_testkit::{Fault, Whom};
+use xenon_testkit::{Fault, FaultTarget};
 use xenon_tests::{HEALS, SERVES_AGAIN, on_hosts};
 
 /// Another node takes over, and what wakes up later writes nothing that is not its own any more.
-fn replaced(whom: Whom) -> Result<()> {
+fn replaced(whom: FaultTarget) -> Result<()> {
     on_hosts(3, async move |mut story, leader| {
-        if whom != Whom::Mysqld {
+        if whom != FaultTarget::Mysqld {
             // Its server wakes up as open as it fell asleep, and stays so until its agent has looked. Nobody acknowledges
             // what it is sent.
             story.old_primary_has_no_agent();
@@ -26,17 +26,17 @@ fn replaced(whom: Whom) -> Result<()> {
 
 #[test]
 fn nightly_its_mysqld() -> Result<()> {
-    replaced(Whom::Mysqld)
+    replaced(FaultTarget::Mysqld)
 }
 
 #[test]
 fn both() -> Result<()> {
-    replaced(Whom::Both)
+    replaced(FaultTarget::Both)
 }
 
 #[test]
 fn nightly_its_agent() -> Result<()> {
-    replaced(Whom::Agent)
+    replaced(FaultTarget::Agent)
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn nightly_those_of_a_replica() -> Result<()> {
     on_hosts(3, async |mut story, leader| {
         let replica = (leader + 1) % 3;
         let term = story.cluster.status(leader).await?.view_id;
-        let struck = story.strike(Fault::Stop(replica, Whom::Both)).await?;
+        let struck = story.strike(Fault::Stop(replica, FaultTarget::Both)).await?;
         let begun = struck.at;
         story
             .cluster

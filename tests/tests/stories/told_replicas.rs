@@ -155,7 +155,7 @@ async fn one_with_a_broken_applier_says_why_and_does_not_lead() -> Result<()> {
     Ok(())
 }
 
-/// Its data folder was copied with `auto.cnf`: what both have written bears the same GTIDs.
+/// Its data directory was copied with `auto.cnf`: what both have written bears the same GTIDs.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_with_the_uuid_of_the_primary_does_not_lead() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;

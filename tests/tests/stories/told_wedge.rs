@@ -61,7 +61,7 @@ async fn mariadb_recovers_when_a_dump_thread_hangs_on_exit() -> Result<()> {
     let [receiver] =
         cluster.wait_until(HEALS, "the acknowledgement receiver polls", find_receiver).await?.value;
 
-    cluster.switch_off((leader + 2) % 3)?;
+    cluster.kill_node((leader + 2) % 3)?;
     cluster.mysqld(replica)?.signal(Signal::STOP)?;
     sql.run("KILL USER repl", HEALS).await?;
     story.wait_for_count(leader, &format!("{SESSIONS} WHERE USER = 'repl'"), 0).await?;

@@ -3,11 +3,11 @@
 
 use anyhow::Result;
 use std::time::{Duration, Instant};
-use xenon_testkit::{Fault, Whom};
+use xenon_testkit::{Fault, FaultTarget};
 use xenon_tests::{HEALS, SERVES_AGAIN, Story, on_hosts};
 
 /// A process, as seen from the primary: 0 is its own node, 1 and 2 are the replicas.
-type Victim = (usize, Whom);
+type Victim = (usize, FaultTarget);
 
 fn die(victims: [Victim; 2]) -> Result<()> {
     on_hosts(3, async move |mut story, leader| {
@@ -16,7 +16,7 @@ fn die(victims: [Victim; 2]) -> Result<()> {
         for (node, whom) in victims {
             struck.push(story.strike(Fault::Kill((leader + node) % 3, whom)).await?);
         }
-        if victims.contains(&(0, Whom::Agent)) {
+        if victims.contains(&(0, FaultTarget::Agent)) {
             // For the moment in which nobody watches it.
             story.old_primary_has_no_agent();
         }
@@ -40,30 +40,30 @@ async fn served(story: &Story, fault: Instant) -> Result<Duration> {
 
 #[test]
 fn primary_and_replica() -> Result<()> {
-    die([(0, Whom::Mysqld), (1, Whom::Mysqld)])
+    die([(0, FaultTarget::Mysqld), (1, FaultTarget::Mysqld)])
 }
 
 #[test]
 fn nightly_both_replicas() -> Result<()> {
-    die([(1, Whom::Mysqld), (2, Whom::Mysqld)])
+    die([(1, FaultTarget::Mysqld), (2, FaultTarget::Mysqld)])
 }
 
 #[test]
 fn nightly_primary_and_the_agent_of_a_replica() -> Result<()> {
-    die([(0, Whom::Mysqld), (1, Whom::Agent)])
+    die([(0, FaultTarget::Mysqld), (1, FaultTarget::Agent)])
 }
 
 #[test]
 fn nightly_the_agent_of_the_primary_and_a_replica() -> Result<()> {
-    die([(0, Whom::Agent), (1, Whom::Mysqld)])
+    die([(0, FaultTarget::Agent), (1, FaultTarget::Mysqld)])
 }
 
 #[test]
 fn nightly_two_agents() -> Result<()> {
-    die([(0, Whom::Agent), (1, Whom::Agent)])
+    die([(0, FaultTarget::Agent), (1, FaultTarget::Agent)])
 }
 
 #[test]
 fn nightly_the_agents_of_both_replicas() -> Result<()> {
-    die([(1, Whom::Agent), (2, Whom::Agent)])
+    die([(1, FaultTarget::Agent), (2, FaultTarget::Agent)])
 }

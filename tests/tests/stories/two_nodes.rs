@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 use std::time::{Duration, Instant};
 use xenon_api::{NodeState, Request};
 use xenon_election::Standing;
-use xenon_testkit::{Fault, LocalCluster, Whom};
+use xenon_testkit::{Fault, FaultTarget, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, options};
 
 /// How long one call may take.
@@ -44,13 +44,13 @@ async fn a_replica(how: Fault, leader: usize, mut story: Story) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_dies_keeps_nobody_waiting() -> Result<()> {
     let (story, leader) = Story::begin(2).await?;
-    a_replica(Fault::Kill(1 - leader, Whom::Both), leader, story).await
+    a_replica(Fault::Kill(1 - leader, FaultTarget::Both), leader, story).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_replica_that_hangs_keeps_nobody_waiting() -> Result<()> {
     let (story, leader) = Story::begin(2).await?;
-    a_replica(Fault::Stop(1 - leader, Whom::Both), leader, story).await
+    a_replica(Fault::Stop(1 - leader, FaultTarget::Both), leader, story).await
 }
 
 /// V4: the vote of a node whose server is dead and stays dead comes from its files.
@@ -65,7 +65,7 @@ async fn a_primary_that_dies_for_good_votes_by_its_files() -> Result<()> {
     // Nobody writes, so its files end with what the replica has.
     let endpoint = cluster.node(leader)?.endpoint;
     cluster.caller().demand(&endpoint, Request::Monitor { on: false }, CALL).await?;
-    let struck = cluster.strike(Fault::Kill(leader, Whom::Mysqld)).await?;
+    let struck = cluster.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     let took = struck.at;
     let what = "the other one leads, with the vote of a node whose server is dead";
     let now = cluster
@@ -112,7 +112,7 @@ async fn beside_a_witness() -> Result<(Story, usize)> {
 async fn beside_a_witness_the_other_one_takes_over_alone() -> Result<()> {
     let (mut story, leader) = beside_a_witness().await?;
     let begun = Instant::now();
-    let struck = story.strike(Fault::Kill(leader, Whom::Both)).await?;
+    let struck = story.strike(Fault::Kill(leader, FaultTarget::Both)).await?;
     story.taken_over(begun, HEALS).await?;
     story.some_more().await?;
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
@@ -141,7 +141,7 @@ async fn beside_a_witness_the_other_one_takes_over_alone() -> Result<()> {
 async fn nightly_beside_a_witness_a_replica_that_dies_keeps_nobody_waiting_for_long() -> Result<()> {
     let (mut story, leader) = beside_a_witness().await?;
     let begun = Instant::now();
-    let struck = story.strike(Fault::Kill(1 - leader, Whom::Both)).await?;
+    let struck = story.strike(Fault::Kill(1 - leader, FaultTarget::Both)).await?;
     story.some_more().await?;
     if let Some(gap) = story.longest_gap(begun) {
         println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);

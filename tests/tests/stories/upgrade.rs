@@ -14,7 +14,7 @@ const SHORT: Duration = Duration::from_secs(10);
 /// The others take over within this.
 const ADOPTED: Duration = Duration::from_secs(30);
 
-/// As people write them: comments, tabs, words and keys of old, no secret, a relative folder; what makes the server writable
+/// As people write them: comments, tabs, words and keys of old, no secret, a relative directory; what makes the server writable
 /// stands among the variables.
 fn xenon_json(cluster: &LocalCluster, node: &Node, user: &str) -> String {
     let accounts = cluster.accounts();
@@ -156,7 +156,7 @@ async fn files_and_servers_of_the_go_tool_become_one_cluster() -> Result<()> {
     let user = if root { "\n\t\t\"user\": \"root\"," } else { "" };
     for node in &nodes {
         written(&node.config(), &xenon_json(&cluster, node, user))?;
-        let meta = node.folder.join("raft.meta");
+        let meta = node.dir.join("raft.meta");
         std::fs::create_dir(&meta)?;
         std::fs::write(meta.join("peers.json"), peers_json(&nodes))?;
     }
@@ -200,11 +200,11 @@ async fn files_and_servers_of_the_go_tool_become_one_cluster() -> Result<()> {
         let (now, rows) = facts(&cluster, index).await?;
         ensure!(now == *uuid && rows == 3, "node{}: {now}, {rows} rows", index + 1);
         ensure!(processes[index].is_alive(), "mysqld of node{} was ended", index + 1);
-        let peers = nodes[index].folder.join("raft.meta/peers.json");
+        let peers = nodes[index].dir.join("raft.meta/peers.json");
         ensure!(std::fs::read_to_string(peers)? == peers_json(&nodes), "peers.json is left alone");
     }
-    ensure!(leader == 0, "the primary stays it\n{}", cluster.picture().await);
-    let hooks = nodes[leader].folder.join("hooks");
+    ensure!(leader == 0, "the primary stays it\n{}", cluster.diagnostics().await);
+    let hooks = nodes[leader].dir.join("hooks");
     let started = async || std::fs::read_to_string(&hooks).ok()?.trim_end().ends_with("start").then_some(());
     cluster.wait_until(UP, "the leader's start command has run last", started).await?;
 

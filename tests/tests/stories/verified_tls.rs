@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::path::Path;
-use xenon_testkit::{Base, Flavor, LocalCluster};
+use xenon_testkit::{Flavor, Installation, LocalCluster};
 use xenon_tests::{HEALS, REBUILT, Story, configure, make_private, options_of};
 
 fn write_authority(path: &Path, name: &str) -> Result<CertifiedIssuer<'static, KeyPair>> {
@@ -39,9 +39,9 @@ async fn trust(cluster: &LocalCluster, node: usize, ca: &Path, connects: bool) -
 }
 
 async fn verifies_the_source(flavor: Flavor) -> Result<()> {
-    let folder = tempfile::tempdir()?;
+    let dir = tempfile::tempdir()?;
     let [ca, other_ca, cert, key] =
-        ["ca.pem", "other.pem", "cert.pem", "key.pem"].map(|name| folder.path().join(name));
+        ["ca.pem", "other.pem", "cert.pem", "key.pem"].map(|name| dir.path().join(name));
     let mut options = options_of(flavor, 3)?;
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3000.into()));
     options
@@ -73,7 +73,7 @@ async fn verifies_the_source(flavor: Flavor) -> Result<()> {
 }
 
 fn has_mariadb() -> Result<bool> {
-    let has = Base::from_environment(Flavor::MariaDb)?.is_some();
+    let has = Installation::from_environment(Flavor::MariaDb)?.is_some();
     if !has {
         xenon_skip::missing_mariadb();
     }
@@ -100,7 +100,7 @@ async fn mariadb_in_clear_text_is_reported_and_refused_with_a_ca() -> Result<()>
     let (story, leader) = Story::quiet_on(LocalCluster::create(options)?).await?;
     doctor_reports(&story, "is not encrypted").await?;
     ensure!(!story.doctor_warning(leader, "replication-tls", HEALS).await?.contains("uses TLS"));
-    let ca = story.cluster.folder().join("ca.pem");
+    let ca = story.cluster.dir().join("ca.pem");
     write_authority(&ca, "cluster CA")?;
     trust(&story.cluster, 1 - leader, &ca, false).await?;
     story.cluster.end()

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use xenon_api::Request;
-use xenon_testkit::{Fault, Flavor, LocalCluster, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
 use xenon_tests::workload::{Defect, Job, Workload};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, options_of};
 
@@ -30,7 +30,7 @@ async fn survives_switchovers_and_a_crash(flavor: Flavor) -> Result<()> {
     }
     workload.begin(Job::LargeTransaction);
     workload.wait_for_progress(&cluster, HEALS).await?;
-    cluster.strike(Fault::Kill(primary, Whom::Mysqld)).await?;
+    cluster.strike(Fault::Kill(primary, FaultTarget::Mysqld)).await?;
     workload.wait_for_progress(&cluster, HEALS).await?;
     cluster.wait_all_following(2, REBUILT).await?;
     println!("{}", workload.check(&cluster, REBUILT).await?);

@@ -1,7 +1,7 @@
 //! A MariaDB server that crashes between logging an XA statement and executing it in InnoDB keeps the same data as the others.
 
 use anyhow::{Result, ensure};
-use xenon_testkit::{Fault, Flavor, LocalCluster, Sql, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Sql};
 use xenon_tests::{COMES_UP, HEALS, options_of};
 
 const WAITING: &str = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_wait_sessions'";
@@ -16,7 +16,7 @@ async fn crash_during(
     let replicas = [(primary + 1) % 3, (primary + 2) % 3];
     let mut stopped = Vec::new();
     for replica in replicas {
-        stopped.push(cluster.strike(Fault::Stop(replica, Whom::Mysqld)).await?);
+        stopped.push(cluster.strike(Fault::Stop(replica, FaultTarget::Mysqld)).await?);
     }
     let call = tokio::spawn(async move { client.run(&statement, HEALS).await });
     let mut admin = cluster.admin(primary).await?;
@@ -24,8 +24,8 @@ async fn crash_during(
         async || admin.row::<(String, u32)>(WAITING, HEALS).await.ok().filter(|(_, count)| *count > 0);
     cluster.wait_until(HEALS, "the statement waits for a replica", waits).await?;
     // With one replica gone, no election succeeds without the statement in the crashed primary's log.
-    cluster.switch_off(replicas[0])?;
-    cluster.strike(Fault::Kill(primary, Whom::Mysqld)).await?;
+    cluster.kill_node(replicas[0])?;
+    cluster.strike(Fault::Kill(primary, FaultTarget::Mysqld)).await?;
     ensure!(call.await?.is_err(), "the statement was acknowledged");
     for struck in stopped {
         cluster.heal(struck).await?;
@@ -139,7 +139,7 @@ async fn interrupted_xa_statements_are_completed_on_mariadb() -> Result<()> {
     };
     cluster.wait_until(HEALS, "only the file of the checkpoint is left", is_purged).await?;
     prepare(&mut admin, 5).await?;
-    cluster.strike(Fault::Kill(replica, Whom::Mysqld)).await?;
+    cluster.strike(Fault::Kill(replica, FaultTarget::Mysqld)).await?;
     expect_everywhere(&cluster, &[1, 3], 1).await?;
     client.run("XA COMMIT '4'", HEALS).await?;
     expect_everywhere(&cluster, &[1, 3, 4], 0).await?;

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
 use xenon_api::Request;
-use xenon_testkit::{Fault, Flavor, LocalCluster, Signal, Whom};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Signal};
 use xenon_tests::{HEALS, Story, http, options_of, strike};
 
 /// `app.gate()` sleeps while an otherwise unused variable is set on the server. The agent would end a lock instead.
@@ -91,7 +91,7 @@ impl Backlogged {
         self.set_monitor(false).await?;
         let mut suspended = Vec::new();
         for node in [self.primary].into_iter().chain(self.replicas) {
-            suspended.push(cluster.strike(Fault::Stop(node, Whom::Agent)).await?);
+            suspended.push(cluster.strike(Fault::Stop(node, FaultTarget::Agent)).await?);
         }
         last_writes.await?;
         strike(cluster.mysqld(self.primary)?, Signal::KILL)?;

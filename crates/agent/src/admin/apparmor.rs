@@ -10,13 +10,13 @@ const PROFILE_LINES_MAX: usize = 10_000;
 const EXPANSIONS_MAX: usize = 64;
 
 /// Returns the directories that an enforcing profile denies to mysqld. Empty if mysqld is unconfined.
-pub(super) fn denied(mysqld: Option<u32>, folders: &[PathBuf]) -> Vec<PathBuf> {
+pub(super) fn denied(mysqld: Option<u32>, dirs: &[PathBuf]) -> Vec<PathBuf> {
     if !is_confined(mysqld) {
         return Vec::new();
     }
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let rules = format!("{}\n{}", read(PROFILE), read(LOCAL));
-    folders.iter().filter(|folder| !may_write(&rules, folder)).cloned().collect()
+    dirs.iter().filter(|dir| !may_write(&rules, dir)).cloned().collect()
 }
 
 /// Checks both the process's label and the kernel's profile list, which not every user can read.
@@ -37,8 +37,8 @@ fn enforces(list: &str) -> bool {
 }
 
 /// Returns whether a rule lets mysqld write in this directory and its subdirectories.
-fn may_write(rules: &str, folder: &Path) -> bool {
-    let file = folder.join("a/b").display().to_string();
+fn may_write(rules: &str, dir: &Path) -> bool {
+    let file = dir.join("a/b").display().to_string();
     rules.lines().take(PROFILE_LINES_MAX).any(|line| {
         let rule = line.trim();
         // This abstraction allows the shared temporary directories.
@@ -108,8 +108,8 @@ mod tests {
          # /backup/** rwk,\n  /var/lib/mysql/ r,\n  /var/lib/mysql/** rwk,\n  /{,var/}run/mysqld/* rw,\n  owner \"/my data/**\" rwk,\n}\n";
 
     #[test]
-    fn folders_that_mysqld_may_write_to() {
-        for (folder, may) in [
+    fn dirs_that_mysqld_may_write_to() {
+        for (dir, may) in [
             ("/var/lib/mysql", true),
             ("/var/lib/mysql.xenon-rebuild", false),
             ("/var/lib/xenon", false),
@@ -119,7 +119,7 @@ mod tests {
             ("/run/mysqld", false),
             ("/my data/1", true),
         ] {
-            assert_eq!(may_write(RULES, Path::new(folder)), may, "{folder}");
+            assert_eq!(may_write(RULES, Path::new(dir)), may, "{dir}");
         }
         assert!(may_write("  /{backup,srv/{a,b}}/** rwk,", Path::new("/srv/b")));
         assert!(may_write("  file,", Path::new("/anywhere")));

@@ -238,14 +238,14 @@ impl DoctorRun {
     }
 
     async fn host(&self, settings: Option<&ServerSettings>) -> Result<host_facts::Host, String> {
-        let folder_of = |name: &str| {
+        let dir_of = |name: &str| {
             let value = settings?.variables.get(name).filter(|value| !value.is_empty())?;
             Some(PathBuf::from(value))
         };
-        let data = folder_of("datadir")
+        let data = dir_of("datadir")
             .or_else(|| self.data_dir.clone())
             .or_else(|| self.context.config.backup.backupdir.clone());
-        let binlogs = folder_of("log_bin_basename").and_then(|base| base.parent().map(Path::to_owned));
+        let binlogs = dir_of("log_bin_basename").and_then(|base| base.parent().map(Path::to_owned));
         // The server resolves a relative path against its data directory.
         let binlogs = binlogs.map(|path| data.clone().unwrap_or_default().join(path));
         let mut all = Vec::new();
@@ -280,7 +280,7 @@ impl DoctorRun {
             .into_iter()
             .filter_map(|(key, path)| Some((key, path.clone()?)))
             .collect(),
-            plugin_dir: folder_of("plugin_dir"),
+            plugin_dir: dir_of("plugin_dir"),
             process: self.status.mysqld.pid,
             written: self.written_by_mysqld(data.as_deref()),
         };

@@ -117,7 +117,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
             .map(|(key, path)| (*key, xenon_channel::certificate_expiry(path)))
             .collect(),
         semi_sync_files: at.plugin_dir.as_deref().is_some_and(has_semi_sync),
-        clone_file: at.plugin_dir.as_deref().is_some_and(|folder| folder.join("mysql_clone.so").is_file()),
+        clone_file: at.plugin_dir.as_deref().is_some_and(|dir| dir.join("mysql_clone.so").is_file()),
         denied: apparmor::denied(at.process, &at.written),
         writable_start: at.started_by_others.as_ref().map(missing_safe_start_options),
     }
@@ -147,10 +147,10 @@ fn services(systemd: &Path) -> Vec<String> {
         .collect()
 }
 
-fn has_semi_sync(folder: &Path) -> bool {
+fn has_semi_sync(dir: &Path) -> bool {
     [["semisync_source.so", "semisync_replica.so"], ["semisync_master.so", "semisync_slave.so"]]
         .iter()
-        .any(|pair| pair.iter().all(|file| folder.join(file).is_file()))
+        .any(|pair| pair.iter().all(|file| dir.join(file).is_file()))
 }
 
 #[cfg(test)]
@@ -171,12 +171,12 @@ mod tests {
 
     #[test]
     fn lists_enabled_services() {
-        let folder = tempfile::tempdir().expect("a folder");
-        assert!(services(folder.path()).is_empty());
-        let wants = folder.path().join("multi-user.target.wants");
+        let dir = tempfile::tempdir().expect("a directory");
+        assert!(services(dir.path()).is_empty());
+        let wants = dir.path().join("multi-user.target.wants");
         std::fs::create_dir(&wants).expect("made");
         std::os::unix::fs::symlink("/nowhere", wants.join("mysql.service")).expect("made");
-        assert_eq!(services(folder.path()), ["mysql.service"]);
+        assert_eq!(services(dir.path()), ["mysql.service"]);
     }
 
     #[test]

@@ -199,7 +199,7 @@ fn choose(choice: &Choice) -> Result<(StackTool, Option<PathBuf>, String), (Stri
 
 fn on_path(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|folder| folder.join(name)).find(|file| file.is_file())
+    std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file())
 }
 
 async fn run(tool: StackTool, path: &Path, pid: i32, bound: Duration) -> Result<String, String> {
@@ -266,21 +266,21 @@ async fn run(tool: StackTool, path: &Path, pid: i32, bound: Duration) -> Result<
 
 /// Reads the threads of a process from `/proc`, sorted by thread ID.
 fn threads_of(proc: &Path, pid: i32) -> Vec<ThreadStack> {
-    let folder = proc.join(pid.to_string()).join("task");
-    let Ok(entries) = std::fs::read_dir(&folder) else { return Vec::new() };
+    let dir = proc.join(pid.to_string()).join("task");
+    let Ok(entries) = std::fs::read_dir(&dir) else { return Vec::new() };
     let mut tids: Vec<u32> =
         entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     tids.sort_unstable();
     // One extra thread lets the caller detect truncation.
-    tids.into_iter().take(THREADS_MAX + 1).map(|tid| thread_of(&folder.join(tid.to_string()), tid)).collect()
+    tids.into_iter().take(THREADS_MAX + 1).map(|tid| thread_of(&dir.join(tid.to_string()), tid)).collect()
 }
 
-fn thread_of(folder: &Path, tid: u32) -> ThreadStack {
+fn thread_of(dir: &Path, tid: u32) -> ThreadStack {
     let read = |name: &str| -> String {
         use std::io::Read;
         let mut text = String::new();
         // Threads that have ended, and files of other users, are left out.
-        let file = std::fs::File::open(folder.join(name));
+        let file = std::fs::File::open(dir.join(name));
         let _ = file.and_then(|file| file.take(PROC_FILE_BYTES_MAX).read_to_string(&mut text));
         text
     };

@@ -128,7 +128,7 @@ pub(super) fn account(user: String, host: String) -> Result<AccountName, Problem
 }
 
 /// Validates an absolute directory path. `like` is the hint for the error.
-pub(super) fn folder(name: &str, path: &str, like: &str) -> Result<(), Problem> {
+pub(super) fn dir(name: &str, path: &str, like: &str) -> Result<(), Problem> {
     if path.starts_with('/') && path.len() <= PATH_MAX_BYTES && !path.contains(char::is_control) {
         return Ok(());
     }
@@ -341,7 +341,7 @@ pub(crate) struct MonitorBody {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RestoreBody {
-    /// The backup's folder on the node's own host: absolute.
+    /// The backup's directory on the node's own host: absolute.
     pub(crate) from: String,
     /// Proceeds even if the node has data, which is moved aside and kept.
     #[serde(default)]

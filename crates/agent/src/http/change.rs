@@ -4,7 +4,7 @@ use super::App;
 use super::agent_client::{CHANGE_TIMEOUT, unexpected_response};
 use super::bodies::{
     BackupBody, ElectionsBody, Json, MembersBody, MonitorBody, Node, Nothing, PauseBody, PriorityBody,
-    PurgeBody, RebuildBody, RejoinBody, RestoreBody, SwitchoverBody, endpoint, endpoints, folder,
+    PurgeBody, RebuildBody, RejoinBody, RestoreBody, SwitchoverBody, dir, endpoint, endpoints,
 };
 use super::guard::Who;
 use super::problem::{Problem, json};
@@ -141,7 +141,7 @@ pub(super) async fn cancel_rebuild(app: App, who: Who, Node(node): Node) -> Answ
 }
 
 pub(super) async fn backup(app: App, who: Who, Node(node): Node, Json(body): Json<BackupBody>) -> Answer {
-    folder("to", &body.to, "give a new or empty folder on the node's own host, like /backup/monday")?;
+    dir("to", &body.to, "give a new or empty directory on the node's own host, like /backup/monday")?;
     let options = BackupOptions { to: body.to, throttle_mib_s: body.throttle_mib_s };
     app.at(node, Request::Backup(options), &who).await
 }
@@ -155,7 +155,7 @@ pub(super) async fn cancel_restore(app: App, who: Who, Node(node): Node) -> Answ
 }
 
 pub(super) async fn restore(app: App, who: Who, Node(node): Node, Json(body): Json<RestoreBody>) -> Answer {
-    folder("from", &body.from, "give the backup's folder on the node's own host, like /backup/monday")?;
+    dir("from", &body.from, "give the backup's directory on the node's own host, like /backup/monday")?;
     let options = RestoreOptions { from: body.from, force: body.force };
     app.at(node, Request::Restore(options), &who).await
 }

@@ -5,7 +5,7 @@ use super::agent_client::unexpected_response;
 use super::guard::Who;
 use super::problem::Problem;
 use std::time::Duration;
-use xenon_api::{NodeStatus, Refusal, Reply, Request, Response as AgentResponse, as_of_one_moment};
+use xenon_api::{NodeStatus, Refusal, Reply, Request, Response as AgentResponse, correct_observation_skew};
 use xenon_election::NodeId;
 use xenon_rolling::{Agents, Answer, Failed, Kind, Outcome};
 
@@ -58,7 +58,7 @@ impl App {
         }
         let place = own.members.iter().position(|member| member.id == own.id).unwrap_or(0);
         nodes.insert(place.min(nodes.len()), (own.id.clone(), Ok(own)));
-        as_of_one_moment(nodes.iter_mut().filter_map(|(_, status)| status.as_mut().ok()));
+        correct_observation_skew(nodes.iter_mut().filter_map(|(_, status)| status.as_mut().ok()));
         Ok(nodes)
     }
 }

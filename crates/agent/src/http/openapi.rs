@@ -270,7 +270,7 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
         "POST /api/v1/nodes/{id}/backup" => {
             let body = Some(schema!(BackupBody));
             of(
-                "Back a node's data up into a folder of its host, and verify the backup",
+                "Back a node's data up into a directory of its host, and verify the backup",
                 None,
                 body,
                 schema!(Done),

@@ -88,8 +88,8 @@ mod tests {
 
     #[test]
     fn all_assets_are_embedded() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("ui");
-        let there = std::fs::read_dir(folder).expect("its folder");
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("ui");
+        let there = std::fs::read_dir(dir).expect("its directory");
         let there: BTreeSet<_> =
             there.map(|entry| entry.expect("an entry").file_name().into_string().expect("a name")).collect();
         let listed: BTreeSet<_> = ASSETS.iter().map(|(name, ..)| (*name).to_owned()).collect();

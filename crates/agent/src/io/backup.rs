@@ -108,8 +108,8 @@ async fn write_note(note: &Path, to: &Path) -> Result<(), String> {
 }
 
 /// Returns the directory of an interrupted backup. Blocks, so call it only at startup.
-pub(crate) fn interrupted_backup(folder: &Path) -> Option<PathBuf> {
-    let note = folder.join(NOTE);
+pub(crate) fn interrupted_backup(dir: &Path) -> Option<PathBuf> {
+    let note = dir.join(NOTE);
     let meta = std::fs::metadata(&note).ok()?;
     let text = (meta.len() <= NOTE_BYTES_MAX).then(|| std::fs::read_to_string(note).ok())??;
     let to = PathBuf::from(text);

@@ -78,8 +78,8 @@ impl DeadServer {
         let meta = context.meta_dir().to_owned();
         let work = move || {
             let tail = tail.ok_or("the tail of the binary log is not known any more")?;
-            let folder = quarantine_tail(&meta, &tail, dropped).map_err(error_text)?;
-            let rewind = Rewind::of(&places, &tail, old, new, folder).map_err(error_text)?;
+            let dir = quarantine_tail(&meta, &tail, dropped).map_err(error_text)?;
+            let rewind = Rewind::of(&places, &tail, old, new, dir).map_err(error_text)?;
             let known = known(&rewind, quarantine_usage(&meta));
             *kept.lock().unwrap_or_else(PoisonError::into_inner) = Some(rewind);
             Ok::<_, String>(Box::new(known))

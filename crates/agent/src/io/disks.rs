@@ -15,9 +15,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::AbortHandle;
-use xenon_mysqld::folder_of;
+use xenon_mysqld::dir_of;
 use xenon_node::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL, DiskProbe, DiskTarget, Input};
-use xenon_plan::Folder;
+use xenon_plan::DataDirState;
 use xenon_plan::disk::{DiskReport, WriteResult};
 
 /// Once a probe has taken this long, the device's IO counters are polled.
@@ -50,33 +50,33 @@ impl Drop for Watched {
 impl Disks {
     /// Starts probing a directory, or updates its target for the next probe.
     pub(super) fn watch(&mut self, target: DiskTarget, context: &Arc<Context>) {
-        if let Some(watched) = self.0.get(&target.folder) {
+        if let Some(watched) = self.0.get(&target.dir) {
             // The thread exits only when the event loop does.
             let _ = watched.orders.send(target);
             return;
         }
-        let folder = target.folder.clone();
+        let dir = target.dir.clone();
         let (orders, inbox) = channel();
         let probe_start = ProbeStart::default();
         let (context, of_thread) = (Arc::clone(context), Arc::clone(&probe_start));
         let inputs = context.inputs.clone();
         let work = move || probe_loop(target, &inbox, &inputs, &of_thread);
         if let Err(error) = std::thread::Builder::new().name("xenon-disk".to_owned()).spawn(work) {
-            return tracing::warn!(%error, folder = %folder.display(), "this disk cannot be monitored");
+            return tracing::warn!(%error, dir = %dir.display(), "this disk cannot be monitored");
         }
-        let checks = tokio::spawn(watch_device(folder.clone(), counters_of(&folder), probe_start, context))
-            .abort_handle();
-        self.0.insert(folder, Watched { orders, checks });
+        let checks =
+            tokio::spawn(watch_device(dir.clone(), counters_of(&dir), probe_start, context)).abort_handle();
+        self.0.insert(dir, Watched { orders, checks });
     }
 
-    pub(super) fn leave(&mut self, folder: &Path) {
-        self.0.remove(folder);
+    pub(super) fn leave(&mut self, dir: &Path) {
+        self.0.remove(dir);
     }
 }
 
 /// During a slow probe, reports whether the device is completing any writes.
 async fn watch_device(
-    folder: PathBuf,
+    dir: PathBuf,
     counters: Option<PathBuf>,
     probe_start: ProbeStart,
     context: Arc<Context>,
@@ -97,7 +97,7 @@ async fn watch_device(
                 // The first reading has nothing to compare with, so it shows no progress.
                 let is_stalled = finished.is_some() && (before.is_none() || finished == before);
                 before = finished;
-                context.report(Input::DiskProbePending { folder: folder.clone(), is_stalled }).await;
+                context.report(Input::DiskProbePending { dir: dir.clone(), is_stalled }).await;
             }
             Some(_) => {}
         }
@@ -105,8 +105,8 @@ async fn watch_device(
 }
 
 /// Returns the sysfs statistics file of the directory's block device, if it has one.
-fn counters_of(folder: &Path) -> Option<PathBuf> {
-    let device = std::fs::metadata(folder).ok()?.dev();
+fn counters_of(dir: &Path) -> Option<PathBuf> {
+    let device = std::fs::metadata(dir).ok()?.dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
     Some(PathBuf::from(format!("/sys/dev/block/{major}:{minor}/stat"))).filter(|path| path.exists())
 }
@@ -130,9 +130,9 @@ fn probe_loop(
         note(None);
         let is_bad = !matches!(report.written, WriteResult::Done | WriteResult::NotAllowed);
         let probe_result = DiskProbe {
-            place: target.worker.map_or(Folder::Unknown, |pid| folder_of(pid, &target.folder)),
+            place: target.worker.map_or(DataDirState::Unknown, |pid| dir_of(pid, &target.dir)),
             binlog_bytes: target.binlog.as_ref().and_then(|path| Some(std::fs::metadata(path).ok()?.len())),
-            folder: target.folder.clone(),
+            dir: target.dir.clone(),
             report,
         };
         if inputs.blocking_send(Input::Disk(Box::new(probe_result)).into()).is_err() {
@@ -150,11 +150,11 @@ fn probe_loop(
 }
 
 fn attempt(target: &DiskTarget) -> DiskReport {
-    let written = match write_block(&target.folder) {
+    let written = match write_block(&target.dir) {
         Ok(()) => WriteResult::Done,
         Err(error) => classify_error(&error),
     };
-    let Ok(space) = rustix::fs::statvfs(&target.folder) else {
+    let Ok(space) = rustix::fs::statvfs(&target.dir) else {
         return DiskReport { written, free_bytes: None, total_bytes: 0, read_only: false };
     };
     let free = if target.as_root { space.f_bfree } else { space.f_bavail };
@@ -180,12 +180,12 @@ fn classify_error(error: &std::io::Error) -> WriteResult {
 }
 
 /// Prefers an unnamed file, which leaves nothing behind if the agent is killed.
-fn write_block(folder: &Path) -> std::io::Result<()> {
+fn write_block(dir: &Path) -> std::io::Result<()> {
     let mode = Mode::RUSR | Mode::WUSR;
-    match rustix::fs::open(folder, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, mode) {
+    match rustix::fs::open(dir, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, mode) {
         Ok(file) => write_durably(File::from(file)),
         Err(Errno::OPNOTSUPP | Errno::ISDIR) => {
-            let path = folder.join(PROBE_FILE);
+            let path = dir.join(PROBE_FILE);
             let outcome = File::create(&path).and_then(write_durably);
             let removed = std::fs::remove_file(&path);
             outcome.and(removed)
@@ -204,23 +204,23 @@ mod tests {
     use super::*;
     use xenon_plan::disk::{Disk, DiskWatch};
 
-    fn target(folder: &Path) -> DiskTarget {
-        DiskTarget { folder: folder.to_owned(), worker: None, as_root: true, binlog: None }
+    fn target(dir: &Path) -> DiskTarget {
+        DiskTarget { dir: dir.to_owned(), worker: None, as_root: true, binlog: None }
     }
 
     #[test]
     fn an_attempt_leaves_nothing_behind() {
-        let folder = tempfile::tempdir().expect("folder");
-        let report = attempt(&target(folder.path()));
+        let dir = tempfile::tempdir().expect("directory");
+        let report = attempt(&target(dir.path()));
         assert_eq!(report.written, WriteResult::Done);
         assert!(report.total_bytes > 0 && report.free_bytes.is_some());
-        assert_eq!(std::fs::read_dir(folder.path()).expect("list").count(), 0);
+        assert_eq!(std::fs::read_dir(dir.path()).expect("list").count(), 0);
     }
 
     #[test]
     fn permission_errors_are_not_disk_faults() {
-        let folder = tempfile::tempdir().expect("folder");
-        let report = attempt(&target(&folder.path().join("nowhere")));
+        let dir = tempfile::tempdir().expect("directory");
+        let report = attempt(&target(&dir.path().join("nowhere")));
         assert_eq!(report.written, WriteResult::NotAllowed);
         let mut watch = DiskWatch::default();
         watch.on_report(report.clone());

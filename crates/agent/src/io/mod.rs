@@ -126,7 +126,7 @@ impl Io {
             Action::TerminateMysqld { pid } => self.process.end(pid, &context, false),
             Action::CloseIdle => context.mysql_client.close_idle(),
             Action::WatchDisk(target) => self.disks.watch(target, &context),
-            Action::UnwatchDisk(folder) => self.disks.leave(&folder),
+            Action::UnwatchDisk(dir) => self.disks.leave(&dir),
             Action::KillSessions { sessions, for_promotion } => {
                 tokio::spawn(questions::end_sessions(context, sessions, for_promotion));
             }

@@ -80,14 +80,14 @@ async fn locate_disks(context: &Context, paths: ServerPaths, pid: Option<i32>) -
 /// Returns one directory for each disk that the agent can see. Always includes the data directory, even if it has been
 /// deleted.
 fn disks(paths: &ServerPaths) -> Vec<PathBuf> {
-    let folders = [Some(&paths.data), paths.binlog.as_ref(), paths.redo.as_ref()];
+    let dirs = [Some(&paths.data), paths.binlog.as_ref(), paths.redo.as_ref()];
     let mut devices = BTreeSet::new();
     let mut disks = Vec::new();
-    for folder in folders.into_iter().flatten() {
-        let device = std::fs::metadata(folder).ok().map(|meta| meta.dev());
-        let device = device.or((*folder == paths.data).then_some(0));
+    for dir in dirs.into_iter().flatten() {
+        let device = std::fs::metadata(dir).ok().map(|meta| meta.dev());
+        let device = device.or((*dir == paths.data).then_some(0));
         if device.is_some_and(|device| devices.insert(device)) {
-            disks.push(folder.clone());
+            disks.push(dir.clone());
         }
     }
     disks

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, timeout};
 use xenon_api::{BinlogTailHead, PATH_STREAM};
-use xenon_channel::{Bytes, Inflow, StreamBounds};
+use xenon_channel::{Bytes, StreamBounds, StreamReader};
 use xenon_mysql::{Applied, Control, RescueFiles};
 use xenon_node::Rescue;
 
@@ -90,7 +90,7 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
     Ok(head)
 }
 
-async fn read_head(inflow: &mut Inflow) -> Result<(BinlogTailHead, Bytes), String> {
+async fn read_head(inflow: &mut StreamReader) -> Result<(BinlogTailHead, Bytes), String> {
     let mut line = Vec::new();
     while line.len() <= HEAD_MAX {
         let mut piece = inflow.next().await.map_err(error_text)?.ok_or("it sent nothing")?;
@@ -107,7 +107,12 @@ async fn read_head(inflow: &mut Inflow) -> Result<(BinlogTailHead, Bytes), Strin
     Err("it sent invalid binary log events".to_owned())
 }
 
-async fn write_file(path: &Path, length: u64, inflow: &mut Inflow, rest: &mut Bytes) -> Result<(), String> {
+async fn write_file(
+    path: &Path,
+    length: u64,
+    inflow: &mut StreamReader,
+    rest: &mut Bytes,
+) -> Result<(), String> {
     let wrong = |error: std::io::Error| cannot_write(path, &error);
     let mut options = tokio::fs::OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(0o640).open(path).await.map_err(wrong)?;
@@ -129,9 +134,9 @@ async fn write_file(path: &Path, length: u64, inflow: &mut Inflow, rest: &mut By
 async fn inherit_owner(path: &Path) -> Result<(), String> {
     let file = path.to_owned();
     let given = tokio::task::spawn_blocking(move || {
-        let Some(folder) = file.parent() else { return Ok(()) };
-        let (of_folder, of_file) = (std::fs::metadata(folder)?, std::fs::metadata(&file)?);
-        let owner = (of_folder.uid(), of_folder.gid());
+        let Some(dir) = file.parent() else { return Ok(()) };
+        let (of_dir, of_file) = (std::fs::metadata(dir)?, std::fs::metadata(&file)?);
+        let owner = (of_dir.uid(), of_dir.gid());
         if owner == (of_file.uid(), of_file.gid()) {
             return Ok(());
         }
@@ -205,15 +210,15 @@ mod tests {
 
     #[tokio::test]
     async fn fetched_files_get_the_directory_owner() {
-        let folder = tempfile::tempdir().expect("folder");
-        let file = folder.path().join("relay-xenon_rescue.000001");
+        let dir = tempfile::tempdir().expect("directory");
+        let file = dir.path().join("relay-xenon_rescue.000001");
         std::fs::write(&file, "x").expect("write");
         inherit_owner(&file).await.expect("ours already");
         if !rustix::process::geteuid().is_root() {
             xenon_skip::unsupported("changing the owner of a file needs root");
             return;
         }
-        std::os::unix::fs::chown(folder.path(), Some(999), Some(998)).expect("chown");
+        std::os::unix::fs::chown(dir.path(), Some(999), Some(998)).expect("chown");
         inherit_owner(&file).await.expect("given");
         let meta = std::fs::metadata(&file).expect("metadata");
         assert_eq!((meta.uid(), meta.gid()), (999, 998));

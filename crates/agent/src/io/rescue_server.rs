@@ -7,7 +7,7 @@ use std::io::SeekFrom;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use xenon_api::BinlogTailHead;
-use xenon_channel::{Bytes, Outflow};
+use xenon_channel::{Bytes, StreamWriter};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::{FileRange, binlog_tail_outside, relay_ranges, replica_tail};
 use xenon_node::{Input, TAIL_SERVE_TIMEOUT, TailRequest, TailSource};
@@ -15,7 +15,7 @@ use xenon_node::{Input, TAIL_SERVE_TIMEOUT, TailRequest, TailSource};
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// Sends the tail, or the reason why there is none. Whole transactions only.
-pub(super) async fn serve(context: Arc<Context>, order: Box<TailRequest>, mut writer: Outflow) {
+pub(super) async fn serve(context: Arc<Context>, order: Box<TailRequest>, mut writer: StreamWriter) {
     let writing = write(&order, &mut writer);
     let written = match tokio::time::timeout(TAIL_SERVE_TIMEOUT, writing).await {
         Ok(written) => written,
@@ -32,7 +32,7 @@ pub(super) async fn serve(context: Arc<Context>, order: Box<TailRequest>, mut wr
 }
 
 /// Sends the tail, and returns its transaction count and size in bytes.
-async fn write(order: &TailRequest, writer: &mut Outflow) -> Result<(u64, u64), String> {
+async fn write(order: &TailRequest, writer: &mut StreamWriter) -> Result<(u64, u64), String> {
     let TailSource::Replica { required } = &order.source else {
         return write_of_dead_server(order, writer).await;
     };
@@ -41,7 +41,7 @@ async fn write(order: &TailRequest, writer: &mut Outflow) -> Result<(u64, u64), 
     send_files(order, tail.gtids, tail.count, &tail.files, writer).await
 }
 
-async fn write_of_dead_server(order: &TailRequest, writer: &mut Outflow) -> Result<(u64, u64), String> {
+async fn write_of_dead_server(order: &TailRequest, writer: &mut StreamWriter) -> Result<(u64, u64), String> {
     let (paths, received, limits) = (&order.paths, &order.skipped, POSITION_LIMITS);
     let tail = binlog_tail_outside(paths, received, limits).await.map_err(error_text)?;
     let Some(tail) = tail else {
@@ -72,7 +72,7 @@ async fn send_files(
     gtids: GtidSet,
     transactions: u64,
     files: &[Vec<FileRange>],
-    writer: &mut Outflow,
+    writer: &mut StreamWriter,
 ) -> Result<(u64, u64), String> {
     let lengths: Vec<u64> = files.iter().map(|ranges| ranges.iter().map(FileRange::bytes).sum()).collect();
     let bytes: u64 = lengths.iter().sum();
@@ -96,7 +96,7 @@ async fn send_files(
     Ok((transactions, bytes))
 }
 
-async fn send_range(writer: &mut Outflow, range: &FileRange) -> Result<(), String> {
+async fn send_range(writer: &mut StreamWriter, range: &FileRange) -> Result<(), String> {
     let io = |error: std::io::Error| format!("cannot read {}: {error}", range.path.display());
     let mut file = tokio::fs::File::open(&range.path).await.map_err(io)?;
     file.seek(SeekFrom::Start(range.from)).await.map_err(io)?;
@@ -111,6 +111,6 @@ async fn send_range(writer: &mut Outflow, range: &FileRange) -> Result<(), Strin
     Ok(())
 }
 
-async fn send(writer: &mut Outflow, bytes: Vec<u8>) -> Result<(), String> {
+async fn send(writer: &mut StreamWriter, bytes: Vec<u8>) -> Result<(), String> {
     writer.send(Bytes::from(bytes)).await.map_err(|gone| gone.to_string())
 }

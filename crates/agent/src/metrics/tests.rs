@@ -146,7 +146,7 @@ pub(crate) fn full() -> AgentMetrics {
         ..ServerState::default()
     };
     AgentMetrics {
-        node: Measures {
+        node: MetricsSnapshot {
             status,
             metric_counters,
             lease: Some(Duration::from_millis(750)),

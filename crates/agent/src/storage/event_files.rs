@@ -175,12 +175,12 @@ type Written = Result<(), (PathBuf, io::Error)>;
 
 impl Files {
     fn event(&mut self, seq: u64, line: &[u8]) -> Written {
-        let folder = self.meta.join(EVENTS);
+        let dir = self.meta.join(EVENTS);
         if self.current.as_ref().is_none_or(|current| current.bytes >= FILE_BYTES) {
-            let opened = self.next_file(&folder, seq).map_err(|error| (folder.clone(), error))?;
+            let opened = self.next_file(&dir, seq).map_err(|error| (dir.clone(), error))?;
             self.current = Some(opened);
             // Delete the oldest files beyond the limit.
-            let all = event_files(&folder);
+            let all = event_files(&dir);
             for (_, path) in all.iter().rev().skip(EVENT_FILES_MAX) {
                 let _ = std::fs::remove_file(path);
             }
@@ -201,11 +201,11 @@ impl Files {
         }
     }
 
-    fn next_file(&mut self, folder: &Path, seq: u64) -> io::Result<Current> {
-        make_folder(folder)?;
-        let last = event_files(folder).pop().map(|(_, path)| path);
+    fn next_file(&mut self, dir: &Path, seq: u64) -> io::Result<Current> {
+        make_dir(dir)?;
+        let last = event_files(dir).pop().map(|(_, path)| path);
         let goes_on = last.filter(|path| std::fs::metadata(path).is_ok_and(|meta| meta.len() < FILE_BYTES));
-        let path = goes_on.unwrap_or_else(|| folder.join(format!("events-{seq:020}.jsonl")));
+        let path = goes_on.unwrap_or_else(|| dir.join(format!("events-{seq:020}.jsonl")));
         let bytes = std::fs::metadata(&path).map_or(0, |meta| meta.len());
         let mut file = (self.open)(&path)?;
         if bytes > 0 {
@@ -216,12 +216,12 @@ impl Files {
     }
 
     fn report(&mut self, id: &str, bytes: &[u8]) -> Written {
-        let folder = self.meta.join(REPORTS_DIR);
-        let path = folder.join(format!("{id}.json"));
+        let dir = self.meta.join(REPORTS_DIR);
+        let path = dir.join(format!("{id}.json"));
         let write = || {
-            make_folder(&folder)?;
+            make_dir(&dir)?;
             AtomicWrite { mode: 0o640, durable: false, ..AtomicWrite::default() }.write(&path, bytes)?;
-            for old in report_files(&folder)?.into_iter().rev().skip(REPORTS_MAX) {
+            for old in report_files(&dir)?.into_iter().rev().skip(REPORTS_MAX) {
                 let _ = std::fs::remove_file(old);
             }
             Ok(())
@@ -232,8 +232,8 @@ impl Files {
     }
 }
 
-fn make_folder(folder: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o750).create(folder)
+fn make_dir(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o750).create(dir)
 }
 
 fn open_for_events(path: &Path) -> io::Result<Box<dyn Write + Send>> {
@@ -242,8 +242,8 @@ fn open_for_events(path: &Path) -> io::Result<Box<dyn Write + Send>> {
 }
 
 /// Lists the event files, sorted by their first sequence number.
-fn event_files(folder: &Path) -> Vec<(u64, PathBuf)> {
-    let Ok(entries) = std::fs::read_dir(folder) else { return Vec::new() };
+fn event_files(dir: &Path) -> Vec<(u64, PathBuf)> {
+    let Ok(entries) = std::fs::read_dir(dir) else { return Vec::new() };
     let mut files: Vec<(u64, PathBuf)> = entries
         .flatten()
         .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()))
@@ -258,8 +258,8 @@ fn event_files(folder: &Path) -> Vec<(u64, PathBuf)> {
 }
 
 /// Lists the report files by name, which is also chronological order.
-fn report_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
-    let entries = match std::fs::read_dir(folder) {
+fn report_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = match std::fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(error),
@@ -275,9 +275,9 @@ fn report_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Reads the most recent events, skipping lines that a crash has torn.
-fn tail(folder: &Path) -> Vec<Event> {
+fn tail(dir: &Path) -> Vec<Event> {
     let mut events = Vec::new();
-    for (_, path) in event_files(folder).iter().rev().take(2).rev() {
+    for (_, path) in event_files(dir).iter().rev().take(2).rev() {
         events.extend(read_events(path, TAIL_BYTES).unwrap_or_default());
     }
     events

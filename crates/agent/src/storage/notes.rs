@@ -39,12 +39,12 @@ pub(crate) struct Notes {
 
 impl Notes {
     /// Starts the writer thread.
-    pub(crate) fn start(folder: &Path) -> io::Result<Notes> {
+    pub(crate) fn start(dir: &Path) -> io::Result<Notes> {
         let (wake, woken) = sync_channel(1);
         let queue = Queue::default();
-        let (waiting, folder) = (Arc::clone(&queue), folder.to_owned());
+        let (waiting, dir) = (Arc::clone(&queue), dir.to_owned());
         let (failed, failures) = watch::channel(Failures::new());
-        let work = move || write_all(&folder, &waiting, &woken, &failed);
+        let work = move || write_all(&dir, &waiting, &woken, &failed);
         std::thread::Builder::new().name("notes".to_owned()).spawn(work)?;
         Ok(Notes { queue, wake, failures })
     }
@@ -81,7 +81,7 @@ impl Notes {
     }
 }
 
-fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>, failed: &watch::Sender<Failures>) {
+fn write_all(dir: &Path, queue: &Queue, woken: &Receiver<()>, failed: &watch::Sender<Failures>) {
     let mut unsynced = Unsynced::default();
     loop {
         // Failed writes are retried, because a full disk may get free space again.
@@ -97,7 +97,7 @@ fn write_all(folder: &Path, queue: &Queue, woken: &Receiver<()>, failed: &watch:
         let all = std::mem::take(&mut *queue.lock().unwrap_or_else(PoisonError::into_inner));
         for (file, Waiting { text, done }) in all {
             let later = done.is_empty().then_some(&mut unsynced);
-            match write(&path_of(folder, file), file, text.as_deref(), later) {
+            match write(&path_of(dir, file), file, text.as_deref(), later) {
                 Ok(()) => {
                     failed.send_modify(|failed| drop(failed.remove(&file)));
                     done.into_iter().for_each(|done| {
@@ -145,13 +145,13 @@ fn discard(path: &Path) {
 }
 
 /// Reads a note, or returns `None` if it is missing or damaged. Blocks, so call it only at startup.
-pub(crate) fn read(folder: &Path, file: StateFile) -> Option<Vec<u8>> {
-    let path = path_of(folder, file);
+pub(crate) fn read(dir: &Path, file: StateFile) -> Option<Vec<u8>> {
+    let path = path_of(dir, file);
     if is_in_place(file) { read_in_place(&path) } else { std::fs::read(path).ok() }
 }
 
-pub(crate) fn path_of(folder: &Path, file: StateFile) -> PathBuf {
-    folder.join(match file {
+pub(crate) fn path_of(dir: &Path, file: StateFile) -> PathBuf {
+    dir.join(match file {
         StateFile::RunHistory => "mysqld.life",
         StateFile::ScheduledSwitchover => "switchover.planned",
         StateFile::Maintenance => "maintenance",
@@ -237,8 +237,8 @@ mod tests {
 
     #[test]
     fn writes_in_place_and_rejects_torn_notes() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("note");
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("note");
         assert_eq!(read_in_place(&path), None);
         std::fs::write(&path, b"{\"of\":\"an earlier version\"}").expect("written");
         assert_eq!(read_in_place(&path).as_deref(), Some(&b"{\"of\":\"an earlier version\"}"[..]));
@@ -260,25 +260,25 @@ mod tests {
 
     #[tokio::test]
     async fn keeps_newest_content_and_reports_write_errors() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let notes = Notes::start(folder.path()).expect("a thread");
+        let dir = tempfile::tempdir().expect("a directory");
+        let notes = Notes::start(dir.path()).expect("a thread");
         for number in 0..100 {
             notes.enqueue(StateFile::PrimaryTasks, Some(format!("{number}").into_bytes()), None);
         }
         notes.write(StateFile::PrimaryTasks, Some(b"last".to_vec())).await.expect("written");
-        assert_eq!(read(folder.path(), StateFile::PrimaryTasks).as_deref(), Some(&b"last"[..]));
+        assert_eq!(read(dir.path(), StateFile::PrimaryTasks).as_deref(), Some(&b"last"[..]));
         notes.write(StateFile::PrimaryTasks, None).await.expect("removed");
-        assert_eq!(read(folder.path(), StateFile::PrimaryTasks), None);
+        assert_eq!(read(dir.path(), StateFile::PrimaryTasks), None);
         notes.write(StateFile::PrimaryTasks, None).await.expect("not there is as good");
         // A directory at the file's path makes the write fail.
-        std::fs::create_dir(path_of(folder.path(), StateFile::RunHistory)).expect("made");
+        std::fs::create_dir(path_of(dir.path(), StateFile::RunHistory)).expect("made");
         assert!(notes.write(StateFile::RunHistory, Some(b"{}".to_vec())).await.is_err());
         assert!(notes.warning().is_some());
         // The write is retried until it succeeds.
-        std::fs::remove_dir(path_of(folder.path(), StateFile::RunHistory)).expect("removed");
+        std::fs::remove_dir(path_of(dir.path(), StateFile::RunHistory)).expect("removed");
         let deadline = std::time::Instant::now() + RETRY_INTERVAL * 20;
         while notes.warning().is_some()
-            || read(folder.path(), StateFile::RunHistory).as_deref() != Some(&b"{}"[..])
+            || read(dir.path(), StateFile::RunHistory).as_deref() != Some(&b"{}"[..])
         {
             assert!(std::time::Instant::now() < deadline, "not written again");
             tokio::time::sleep(Duration::from_millis(20)).await;

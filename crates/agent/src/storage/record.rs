@@ -32,12 +32,14 @@ const SLOTS: u64 = 4;
 pub(crate) enum StoreError {
     /// A file operation failed.
     #[error(
-        "cannot {doing} {path}: {source}; check that the folder exists, belongs to the agent's user and is not \
+        "cannot {doing} {path}: {source}; check that the directory exists, belongs to the agent's user and is not \
          read-only"
     )]
     Io { doing: &'static str, path: PathBuf, source: io::Error },
     /// Another agent holds the lock.
-    #[error("{path} is in use by another agent; is one running for this folder (raft.meta-datadir) already?")]
+    #[error(
+        "{path} is in use by another agent; is one running for this directory (raft.meta-datadir) already?"
+    )]
     Locked { path: PathBuf },
     /// No slot can be trusted.
     #[error(
@@ -87,14 +89,14 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Opens or creates the record in `folder` (made if missing); `None` when there was none.
-    pub(crate) fn open(folder: &Path) -> Result<(Store, Option<Record>), StoreError> {
-        let path = folder.join(FILE);
+    /// Opens or creates the record in `dir` (made if missing); `None` when there was none.
+    pub(crate) fn open(dir: &Path) -> Result<(Store, Option<Record>), StoreError> {
+        let path = dir.join(FILE);
         let io_error = |doing| {
             let path = path.clone();
             move |source| StoreError::Io { doing, path, source }
         };
-        std::fs::create_dir_all(folder).map_err(io_error("make the folder of"))?;
+        std::fs::create_dir_all(dir).map_err(io_error("make the directory of"))?;
         let file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -113,9 +115,7 @@ impl Store {
                 return Err(StoreError::Damaged { path, detail: "it is truncated".to_owned() });
             }
             prepare(&file, 0).map_err(io_error("write"))?;
-            File::open(folder)
-                .and_then(|folder| folder.sync_all())
-                .map_err(io_error("sync the folder of"))?;
+            File::open(dir).and_then(|dir| dir.sync_all()).map_err(io_error("sync the directory of"))?;
             (None, 0)
         } else if length < SLOTS * SLOT_BYTES as u64 {
             migrate(&file, &path)?

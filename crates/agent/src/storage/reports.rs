@@ -97,7 +97,7 @@ impl Events {
             }
             Some(Err(error)) => Reply::refused(
                 format!("report {name} cannot be read: {error}"),
-                "check the folder raft.meta-datadir",
+                "check the directory raft.meta-datadir",
             ),
             None => Reply::refused(
                 "the disk of raft.meta-datadir does not answer".to_owned(),
@@ -144,8 +144,8 @@ pub(super) mod tests {
     const ME: &str = "127.0.0.1:2";
     const OLD: &str = "127.0.0.1:1";
 
-    fn events(folder: &std::path::Path) -> Events {
-        let (event_store, earlier) = EventStore::open(folder);
+    fn events(dir: &std::path::Path) -> Events {
+        let (event_store, earlier) = EventStore::open(dir);
         Events::new(NodeId::new(ME), event_store, earlier)
     }
 
@@ -184,15 +184,15 @@ pub(super) mod tests {
 
     #[tokio::test]
     async fn a_report_is_found_again_by_the_next_agent_and_amended() {
-        let folder = tempfile::tempdir().unwrap();
-        let first = events(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let first = events(dir.path());
         first.push(EventKind::Agent, "before");
         first.trace_begins(1000);
         first.log(EventKind::Election, None, "standing".to_owned(), Some(1.0));
         first.keep_report(report("one", ReportOutcome::Promoted));
         first.event_store().flush_within(Duration::from_secs(60));
 
-        let next = events(folder.path());
+        let next = events(dir.path());
         let follow_up = FollowUp { what: "it is back".to_owned(), ..FollowUp::default() };
         next.clone().amend(NodeId::new(OLD), follow_up, true).await;
         let Reply::Ok(Response::Report(found)) = next.report("one".to_owned()).await else {
@@ -222,8 +222,8 @@ pub(super) mod tests {
 
     #[tokio::test]
     async fn events_are_found_on_disk_when_memory_does_not_reach_back() {
-        let folder = tempfile::tempdir().unwrap();
-        let events = events(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let events = events(dir.path());
         for number in 0..2500 {
             events.push(EventKind::Step, format!("number {number}"));
             if number % 500 == 0 {

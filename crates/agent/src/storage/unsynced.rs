@@ -48,13 +48,13 @@ mod tests {
 
     #[test]
     fn keeps_sync_deadline_and_reports_failures() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let mut unsynced = Unsynced::default();
         assert_eq!(unsynced.time_left(), Duration::MAX);
-        std::fs::write(folder.path().join("note"), "text").expect("written");
-        unsynced.add(&folder.path().join("note"));
+        std::fs::write(dir.path().join("note"), "text").expect("written");
+        unsynced.add(&dir.path().join("note"));
         let due = unsynced.due;
-        unsynced.add(&folder.path().join("removed"));
+        unsynced.add(&dir.path().join("removed"));
         // Syncing /dev/null fails.
         unsynced.add(Path::new("/dev/null"));
         assert_eq!(unsynced.due, due);

@@ -100,7 +100,7 @@ async fn answer(
 struct Fixture {
     events: Events,
     before: u64,
-    _folder: TempDir,
+    _dir: TempDir,
     _messenger: JoinSet<()>,
 }
 
@@ -111,8 +111,8 @@ impl Fixture {
     }
 
     fn with_config(scheme: &str, to: SocketAddr, authorities: Vec<PathBuf>, mut config: Config) -> Fixture {
-        let folder = tempfile::tempdir().unwrap();
-        let (event_store, earlier) = EventStore::open(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let (event_store, earlier) = EventStore::open(dir.path());
         let events = Events::new(NodeId::new("10.0.0.1:8801"), event_store, earlier);
         events.push(EventKind::Warning, "before it began");
         config.webhook.url = Some(format!("{scheme}://{to}{PATH}").parse().unwrap());
@@ -130,7 +130,7 @@ impl Fixture {
                 let _ = reply.send(Box::new(crate::metrics::tests::full()));
             }
         });
-        Fixture { events, before, _folder: folder, _messenger: tasks }
+        Fixture { events, before, _dir: dir, _messenger: tasks }
     }
 
     fn warn(&self, text: &str) {
@@ -274,11 +274,11 @@ async fn does_not_retry_rejections_or_follow_redirects() {
 
 #[tokio::test]
 async fn over_tls_the_receivers_certificate_counts() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let other = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let file = |name: &str, text: String| {
-        let path = folder.path().join(name);
+        let path = dir.path().join(name);
         std::fs::write(&path, text).unwrap();
         path
     };

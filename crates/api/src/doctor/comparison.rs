@@ -53,7 +53,7 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
             "server-uuids",
             "server_uuid",
             &|facts| Some(facts.server_uuid.clone()).filter(|uuid| !uuid.is_empty()),
-            "a data folder was copied: stop mysqld there, remove auto.cnf from the data folder, start it",
+            "a data directory was copied: stop mysqld there, remove auto.cnf from the data directory, start it",
         );
     }
     let mut equal =
@@ -105,7 +105,7 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
         "lower_case_table_names",
         &|facts| facts.lower_case_table_names.map(|value| value.to_string()),
         Level::Error,
-        "this setting is fixed at initialization: initialize the data folder with the right value, and let the node \
+        "this setting is fixed at initialization: initialize the data directory with the right value, and let the node \
          be rebuilt",
     );
     equal(

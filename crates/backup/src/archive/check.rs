@@ -34,20 +34,20 @@ pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupDestinati
     let shown = to.display();
     if !to.is_absolute() {
         return no(format!(
-            "{shown} is a relative path; give an absolute path, because the agent has a different working folder"
+            "{shown} is a relative path; give an absolute path, because the agent has a different working directory"
         ));
     }
     if to.components().any(|part| matches!(part, Component::ParentDir)) {
         return no(format!("{shown} has '..' in it; give the resolved path"));
     }
     let (Some(parent), Some(name)) = (to.parent(), to.file_name().and_then(|name| name.to_str())) else {
-        return no(format!("{shown} is not a valid folder name in UTF-8"));
+        return no(format!("{shown} is not a valid directory name in UTF-8"));
     };
     let parent = match std::fs::canonicalize(parent) {
         Ok(parent) if parent.is_dir() => parent,
-        Ok(parent) => return no(format!("{} is not a folder", parent.display())),
+        Ok(parent) => return no(format!("{} is not a directory", parent.display())),
         Err(error) => {
-            return no(format!("the folder {} cannot be used: {error}; make it first", parent.display()));
+            return no(format!("the directory {} cannot be used: {error}; make it first", parent.display()));
         }
     };
     let to = parent.join(name);
@@ -61,14 +61,14 @@ pub(super) fn check_target(to: &Path, layout: &Layout) -> Result<BackupDestinati
             if to.join(super::MANIFEST).exists() {
                 replaces = Some(replaceable(&to)?);
             } else if entries.next().is_some() {
-                return no(format!("{shown} is not empty; name a new folder"));
+                return no(format!("{shown} is not empty; name a new directory"));
             }
         }
-        Ok(_) => return no(format!("{shown} exists and is not a folder; name a new one")),
+        Ok(_) => return no(format!("{shown} exists and is not a directory; name a new one")),
     }
     if to.starts_with(&layout.data) {
         return no(format!(
-            "{shown} is inside the data folder {}: mysqld would treat it as a database, and it would be lost with \
+            "{shown} is inside the data directory {}: mysqld would treat it as a database, and it would be lost with \
              the data",
             layout.data.display()
         ));
@@ -130,13 +130,13 @@ mod tests {
 
     #[test]
     fn rejects_bad_targets() {
-        let folder = tempfile::tempdir().expect("folder");
-        let root = std::fs::canonicalize(folder.path()).expect("canonical");
+        let dir = tempfile::tempdir().expect("directory");
+        let root = std::fs::canonicalize(dir.path()).expect("canonical");
         let data = root.join("data");
         std::fs::create_dir_all(data.join("d")).expect("create");
         std::fs::write(data.join("d/t.ibd"), vec![1; 100_000]).expect("write");
         std::fs::write(data.join("binlog.000001"), vec![1; 100_000]).expect("write");
-        let layout = Layout { data, inside: false, logs: vec![], subfolders: vec![], engine: vec![] };
+        let layout = Layout { data, inside: false, logs: vec![], subdirs: vec![], engine: vec![] };
         for name in ["backup", "full"] {
             std::fs::create_dir(root.join(name)).expect("create");
         }
@@ -147,11 +147,11 @@ mod tests {
             (PathBuf::from("here"), "relative"),
             (root.join("x/../y"), "'..'"),
             (root.join("no/such"), "make it first"),
-            (root.join("file/x"), "not a folder"),
-            (root.join("file"), "not a folder"),
+            (root.join("file/x"), "not a directory"),
+            (root.join("file"), "not a directory"),
             (root.join("backup"), "manifest.json"),
             (root.join("full"), "not empty"),
-            (root.join("data/b"), "inside the data folder"),
+            (root.join("data/b"), "inside the data directory"),
         ] {
             let error = check_target(&to, &layout).expect_err(says).to_string();
             assert!(error.contains(says), "{error}");

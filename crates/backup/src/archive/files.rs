@@ -31,7 +31,7 @@ pub(super) fn list(data: &Path) -> Result<Vec<(PathBuf, u64)>, CopyError> {
         } else if !meta.is_dir() {
             return Err(CopyError::incomplete(
                 path,
-                "it is neither a file nor a folder: a backup cannot include it",
+                "it is neither a file nor a directory: a backup cannot include it",
             ));
         }
         Ok(())
@@ -55,8 +55,8 @@ pub(super) fn tidy(data: &Path) -> Result<(), CopyError> {
             _ => {}
         }
     }
-    let folder = data.join(PERFORMANCE_SCHEMA);
-    std::fs::create_dir_all(&folder).map_err(|error| CopyError::io("cannot create", &folder, error))
+    let dir = data.join(PERFORMANCE_SCHEMA);
+    std::fs::create_dir_all(&dir).map_err(|error| CopyError::io("cannot create", &dir, error))
 }
 
 /// Computes a file's SHA-256 and verifies its InnoDB pages in one pass. `each` gets the size of each chunk. Blocking.

@@ -80,19 +80,19 @@ impl Manifest {
     pub(super) const FORMAT: u32 = FORMAT;
 
     /// Writes the manifest and its checksum file. Blocking.
-    pub(super) fn write(&self, folder: &Path) -> Result<(), CopyError> {
+    pub(super) fn write(&self, dir: &Path) -> Result<(), CopyError> {
         let text = serde_json::to_vec_pretty(self)
-            .map_err(|error| CopyError::incomplete(folder, format!("no manifest can be made: {error}")))?;
-        let path = folder.join(MANIFEST);
+            .map_err(|error| CopyError::incomplete(dir, format!("no manifest can be made: {error}")))?;
+        let path = dir.join(MANIFEST);
         std::fs::write(&path, &text).map_err(|error| CopyError::io("cannot write", &path, error))?;
         let sum = format!("{}  {MANIFEST}\n", hex(&Sha256::digest(&text)));
-        let path = folder.join(MANIFEST_SUM);
+        let path = dir.join(MANIFEST_SUM);
         std::fs::write(&path, sum).map_err(|error| CopyError::io("cannot write", &path, error))
     }
 
     /// Reads and validates the manifest without reading the data. Blocking.
-    pub(super) fn read(folder: &Path) -> Result<Self, CopyError> {
-        let path = folder.join(MANIFEST);
+    pub(super) fn read(dir: &Path) -> Result<Self, CopyError> {
+        let path = dir.join(MANIFEST);
         let meta = match std::fs::metadata(&path) {
             Ok(meta) => meta,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -100,7 +100,7 @@ impl Manifest {
                     "it has no {MANIFEST}, so it is not a complete Xenon backup; one that is still being made has a \
                      name that ends in .incomplete"
                 );
-                return Err(CopyError::incomplete(folder, why));
+                return Err(CopyError::incomplete(dir, why));
             }
             Err(error) => return Err(CopyError::io("cannot read", &path, error)),
         };
@@ -108,7 +108,7 @@ impl Manifest {
             return Err(CopyError::incomplete(&path, "the manifest is too large"));
         }
         let text = std::fs::read(&path).map_err(|error| CopyError::io("cannot read", &path, error))?;
-        let sum = folder.join(MANIFEST_SUM);
+        let sum = dir.join(MANIFEST_SUM);
         let wanted =
             std::fs::read_to_string(&sum).map_err(|error| CopyError::io("cannot read", &sum, error))?;
         if wanted.split_whitespace().next() != Some(hex(&Sha256::digest(&text)).as_str()) {
@@ -183,20 +183,20 @@ mod tests {
 
     #[test]
     fn round_trips_and_detects_changes() {
-        let folder = tempfile::tempdir().expect("folder");
+        let dir = tempfile::tempdir().expect("directory");
         let says = |what: &str| {
-            let error = Manifest::read(folder.path()).expect_err(what).to_string();
+            let error = Manifest::read(dir.path()).expect_err(what).to_string();
             assert!(error.contains(what), "{error}");
         };
         says("not a complete Xenon backup");
         let manifest = example();
-        manifest.write(folder.path()).expect("write");
-        assert_eq!(Manifest::read(folder.path()).expect("read"), manifest);
-        let path = folder.path().join(MANIFEST);
+        manifest.write(dir.path()).expect("write");
+        assert_eq!(Manifest::read(dir.path()).expect("read"), manifest);
+        let path = dir.path().join(MANIFEST);
         let text = std::fs::read_to_string(&path).expect("read");
         std::fs::write(&path, text.replace(":1-7", ":1-8")).expect("write");
         says("damaged");
-        Manifest { format: 2, ..manifest.clone() }.write(folder.path()).expect("write");
+        Manifest { format: 2, ..manifest.clone() }.write(dir.path()).expect("write");
         says("format is 2");
         // Manifests of earlier versions.
         let text = serde_json::to_string(&manifest).expect("text").replace(r#""server":"mysql","#, "");
@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(serde_json::from_str::<Manifest>(&text).expect("read"), manifest);
         for path in ["../x", "/etc/x", "a//b", "a/./b", ""] {
             let file = BackupFile { path: path.into(), bytes: 0, sha256: String::new() };
-            Manifest { files: vec![file], ..manifest.clone() }.write(folder.path()).expect("write");
+            Manifest { files: vec![file], ..manifest.clone() }.write(dir.path()).expect("write");
             says("outside");
         }
     }

@@ -7,39 +7,39 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::{DATA, MANIFEST, MANIFEST_SUM};
-use crate::work_dir::{MARK, sync_folder};
-use crate::{BackupDestination, BackupOrigin, CopyError, Manifest, WorkFolder};
+use crate::work_dir::{MARK, sync_dir};
+use crate::{BackupDestination, BackupOrigin, CopyError, Manifest, WorkDir};
 
 const WHAT: &str = "making a backup";
 
 /// Returns the origin of the backup in the directory. Fails if the directory contains anything else. Blocking.
-pub(super) fn replaceable(folder: &Path) -> Result<BackupOrigin, CopyError> {
-    let entries = std::fs::read_dir(folder).map_err(|error| CopyError::io("cannot read", folder, error))?;
+pub(super) fn replaceable(dir: &Path) -> Result<BackupOrigin, CopyError> {
+    let entries = std::fs::read_dir(dir).map_err(|error| CopyError::io("cannot read", dir, error))?;
     for entry in entries {
-        let name = entry.map_err(|error| CopyError::io("cannot read", folder, error))?.file_name();
+        let name = entry.map_err(|error| CopyError::io("cannot read", dir, error))?.file_name();
         if ![DATA, MANIFEST, MANIFEST_SUM, MARK].iter().any(|ours| name == *ours) {
             let why = format!(
-                "{} is a backup already, and {} exists beside it and would be lost; name another folder",
-                folder.display(),
+                "{} is a backup already, and {} exists beside it and would be lost; name another directory",
+                dir.display(),
                 name.display()
             );
             return Err(CopyError::impossible(WHAT, why));
         }
     }
-    Ok(Manifest::read(folder)?.origin)
+    Ok(Manifest::read(dir)?.origin)
 }
 
 /// Refuses to replace another cluster's backup, or to replace any backup with one that may lack transactions.
 pub(super) fn may_replace(old: &BackupOrigin, new: &BackupOrigin, to: &Path) -> Result<(), CopyError> {
     let shown = to.display();
     if old.cluster != new.cluster {
-        let why = format!("{shown} is a backup of another cluster; name another folder");
+        let why = format!("{shown} is a backup of another cluster; name another directory");
         return Err(CopyError::impossible(WHAT, why));
     }
     match &new.possible_loss {
         Some(possible_loss) => {
             let why = format!(
-                "{shown} is a backup already, and {possible_loss}; take it from another node, or name another folder"
+                "{shown} is a backup already, and {possible_loss}; take it from another node, or name another directory"
             );
             Err(CopyError::impossible(WHAT, why))
         }
@@ -51,15 +51,15 @@ pub(super) fn may_replace(old: &BackupOrigin, new: &BackupOrigin, to: &Path) -> 
 pub(super) fn replace(made: &Path, destination: &BackupDestination) -> Result<(), CopyError> {
     let to = &destination.to;
     // Mark the old backup, so that cleanup after a power loss may remove it.
-    WorkFolder::adopt(to)?;
+    WorkDir::adopt(to)?;
     let old = match renameat_with(CWD, made, CWD, to, RenameFlags::EXCHANGE) {
         Ok(()) => made.to_owned(),
         // Some file systems, such as NFS, lack RENAME_EXCHANGE.
         Err(_) => in_two_steps(made, to)?,
     };
-    sync_folder(&destination.parent)?;
+    sync_dir(&destination.parent)?;
     let name = old.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    if let Some(old) = WorkFolder::find(&destination.parent, name)
+    if let Some(old) = WorkDir::find(&destination.parent, name)
         && let Err(error) = old.remove()
     {
         tracing::warn!(%error, "the new backup is complete, but the old one could not be removed");
@@ -74,7 +74,7 @@ fn in_two_steps(made: &Path, to: &Path) -> Result<PathBuf, CopyError> {
     let old = to.with_file_name(name);
     // A power loss may have left this directory next to a newer, verified backup.
     if let (Some(parent), Some(name)) = (old.parent(), old.file_name().and_then(|name| name.to_str()))
-        && let Some(stale) = WorkFolder::find(parent, name)
+        && let Some(stale) = WorkDir::find(parent, name)
     {
         stale.remove()?;
     }
@@ -102,9 +102,9 @@ mod tests {
         }
     }
 
-    fn backup(folder: &Path, text: &str) {
-        std::fs::create_dir_all(folder.join(DATA)).expect("create");
-        std::fs::write(folder.join(DATA).join("t"), text).expect("write");
+    fn backup(dir: &Path, text: &str) {
+        std::fs::create_dir_all(dir.join(DATA)).expect("create");
+        std::fs::write(dir.join(DATA).join("t"), text).expect("write");
         let manifest = Manifest {
             format: Manifest::FORMAT,
             origin: origin(None),
@@ -121,16 +121,16 @@ mod tests {
             bytes: 0,
             files: Vec::new(),
         };
-        manifest.write(folder).expect("written");
+        manifest.write(dir).expect("written");
     }
 
-    fn holds(folder: &Path) -> String {
-        std::fs::read_to_string(folder.join(DATA).join("t")).unwrap_or_default()
+    fn holds(dir: &Path) -> String {
+        std::fs::read_to_string(dir.join(DATA).join("t")).unwrap_or_default()
     }
 
     #[test]
     fn replaces_only_a_backup() {
-        let parent = tempfile::tempdir().expect("folder");
+        let parent = tempfile::tempdir().expect("directory");
         let (to, made) = (parent.path().join("nightly"), parent.path().join("nightly.incomplete"));
         let destination = BackupDestination {
             to: to.clone(),
@@ -151,7 +151,7 @@ mod tests {
 
         // As on NFS.
         backup(&made, "third");
-        WorkFolder::adopt(&to).expect("marked");
+        WorkDir::adopt(&to).expect("marked");
         let old = in_two_steps(&made, &to).expect("replaced");
         assert_eq!((holds(&to).as_str(), holds(&old).as_str()), ("third", "second"));
         assert!(in_two_steps(&made, &to).is_err(), "nothing was made");

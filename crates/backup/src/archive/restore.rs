@@ -13,21 +13,21 @@ use super::DATA;
 use super::files::{CHUNK_BYTES, PERFORMANCE_SCHEMA, digest, fill, list, stop_if_cancelled};
 use super::manifest::hex;
 use crate::task::blocking;
-use crate::work_dir::sync_folder;
+use crate::work_dir::sync_dir;
 use crate::{BackupFile, CopyError, Manifest};
 
 /// Reads a backup's manifest, and checks that the names and lengths of the files match it.
-pub async fn read_backup(folder: &Path) -> Result<Manifest, CopyError> {
-    let folder = folder.to_owned();
+pub async fn read_backup(dir: &Path) -> Result<Manifest, CopyError> {
+    let dir = dir.to_owned();
     blocking(move || {
-        if !folder.is_absolute() {
+        if !dir.is_absolute() {
             return Err(CopyError::impossible(
                 "reading a backup",
-                format!("{} is a relative path; give an absolute path", folder.display()),
+                format!("{} is a relative path; give an absolute path", dir.display()),
             ));
         }
-        let manifest = Manifest::read(&folder)?;
-        compare(&manifest, &folder.join(DATA))?;
+        let manifest = Manifest::read(&dir)?;
+        compare(&manifest, &dir.join(DATA))?;
         Ok(manifest)
     })
     .await
@@ -99,12 +99,12 @@ impl Manifest {
 /// # Errors
 /// [`CopyError::Incomplete`] names the first file that is not as it was.
 pub async fn check_backup(
-    folder: &Path,
+    dir: &Path,
     manifest: &Manifest,
     cancel: watch::Receiver<bool>,
     mut each: impl FnMut(u64) + Send + 'static,
 ) -> Result<(), CopyError> {
-    let (data, manifest) = (folder.join(DATA), manifest.clone());
+    let (data, manifest) = (dir.join(DATA), manifest.clone());
     blocking(move || {
         for file in &manifest.files {
             let path = data.join(&file.path);
@@ -122,36 +122,36 @@ pub async fn check_backup(
 /// # Errors
 /// [`CopyError::Incomplete`] names the first file that is not as it was.
 pub async fn copy_backup(
-    folder: &Path,
+    dir: &Path,
     manifest: &Manifest,
     to: &Path,
     cancel: watch::Receiver<bool>,
     mut each: impl FnMut(u64) + Send + 'static,
 ) -> Result<(), CopyError> {
-    let (data, manifest, to) = (folder.join(DATA), manifest.clone(), to.to_owned());
+    let (data, manifest, to) = (dir.join(DATA), manifest.clone(), to.to_owned());
     blocking(move || {
         std::fs::create_dir(&to).map_err(|error| CopyError::io("cannot create", &to, error))?;
-        make_folders(&data, &to)?;
+        make_dirs(&data, &to)?;
         for file in &manifest.files {
             copy(&data.join(&file.path), &to.join(&file.path), file, &cancel, &mut each)?;
         }
-        sync_folder(&to)
+        sync_dir(&to)
     })
     .await
 }
 
 /// Recreates the directory tree, including the empty directories of schemas without tables.
-fn make_folders(data: &Path, to: &Path) -> Result<(), CopyError> {
+fn make_dirs(data: &Path, to: &Path) -> Result<(), CopyError> {
     // Backups of earlier versions lack it.
-    let mut folders = vec![to.join(PERFORMANCE_SCHEMA)];
+    let mut dirs = vec![to.join(PERFORMANCE_SCHEMA)];
     crate::data_dir::walk(data, &mut |path, meta| {
         if meta.is_dir() {
-            folders.extend(path.strip_prefix(data).map(|path| to.join(path)));
+            dirs.extend(path.strip_prefix(data).map(|path| to.join(path)));
         }
         Ok(())
     })?;
-    folders.iter().try_for_each(|folder| {
-        std::fs::create_dir_all(folder).map_err(|error| CopyError::io("cannot create", folder, error))
+    dirs.iter().try_for_each(|dir| {
+        std::fs::create_dir_all(dir).map_err(|error| CopyError::io("cannot create", dir, error))
     })
 }
 
@@ -207,8 +207,8 @@ mod tests {
     use super::*;
 
     fn backup() -> (tempfile::TempDir, Manifest) {
-        let folder = tempfile::tempdir().expect("folder");
-        let data = folder.path().join(DATA);
+        let dir = tempfile::tempdir().expect("directory");
+        let data = dir.path().join(DATA);
         std::fs::create_dir_all(data.join("empty")).expect("create");
         std::fs::create_dir_all(data.join("d")).expect("create");
         std::fs::write(data.join("d/a"), "a".repeat(3_000_000)).expect("write");
@@ -220,40 +220,39 @@ mod tests {
             digest(&path, name, &cancel, &mut |_| {}).expect("digest")
         });
         let manifest = Manifest { files: files.collect(), ..example() };
-        manifest.write(folder.path()).expect("write");
-        (folder, manifest)
+        manifest.write(dir.path()).expect("write");
+        (dir, manifest)
     }
 
     #[tokio::test]
     async fn restore_detects_damage() {
-        let (folder, manifest) = backup();
-        let to = tempfile::tempdir().expect("folder");
+        let (dir, manifest) = backup();
+        let to = tempfile::tempdir().expect("directory");
         let to = to.path().join("data");
         let (_hold, never) = watch::channel(false);
         let cancel = || never.clone();
-        assert_eq!(read_backup(folder.path()).await.expect("read"), manifest);
-        check_backup(folder.path(), &manifest, cancel(), |_| {}).await.expect("checked");
-        copy_backup(folder.path(), &manifest, &to, cancel(), |_| {}).await.expect("copied");
+        assert_eq!(read_backup(dir.path()).await.expect("read"), manifest);
+        check_backup(dir.path(), &manifest, cancel(), |_| {}).await.expect("checked");
+        copy_backup(dir.path(), &manifest, &to, cancel(), |_| {}).await.expect("copied");
         assert!(to.join("empty").is_dir() && std::fs::read(to.join("b")).expect("read") == b"b");
-        assert!(copy_backup(folder.path(), &manifest, &to, cancel(), |_| {}).await.is_err(), "it is there");
+        assert!(copy_backup(dir.path(), &manifest, &to, cancel(), |_| {}).await.is_err(), "it is there");
 
         // One bit; same length, so only its checksum tells.
-        let a = folder.path().join("data/d/a");
+        let a = dir.path().join("data/d/a");
         let mut bytes = std::fs::read(&a).expect("read");
         bytes[2_000_000] ^= 1;
         std::fs::write(&a, &bytes).expect("write");
-        read_backup(folder.path()).await.expect("names and lengths are right");
-        let error = check_backup(folder.path(), &manifest, cancel(), |_| {}).await.expect_err("damaged");
+        read_backup(dir.path()).await.expect("names and lengths are right");
+        let error = check_backup(dir.path(), &manifest, cancel(), |_| {}).await.expect_err("damaged");
         assert!(error.to_string().contains("d/a") && error.to_string().contains("SHA-256"), "{error}");
         let again = to.with_extension("2");
-        assert!(copy_backup(folder.path(), &manifest, &again, cancel(), |_| {}).await.is_err());
+        assert!(copy_backup(dir.path(), &manifest, &again, cancel(), |_| {}).await.is_err());
         let error =
-            copy_backup(folder.path(), &manifest, &to.with_extension("3"), watch::channel(true).1, |_| {})
-                .await;
+            copy_backup(dir.path(), &manifest, &to.with_extension("3"), watch::channel(true).1, |_| {}).await;
         assert!(matches!(error, Err(CopyError::Cancelled { .. })));
 
         let says = async |what: &str| {
-            let error = read_backup(folder.path()).await.expect_err(what).to_string();
+            let error = read_backup(dir.path()).await.expect_err(what).to_string();
             assert!(error.contains(what), "{error}");
         };
         std::fs::write(&a, "short").expect("write");
@@ -261,10 +260,10 @@ mod tests {
         std::fs::remove_file(&a).expect("remove");
         says("missing").await;
         std::fs::write(&a, "a".repeat(3_000_000)).expect("write");
-        std::fs::write(folder.path().join("data/d/more"), "").expect("write");
+        std::fs::write(dir.path().join("data/d/more"), "").expect("write");
         says("does not name it").await;
-        std::fs::remove_file(folder.path().join("data/d/more")).expect("remove");
-        std::os::unix::fs::symlink("/etc/passwd", folder.path().join("data/link")).expect("link");
+        std::fs::remove_file(dir.path().join("data/d/more")).expect("remove");
+        std::os::unix::fs::symlink("/etc/passwd", dir.path().join("data/link")).expect("link");
         says("neither a file").await;
         assert!(read_backup(Path::new("relative")).await.is_err());
     }

@@ -9,14 +9,14 @@ use super::take::report_progress;
 use crate::task::blocking;
 use crate::{
     BackupPhase, BackupProgress, BackupReceiver, BackupRequest, BackupSender, BackupToolPaths, BackupTools,
-    CopyError, CopyPosition, Export, Load, ScratchOptions, ServeRequest, StreamLimits, Tool, WorkFolder,
+    CopyError, CopyPosition, Export, Load, ScratchOptions, ServeRequest, StreamLimits, Tool, WorkDir,
     chown_like, clean_up_sender, find_backup_tools, memory_bytes, prepare_copy, read_position,
     remove_non_data_files,
 };
 
 const WHAT: &str = "making a backup";
 /// The subdirectory of the agent's state directory for the tool's temporary files. Donor streams use another one.
-const FOLDER: &str = "stream-backup";
+const DIR: &str = "stream-backup";
 
 /// Finds the local backup tool and checks that it matches the server's release series.
 pub(super) async fn matching_tools(places: &BackupToolPaths, server: &str) -> Result<BackupTools, String> {
@@ -48,14 +48,14 @@ pub(super) async fn copy_with_tool(
     request: &BackupRequest,
     version: &str,
     data_dir: &Path,
-    (work, to): (&WorkFolder, &Path),
+    (work, to): (&WorkDir, &Path),
     (progress, estimate): (&watch::Sender<BackupProgress>, u64),
 ) -> Result<CopyPosition, CopyError> {
     let tools = &matching_tools(&request.stream.places, version)
         .await
         .map_err(|why| CopyError::impossible(WHAT, why))?;
     let meta = request.mysqld.meta_dir.clone();
-    let own = blocking(move || WorkFolder::open(&meta, FOLDER, &meta)).await?;
+    let own = blocking(move || WorkDir::open(&meta, DIR, &meta)).await?;
     let limits = StreamLimits::default();
     let serve = ServeRequest {
         mysql_client: request.mysql_client.clone(),
@@ -112,7 +112,7 @@ pub(super) async fn copy_logically(
 /// Kills the tool of a streamed backup, and removes its files from the agent's state directory.
 pub(super) async fn clean_up_stream(meta: &Path) -> Result<(), CopyError> {
     let parent = meta.to_owned();
-    let Some(own) = blocking(move || Ok(WorkFolder::find(&parent, FOLDER))).await? else { return Ok(()) };
+    let Some(own) = blocking(move || Ok(WorkDir::find(&parent, DIR))).await? else { return Ok(()) };
     clean_up_sender(own.path()).await?;
     blocking(move || own.remove()).await
 }

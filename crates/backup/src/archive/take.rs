@@ -20,11 +20,11 @@ use super::replace::{may_replace, replace};
 use super::{DATA, MANIFEST, MANIFEST_SUM, stream};
 use crate::clone::clone_data;
 use crate::task::blocking;
-use crate::work_dir::sync_folder;
+use crate::work_dir::sync_dir;
 use crate::{
     BackupDestination, BackupOrigin, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Layout,
-    Manifest, Scratch, ScratchOptions, StreamSettings, WorkFolder, backup_method, check_complete,
-    finalize_copy, kill_tools_of, strip_identity, sync_all,
+    Manifest, Scratch, ScratchOptions, StreamSettings, WorkDir, backup_method, check_complete, finalize_copy,
+    kill_tools_of, strip_identity, sync_all,
 };
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -128,7 +128,7 @@ pub async fn abandon_backup(to: &Path, meta: &Path) -> Result<(), CopyError> {
     stream::clean_up_stream(meta).await?;
     let (Some(parent), Some(name)) = (to.parent(), to.file_name()) else { return Ok(()) };
     let name = format!("{}.incomplete", name.to_string_lossy());
-    let Some(work) = WorkFolder::find(parent, &name) else { return Ok(()) };
+    let Some(work) = WorkDir::find(parent, &name) else { return Ok(()) };
     kill_tools_of(work.path()).await?;
     Scratch::kill_stale(work.path()).await?;
     blocking(move || work.remove()).await
@@ -150,7 +150,7 @@ async fn create_backup(
         (destination.parent.clone(), destination.incomplete.clone(), request.mysqld.clone());
     let (work, data_dir) = blocking(move || {
         let data_dir = Layout::of(&mysqld)?.data;
-        Ok((WorkFolder::open(&parent, &name, &data_dir)?, data_dir))
+        Ok((WorkDir::open(&parent, &name, &data_dir)?, data_dir))
     })
     .await?;
     let data = work.path().join(DATA);
@@ -316,7 +316,7 @@ fn checksum_files(
 }
 
 /// Writes the manifest, syncs all files, and then renames the backup into place.
-fn publish(manifest: &Manifest, work: WorkFolder, destination: &BackupDestination) -> Result<(), CopyError> {
+fn publish(manifest: &Manifest, work: WorkDir, destination: &BackupDestination) -> Result<(), CopyError> {
     manifest.write(work.path())?;
     sync_all(work.path())?;
     let made = work.keep_only(&[DATA, MANIFEST, MANIFEST_SUM])?;
@@ -324,7 +324,7 @@ fn publish(manifest: &Manifest, work: WorkFolder, destination: &BackupDestinatio
         return replace(&made, destination);
     }
     std::fs::rename(&made, &destination.to).map_err(|error| CopyError::io("cannot rename", &made, error))?;
-    sync_folder(&destination.parent)
+    sync_dir(&destination.parent)
 }
 
 pub(super) fn report_progress(

@@ -213,7 +213,7 @@ impl CloneRequest {
 
     fn statement(&self, what: &str) -> Result<String, CopyError> {
         let Some(to) = self.to.to_str().filter(|_| self.to.is_absolute()) else {
-            return Err(CopyError::impossible(what, "the folder must be an absolute path of UTF-8 text"));
+            return Err(CopyError::impossible(what, "the directory must be an absolute path of UTF-8 text"));
         };
         let to = quoted_line(what, to)?;
         let CloneFrom::Donor(donor) = &self.from else {
@@ -298,7 +298,7 @@ fn too_slow(what: String, state: &'static str, after: Duration) -> CopyError {
 
 /// No such variable: the plugin is not loaded.
 const UNKNOWN_VARIABLE: u16 = 1193;
-const FOLDER_EXISTS: u16 = 1007;
+const DIR_EXISTS: u16 = 1007;
 const WRONG_VALUE: u16 = 1525;
 const INSIDE_DATA_DIR: u16 = 3632;
 const DDL_IN_PROGRESS: u16 = 3633;
@@ -328,13 +328,15 @@ fn classify_error(what: String, error: SqlError) -> CopyError {
     };
     let cause = message.clone();
     match *code {
-        FOLDER_EXISTS => {
-            CopyError::impossible(&what, "the folder is there already; remove it or name another")
+        DIR_EXISTS => {
+            CopyError::impossible(&what, "the directory is there already; remove it or name another")
         }
-        WRONG_VALUE => CopyError::impossible(&what, format!("{cause}; the folder must be an absolute path")),
+        WRONG_VALUE => {
+            CopyError::impossible(&what, format!("{cause}; the directory must be an absolute path"))
+        }
         INSIDE_DATA_DIR => CopyError::impossible(
             &what,
-            "the folder is inside the data folder of the server that copies; name one outside",
+            "the directory is inside the data directory of the server that copies; name one outside",
         ),
         DISK_SPACE => CopyError::NoSpace { what, cause },
         TOO_MANY | IN_PROGRESS | DDL_IN_PROGRESS => CopyError::DonorBusy { what, cause },

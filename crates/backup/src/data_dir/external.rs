@@ -17,7 +17,7 @@ use xenon_mysqld::{Defaults, MysqldOptions, pid_in_data_dir};
 
 use super::walk;
 use crate::CopyError;
-use crate::work_dir::sync_folder;
+use crate::work_dir::sync_dir;
 
 /// The position of the tablespace ID in the header of an InnoDB page.
 const SPACE_ID_OFFSET: u64 = 34;
@@ -165,7 +165,7 @@ fn rename_once(from: &Path, to: &Path) -> Result<(), CopyError> {
         return Ok(());
     }
     std::fs::rename(from, to).map_err(|error| CopyError::io("cannot rename", from, error))?;
-    to.parent().map_or(Ok(()), sync_folder)
+    to.parent().map_or(Ok(()), sync_dir)
 }
 
 #[cfg(test)]

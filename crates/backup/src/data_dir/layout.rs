@@ -31,7 +31,8 @@ pub struct Layout {
     pub logs: Vec<LogsOutside>,
     /// Relative log directories inside the data directory. The server does not create them, so a copy needs them.
     #[serde(default)]
-    pub subfolders: Vec<PathBuf>,
+    #[serde(rename = "subfolders")]
+    pub subdirs: Vec<PathBuf>,
     /// Engine files that are not at the top level of the data directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) engine: Vec<EngineFiles>,
@@ -41,7 +42,8 @@ pub struct Layout {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogsOutside {
     /// The directory of the log files.
-    pub folder: PathBuf,
+    #[serde(rename = "folder")]
+    pub dir: PathBuf,
     /// `binlog` of `binlog.000001` and `binlog.index`.
     pub base: String,
 }
@@ -70,16 +72,16 @@ impl Layout {
             );
             return Err(CopyError::impossible(WHAT, why));
         }
-        let (mut logs, mut subfolders) = (Vec::new(), Vec::new());
+        let (mut logs, mut subdirs) = (Vec::new(), Vec::new());
         for option in ["log_bin", "log_bin_index", "relay_log", "relay_log_index"] {
-            let Some(log) = defaults.value(option).map(|base| log_folder(&data, base)).transpose()?.flatten()
+            let Some(log) = defaults.value(option).map(|base| log_dir(&data, base)).transpose()?.flatten()
             else {
                 continue;
             };
-            match log.folder.strip_prefix(&data) {
+            match log.dir.strip_prefix(&data) {
                 Ok(inside) if inside.as_os_str().is_empty() => {}
-                Ok(inside) if !subfolders.iter().any(|known| known == inside) => {
-                    subfolders.push(inside.to_owned());
+                Ok(inside) if !subdirs.iter().any(|known| known == inside) => {
+                    subdirs.push(inside.to_owned());
                 }
                 Err(_) if !logs.contains(&log) => logs.push(log),
                 _ => {}
@@ -98,7 +100,7 @@ impl Layout {
         let user = rustix::process::geteuid();
         let has_other_owner =
             !user.is_root() && data.metadata().is_ok_and(|meta| meta.uid() != user.as_raw());
-        Ok(Self { inside: !may_rename || has_other_owner || is_mount(&data), data, logs, subfolders, engine })
+        Ok(Self { inside: !may_rename || has_other_owner || is_mount(&data), data, logs, subdirs, engine })
     }
 
     /// Checks that the agent may rename files in every directory that a swap changes. Blocking.
@@ -106,7 +108,7 @@ impl Layout {
     /// # Errors
     /// Names the first directory that is missing, read-only or forbidden.
     pub fn check_writable(&self) -> Result<(), CopyError> {
-        let logs = self.logs.iter().map(|log| log.folder.as_path());
+        let logs = self.logs.iter().map(|log| log.dir.as_path());
         let engine = self.engine_outside().map(|files| files.directory.as_path());
         logs.chain(engine).chain([self.work_parent()]).try_for_each(|directory| {
             write_access(directory)
@@ -156,8 +158,8 @@ impl Layout {
         let own = self.entry_name("xenon-");
         let is_other = |entry: std::fs::DirEntry| {
             let is_own = entry.path() == self.data || entry.file_name().to_string_lossy().starts_with(&own);
-            let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
-            !is_own && is_folder && entry.path().join("ibdata1").try_exists().unwrap_or(true)
+            let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
+            !is_own && is_dir && entry.path().join("ibdata1").try_exists().unwrap_or(true)
         };
         self.inside
             || std::fs::read_dir(self.work_parent()).is_ok_and(|entries| !entries.flatten().any(is_other))
@@ -170,7 +172,7 @@ fn resolved(path: &Path) -> Result<PathBuf, CopyError> {
         return Ok(path);
     }
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
-        return Err(CopyError::impossible(WHAT, format!("{} is not a folder", path.display())));
+        return Err(CopyError::impossible(WHAT, format!("{} is not a directory", path.display())));
     };
     let parent =
         std::fs::canonicalize(parent).map_err(|error| CopyError::io("cannot find", parent, error))?;
@@ -212,27 +214,27 @@ fn relative_to(data: &Path, path: &str) -> PathBuf {
     top.join(rest)
 }
 
-pub(crate) fn log_folder(data: &Path, base: &str) -> Result<Option<LogsOutside>, CopyError> {
+pub(crate) fn log_dir(data: &Path, base: &str) -> Result<Option<LogsOutside>, CopyError> {
     let path = relative_to(data, base);
-    let (Some(folder), Some(base)) = (path.parent(), path.file_name()) else { return Ok(None) };
-    let folder = resolved(folder)?;
+    let (Some(dir), Some(base)) = (path.parent(), path.file_name()) else { return Ok(None) };
+    let dir = resolved(dir)?;
     // The server drops an extension of the base name.
     let base = Path::new(base).with_extension("");
-    Ok(Some(LogsOutside { folder, base: base.to_string_lossy().into_owned() }))
+    Ok(Some(LogsOutside { dir, base: base.to_string_lossy().into_owned() }))
 }
 
 impl LogsOutside {
     /// Returns the hidden directory to which a swap moves this log.
     pub(crate) fn aside(&self, word: &str, stamp: &str) -> PathBuf {
-        self.folder.join(format!(".{word}-{stamp}-{}", self.base))
+        self.dir.join(format!(".{word}-{stamp}-{}", self.base))
     }
 
     /// Lists the existing files of this log, such as `base.index` and `base.000001`. Blocking.
     pub(crate) fn files(&self) -> Result<Vec<PathBuf>, CopyError> {
-        let entries = match std::fs::read_dir(&self.folder) {
+        let entries = match std::fs::read_dir(&self.dir) {
             Ok(entries) => entries,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(CopyError::io("cannot read", &self.folder, error)),
+            Err(error) => return Err(CopyError::io("cannot read", &self.dir, error)),
         };
         let is_ours = |name: &str| {
             let rest = name.strip_prefix(&self.base).and_then(|rest| rest.strip_prefix('.'));
@@ -254,32 +256,32 @@ impl LogsOutside {
 }
 
 /// Checks that entries of the directory may be created, renamed and removed. Blocking.
-fn write_access(folder: &Path) -> std::io::Result<()> {
+fn write_access(dir: &Path) -> std::io::Result<()> {
     let wanted = Access::WRITE_OK | Access::EXEC_OK;
-    Ok(rustix::fs::accessat(rustix::fs::CWD, folder, wanted, AtFlags::EACCESS)?)
+    Ok(rustix::fs::accessat(rustix::fs::CWD, dir, wanted, AtFlags::EACCESS)?)
 }
 
 /// Returns whether the directory is a mount point, including a bind mount. Blocking.
-fn is_mount(folder: &Path) -> bool {
+fn is_mount(dir: &Path) -> bool {
     let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let Some(folder) = folder.to_str() else { return false };
-    mounts.len() <= MOUNTS_BYTES_MAX && mounts_include(&mounts, folder)
+    let Some(dir) = dir.to_str() else { return false };
+    mounts.len() <= MOUNTS_BYTES_MAX && mounts_include(&mounts, dir)
 }
 
 /// Searches field 5 of mountinfo, which escapes white space and backslashes in octal.
-fn mounts_include(mounts: &str, folder: &str) -> bool {
+fn mounts_include(mounts: &str, dir: &str) -> bool {
     let unescaped = |field: &str| {
         field.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n").replace("\\134", "\\")
     };
-    mounts.lines().any(|line| line.split(' ').nth(4).is_some_and(|field| unescaped(field) == folder))
+    mounts.lines().any(|line| line.split(' ').nth(4).is_some_and(|field| unescaped(field) == dir))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn of(text: &str, folder: &Path) -> Result<Layout, String> {
-        let defaults_file = folder.join("my.cnf");
+    fn of(text: &str, dir: &Path) -> Result<Layout, String> {
+        let defaults_file = dir.join("my.cnf");
         std::fs::write(&defaults_file, format!("[mysqld]\n{text}\n")).expect("write");
         let options = MysqldOptions {
             data_dir: None,
@@ -287,7 +289,7 @@ mod tests {
             defaults_file,
             extra_args: vec![],
             user: None,
-            meta_dir: folder.to_owned(),
+            meta_dir: dir.to_owned(),
         };
         Layout::of(&options).map_err(|error| error.to_string())
     }
@@ -295,8 +297,8 @@ mod tests {
     /// Ubuntu's option file leaves it to the program.
     #[test]
     fn falls_back_to_reported_data_dir() {
-        let folder = tempfile::tempdir().expect("folder");
-        let root = std::fs::canonicalize(folder.path()).expect("canonical");
+        let dir = tempfile::tempdir().expect("directory");
+        let root = std::fs::canonicalize(dir.path()).expect("canonical");
         let why = of("log-bin = binlog", &root).expect_err("nobody knows it");
         assert!(why.contains("add datadir="), "{why}");
         let options = |data_dir: PathBuf| MysqldOptions {
@@ -314,8 +316,8 @@ mod tests {
 
     #[test]
     fn finds_logs_and_refuses_unsupported_layouts() {
-        let folder = tempfile::tempdir().expect("folder");
-        let root = std::fs::canonicalize(folder.path()).expect("canonical");
+        let dir = tempfile::tempdir().expect("directory");
+        let root = std::fs::canonicalize(dir.path()).expect("canonical");
         let (data, logs) = (root.join("data"), root.join("logs"));
         std::fs::create_dir(&logs).expect("create");
         let datadir = format!("datadir = {}", data.display());
@@ -323,24 +325,24 @@ mod tests {
         let layout = of(&datadir, &root).expect("layout");
         assert_eq!(
             layout,
-            Layout { data: data.clone(), inside: false, logs: vec![], subfolders: vec![], engine: vec![] }
+            Layout { data: data.clone(), inside: false, logs: vec![], subdirs: vec![], engine: vec![] }
         );
         assert_eq!(layout.work_parent(), root);
         let above = of(&format!("{datadir}\nlog-bin=../logs/binlog"), &root).expect("layout").logs;
-        assert_eq!(above, [LogsOutside { folder: logs.clone(), base: "binlog".to_owned() }]);
+        assert_eq!(above, [LogsOutside { dir: logs.clone(), base: "binlog".to_owned() }]);
         std::fs::create_dir(&data).expect("create");
         let inside = format!("{datadir}\nlog-bin=binlog\nrelay-log=./relay\ninnodb_log_group_home_dir=./");
         assert_eq!(of(&inside, &root).expect("layout").logs, []);
         // Below the data directory: they are moved with it.
         std::fs::create_dir(data.join("binlogs")).expect("create");
         let below = of(&format!("{datadir}\nlog-bin=binlogs/mysql-bin"), &root).expect("layout");
-        assert_eq!((below.logs, below.subfolders), (vec![], vec![PathBuf::from("binlogs")]));
+        assert_eq!((below.logs, below.subdirs), (vec![], vec![PathBuf::from("binlogs")]));
         let outside = format!(
             "{datadir}\nlog-bin={logs}/mysql-bin.log\nlog_bin_index={logs}/mysql-bin.index\nrelay-log=../logs/relay",
             logs = logs.display()
         );
         let found = of(&outside, &root).expect("layout").logs;
-        let log = |base: &str| LogsOutside { folder: logs.clone(), base: base.to_owned() };
+        let log = |base: &str| LogsOutside { dir: logs.clone(), base: base.to_owned() };
         assert_eq!(found, [log("mysql-bin"), log("relay")]);
         for name in
             ["mysql-bin.000001", "mysql-bin.index", "mysql-bin.x", "relay.000002", "mysql-bin2.000001"]

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use xenon_host::{remove_if_exists, set_owner};
 
 use crate::CopyError;
-use crate::work_dir::sync_folder;
+use crate::work_dir::sync_dir;
 
 const FILES_MAX: u64 = 5_000_000;
 const DEPTH_MAX: u32 = 16;
@@ -32,9 +32,9 @@ pub struct DirectorySize {
 }
 
 /// Measures a directory tree without following symlinks. Blocking.
-pub fn folder_facts(folder: &Path) -> Result<DirectorySize, CopyError> {
+pub fn dir_facts(dir: &Path) -> Result<DirectorySize, CopyError> {
     let mut facts = DirectorySize::default();
-    walk(folder, &mut |_, meta| {
+    walk(dir, &mut |_, meta| {
         if meta.is_file() {
             facts.bytes += meta.len();
             facts.bytes_on_disk += meta.blocks() * 512;
@@ -51,7 +51,7 @@ pub fn check_complete(data: &Path) -> Result<(), CopyError> {
     let missing = |what: &str| {
         Err(CopyError::incomplete(
             data,
-            format!("{what} is missing: this is not a complete copy of a data folder"),
+            format!("{what} is missing: this is not a complete copy of a data directory"),
         ))
     };
     if data.join("#clone/#status_in_progress").exists() {
@@ -104,12 +104,12 @@ pub fn strip_identity(data: &Path) -> Result<(), CopyError> {
         let path = data.join(name);
         remove_if_exists(&path).map_err(|error| CopyError::io("cannot remove", &path, error))?;
     }
-    sync_folder(data)
+    sync_dir(data)
 }
 
 /// Gives a tree the owner and group of `model`, as far as permitted, and gives its root the model's mode. Skips
 /// symlinks. Blocking.
-pub fn chown_like(folder: &Path, model: &Path) -> Result<(), CopyError> {
+pub fn chown_like(dir: &Path, model: &Path) -> Result<(), CopyError> {
     let like = std::fs::metadata(model).map_err(|error| CopyError::io("cannot access", model, error))?;
     let give = |path: &Path, meta: &std::fs::Metadata| {
         if meta.is_symlink() || (meta.uid(), meta.gid()) == (like.uid(), like.gid()) {
@@ -118,17 +118,16 @@ pub fn chown_like(folder: &Path, model: &Path) -> Result<(), CopyError> {
         set_owner(path, like.uid(), like.gid())
             .map_err(|error| CopyError::io("cannot change the owner of", path, error))
     };
-    walk(folder, &mut |path, meta| give(path, meta))?;
-    let meta =
-        std::fs::symlink_metadata(folder).map_err(|error| CopyError::io("cannot access", folder, error))?;
-    give(folder, &meta)?;
-    std::fs::set_permissions(folder, std::fs::Permissions::from_mode(like.mode() & 0o7777))
-        .map_err(|error| CopyError::io("cannot change the mode of", folder, error))
+    walk(dir, &mut |path, meta| give(path, meta))?;
+    let meta = std::fs::symlink_metadata(dir).map_err(|error| CopyError::io("cannot access", dir, error))?;
+    give(dir, &meta)?;
+    std::fs::set_permissions(dir, std::fs::Permissions::from_mode(like.mode() & 0o7777))
+        .map_err(|error| CopyError::io("cannot change the mode of", dir, error))
 }
 
 /// Syncs every file and directory, so that a copy survives a power loss. Blocking.
-pub fn sync_all(folder: &Path) -> Result<(), CopyError> {
-    walk(folder, &mut |path, meta| {
+pub fn sync_all(dir: &Path) -> Result<(), CopyError> {
+    walk(dir, &mut |path, meta| {
         if meta.is_symlink() {
             return Ok(());
         }
@@ -136,7 +135,7 @@ pub fn sync_all(folder: &Path) -> Result<(), CopyError> {
             .and_then(|file| file.sync_all())
             .map_err(|error| CopyError::io("cannot sync", path, error))
     })?;
-    sync_folder(folder)
+    sync_dir(dir)
 }
 
 /// Syncs the `auto.cnf` and key files that mysqld creates at its first start without syncing them. An empty key file
@@ -153,39 +152,39 @@ pub fn sync_generated_files(data: &Path) -> Result<(), CopyError> {
             File::open(&path).and_then(|file| file.sync_all()).map_err(cannot(&path))?;
         }
     }
-    sync_folder(data)
+    sync_dir(data)
 }
 
 /// Visits everything below a directory, children before their parent.
 pub(crate) fn walk(
-    folder: &Path,
+    dir: &Path,
     each: &mut dyn FnMut(&Path, &std::fs::Metadata) -> Result<(), CopyError>,
 ) -> Result<(), CopyError> {
     let mut left = FILES_MAX;
-    below(folder, each, &mut left, DEPTH_MAX)
+    below(dir, each, &mut left, DEPTH_MAX)
 }
 
 fn below(
-    folder: &Path,
+    dir: &Path,
     each: &mut dyn FnMut(&Path, &std::fs::Metadata) -> Result<(), CopyError>,
     left: &mut u64,
     depth: u32,
 ) -> Result<(), CopyError> {
     let Some(depth) = depth.checked_sub(1) else {
-        return Err(CopyError::incomplete(folder, "it is nested too deeply for a data folder"));
+        return Err(CopyError::incomplete(dir, "it is nested too deeply for a data directory"));
     };
-    let entries = std::fs::read_dir(folder).map_err(|error| CopyError::io("cannot read", folder, error))?;
+    let entries = std::fs::read_dir(dir).map_err(|error| CopyError::io("cannot read", dir, error))?;
     for entry in entries {
-        let path = entry.map_err(|error| CopyError::io("cannot read", folder, error))?.path();
+        let path = entry.map_err(|error| CopyError::io("cannot read", dir, error))?.path();
         let meta = match std::fs::symlink_metadata(&path) {
             Ok(meta) => meta,
             // A running server may remove files during the walk.
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
             Err(error) => return Err(CopyError::io("cannot access", &path, error)),
         };
-        *left = left.checked_sub(1).ok_or_else(|| {
-            CopyError::incomplete(folder, format!("more than {FILES_MAX} files are below it"))
-        })?;
+        *left = left
+            .checked_sub(1)
+            .ok_or_else(|| CopyError::incomplete(dir, format!("more than {FILES_MAX} files are below it")))?;
         if meta.is_dir() {
             match below(&path, each, left, depth) {
                 Err(CopyError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => continue,
@@ -203,8 +202,8 @@ mod tests {
 
     #[test]
     fn error_names_the_missing_file() {
-        let folder = tempfile::tempdir().expect("folder");
-        let data = folder.path();
+        let dir = tempfile::tempdir().expect("directory");
+        let data = dir.path();
         let says = |what: &str| {
             let error = check_complete(data).expect_err(what).to_string();
             assert!(error.contains(what), "{error}");
@@ -225,7 +224,7 @@ mod tests {
         std::fs::create_dir(data.join("#clone")).expect("create");
         std::fs::write(data.join("#clone/#status_in_progress"), "").expect("write");
         says("not finished");
-        assert_eq!(folder_facts(data).expect("facts").files, 6);
+        assert_eq!(dir_facts(data).expect("facts").files, 6);
         sync_all(data).expect("synced");
         std::fs::write(data.join("auto.cnf"), "").expect("write");
         sync_generated_files(data).expect("synced");
@@ -233,8 +232,8 @@ mod tests {
 
     #[test]
     fn checks_mariadb_system_files() {
-        let folder = tempfile::tempdir().expect("folder");
-        let data = folder.path();
+        let dir = tempfile::tempdir().expect("directory");
+        let data = dir.path();
         std::fs::create_dir(data.join("mysql")).expect("create");
         for name in ["aria_log_control", "ibdata1", "ib_logfile0"] {
             std::fs::write(data.join(name), "x").expect("write");

@@ -8,7 +8,7 @@ use xenon_mysqld::persist_read_only;
 use super::keyring::is_component_file;
 use super::{is_mariadb_data, is_mysql57_data};
 use crate::CopyError;
-use crate::work_dir::sync_folder;
+use crate::work_dir::sync_dir;
 
 /// The file with the operator's `SET PERSIST` values. It also makes the server start read-only (L5).
 pub(crate) const PERSISTED: &str = "mysqld-auto.cnf";
@@ -38,7 +38,7 @@ pub fn copy_node_files(old: &Path, copy: &Path) -> Result<(), CopyError> {
         copied.map_err(|error| CopyError::io("cannot copy", &path, error))?;
     }
     make_start_read_only(copy)?;
-    sync_folder(copy)
+    sync_dir(copy)
 }
 
 /// Copies a file, or recreates a link, such as one to a mounted secret.
@@ -69,10 +69,10 @@ mod tests {
 
     #[test]
     fn settings_and_certificates_stay_the_nodes_own() {
-        let root = tempfile::tempdir().expect("folder");
+        let root = tempfile::tempdir().expect("directory");
         let (old, copy) = (root.path().join("old"), root.path().join("copy"));
         std::fs::create_dir(&copy).expect("create");
-        copy_node_files(&old, &copy).expect("the data folder was lost");
+        copy_node_files(&old, &copy).expect("the data directory was lost");
         let text = |name: &str| std::fs::read_to_string(copy.join(name)).unwrap_or_default();
         assert!(text("mysqld-auto.cnf").contains("super_read_only"), "nobody has persisted it there");
         std::fs::create_dir(&old).expect("create");

@@ -18,8 +18,8 @@ use xenon_mysqld::{Mysqld, MysqldOptions, SafeSection, find_all_below, run_as_us
 
 use crate::scratch::arguments::{common_arguments, socket};
 use crate::task::blocking;
-use crate::work_dir::sync_folder;
-use crate::{CopyError, Keyring, WorkFolder};
+use crate::work_dir::sync_dir;
+use crate::{CopyError, Keyring, WorkDir};
 
 /// Disables durability for disposable data. CLONE still syncs its copy.
 pub(crate) const NO_DURABILITY_OPTIONS: [&str; 2] =
@@ -35,7 +35,7 @@ pub struct ScratchOptions {
     /// The node's mysqld program and options.
     pub mysqld: MysqldOptions,
     /// The directory for the socket, the logs, temporary files and any disposable data.
-    pub work: WorkFolder,
+    pub work: WorkDir,
     /// `innodb_buffer_pool_size`, MiB. Recovery of a large redo log is faster with more.
     pub buffer_pool_mib: u32,
 }
@@ -64,7 +64,7 @@ impl Scratch {
         blocking(move || {
             work.clear("scratch-data")?;
             // mysqld creates the data directory itself; its user owns the parent.
-            sync_folder(clear.parent().unwrap_or(&clear))
+            sync_dir(clear.parent().unwrap_or(&clear))
         })
         .await?;
         Self::initialize(options, &data, &NO_DURABILITY_OPTIONS, until, deadline).await?;
@@ -205,12 +205,12 @@ impl Scratch {
         kill(&self.mysqld).await
     }
 
-    /// Kills every mysqld that a crashed agent has left below `folder`. Returns whether there was one.
-    pub async fn kill_stale(folder: &Path) -> Result<bool, CopyError> {
-        let below = folder.to_owned();
+    /// Kills every mysqld that a crashed agent has left below `dir`. Returns whether there was one.
+    pub async fn kill_stale(dir: &Path) -> Result<bool, CopyError> {
+        let below = dir.to_owned();
         let stale = blocking(move || Ok(find_all_below(&below))).await?;
         for mysqld in &stale {
-            tracing::warn!(pid = mysqld.pid(), folder = %folder.display(), "stopping a leftover mysqld");
+            tracing::warn!(pid = mysqld.pid(), dir = %dir.display(), "stopping a leftover mysqld");
             kill(mysqld).await?;
         }
         Ok(!stale.is_empty())

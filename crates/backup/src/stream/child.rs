@@ -238,10 +238,10 @@ async fn capture_stderr(stderr: Option<ChildStderr>, output: Arc<Mutex<CapturedO
 }
 
 /// Kills the tools that were started for this directory, with their descendants, and waits until they have exited.
-pub async fn kill_tools_of(folder: &Path) -> Result<(), StreamError> {
+pub async fn kill_tools_of(dir: &Path) -> Result<(), StreamError> {
     let until = Instant::now() + EXIT_TIMEOUT;
     loop {
-        let job_dir = folder.to_owned();
+        let job_dir = dir.to_owned();
         let found = tokio::task::spawn_blocking(move || find_tools_of(&job_dir)).await.unwrap_or_default();
         if found.is_empty() {
             return Ok(());
@@ -249,7 +249,7 @@ pub async fn kill_tools_of(folder: &Path) -> Result<(), StreamError> {
         if Instant::now() >= until {
             let source =
                 std::io::Error::other(format!("{} of its helper processes do not exit", found.len()));
-            return Err(StreamError::io("cannot clear", folder, source));
+            return Err(StreamError::io("cannot clear", dir, source));
         }
         for (_, process) in found {
             // It may have ended by itself.
@@ -260,8 +260,8 @@ pub async fn kill_tools_of(folder: &Path) -> Result<(), StreamError> {
 }
 
 /// Finds the tools of a directory. The pidfd is opened before the check, which guards against PID reuse. Blocking.
-fn find_tools_of(folder: &Path) -> Vec<(Pid, OwnedFd)> {
-    let wanted = [WORK_DIR_VARIABLE.as_bytes(), b"=", folder.as_os_str().as_bytes()].concat();
+fn find_tools_of(dir: &Path) -> Vec<(Pid, OwnedFd)> {
+    let wanted = [WORK_DIR_VARIABLE.as_bytes(), b"=", dir.as_os_str().as_bytes()].concat();
     xenon_host::processes()
         .filter_map(|pid| Some((pid, pidfd_open(pid, PidfdFlags::empty()).ok()?)))
         .filter(|(pid, _)| {

@@ -12,7 +12,7 @@ use xenon_mysql::{MysqlClient, ServerFacts, mariadb_set_position_sql, mysql57_se
 use xenon_mysqld::program_dialect;
 use xenon_plan::SqlError;
 
-use crate::work_dir::sync_folder;
+use crate::work_dir::sync_dir;
 use crate::{CopyError, CopyPosition, Scratch, ScratchOptions, StreamError};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -23,10 +23,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Removes the tool's reports, the donor's identity, and the donor's logs, which a server would mistake for its own.
 /// Blocking.
-pub fn remove_non_data_files(folder: &Path) -> Result<(), StreamError> {
-    let entries = std::fs::read_dir(folder).map_err(|error| StreamError::io("cannot read", folder, error))?;
+pub fn remove_non_data_files(dir: &Path) -> Result<(), StreamError> {
+    let entries = std::fs::read_dir(dir).map_err(|error| StreamError::io("cannot read", dir, error))?;
     for entry in entries {
-        let entry = entry.map_err(|error| StreamError::io("cannot read", folder, error))?;
+        let entry = entry.map_err(|error| StreamError::io("cannot read", dir, error))?;
         let name = entry.file_name();
         let is_file = entry.file_type().is_ok_and(|kind| kind.is_file() || kind.is_symlink());
         if is_file && name.to_str().is_some_and(is_not_data) {
@@ -34,8 +34,8 @@ pub fn remove_non_data_files(folder: &Path) -> Result<(), StreamError> {
                 .map_err(|error| StreamError::io("cannot remove", &entry.path(), error))?;
         }
     }
-    sync_folder(folder)?;
-    crate::strip_identity(folder)?;
+    sync_dir(dir)?;
+    crate::strip_identity(dir)?;
     Ok(())
 }
 
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn removes_only_non_data_files() {
-        let folder = tempfile::tempdir().expect("folder");
+        let dir = tempfile::tempdir().expect("directory");
         let gone = [
             "xtrabackup_info",
             "xtrabackup_binlog_info",
@@ -144,12 +144,12 @@ mod tests {
         let stays =
             ["ibdata1", "mysql.ibd", "undo_001", "ib_buffer_pool", "x.12345", "binlog", "aria_log.00000001"];
         for name in gone.iter().chain(&stays) {
-            std::fs::write(folder.path().join(name), "x").expect("write");
+            std::fs::write(dir.path().join(name), "x").expect("write");
         }
-        std::fs::create_dir(folder.path().join("xtrabackup_of_an_application")).expect("create");
-        remove_non_data_files(folder.path()).expect("tidied");
-        assert!(gone.iter().all(|name| !folder.path().join(name).exists()));
-        assert!(stays.iter().all(|name| folder.path().join(name).exists()));
-        assert!(folder.path().join("xtrabackup_of_an_application").exists(), "a schema of that name");
+        std::fs::create_dir(dir.path().join("xtrabackup_of_an_application")).expect("create");
+        remove_non_data_files(dir.path()).expect("tidied");
+        assert!(gone.iter().all(|name| !dir.path().join(name).exists()));
+        assert!(stays.iter().all(|name| dir.path().join(name).exists()));
+        assert!(dir.path().join("xtrabackup_of_an_application").exists(), "a schema of that name");
     }
 }

@@ -21,8 +21,8 @@ pub(super) struct OptionFile {
 
 impl OptionFile {
     /// Writes a file with mode 0600 that includes the server's option file and adds the password. Blocking.
-    pub(super) fn write(folder: &Path, server: &Path, password: &Secret) -> Result<Self, StreamError> {
-        let path = folder.join("login.cnf");
+    pub(super) fn write(dir: &Path, server: &Path, password: &Secret) -> Result<Self, StreamError> {
+        let path = dir.join("login.cnf");
         let text = text(server, password)?;
         remove_if_exists(&path).map_err(|error| StreamError::io("cannot remove", &path, error))?;
         let mut options = OpenOptions::new();
@@ -78,21 +78,21 @@ mod tests {
 
     #[test]
     fn password_file_is_private_and_temporary() {
-        let folder = tempfile::tempdir().expect("folder");
+        let dir = tempfile::tempdir().expect("directory");
         let server = Path::new("/etc/my.cnf");
         let path = {
-            let file = OptionFile::write(folder.path(), server, &r#"a"b\c#d"#.into()).expect("written");
+            let file = OptionFile::write(dir.path(), server, &r#"a"b\c#d"#.into()).expect("written");
             let mode = std::fs::metadata(file.path()).expect("there").permissions().mode();
             assert_eq!(mode & 0o777, 0o600);
             let text = std::fs::read_to_string(file.path()).expect("text");
             assert!(text.starts_with("!include /etc/my.cnf\n[client]\n"), "{text}");
             assert!(text.contains(r#"password="a\"b\\c#d""#), "{text}");
             // An earlier one may have been left by a crash.
-            std::mem::forget(OptionFile::write(folder.path(), server, &"x".into()).expect("again"));
-            folder.path().join("login.cnf")
+            std::mem::forget(OptionFile::write(dir.path(), server, &"x".into()).expect("again"));
+            dir.path().join("login.cnf")
         };
         assert!(!path.exists());
-        let error = OptionFile::write(folder.path(), server, &"hun\nter2".into()).expect_err("a line break");
+        let error = OptionFile::write(dir.path(), server, &"hun\nter2".into()).expect_err("a line break");
         assert!(!error.to_string().contains("hun"), "{error}");
     }
 }

@@ -23,8 +23,8 @@ pub enum CopyPosition {
 
 impl CopyPosition {
     /// Returns the empty position of a logical copy, whose data holds its GTIDs already. Blocking.
-    pub fn of_logical_copy(folder: &Path) -> Self {
-        if crate::data_dir::is_mariadb_data(folder) {
+    pub fn of_logical_copy(dir: &Path) -> Self {
+        if crate::data_dir::is_mariadb_data(dir) {
             Self::MariaDb(GtidSet::new())
         } else {
             Self::Gtids(GtidSet::new())
@@ -33,10 +33,10 @@ impl CopyPosition {
 }
 
 /// Reads the position that the tool has recorded in the copy. Blocking.
-pub fn read_position(folder: &Path) -> Result<CopyPosition, StreamError> {
-    let path = FILES.iter().map(|name| folder.join(name)).find(|path| path.is_file());
+pub fn read_position(dir: &Path) -> Result<CopyPosition, StreamError> {
+    let path = FILES.iter().map(|name| dir.join(name)).find(|path| path.is_file());
     let Some(path) = path else {
-        return Err(wrong(folder.join(FILES[0]), "it is missing, so the copy's GTID set is unknown"));
+        return Err(wrong(dir.join(FILES[0]), "it is missing, so the copy's GTID set is unknown"));
     };
     let mut text = String::new();
     let file = std::fs::File::open(&path).map_err(|error| StreamError::io("cannot read", &path, error))?;
@@ -88,12 +88,11 @@ mod tests {
 
     #[test]
     fn rejects_copy_without_position() {
-        let folder = tempfile::tempdir().expect("folder");
-        let error = read_position(folder.path()).expect_err("none").to_string();
+        let dir = tempfile::tempdir().expect("directory");
+        let error = read_position(dir.path()).expect_err("none").to_string();
         assert!(error.contains("xtrabackup_binlog_info") && error.contains("binary log"), "{error}");
-        std::fs::write(folder.path().join("mariadb_backup_binlog_info"), "m.000001\t4\t0-1-9\n")
-            .expect("write");
-        let found = read_position(folder.path()).expect("read");
+        std::fs::write(dir.path().join("mariadb_backup_binlog_info"), "m.000001\t4\t0-1-9\n").expect("write");
+        let found = read_position(dir.path()).expect("read");
         assert_eq!(found, CopyPosition::MariaDb(set_of("0-1-9").expect("a set")));
     }
 }

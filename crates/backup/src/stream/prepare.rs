@@ -16,7 +16,7 @@ const MEMORY_MAX: u64 = 1 << 40;
 /// Prepares a copy. [`crate::kill_tools_of`] finds the tool by `job_dir`. Dropping the future kills the tool.
 pub async fn prepare_copy(
     tools: &BackupTools,
-    folder: &Path,
+    dir: &Path,
     job_dir: &Path,
     memory_bytes: u64,
     limits: StreamLimits,
@@ -26,7 +26,7 @@ pub async fn prepare_copy(
         arguments: vec![
             // The tools read the copy's backup-my.cnf instead of the host's option files. --no-defaults would skip it.
             "--prepare".into(),
-            option("target-dir", folder),
+            option("target-dir", dir),
             option("use-memory", memory_bytes.to_string()),
         ],
         stdin: Stdio::null(),

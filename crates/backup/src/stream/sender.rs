@@ -14,7 +14,7 @@ use xenon_mysql::link::{Purpose, until};
 use super::child::{ToolCommand, ToolProcess, option};
 use super::option_file::OptionFile;
 use crate::task::blocking;
-use crate::{BackupTools, StreamError, StreamLimits, Tool, WorkFolder, kill_tools_of};
+use crate::{BackupTools, StreamError, StreamLimits, Tool, WorkDir, kill_tools_of};
 
 const CHUNK_BYTES: usize = 64 << 10;
 /// One unit of xtrabackup's `--throttle` is one chunk of this size per second.
@@ -46,7 +46,7 @@ pub struct ServeRequest {
 pub struct BackupSender {
     running: ToolProcess,
     stdout: ChildStdout,
-    folder: PathBuf,
+    dir: PathBuf,
     bytes: u64,
     began: Instant,
     mib_s: u32,
@@ -61,18 +61,18 @@ impl BackupSender {
         request: &ServeRequest,
         limits: StreamLimits,
     ) -> Result<Self, StreamError> {
-        let folder = work_folder(&request.parent);
-        kill_tools_of(&folder).await?;
+        let dir = work_dir(&request.parent);
+        kill_tools_of(&dir).await?;
         let (parent, server) = (request.parent.clone(), request.defaults_file.clone());
         let password = request.mysql_client.options().password.clone();
         let secret_to_redact = password.clone();
         let login = blocking(move || {
-            let work = WorkFolder::open(&parent, FOLDER, &parent)?;
+            let work = WorkDir::open(&parent, DIR, &parent)?;
             work.clear(TARGET)?;
             Ok(OptionFile::write(work.path(), &server, &password))
         })
         .await??;
-        let mut arguments = arguments(tools.tool, request, login.path(), &folder.join(TARGET));
+        let mut arguments = arguments(tools.tool, request, login.path(), &dir.join(TARGET));
         match tools.tool {
             Tool::Mariabackup => checkpoint(&request.mysql_client).await,
             Tool::Xtrabackup => {
@@ -87,7 +87,7 @@ impl BackupSender {
             arguments,
             stdin: Stdio::null(),
             stdout: Stdio::piped(),
-            job_dir: &folder,
+            job_dir: &dir,
             secret_to_redact: Some(secret_to_redact),
         };
         let mut running = ToolProcess::start(tools, start)?;
@@ -96,7 +96,7 @@ impl BackupSender {
             return Err(StreamError::Run { program: tools.program.clone(), source });
         };
         let (began, mib_s) = (Instant::now(), request.throttle_mib_s);
-        Ok(Self { running, stdout, folder, bytes: 0, began, mib_s, limits, _login: login })
+        Ok(Self { running, stdout, dir, bytes: 0, began, mib_s, limits, _login: login })
     }
 
     /// Returns the next bytes, or `None` at the end of the output, after which the caller must call
@@ -138,28 +138,28 @@ impl BackupSender {
     /// The program has ended with an error, does not say that it is done, or does not end.
     pub async fn finish(mut self) -> Result<u64, StreamError> {
         self.running.wait_for_success(self.limits.exit_timeout, true).await?;
-        let (bytes, folder) = (self.bytes, self.folder.clone());
+        let (bytes, dir) = (self.bytes, self.dir.clone());
         drop(self);
-        kill_tools_of(&folder).await?;
+        kill_tools_of(&dir).await?;
         Ok(bytes)
     }
 }
 
 /// The sender's subdirectory of the agent's state directory.
-const FOLDER: &str = "stream-give";
+const DIR: &str = "stream-give";
 /// The program's `--target-dir` in it.
 const TARGET: &str = "target";
 
 /// Kills the tool and removes the password file that a crashed agent has left below `parent`.
 pub async fn clean_up_sender(parent: &Path) -> Result<(), StreamError> {
     let found = parent.to_owned();
-    let Some(work) = blocking(move || Ok(WorkFolder::find(&found, FOLDER))).await? else { return Ok(()) };
+    let Some(work) = blocking(move || Ok(WorkDir::find(&found, DIR))).await? else { return Ok(()) };
     kill_tools_of(work.path()).await?;
     Ok(blocking(move || work.remove()).await?)
 }
 
-fn work_folder(parent: &Path) -> PathBuf {
-    parent.join(FOLDER)
+fn work_dir(parent: &Path) -> PathBuf {
+    parent.join(DIR)
 }
 
 /// Builds the tool's arguments. `--defaults-file` must come first, and later arguments override the file.

@@ -77,17 +77,17 @@ pub struct BackupToolPaths {
 
 impl BackupToolPaths {
     /// Directories that come before those of `PATH`.
-    fn folders(&self, tool: Tool) -> Vec<PathBuf> {
+    fn dirs(&self, tool: Tool) -> Vec<PathBuf> {
         let named = (self.bindir != Path::new(NOT_SET)).then(|| self.bindir.clone());
-        let beside = self.mysqld.parent().filter(|folder| tool == Tool::Mariabackup && folder.is_absolute());
-        let beside = beside.into_iter().flat_map(|folder| [folder.to_owned(), folder.join("../bin")]);
+        let beside = self.mysqld.parent().filter(|dir| tool == Tool::Mariabackup && dir.is_absolute());
+        let beside = beside.into_iter().flat_map(|dir| [dir.to_owned(), dir.join("../bin")]);
         named.into_iter().chain(beside).collect()
     }
 }
 
 /// Searches `backup.xtrabackup-bindir`, then MariaDB's program directory, then `PATH`. The error says what to install.
 pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<BackupTools, String> {
-    let folders = places.folders(tool);
+    let dirs = places.dirs(tool);
     let lacks = |name: &str| {
         let beside = if tool == Tool::Mariabackup { "beside the server's program or " } else { "" };
         let place = match places.bindir == Path::new(NOT_SET) {
@@ -103,9 +103,9 @@ pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<B
         };
         format!("{name} is not {place}: install {package}")
     };
-    let program = tool.programs().iter().find_map(|name| find(&folders, name));
+    let program = tool.programs().iter().find_map(|name| find(&dirs, name));
     let program = program.ok_or_else(|| lacks(tool.programs().first().copied().unwrap_or_default()))?;
-    let unpacker = find(&folders, tool.unpacker()).ok_or_else(|| lacks(tool.unpacker()))?;
+    let unpacker = find(&dirs, tool.unpacker()).ok_or_else(|| lacks(tool.unpacker()))?;
     let output = capture_output(&program, &["--no-defaults", "--version"]).await?;
     let version = version_in(tool, &output).ok_or_else(|| {
         let output: String = output.chars().filter(|c| !c.is_control()).take(200).collect();
@@ -121,8 +121,8 @@ pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<B
 /// Finds an executable in `first` or on `PATH`. Blocking.
 fn find(first: &[PathBuf], name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = first.iter().cloned().chain(std::env::split_paths(&path));
-    folders.map(|folder| folder.join(name)).find(|file| {
+    let dirs = first.iter().cloned().chain(std::env::split_paths(&path));
+    dirs.map(|dir| dir.join(name)).find(|file| {
         std::fs::metadata(file).is_ok_and(|meta| meta.is_file() && meta.permissions().mode() & 0o111 != 0)
     })
 }
@@ -190,17 +190,17 @@ mod tests {
     #[test]
     fn prefers_tool_next_to_mariadbd() {
         let places = BackupToolPaths { bindir: NOT_SET.into(), mysqld: "/opt/m/sbin/mariadbd".into() };
-        assert!(places.folders(Tool::Xtrabackup).is_empty());
+        assert!(places.dirs(Tool::Xtrabackup).is_empty());
         let beside = ["/opt/m/sbin", "/opt/m/sbin/../bin"].map(PathBuf::from);
-        assert_eq!(places.folders(Tool::Mariabackup), beside);
+        assert_eq!(places.dirs(Tool::Mariabackup), beside);
         let named = BackupToolPaths { bindir: "/tools".into(), mysqld: "mariadbd".into() };
-        assert_eq!(named.folders(Tool::Mariabackup), [PathBuf::from("/tools")]);
+        assert_eq!(named.dirs(Tool::Mariabackup), [PathBuf::from("/tools")]);
     }
 
     #[tokio::test]
     async fn error_names_the_missing_file() {
-        let folder = tempfile::tempdir().expect("folder");
-        let places = BackupToolPaths { bindir: folder.path().to_owned(), mysqld: "mysqld".into() };
+        let dir = tempfile::tempdir().expect("directory");
+        let places = BackupToolPaths { bindir: dir.path().to_owned(), mysqld: "mysqld".into() };
         let why = find_backup_tools(Tool::Xtrabackup, &places).await.expect_err("none");
         assert!(
             why.contains("xtrabackup is not in backup.xtrabackup-bindir") && why.contains("install"),

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use super::engine::STAGED;
 use super::step;
 use super::steps::rename;
-use crate::data_dir::layout::log_folder;
-use crate::work_dir::sync_folder;
+use crate::data_dir::layout::log_dir;
+use crate::work_dir::sync_dir;
 use crate::{CopyError, Layout, Swap, SwapState};
 
 /// Part of the name of old data that is being deleted.
@@ -18,14 +18,14 @@ impl Swap {
     pub fn aside(&self) -> Vec<PathBuf> {
         let logs = self.layout.logs.iter().map(|log| self.log_aside(log));
         let engine = self.layout.engine_outside().map(|files| self.retired(files));
-        std::iter::once(self.old.clone()).chain(logs).chain(engine).filter(|folder| folder.exists()).collect()
+        std::iter::once(self.old.clone()).chain(logs).chain(engine).filter(|dir| dir.exists()).collect()
     }
 
     /// Lists the numbered files of an old log after the swap, in order. `base` is the value of the log's option. The
     /// index cannot be used, because its paths now lead to the new data. Blocking.
     pub(crate) fn old_log(&self, base: &str) -> Result<Vec<PathBuf>, CopyError> {
-        let Some(mut log) = log_folder(&self.layout.data, base)? else { return Ok(Vec::new()) };
-        log.folder = match log.folder.strip_prefix(&self.layout.data) {
+        let Some(mut log) = log_dir(&self.layout.data, base)? else { return Ok(Vec::new()) };
+        log.dir = match log.dir.strip_prefix(&self.layout.data) {
             Ok(inside) => self.old.join(inside),
             Err(_) => self.log_aside(&log),
         };
@@ -70,18 +70,16 @@ impl Layout {
     /// Resumes an interrupted deletion of old data, and removes the staged files of an abandoned copy. Blocking.
     pub fn finish_removing(&self) -> Result<(), CopyError> {
         let data = (self.work_parent(), self.entry_name(&format!("{REMOVED}-")), String::new());
-        let logs = self
-            .logs
-            .iter()
-            .map(|log| (log.folder.as_path(), format!(".{REMOVED}-"), format!("-{}", log.base)));
+        let logs =
+            self.logs.iter().map(|log| (log.dir.as_path(), format!(".{REMOVED}-"), format!("-{}", log.base)));
         let engine = self.engine_outside().flat_map(|files| {
             [REMOVED, STAGED]
                 .map(|purpose| (files.directory.as_path(), format!(".{purpose}-"), files.suffix()))
         });
-        for (folder, begins, ends) in logs.chain(engine).chain([data]) {
-            let entries = match std::fs::read_dir(folder) {
+        for (dir, begins, ends) in logs.chain(engine).chain([data]) {
+            let entries = match std::fs::read_dir(dir) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                entries => entries.map_err(|error| CopyError::io("cannot read", folder, error))?,
+                entries => entries.map_err(|error| CopyError::io("cannot read", dir, error))?,
             };
             for entry in entries.flatten() {
                 let name = entry.file_name().to_string_lossy().into_owned();
@@ -92,7 +90,7 @@ impl Layout {
                         .map_err(|error| CopyError::io("cannot remove", &path, error))?;
                 }
             }
-            sync_folder(folder)?;
+            sync_dir(dir)?;
         }
         Ok(())
     }

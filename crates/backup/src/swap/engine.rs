@@ -11,7 +11,7 @@ use super::ALL_ASIDE;
 use super::steps::{all_entries, create_dir, create_dir_like, mark, remove_empty, rename, unmark};
 use crate::data_dir::engine_files::EngineFiles;
 use crate::data_dir::layout::OLD;
-use crate::work_dir::sync_folder;
+use crate::work_dir::sync_dir;
 use crate::{CopyError, Swap, chown_like, sync_all};
 
 /// Part of the name of a staging directory. It exists whenever the copy's files are not all in place.
@@ -41,9 +41,9 @@ impl Swap {
             }
             chown_like(&target, &self.new)?;
             sync_all(&target)?;
-            sync_folder(target.parent().unwrap_or(&target))?;
+            sync_dir(target.parent().unwrap_or(&target))?;
         }
-        sync_folder(&self.new)
+        sync_dir(&self.new)
     }
 
     /// Moves the old files out of the server's sight.

@@ -24,9 +24,9 @@ pub fn with_mysqld_stopped<T>(
     work: impl Fn() -> Result<T, CopyError>,
 ) -> Result<T, CopyError> {
     let is_done = AtomicBool::new(false);
-    let folders = || others.iter().chain([&data]);
+    let dirs = || others.iter().chain([&data]);
     let kill_all = || {
-        for mysqld in folders().filter_map(|folder| find_in_data_dir(folder)) {
+        for mysqld in dirs().filter_map(|dir| find_in_data_dir(dir)) {
             if let Err(error) = mysqld.kill() {
                 tracing::warn!(%error, pid = mysqld.pid(), "cannot stop a mysqld that another program started");
             }
@@ -40,7 +40,7 @@ pub fn with_mysqld_stopped<T>(
             }
         });
         let until = Instant::now() + EXIT_TIMEOUT;
-        let is_there = || folders().any(|folder| pid_in_data_dir(folder).is_some());
+        let is_there = || dirs().any(|dir| pid_in_data_dir(dir).is_some());
         let outcome = loop {
             while is_there() && Instant::now() < until {
                 std::thread::sleep(POLL_INTERVAL);
@@ -51,7 +51,7 @@ pub fn with_mysqld_stopped<T>(
                 outcome => break outcome,
             }
         };
-        while others.iter().any(|folder| pid_in_data_dir(folder).is_some()) && Instant::now() < until {
+        while others.iter().any(|dir| pid_in_data_dir(dir).is_some()) && Instant::now() < until {
             std::thread::sleep(POLL_INTERVAL);
         }
         is_done.store(true, Ordering::Relaxed);

@@ -13,7 +13,7 @@ use xenon_host::set_owner;
 use super::{AGENT_PREFIX, step};
 use crate::CopyError;
 use crate::data_dir::node_files::PERSISTED;
-use crate::work_dir::sync_folder;
+use crate::work_dir::sync_dir;
 
 /// This directory belongs to the file system and is never moved.
 const LOST_AND_FOUND: &str = "lost+found";
@@ -21,12 +21,12 @@ const LOST_AND_FOUND: &str = "lost+found";
 const CANNOT_EXCHANGE: [Errno; 3] = [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP];
 
 /// Creates a directory with the owner and mode of the copy.
-pub(crate) fn create_dir_like(folder: &Path, copy: &Path) -> Result<(), CopyError> {
-    let made = std::fs::create_dir_all(folder).and_then(|()| std::fs::metadata(copy)).and_then(|like| {
-        std::fs::set_permissions(folder, like.permissions())?;
-        set_owner(folder, like.uid(), like.gid())
+pub(crate) fn create_dir_like(dir: &Path, copy: &Path) -> Result<(), CopyError> {
+    let made = std::fs::create_dir_all(dir).and_then(|()| std::fs::metadata(copy)).and_then(|like| {
+        std::fs::set_permissions(dir, like.permissions())?;
+        set_owner(dir, like.uid(), like.gid())
     });
-    made.map_err(|error| CopyError::io("cannot create", folder, error))
+    made.map_err(|error| CopyError::io("cannot create", dir, error))
 }
 
 pub(crate) fn mark(path: &Path) -> Result<(), CopyError> {
@@ -34,12 +34,12 @@ pub(crate) fn mark(path: &Path) -> Result<(), CopyError> {
         .and_then(|()| File::create(path))
         .and_then(|file| file.sync_all())
         .map_err(|error| CopyError::io("cannot create", path, error))?;
-    sync_folder(path.parent().unwrap_or(path))
+    sync_dir(path.parent().unwrap_or(path))
 }
 
 pub(crate) fn unmark(path: &Path) -> Result<(), CopyError> {
     remove(path)?;
-    sync_folder(path.parent().unwrap_or(path))
+    sync_dir(path.parent().unwrap_or(path))
 }
 
 pub(crate) fn remove(path: &Path) -> Result<(), CopyError> {
@@ -48,11 +48,11 @@ pub(crate) fn remove(path: &Path) -> Result<(), CopyError> {
         .map_err(|error| CopyError::io("cannot remove", path, error))
 }
 
-pub(crate) fn remove_empty(folder: &Path) -> Result<(), CopyError> {
+pub(crate) fn remove_empty(dir: &Path) -> Result<(), CopyError> {
     step()
-        .and_then(|()| std::fs::remove_dir(folder))
-        .map_err(|error| CopyError::io("cannot remove", folder, error))?;
-    sync_folder(folder.parent().unwrap_or(folder))
+        .and_then(|()| std::fs::remove_dir(dir))
+        .map_err(|error| CopyError::io("cannot remove", dir, error))?;
+    sync_dir(dir.parent().unwrap_or(dir))
 }
 
 /// Lists a data directory without the agent's subdirectories and `lost+found`.
@@ -65,25 +65,25 @@ pub(crate) fn data_entries(data: &Path) -> Result<Vec<std::ffi::OsString>, CopyE
     Ok(names)
 }
 
-pub(crate) fn all_entries(folder: &Path) -> Result<Vec<std::ffi::OsString>, CopyError> {
-    let cannot = |error| CopyError::io("cannot read", folder, error);
+pub(crate) fn all_entries(dir: &Path) -> Result<Vec<std::ffi::OsString>, CopyError> {
+    let cannot = |error| CopyError::io("cannot read", dir, error);
     let mut names = Vec::new();
-    for entry in std::fs::read_dir(folder).map_err(cannot)? {
+    for entry in std::fs::read_dir(dir).map_err(cannot)? {
         names.push(entry.map_err(cannot)?.file_name());
     }
     names.sort();
     Ok(names)
 }
 
-pub(crate) fn create_dir(folder: &Path, model: &Path) -> Result<(), CopyError> {
-    match step().and_then(|()| std::fs::create_dir(folder)) {
+pub(crate) fn create_dir(dir: &Path, model: &Path) -> Result<(), CopyError> {
+    match step().and_then(|()| std::fs::create_dir(dir)) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-            return Err(CopyError::io("cannot create", folder, error));
+            return Err(CopyError::io("cannot create", dir, error));
         }
         _ => {}
     }
-    crate::chown_like(folder, model)?;
-    sync_folder(folder.parent().unwrap_or(folder))
+    crate::chown_like(dir, model)?;
+    sync_dir(dir.parent().unwrap_or(dir))
 }
 
 /// Moves an entry out of the data directory. `mysqld-auto.cnf` is hard-linked instead, so starts stay read-only.
@@ -96,7 +96,7 @@ pub(crate) fn move_entry_out(data: &Path, name: &OsStr, to: &Path) -> Result<(),
     match std::fs::hard_link(&from, &to) {
         // Not every file system has links.
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => rename(&from, &to),
-        _ => sync_folder(to.parent().unwrap_or(&to)),
+        _ => sync_dir(to.parent().unwrap_or(&to)),
     }
 }
 
@@ -141,10 +141,10 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), CopyError> {
 fn sync_parents(from: &Path, to: &Path) -> Result<(), CopyError> {
     let (old, new) = (from.parent(), to.parent());
     if let Some(new) = new {
-        sync_folder(new)?;
+        sync_dir(new)?;
     }
     match old.filter(|_| old != new) {
-        Some(old) => sync_folder(old),
+        Some(old) => sync_dir(old),
         None => Ok(()),
     }
 }

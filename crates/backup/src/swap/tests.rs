@@ -31,23 +31,23 @@ fn ends_after(steps: usize, work: impl FnOnce() -> Result<(), CopyError>) -> Res
 }
 
 /// Prefers tmpfs, where syncs are free.
-fn folder() -> tempfile::TempDir {
-    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("folder")
+fn dir() -> tempfile::TempDir {
+    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("directory")
 }
 
 /// A data directory with binary logs outside, and a copy.
 struct Place {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     inside: bool,
 }
 
 impl Place {
     fn made(inside: bool, with_data: bool) -> Self {
-        Self::filled(folder(), inside, with_data)
+        Self::filled(dir(), inside, with_data)
     }
 
-    fn filled(folder: tempfile::TempDir, inside: bool, with_data: bool) -> Self {
-        let place = Self { folder, inside };
+    fn filled(dir: tempfile::TempDir, inside: bool, with_data: bool) -> Self {
+        let place = Self { dir, inside };
         for (name, text) in
             [("logs/binlog.000001", "old"), ("logs/binlog.index", "old"), ("logs/other", "other")]
         {
@@ -69,7 +69,7 @@ impl Place {
     }
 
     fn root(&self) -> PathBuf {
-        std::fs::canonicalize(self.folder.path()).expect("canonical")
+        std::fs::canonicalize(self.dir.path()).expect("canonical")
     }
 
     fn data(&self) -> PathBuf {
@@ -86,9 +86,8 @@ impl Place {
     }
 
     fn swap(&self) -> Swap {
-        let logs = vec![LogsOutside { folder: self.root().join("logs"), base: "binlog".to_owned() }];
-        let layout =
-            Layout { data: self.data(), inside: self.inside, logs, subfolders: vec![], engine: vec![] };
+        let logs = vec![LogsOutside { dir: self.root().join("logs"), base: "binlog".to_owned() }];
+        let layout = Layout { data: self.data(), inside: self.inside, logs, subdirs: vec![], engine: vec![] };
         Swap::plan(layout, &self.made_copy(), "2026").expect("plan")
     }
 
@@ -238,8 +237,7 @@ fn both_ways(place: &Place, swap: &Swap, before: &BTreeMap<String, String>, back
 #[test]
 fn reports_conflicting_directories() {
     let place = Place::made(false, true);
-    let layout =
-        Layout { data: place.data(), inside: false, logs: vec![], subfolders: vec![], engine: vec![] };
+    let layout = Layout { data: place.data(), inside: false, logs: vec![], subdirs: vec![], engine: vec![] };
     let plan =
         |new: &Path, stamp: &str| Swap::plan(layout.clone(), new, stamp).map_err(|error| error.to_string());
     assert!(plan(&place.root().join("nothing"), "1").expect_err("missing").contains("nothing"));
@@ -260,27 +258,26 @@ fn reports_conflicting_directories() {
     data_is(&place, "old");
 
     let place = Place::made(true, true);
-    let layout =
-        Layout { data: place.data(), inside: true, logs: vec![], subfolders: vec![], engine: vec![] };
+    let layout = Layout { data: place.data(), inside: true, logs: vec![], subdirs: vec![], engine: vec![] };
     let error = Swap::plan(layout, &place.root().join("logs"), "1").expect_err("outside").to_string();
     assert!(error.contains("cannot be renamed"), "{error}");
 }
 
 /// Binary and relay logs in one directory, as most have them.
 #[test]
-fn two_logs_in_one_folder() {
+fn two_logs_in_one_dir() {
     let place = Place::made(false, true);
     let logs = place.root().join("logs");
     for name in ["relay.000001", "relay.index"] {
         place.write(&logs.join(name), "old");
     }
     let before = place.files();
-    let log = |base: &str| LogsOutside { folder: logs.clone(), base: base.to_owned() };
+    let log = |base: &str| LogsOutside { dir: logs.clone(), base: base.to_owned() };
     let layout = Layout {
         data: place.data(),
         inside: false,
         logs: vec![log("binlog"), log("relay")],
-        subfolders: vec![],
+        subdirs: vec![],
         engine: vec![],
     };
     let swap = Swap::plan(layout, &place.made_copy(), "2026").expect("plan");
@@ -317,9 +314,7 @@ fn finds_old_log_after_swap() {
         let [file] = files.as_slice() else { panic!("{files:?}") };
         assert_eq!(std::fs::read_to_string(file).expect("read"), "old");
         let aside = swap.aside();
-        assert!(
-            aside.iter().any(|folder| file.starts_with(folder)) && aside.len() == 1 + usize::from(with_data)
-        );
+        assert!(aside.iter().any(|dir| file.starts_with(dir)) && aside.len() == 1 + usize::from(with_data));
         // As an absolute path, too: then its index names the new data's files.
         let whole = place.data().join("binlogs/b").to_string_lossy().into_owned();
         for base in ["binlogs/b", &whole] {

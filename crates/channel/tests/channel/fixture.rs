@@ -53,7 +53,7 @@ pub(crate) async fn sender_port(incoming: Incoming) -> Outgoing {
 pub(crate) struct OwnCa {
     params: CertificateParams,
     key: KeyPair,
-    pub(crate) folder: TempDir,
+    pub(crate) dir: TempDir,
     pub(crate) ca: PathBuf,
 }
 
@@ -68,10 +68,10 @@ impl OwnCa {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        let ca = folder.path().join("ca.pem");
+        let dir = tempfile::tempdir().unwrap();
+        let ca = dir.path().join("ca.pem");
         std::fs::write(&ca, params.self_signed(&key).unwrap().pem()).unwrap();
-        Self { params, key, folder, ca }
+        Self { params, key, dir, ca }
     }
 
     /// A certificate for hosts or addresses, good for servers and clients.
@@ -87,8 +87,8 @@ impl OwnCa {
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &Issuer::from_params(&self.params, &self.key)).unwrap();
         let issued = Issued {
-            cert: self.folder.path().join(format!("{file}.crt")),
-            key: self.folder.path().join(format!("{file}.key")),
+            cert: self.dir.path().join(format!("{file}.crt")),
+            key: self.dir.path().join(format!("{file}.key")),
         };
         std::fs::write(&issued.cert, certificate.pem()).unwrap();
         std::fs::write(&issued.key, key.serialize_pem()).unwrap();

@@ -70,8 +70,8 @@ fn each_mistake_in_the_files_is_explained() {
     let good = ca.issue("good", &["db1"]);
     let foreign = other.issue("foreign", &["db1"]);
     let server_only = ca.issue_for("server-only", &["db1"], &[ExtendedKeyUsagePurpose::ServerAuth]);
-    let missing = ca.folder.path().join("missing");
-    let empty = ca.folder.path().join("empty");
+    let missing = ca.dir.path().join("missing");
+    let empty = ca.dir.path().join("empty");
     std::fs::write(&empty, "").unwrap();
     let load =
         |ca: &Path, issued: &Issued, name: &str| Identity::from_files(ca, &issued.cert, &issued.key, name);

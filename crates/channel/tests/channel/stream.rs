@@ -9,8 +9,8 @@ use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use xenon_channel::{
-    Answer, Bytes, CLI_NAME, ChannelError, Client, ClientOptions, HungUp, Incoming, Inflow, Limits, Outflow,
-    StreamBounds, stream,
+    Answer, Bytes, CLI_NAME, CallerDisconnected, ChannelError, Client, ClientOptions, Incoming, Limits,
+    StreamBounds, StreamReader, StreamWriter, stream,
 };
 
 const SHORT: Duration = Duration::from_millis(150);
@@ -19,7 +19,7 @@ const BOUNDS: StreamBounds = StreamBounds { max_bytes: 64 << 20, idle: LONG };
 /// Answers `/stream` with what `source` writes, and anything else with an echo.
 fn streams<S, F>(source: S) -> impl Fn(Incoming) -> std::pin::Pin<Box<dyn Future<Output = Answer> + Send>>
 where
-    S: Fn(Outflow) -> F + Clone + Send + Sync + 'static,
+    S: Fn(StreamWriter) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
     move |incoming: Incoming| {
@@ -39,12 +39,12 @@ fn numbered(size: usize) -> Vec<u8> {
     (0..size).map(|at| u8::try_from(at % 251).unwrap()).collect()
 }
 
-async fn open(client: &Client, peer: &str, bounds: StreamBounds) -> Result<Inflow, ChannelError> {
+async fn open(client: &Client, peer: &str, bounds: StreamBounds) -> Result<StreamReader, ChannelError> {
     client.open(peer, "/stream", &(), LONG, bounds).await
 }
 
 /// Reads until the stream ends or fails.
-async fn drain(mut inflow: Inflow) -> (u64, Result<(), ChannelError>) {
+async fn drain(mut inflow: StreamReader) -> (u64, Result<(), ChannelError>) {
     loop {
         match inflow.next().await {
             Ok(Some(_)) => {}
@@ -60,7 +60,7 @@ async fn stream_round_trips() {
         let addr = free_addr(&format!("127.0.108.{}", at + 1));
         let _server = serve(
             addr,
-            streams(move |mut writer: Outflow| async move {
+            streams(move |mut writer: StreamWriter| async move {
                 // The chunks do not align with frames.
                 for piece in numbered(size).chunks(100_001) {
                     writer.send(Bytes::copy_from_slice(piece)).await.unwrap();
@@ -85,7 +85,7 @@ async fn reports_aborted_and_abandoned_streams() {
     let addr = free_addr("127.0.108.10");
     let _server = serve(
         addr,
-        streams(|mut writer: Outflow| async move {
+        streams(|mut writer: StreamWriter| async move {
             writer.send(Bytes::from_static(b"half")).await.unwrap();
             writer.fail("the child exited with 1").await;
         }),
@@ -99,7 +99,7 @@ async fn reports_aborted_and_abandoned_streams() {
     let addr = free_addr("127.0.108.11");
     let _server = serve(
         addr,
-        streams(|mut writer: Outflow| async move {
+        streams(|mut writer: StreamWriter| async move {
             writer.send(Bytes::from_static(b"half")).await.unwrap();
         }),
     );
@@ -129,7 +129,7 @@ async fn a_server_that_goes_away_leaves_a_stream_that_is_cut_off() {
     let addr = free_addr("127.0.108.13");
     let server = serve(
         addr,
-        streams(|mut writer: Outflow| async move {
+        streams(|mut writer: StreamWriter| async move {
             while writer.send(Bytes::from(vec![7; 1000])).await.is_ok() {
                 sleep(Duration::from_millis(1)).await;
             }
@@ -201,7 +201,7 @@ async fn a_slow_reader_slows_the_source_and_is_not_cut() {
     let _server = serve_within(
         addr,
         limits,
-        streams(move |mut writer: Outflow| {
+        streams(move |mut writer: StreamWriter| {
             let sending = sending.clone();
             async move {
                 for _ in 0..SIZE >> 16 {
@@ -236,10 +236,10 @@ async fn disconnects_stalled_reader() {
     let _server = serve_within(
         addr,
         limits,
-        streams(move |mut writer: Outflow| {
+        streams(move |mut writer: StreamWriter| {
             let going = going.clone();
             async move {
-                while writer.send(Bytes::from(vec![7; 64 << 10])).await != Err(HungUp) {}
+                while writer.send(Bytes::from(vec![7; 64 << 10])).await != Err(CallerDisconnected) {}
                 going.notify_one();
             }
         }),
@@ -262,7 +262,7 @@ async fn stall_timeout_ignores_idle_source() {
     let _server = serve_within(
         addr,
         limits,
-        streams(|mut writer: Outflow| async move {
+        streams(|mut writer: StreamWriter| async move {
             for _ in 0..3 {
                 sleep(SHORT * 3).await;
                 writer.send(Bytes::from(vec![7; 300_000])).await.unwrap();
@@ -282,7 +282,7 @@ async fn receiver_limits_end_stream_and_notify_source() {
     let going = gone.clone();
     let _server = serve(
         addr,
-        streams(move |mut writer: Outflow| {
+        streams(move |mut writer: StreamWriter| {
             let going = going.clone();
             async move {
                 writer.send(Bytes::from(vec![7; 1001])).await.unwrap();
@@ -312,7 +312,8 @@ async fn receiver_limits_end_stream_and_notify_source() {
 async fn streams_are_bounded_and_leave_room_for_calls() {
     let addr = free_addr("127.0.108.19");
     let limits = Limits { max_streams: 3, max_streams_per_peer: 2, ..Limits::default() };
-    let server = serve_within(addr, limits, streams(|writer: Outflow| async move { writer.hung_up().await }));
+    let server =
+        serve_within(addr, limits, streams(|writer: StreamWriter| async move { writer.hung_up().await }));
     let peer = addr.to_string();
     let (one, other, third) = (client("a:1"), client("b:1"), client("c:1"));
     let first = open(&one, &peer, BOUNDS).await.unwrap();
@@ -341,7 +342,7 @@ async fn heartbeats_pass_a_stream_at_full_speed() {
     let addr = free_addr("127.0.108.20");
     let _server = serve(
         addr,
-        streams(|mut writer: Outflow| async move {
+        streams(|mut writer: StreamWriter| async move {
             let piece = Bytes::from(vec![7; 1 << 20]);
             while writer.send(piece.clone()).await.is_ok() {}
         }),

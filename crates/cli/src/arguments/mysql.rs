@@ -35,7 +35,7 @@ pub(crate) enum MysqlCommand {
     #[command(after_help = "Examples:\n  \
         xenoncli mysql rebuildme --dry-run\n  \
         xenoncli mysql rebuildme --from=192.168.0.12:8801\n\n\
-        The copy is made beside the data folder, and verified before the old data is touched. The old data is then \
+        The copy is made beside the data directory, and verified before the old data is touched. The old data is then \
         moved aside, put back if the copy does not start, and removed once the node replicates again. The leader is \
         refused. Ctrl-C leaves the rebuild running.\n\n\
         --output json: one object at the end, {\"ok\":true,\"message\":\u{2026},\"node\":\u{2026}}; progress as \
@@ -45,12 +45,12 @@ pub(crate) enum MysqlCommand {
     #[command(after_help = "Example:\n  \
         xenoncli mysql cancelrebuild\n\n\
         During the copy the node's own data is untouched. Once the copy is in place and the node does not replicate \
-        with it (phase follow), the copy stays, and the old data is kept in the folder that is named. In between, \
+        with it (phase follow), the copy stays, and the old data is kept in the directory that is named. In between, \
         cancelling is refused.")]
     Cancelrebuild,
-    /// Back up this host's data into a folder, and verify the backup.
+    /// Back up this host's data into a directory, and verify the backup.
     #[command(
-        after_help = "DIR is an absolute path on this host, outside of the data folder: new, empty, or an older \
+        after_help = "DIR is an absolute path on this host, outside of the data directory: new, empty, or an older \
         backup of this cluster, which is replaced only when the new one is verified. The server makes a consistent \
         copy and keeps serving; the agent then starts a temporary mysqld on the copy, and stores a checksum of every \
         file. Until the backup is complete, its name is DIR.incomplete.\n\n\
@@ -137,7 +137,7 @@ pub(crate) enum MysqlCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
-    /// The backup's folder.
+    /// The backup's directory.
     #[arg(long, value_name = "DIR")]
     pub(crate) to: String,
     /// Copy rate limit in MiB/s, or 0 for no limit. The default is `backup.throttle-mib-s`.
@@ -150,7 +150,7 @@ pub(crate) struct BackupArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArguments {
-    /// The backup's folder.
+    /// The backup's directory.
     #[arg(long, value_name = "DIR")]
     pub(crate) from: String,
     /// Replace existing data. The old data is moved aside and kept.
@@ -180,7 +180,7 @@ pub(crate) struct RebuildArguments {
     /// logical copy.
     #[arg(long, value_enum)]
     pub(crate) method: Option<MethodArgument>,
-    /// Rebuild although too few other nodes are healthy, or the data folder's own disk is not mounted.
+    /// Rebuild although too few other nodes are healthy, or the data directory's own disk is not mounted.
     #[arg(long)]
     pub(crate) force: bool,
     /// Copy rate limit in MiB/s, or 0 for no limit. The default is `backup.throttle-mib-s`.

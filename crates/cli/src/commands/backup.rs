@@ -41,9 +41,9 @@ pub(crate) async fn restore_confirmed(
 
 /// Makes a local path absolute, because the agent has another working directory. A path on a remote node is left for
 /// that node's agent to validate.
-fn absolute_if_local(session: &Session, folder: String) -> String {
-    let absolute = session.config_path().and_then(|_| std::path::absolute(&folder).ok());
-    absolute.and_then(|path| path.into_os_string().into_string().ok()).unwrap_or(folder)
+fn absolute_if_local(session: &Session, dir: String) -> String {
+    let absolute = session.config_path().and_then(|_| std::path::absolute(&dir).ok());
+    absolute.and_then(|path| path.into_os_string().into_string().ok()).unwrap_or(dir)
 }
 
 async fn begin(session: &Session, request: Request, kind: JobKind, detach: bool, output: Output) -> Outcome {

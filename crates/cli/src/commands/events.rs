@@ -55,7 +55,7 @@ pub(crate) struct EventsArguments {
 /// `cluster log`.
 #[derive(Debug, Args)]
 pub(crate) struct LogArguments {
-    /// For Go tool scripts: also write the events to cluster.logs/cluster.log. The given folder is not read.
+    /// For Go tool scripts: also write the events to cluster.logs/cluster.log. The given directory is not read.
     #[arg(long, value_name = "DIR")]
     pub(crate) logdir: Option<String>,
     /// Start of the time range, such as '2020-01-01 10:00:00', in this host's time zone.

@@ -85,17 +85,17 @@ pub(crate) struct InitArguments {
     /// Unix socket of mysqld, for the agent to connect through.
     #[arg(long, value_name = "FILE")]
     socket: Option<PathBuf>,
-    /// The server's installation: the folder with bin/mysqld or sbin/mysqld, or MariaDB's mariadbd there.
-    #[arg(long, value_name = "FOLDER", default_value = "/usr")]
+    /// The server's installation: the directory with bin/mysqld or sbin/mysqld, or MariaDB's mariadbd there.
+    #[arg(long, value_name = "DIR", default_value = "/usr")]
     basedir: PathBuf,
     /// The server's option file.
     #[arg(long, value_name = "FILE", default_value = "/etc/my.cnf")]
     defaults_file: PathBuf,
-    /// The server's data folder. By default the agent asks the server.
-    #[arg(long, value_name = "FOLDER")]
+    /// The server's data directory. By default the agent asks the server.
+    #[arg(long, value_name = "DIR")]
     datadir: Option<PathBuf>,
-    /// Folder for the agent's durable state.
-    #[arg(long, value_name = "FOLDER", default_value = "/var/lib/xenon")]
+    /// Directory for the agent's durable state.
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/xenon")]
     meta_datadir: PathBuf,
     /// Read the cluster secret from this file. By default a new secret is generated.
     #[arg(long, value_name = "FILE")]

@@ -21,7 +21,8 @@ pub(crate) fn completions(shell: Shell) -> Outcome {
 
 pub(crate) fn man(dir: &Path, output: Output) -> Outcome {
     let failed = |error: std::io::Error| {
-        Failure::new(format!("{}: {error}", dir.display())).hint("name a folder that this user may write to")
+        Failure::new(format!("{}: {error}", dir.display()))
+            .hint("name a directory that this user may write to")
     };
     std::fs::create_dir_all(dir).map_err(failed)?;
     let mut command = Arguments::command().disable_help_subcommand(true);

@@ -16,34 +16,34 @@ use xenon_playground::{LOG_FILE, State};
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) async fn run(folder: &Path, arguments: &StartArguments, output: Output) -> Outcome {
+pub(super) async fn run(dir: &Path, arguments: &StartArguments, output: Output) -> Outcome {
     // Errors in the arguments are reported here, and not in a log.
-    let options = start::prepare(folder, arguments)?;
-    DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-    let folder = folder.canonicalize()?;
-    let (mut background, log) = spawn(&folder, arguments, &options.base.dir)?;
-    let state = wait(&folder, &mut background, log).await?;
+    let options = start::prepare(dir, arguments)?;
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    let dir = dir.canonicalize()?;
+    let (mut background, log) = spawn(&dir, arguments, &options.base.dir)?;
+    let state = wait(&dir, &mut background, log).await?;
     if output == Output::Json {
-        return super::status::run(&folder, output).await;
+        return super::status::run(&dir, output).await;
     }
     let session = start::session(&state.nodes)?;
-    let text = introduction::text(&folder, &options.base, &options.bins, &state.nodes, &session).await;
-    let dir = dir_option(&folder);
+    let text = introduction::text(&dir, &options.base, &options.bins, &state.nodes, &session).await;
+    let dir_flag = dir_option(&dir);
     print(&format!(
-        "{text}\n\nIt runs in the background, and logs events to {}. End it with:\n  xenoncli playground stop{dir}",
-        folder.join(LOG_FILE).display()
+        "{text}\n\nIt runs in the background, and logs events to {}. End it with:\n  xenoncli playground stop{dir_flag}",
+        dir.join(LOG_FILE).display()
     ))
 }
 
 /// Starts the background process. Returns its log already open, because a failed start removes the directory.
-fn spawn(folder: &Path, arguments: &StartArguments, basedir: &Path) -> Outcome<(Child, File)> {
-    let path = folder.join(LOG_FILE);
+fn spawn(dir: &Path, arguments: &StartArguments, basedir: &Path) -> Outcome<(Child, File)> {
+    let path = dir.join(LOG_FILE);
     let log = OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(&path)?;
     let read = File::open(&path)?;
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["playground", "--background", "--nodes", &arguments.nodes.to_string()]);
     command.args(["--server", arguments.server.word()]);
-    command.arg("--dir").arg(folder).arg("--basedir").arg(basedir);
+    command.arg("--dir").arg(dir).arg("--basedir").arg(basedir);
     if arguments.keep {
         command.arg("--keep");
     }
@@ -51,7 +51,7 @@ fn spawn(folder: &Path, arguments: &StartArguments, basedir: &Path) -> Outcome<(
     Ok((command.spawn()?, read))
 }
 
-async fn wait(folder: &Path, background: &mut Child, mut log: File) -> Outcome<State> {
+async fn wait(dir: &Path, background: &mut Child, mut log: File) -> Outcome<State> {
     let mut progress = Progress::new();
     let mut shown = String::new();
     let until = Instant::now() + START_TIMEOUT;
@@ -62,8 +62,8 @@ async fn wait(folder: &Path, background: &mut Child, mut log: File) -> Outcome<S
             let said = String::from_utf8_lossy(&said);
             return Err(Failure::new(format!("the playground has ended ({status}):\n{}", said.trim_end())));
         }
-        let state = State::read(folder)?;
-        let phase = state.as_ref().map_or("making data folders", |state| state.phase.as_str());
+        let state = State::read(dir)?;
+        let phase = state.as_ref().map_or("making data directories", |state| state.phase.as_str());
         if let Some(state) = state.as_ref().filter(|state| state.ready) {
             return Ok(state.clone());
         }
@@ -74,5 +74,5 @@ async fn wait(folder: &Path, background: &mut Child, mut log: File) -> Outcome<S
         sleep(POLL_INTERVAL).await;
     }
     Err(Failure::new(format!("the playground does not serve after {} s", START_TIMEOUT.as_secs()))
-        .hint(format!("see {}", folder.join(LOG_FILE).display())))
+        .hint(format!("see {}", dir.join(LOG_FILE).display())))
 }

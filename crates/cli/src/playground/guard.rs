@@ -10,14 +10,14 @@ use xenon_playground::State;
 const OWNER_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Waits for EOF on standard input, which the owner holds open, and then stops the abandoned cluster.
-pub(super) fn run(folder: &Path) -> Outcome {
+pub(super) fn run(dir: &Path) -> Outcome {
     let mut nothing = [0_u8; 64];
     let mut line = std::io::stdin().lock();
     // A read error counts as EOF.
     while line.read(&mut nothing).is_ok_and(|length| length > 0) {}
-    let Some(state) = State::read(folder)? else { return Ok(()) };
+    let Some(state) = State::read(dir)? else { return Ok(()) };
     if state.owner.is_some_and(|owner| !owner.wait_dead(OWNER_EXIT_TIMEOUT)) {
         return Ok(());
     }
-    Ok(state.shut_down(folder)?)
+    Ok(state.shut_down(dir)?)
 }

@@ -5,21 +5,21 @@ use super::{dir_option, quoted};
 use crate::commands::status;
 use crate::session::{Answer, Session};
 use std::path::Path;
-use xenon_playground::{Base, Bins, Node};
+use xenon_playground::{Executables, Installation, Node};
 
 /// The status table and what to try with these nodes.
 pub(super) async fn text(
-    folder: &Path,
-    base: &Base,
-    bins: &Bins,
+    dir: &Path,
+    base: &Installation,
+    bins: &Executables,
     nodes: &[Node],
     session: &Session,
 ) -> String {
     let answers = session.cluster().await;
-    format!("{}\n\n{}", status::table(session, &answers), hints(folder, base, bins, nodes, &answers))
+    format!("{}\n\n{}", status::table(session, &answers), hints(dir, base, bins, nodes, &answers))
 }
 
-fn hints(folder: &Path, base: &Base, bins: &Bins, nodes: &[Node], answers: &[Answer]) -> String {
+fn hints(dir: &Path, base: &Installation, bins: &Executables, nodes: &[Node], answers: &[Answer]) -> String {
     let state = |node: &Node| answers.iter().find(|answer| answer.id == node.endpoint)?.status();
     let is_primary = |node: &&Node| state(node).is_some_and(|status| status.mysql.writable);
     let Some(primary) = nodes.iter().find(is_primary).or(nodes.first()) else { return String::new() };
@@ -52,16 +52,16 @@ In another terminal:
 
   The administrator's login at this server, and the process IDs, which change:
     {mysql} --defaults-file={admin}
-    {cli} playground status{dir}
+    {cli} playground status{dir_flag}
 
-All its files are in {folder}; those with passwords can be read by you only.",
+All its files are in {dir}; those with passwords can be read by you only.",
         config = quoted(&primary.config()),
         app = quoted(&primary.app_login()),
         admin = quoted(&primary.admin_login()),
         dashboard = dashboard(primary),
         mysqld = pid(primary.mysqld()),
         next_name = next.name,
-        dir = dir_option(folder),
-        folder = folder.display(),
+        dir_flag = dir_option(dir),
+        dir = dir.display(),
     )
 }

@@ -22,7 +22,7 @@ use xenon_playground::{Flavor, Node, State};
         xenoncli playground                         three nodes, until Ctrl-C\n  \
         xenoncli playground --nodes 5 --detach      five nodes, in the background\n  \
         xenoncli playground --server mariadb        three nodes of MariaDB\n  \
-        xenoncli playground status --output json    endpoints, folders, accounts and processes\n  \
+        xenoncli playground status --output json    endpoints, directories, accounts and processes\n  \
         xenoncli playground stop\n\n\
         The playground needs MySQL 5.7 or later: --basedir, MYSQL_BASEDIR, or mysqld on PATH.\n\
         For MariaDB 10.6 or later: --basedir, MARIADB_BASEDIR, or mariadbd on PATH."
@@ -50,8 +50,8 @@ struct StartArguments {
     /// Server type.
     #[arg(long, value_enum, default_value_t)]
     server: Server,
-    /// Installation folder of the server.
-    #[arg(long, value_name = "FOLDER")]
+    /// Installation directory of the server.
+    #[arg(long, value_name = "DIR")]
     basedir: Option<PathBuf>,
     /// Internal: marks the background process.
     #[arg(long, hide = true)]
@@ -85,7 +85,7 @@ impl Server {
 #[derive(Debug, Args)]
 struct LocationArguments {
     /// Location of the playground [default: xenon/playground below XDG_STATE_HOME, or below ~/.local/state].
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 }
 
@@ -100,7 +100,7 @@ enum PlaygroundCommand {
         #[arg(long)]
         remove: bool,
     },
-    /// List the playground's endpoints, folders, accounts and processes.
+    /// List the playground's endpoints, directories, accounts and processes.
     #[command(after_help = "Example:\n  xenoncli playground status --output json")]
     Status {
         #[command(flatten)]
@@ -115,53 +115,47 @@ enum PlaygroundCommand {
 }
 
 impl LocationArguments {
-    fn folder(&self) -> Outcome<PathBuf> {
+    fn dir(&self) -> Outcome<PathBuf> {
         let given = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-        let folder = match &self.dir {
+        let dir = match &self.dir {
             Some(dir) => std::path::absolute(dir)?,
             None => given("XDG_STATE_HOME")
                 // Services and cron may lack HOME, so fall back to the account's home directory.
                 .or_else(|| given("HOME").or_else(std::env::home_dir).map(|home| home.join(".local/state")))
-                .ok_or_else(|| {
-                    Failure::new("neither XDG_STATE_HOME nor HOME is set").hint("give --dir FOLDER")
-                })?
+                .ok_or_else(|| Failure::new("neither XDG_STATE_HOME nor HOME is set").hint("give --dir DIR"))?
                 .join("xenon/playground"),
         };
         // Processes have the real path in their arguments.
-        Ok(folder.canonicalize().unwrap_or(folder))
+        Ok(dir.canonicalize().unwrap_or(dir))
     }
 }
 
 /// The configuration of the first node of a playground that runs in the default directory.
 pub(crate) fn running() -> Option<PathBuf> {
-    let state = State::read(&LocationArguments { dir: None }.folder().ok()?).ok()??;
+    let state = State::read(&LocationArguments { dir: None }.dir().ok()?).ok()??;
     state.nodes.first().filter(|_| state.is_running()).map(Node::config)
 }
 
 pub(crate) async fn run(arguments: PlaygroundArguments, output: Output) -> Outcome {
     match arguments.command {
-        Some(PlaygroundCommand::Stop { place, remove }) => stop::run(&place.folder()?, remove, output),
-        Some(PlaygroundCommand::Status { place }) => status::run(&place.folder()?, output).await,
-        Some(PlaygroundCommand::Guard { place }) => guard::run(&place.folder()?),
+        Some(PlaygroundCommand::Stop { place, remove }) => stop::run(&place.dir()?, remove, output),
+        Some(PlaygroundCommand::Status { place }) => status::run(&place.dir()?, output).await,
+        Some(PlaygroundCommand::Guard { place }) => guard::run(&place.dir()?),
         None => {
-            let folder = arguments.start.place.folder()?;
+            let dir = arguments.start.place.dir()?;
             if arguments.start.detach {
-                detach::run(&folder, &arguments.start, output).await
+                detach::run(&dir, &arguments.start, output).await
             } else {
-                Box::pin(start::run(folder, arguments.start)).await
+                Box::pin(start::run(dir, arguments.start)).await
             }
         }
     }
 }
 
 /// Returns `--dir` for suggested commands, or nothing for the default directory.
-fn dir_option(folder: &std::path::Path) -> String {
-    let usual = LocationArguments { dir: None }.folder();
-    if usual.is_ok_and(|usual| usual == folder) {
-        String::new()
-    } else {
-        format!(" --dir {}", quoted(folder))
-    }
+fn dir_option(dir: &std::path::Path) -> String {
+    let usual = LocationArguments { dir: None }.dir();
+    if usual.is_ok_and(|usual| usual == dir) { String::new() } else { format!(" --dir {}", quoted(dir)) }
 }
 
 /// Quotes a path for the shell.

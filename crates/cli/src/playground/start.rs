@@ -11,19 +11,21 @@ use crate::session::Session;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use xenon_playground::{Base, Bins, Cluster, Flavor, Node, Options, Settings, State, random_text};
+use xenon_playground::{
+    Cluster, Executables, Flavor, Installation, Node, Options, Settings, State, random_text,
+};
 
 /// The file with the agents' tokens for the HTTP API, beside their configuration.
 const TOKENS: &str = "tokens";
 /// Timeout of each startup step.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 
-pub(super) async fn run(folder: PathBuf, arguments: StartArguments) -> Outcome {
-    let options = prepare(&folder, &arguments)?;
+pub(super) async fn run(dir: PathBuf, arguments: StartArguments) -> Outcome {
+    let options = prepare(&dir, &arguments)?;
     let mut stop = ShutdownSignals::listen(arguments.background)?;
     let mut progress = Progress::new();
-    let Base { flavor, version, .. } = &options.base;
-    progress.step(format!("making {} data folders for {flavor} {version}", arguments.nodes));
+    let Installation { flavor, version, .. } = &options.base;
+    progress.step(format!("making {} data directories for {flavor} {version}", arguments.nodes));
     let made = tokio::task::spawn_blocking(move || Cluster::create(arguments.nodes.into(), options)).await;
     let cluster = match made {
         Ok(Ok(cluster)) => cluster,
@@ -45,26 +47,26 @@ pub(super) async fn run(folder: PathBuf, arguments: StartArguments) -> Outcome {
 }
 
 /// Checks everything that can be checked before anything is created.
-pub(super) fn prepare(folder: &Path, arguments: &StartArguments) -> Outcome<Options> {
-    if let Some(state) = State::read(folder)? {
-        let dir = dir_option(folder);
+pub(super) fn prepare(dir: &Path, arguments: &StartArguments) -> Outcome<Options> {
+    if let Some(state) = State::read(dir)? {
+        let dir_flag = dir_option(dir);
         if state.is_owned() || state.is_running() {
-            return Err(Failure::new(format!("a playground is running in {}", folder.display())).hint(
-                format!("xenoncli playground status{dir}, or end it with: xenoncli playground stop{dir}"),
-            ));
+            return Err(Failure::new(format!("a playground is running in {}", dir.display())).hint(format!(
+                "xenoncli playground status{dir_flag}, or end it with: xenoncli playground stop{dir_flag}"
+            )));
         }
         if state.keep {
             return Err(Failure::new(format!(
                 "{} holds the data of an earlier playground (--keep)",
-                folder.display()
+                dir.display()
             ))
-            .hint(format!("another --dir, or remove it with: xenoncli playground stop --remove{dir}")));
+            .hint(format!("another --dir, or remove it with: xenoncli playground stop --remove{dir_flag}")));
         }
     }
     let flavor = arguments.server.flavor();
     let base = match &arguments.basedir {
-        Some(dir) => of_flavor(flavor, Base::at(dir)?)?,
-        None => Base::from_environment(flavor)?.ok_or_else(|| server_not_found(flavor))?,
+        Some(basedir) => of_flavor(flavor, Installation::at(basedir)?)?,
+        None => Installation::from_environment(flavor)?.ok_or_else(|| server_not_found(flavor))?,
     };
     let settings = Settings {
         has_client_ports: true,
@@ -76,11 +78,11 @@ pub(super) fn prepare(folder: &Path, arguments: &StartArguments) -> Outcome<Opti
         ],
         ..Settings::default()
     };
-    Ok(Options { dir: folder.to_owned(), keep: arguments.keep, base, bins: Bins::find()?, settings })
+    Ok(Options { dir: dir.to_owned(), keep: arguments.keep, base, bins: Executables::find()?, settings })
 }
 
 /// Rejects an installation of the wrong server family.
-fn of_flavor(flavor: Flavor, base: Base) -> Outcome<Base> {
+fn of_flavor(flavor: Flavor, base: Installation) -> Outcome<Installation> {
     if base.flavor == flavor {
         return Ok(base);
     }
@@ -93,11 +95,11 @@ fn server_not_found(flavor: Flavor) -> Failure {
     let why = format!("no {flavor} server was found: {program} is not on PATH, and {variable} is not set");
     Failure::new(why).hint(match flavor {
         Flavor::MySql => {
-            "install MySQL 8.0 or later, or give --basedir FOLDER (the one that holds bin/mysqld); in a checkout of \
+            "install MySQL 8.0 or later, or give --basedir DIR (the one that holds bin/mysqld); in a checkout of \
              Xenon, make play fetches one"
         }
         Flavor::MariaDb => {
-            "install mariadb-server and mariadb-backup, or give --basedir FOLDER (the one that holds bin/mariadbd); in \
+            "install mariadb-server and mariadb-backup, or give --basedir DIR (the one that holds bin/mariadbd); in \
              a checkout of Xenon, make play ARGS=\"--server mariadb\" fetches one"
         }
     })
@@ -107,14 +109,14 @@ fn server_not_found(flavor: Flavor) -> Failure {
 fn write_tokens(nodes: &[Node]) -> Outcome {
     let line = format!("operate {} playground\n", random_text(32));
     for node in nodes {
-        private_file::write(&node.folder.join(TOKENS), &line, true)?;
+        private_file::write(&node.dir.join(TOKENS), &line, true)?;
     }
     Ok(())
 }
 
 /// Returns a node's dashboard URL, including the token.
 pub(super) fn dashboard(node: &Node) -> String {
-    let line = std::fs::read_to_string(node.folder.join(TOKENS)).unwrap_or_default();
+    let line = std::fs::read_to_string(node.dir.join(TOKENS)).unwrap_or_default();
     let token = line.split(' ').nth(1).map_or(String::new(), |token| format!("#token={token}"));
     format!("http://{}/{token}", node.http())
 }
@@ -125,7 +127,7 @@ async fn live(cluster: &Cluster, mut progress: Progress, arguments: &StartArgume
     let nodes = cluster.nodes();
     let session = session(&nodes)?;
     if !arguments.background {
-        print(&introduction::text(cluster.folder(), cluster.base(), cluster.bins(), &nodes, &session).await)?;
+        print(&introduction::text(cluster.dir(), cluster.base(), cluster.bins(), &nodes, &session).await)?;
         print("\nEvents, as they happen (Ctrl-C ends the cluster):")?;
     }
     Stream::begin(&nodes, session).await.run(cluster).await

@@ -10,12 +10,12 @@ use std::path::Path;
 use xenon_api::NodeStatus;
 use xenon_playground::{Node, State};
 
-const COLUMNS: &[&str] = &["Node", "ID", "Raft", "Mysql", "Address", "Agent", "Mysqld", "Folder"];
+const COLUMNS: &[&str] = &["Node", "ID", "Raft", "Mysql", "Address", "Agent", "Mysqld", "Directory"];
 
-pub(super) async fn run(folder: &Path, output: Output) -> Outcome {
-    let Some(state) = State::read(folder)? else {
-        return Err(Failure::new(format!("there is no playground in {}", folder.display()))
-            .hint(format!("xenoncli playground{}", dir_option(folder))));
+pub(super) async fn run(dir: &Path, output: Output) -> Outcome {
+    let Some(state) = State::read(dir)? else {
+        return Err(Failure::new(format!("there is no playground in {}", dir.display()))
+            .hint(format!("xenoncli playground{}", dir_option(dir))));
     };
     let mut nodes = Vec::with_capacity(state.nodes.len());
     if let Ok(session) = start::session(&state.nodes) {
@@ -38,11 +38,11 @@ pub(super) async fn run(folder: &Path, output: Output) -> Outcome {
     match output {
         Output::Table => {
             let table = Table::new(COLUMNS, rows.iter().map(|(node, status)| row(node, *status)).collect());
-            print(&format!("{table}\n{}: {}", folder.display(), state.phase))
+            print(&format!("{table}\n{}: {}", dir.display(), state.phase))
         }
         Output::Json => output::print(
             &json!({
-                "folder": folder,
+                "folder": dir,
                 "phase": state.phase,
                 "ready": state.ready,
                 "pid": state.owner.filter(|owner| owner.is_alive()).map(|owner| owner.pid),
@@ -65,7 +65,7 @@ fn row(node: &Node, status: Option<&NodeStatus>) -> Vec<String> {
         format!("{}:{}", node.address, node.mysql_port),
         pid(node.agent()),
         pid(node.mysqld()),
-        node.folder.display().to_string(),
+        node.dir.display().to_string(),
     ]
 }
 
@@ -73,7 +73,7 @@ fn object(state: &State, node: &Node, status: Option<&NodeStatus>) -> serde_json
     json!({
         "name": node.name,
         "endpoint": node.endpoint,
-        "folder": node.folder,
+        "folder": node.dir,
         "config": node.config(),
         "raft": status.map(|status| status.state.to_string()),
         "writable": status.map(|status| status.mysql.alive && status.mysql.writable),

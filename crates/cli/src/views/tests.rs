@@ -317,7 +317,7 @@ fn lists_warnings_below_the_table() {
 #[test]
 fn hides_faults_under_repair() {
     let mut status = crashed();
-    status.mysqld.last_error = "the data folder holds no data".to_owned();
+    status.mysqld.last_error = "the data directory holds no data".to_owned();
     status.errant = set("3e11fa47-71ca-11e1-9e33-c80aa9429562:9");
     status.repair =
         Some("rebuilding itself from 10.0.0.1:8801: copy, 37 of 82 MiB, about 12 s left".to_owned());

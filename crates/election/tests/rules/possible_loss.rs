@@ -243,7 +243,7 @@ fn s3_pre_votes_count_the_same() {
 }
 
 #[test]
-fn s3_a_server_with_another_uuid_has_another_data_folder_and_must_not_stand() {
+fn s3_a_server_with_another_uuid_has_another_data_dir_and_must_not_stand() {
     // Replication never brings back what a server wrote under its own server_id, so later markers prove nothing.
     let known = Record { server_uuid: Some(show::server_uuid(9)), ..record(1, None, Some(three())) };
     let mut node = Node::start("n1", known, "");
@@ -258,7 +258,7 @@ fn s3_a_server_with_another_uuid_has_another_data_folder_and_must_not_stand() {
 }
 
 #[test]
-fn s3_a_data_folder_with_another_mark_or_none_is_another_one() {
+fn s3_a_data_dir_with_another_mark_or_none_is_another_one() {
     let [ours, other] = [8, 9].map(|number| Some(show::server_uuid(number)));
     let unwritable = Some(Default::default());
     for (known, found, is_another) in [
@@ -268,12 +268,12 @@ fn s3_a_data_folder_with_another_mark_or_none_is_another_one() {
         (None, ours, false),
         (None, unwritable, false),
     ] {
-        let mut node = Node::start("n1", Record { folder: known, ..record(1, None, Some(three())) }, "");
+        let mut node = Node::start("n1", Record { dir: known, ..record(1, None, Some(three())) }, "");
         let mut seen = view("n1", "");
-        seen.server.as_mut().unwrap().folder = found;
+        seen.server.as_mut().unwrap().dir = found;
         node.step(Event::Observed(Box::new(seen)));
         assert_eq!(may_have_lost_some(&node), is_another, "{known:?}, then {found:?}");
-        assert_eq!(node.core.record().folder, found.filter(|_| found != unwritable));
+        assert_eq!(node.core.record().dir, found.filter(|_| found != unwritable));
     }
 }
 

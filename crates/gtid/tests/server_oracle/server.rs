@@ -20,20 +20,20 @@ const LEAST_VERSION: (u32, u32) = (9, 7);
 pub(crate) struct Server {
     process: Child,
     base: PathBuf,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Server {
     /// `None` when the server is older than the parser that the crate follows.
     pub(crate) fn start() -> Option<Server> {
-        let base = base_folder();
+        let base = base_dir();
         if !is_new_enough(&base) {
             return None;
         }
-        let folder = TempDir::with_prefix("xenon-gtid-").unwrap();
-        let initialized = mysqld(&base, folder.path()).arg("--initialize-insecure").status().unwrap();
-        assert!(initialized.success(), "mysqld --initialize-insecure: {initialized}\n{}", log(folder.path()));
-        let process = mysqld(&base, folder.path())
+        let dir = TempDir::with_prefix("xenon-gtid-").unwrap();
+        let initialized = mysqld(&base, dir.path()).arg("--initialize-insecure").status().unwrap();
+        assert!(initialized.success(), "mysqld --initialize-insecure: {initialized}\n{}", log(dir.path()));
+        let process = mysqld(&base, dir.path())
             .args([
                 "--skip-networking",
                 "--loose-mysqlx=OFF",
@@ -43,7 +43,7 @@ impl Server {
             .args(["--socket=socket", "--pid-file=pid"])
             .spawn()
             .unwrap();
-        let mut server = Server { process, base, folder };
+        let mut server = Server { process, base, dir };
         server.wait_until_it_answers();
         Some(server)
     }
@@ -56,10 +56,10 @@ impl Server {
                 return;
             }
             if let Some(status) = self.process.try_wait().unwrap() {
-                panic!("mysqld ended: {status}\n{}", log(self.folder.path()));
+                panic!("mysqld ended: {status}\n{}", log(self.dir.path()));
             }
             let words = String::from_utf8_lossy(&output.stderr);
-            assert!(Instant::now() < deadline, "no answer: {words}\n{}", log(self.folder.path()));
+            assert!(Instant::now() < deadline, "no answer: {words}\n{}", log(self.dir.path()));
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -67,7 +67,7 @@ impl Server {
     fn client(&self) -> Command {
         let mut client = Command::new(self.base.join("bin/mysql"));
         client.args(["--no-defaults", "--user=root", "--batch", "--skip-column-names"]);
-        client.arg("--socket").arg(self.folder.path().join("data/socket"));
+        client.arg("--socket").arg(self.dir.path().join("data/socket"));
         client
     }
 
@@ -79,7 +79,7 @@ impl Server {
             writeln!(sql, "SELECT {index}, {expression};").unwrap();
         }
         sql.push_str("SELECT 'end', '';\n");
-        let path = self.folder.path().join("questions.sql");
+        let path = self.dir.path().join("questions.sql");
         fs::write(&path, sql).unwrap();
         let input = File::open(&path).unwrap();
         let output = self.client().arg("--force").stdin(input).output().unwrap();
@@ -107,7 +107,7 @@ impl Drop for Server {
     }
 }
 
-fn base_folder() -> PathBuf {
+fn base_dir() -> PathBuf {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/mysql");
     let output = Command::new(script).arg("basedir").stderr(Stdio::inherit()).output().unwrap();
     assert!(output.status.success(), "scripts/mysql basedir found no server; its words are above");
@@ -119,22 +119,22 @@ fn mysqld_program(base: &Path) -> Command {
     Command::new(program.into_iter().find(|program| program.exists()).unwrap())
 }
 
-fn mysqld(base: &Path, folder: &Path) -> Command {
+fn mysqld(base: &Path, dir: &Path) -> Command {
     let mut mysqld = mysqld_program(base);
-    // The first option must come first. Linux tells the user's number as the owner of the process's own folder.
-    mysqld.arg("--no-defaults").arg("--basedir").arg(base).arg("--datadir").arg(folder.join("data"));
-    mysqld.arg("--tmpdir").arg(folder);
+    // The first option must come first. Linux tells the user's number as the owner of the process's own directory.
+    mysqld.arg("--no-defaults").arg("--basedir").arg(base).arg("--datadir").arg(dir.join("data"));
+    mysqld.arg("--tmpdir").arg(dir);
     let own = fs::metadata("/proc/self").map(|own| own.uid());
     if own.is_ok_and(|uid| uid == 0) {
         mysqld.arg("--user=root");
     }
-    let log = File::options().create(true).append(true).open(folder.join("log")).unwrap();
+    let log = File::options().create(true).append(true).open(dir.join("log")).unwrap();
     mysqld.arg("--secure-file-priv=NULL").stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
     mysqld
 }
 
-fn log(folder: &Path) -> String {
-    fs::read_to_string(folder.join("log")).unwrap_or_else(|error| format!("(no log: {error})"))
+fn log(dir: &Path) -> String {
+    fs::read_to_string(dir.join("log")).unwrap_or_else(|error| format!("(no log: {error})"))
 }
 
 fn is_new_enough(base: &Path) -> bool {

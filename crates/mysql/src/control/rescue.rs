@@ -34,10 +34,9 @@ pub struct RescueFiles {
 impl RescueFiles {
     /// Derives the paths from the server's `relay_log_basename`, `relay_log_index` and `relay_log`.
     pub fn new(relay_log_base: &str, relay_log_index: &str, relay_log: &str) -> Self {
-        let folder =
-            relay_log_base.rfind('/').map_or("./", |at| relay_log_base.get(..=at).unwrap_or_default());
+        let dir = relay_log_base.rfind('/').map_or("./", |at| relay_log_base.get(..=at).unwrap_or_default());
         // A bare name is relative to the data directory and appears as `./name` in the index.
-        let prefix = if relay_log.contains('/') { folder } else { "./" };
+        let prefix = if relay_log.contains('/') { dir } else { "./" };
         let index = relay_log_index.strip_suffix(".index").unwrap_or(relay_log_index);
         Self {
             index: PathBuf::from(format!("{index}-{CHANNEL}.index")),

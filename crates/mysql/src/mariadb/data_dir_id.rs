@@ -16,9 +16,9 @@ const ID_BYTES_MAX: u64 = 64;
 
 /// Returns the directory's ID, creating it if necessary. Returns the nil UUID if it cannot be written.
 pub(super) async fn directory_id(data_dir: &str) -> Result<Uuid, SqlError> {
-    let folder = PathBuf::from(data_dir);
-    let failed = |why: String| SqlError::unsupported("reading the mark of the data folder", why);
-    match run_blocking(move || read_or_write(&folder)).await {
+    let dir = PathBuf::from(data_dir);
+    let failed = |why: String| SqlError::unsupported("reading the mark of the data directory", why);
+    match run_blocking(move || read_or_write(&dir)).await {
         Some(directory_id) => {
             directory_id.map_err(|error| failed(format!("{ID_FILE} in {data_dir}: {error}")))
         }
@@ -26,11 +26,11 @@ pub(super) async fn directory_id(data_dir: &str) -> Result<Uuid, SqlError> {
     }
 }
 
-fn read_or_write(folder: &Path) -> io::Result<Uuid> {
+fn read_or_write(dir: &Path) -> io::Result<Uuid> {
     // Two connections that both find none must not each write their own.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _permit = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    let (path, mut bytes) = (folder.join(ID_FILE), Vec::new());
+    let (path, mut bytes) = (dir.join(ID_FILE), Vec::new());
     match std::fs::File::open(&path).and_then(|file| file.take(ID_BYTES_MAX).read_to_end(&mut bytes)) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -41,7 +41,7 @@ fn read_or_write(folder: &Path) -> io::Result<Uuid> {
     let mut random = [0; 16];
     std::fs::File::open("/dev/urandom")?.read_exact(&mut random)?;
     let directory_id = Uuid::from_bytes(random);
-    let like = std::fs::metadata(folder).ok();
+    let like = std::fs::metadata(dir).ok();
     // A full disk must not make observations fail. Callers treat the nil UUID as unknown.
     Ok(replace_file(&path, format!("{directory_id}\n").as_bytes(), like.as_ref())
         .map_or(Uuid::default(), |()| directory_id))
@@ -53,8 +53,8 @@ mod tests {
 
     #[test]
     fn directory_id_is_stable_and_unique() {
-        let [one, other] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
-        let directory_id = |folder: &Path| read_or_write(folder).expect("a mark");
+        let [one, other] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let directory_id = |dir: &Path| read_or_write(dir).expect("a mark");
         let first = directory_id(one.path());
         assert_eq!(directory_id(one.path()), first);
         assert_ne!(directory_id(other.path()), first);

@@ -31,7 +31,7 @@ const HELD: &str = "SELECT THREAD_ID, REPLACE(LOCK_MODE, 'MDL_', ''), TABLE_SCHE
 /// The user lock that marks the short-lived sessions of flow control in [`HELD`].
 pub(crate) const FLOW_CONTROL_LOCK: &str = "xenon flow control";
 /// Selects the plugin directory, unless the plugin is loaded.
-const PLUGIN_FOLDER: &str = "SELECT @@plugin_dir FROM DUAL WHERE NOT EXISTS \
+const PLUGIN_DIR: &str = "SELECT @@plugin_dir FROM DUAL WHERE NOT EXISTS \
      (SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'METADATA_LOCK_INFO')";
 /// Not written to the binary log.
 const LOAD_PLUGIN: &str = "INSTALL SONAME 'metadata_lock_info'";
@@ -106,10 +106,10 @@ fn contains_identifier(statement: &str, word: &str) -> bool {
 /// Loads the plugin if it is available. A failure only reduces visibility, so it is ignored.
 pub(crate) async fn load_plugin(mut link: Link, until: Instant) {
     let what = "loading metadata_lock_info";
-    let Ok(sets) = link.query(what, PLUGIN_FOLDER, until).await else { return };
-    let folder = sets.first().and_then(|rows| text(rows.first()?, 0)).unwrap_or_default();
+    let Ok(sets) = link.query(what, PLUGIN_DIR, until).await else { return };
+    let dir = sets.first().and_then(|rows| text(rows.first()?, 0)).unwrap_or_default();
     // The server would write an error into its log.
-    if folder.is_empty() || !Path::new(&folder).join("metadata_lock_info.so").is_file() {
+    if dir.is_empty() || !Path::new(&dir).join("metadata_lock_info.so").is_file() {
         return;
     }
     if let Err(error) = link.run(what, LOAD_PLUGIN, until.min(Instant::now() + LOAD_TIMEOUT)).await {

@@ -69,11 +69,11 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         Some(row) => replication_of(row)?,
         None => None,
     };
-    if link.folder.is_none_or(|directory_id| directory_id == Uuid::default()) {
-        link.folder = Some(super::data_dir_id::directory_id(&data_dir).await?);
+    if link.dir.is_none_or(|directory_id| directory_id == Uuid::default()) {
+        link.dir = Some(super::data_dir_id::directory_id(&data_dir).await?);
     }
     let mut state = ServerState {
-        folder: link.folder,
+        dir: link.dir,
         gtid_domain: parse("gtid_domain_id", &column(18))?,
         // A server becomes writable only after its marker is acknowledged (L2).
         unacknowledged_marker: if read_only {
@@ -96,8 +96,8 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         log_bin: is_on(&column(8)),
         log_replica_updates: is_on(&column(9)),
         offline_mode: is_offline(&column(17)),
-        relay_logs_end_with_source: true,
-        takes_in_order: true,
+        repoint_drops_relay_logs: true,
+        has_ordered_gtids: true,
         waits_for_one: true,
         dump_thread_stuck: false,
         unacknowledged_commits: status

@@ -128,10 +128,10 @@ pub(super) async fn saved_binlog_state(data_dir: &str, logged: &GtidSet) -> Gtid
 }
 
 async fn write(data_dir: &str, kept: &GtidSet) {
-    let (folder, text) = (PathBuf::from(data_dir), kept.to_string());
+    let (dir, text) = (PathBuf::from(data_dir), kept.to_string());
     let write = move || {
-        let like = std::fs::metadata(&folder).ok();
-        replace_file(&folder.join(STATE_FILE), text.as_bytes(), like.as_ref())
+        let like = std::fs::metadata(&dir).ok();
+        replace_file(&dir.join(STATE_FILE), text.as_bytes(), like.as_ref())
     };
     if let Some(Err(error)) = run_blocking(write).await {
         tracing::debug!("{STATE_FILE} cannot be written: {error}");

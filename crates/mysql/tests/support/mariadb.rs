@@ -26,16 +26,15 @@ impl Server {
             return None;
         };
         let base = PathBuf::from(base);
-        let folder = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir_in(scratch()).unwrap();
-        let copied =
-            Command::new("cp").arg("-a").arg(template(&base)).arg(folder.path().join("data")).status();
+        let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir_in(scratch()).unwrap();
+        let copied = Command::new("cp").arg("-a").arg(template(&base)).arg(dir.path().join("data")).status();
         assert!(copied.unwrap().success());
         let host = format!("127.0.71.{number}");
         let port = free_port(&host);
-        let options = write_defaults(&base, folder.path(), &host, port, number, settings);
+        let options = write_defaults(&base, dir.path(), &host, port, number, settings);
         let mysql_client = MysqlClient::new(mysql_client_options(&host, port));
         let mysqld = Mysqld::start(&options).await.expect("start");
-        let server = Self { mysql_client, mysqld, options, host, port, folder };
+        let server = Self { mysql_client, mysqld, options, host, port, dir };
         server.wait_connecting().await;
         Some(server)
     }
@@ -53,42 +52,42 @@ impl Server {
 
 fn write_defaults(
     base: &Path,
-    folder: &Path,
+    dir: &Path,
     host: &str,
     port: u16,
     number: u8,
     settings: &str,
 ) -> MysqldOptions {
-    let defaults_file = folder.join("my.cnf");
+    let defaults_file = dir.join("my.cnf");
     let text = format!(
-        "[mysqld]\nbasedir = {base}\ndatadir = {folder}/data\nbind-address = {host}\nport = {port}\nsocket = {folder}/s\n\
+        "[mysqld]\nbasedir = {base}\ndatadir = {dir}/data\nbind-address = {host}\nport = {port}\nsocket = {dir}/s\n\
          skip-name-resolve\nreport-host = {host}\nmax-connections = 40\n[mariadb]\nserver-id = {number}\n\
          log-bin = binlog\nrelay-log = relay\nbinlog-format = ROW\nsync-binlog = 1\ninnodb-buffer-pool-size = 32M\n\
-         innodb-flush-log-at-trx-commit = 1\ntmpdir = {folder}\n{settings}\n",
+         innodb-flush-log-at-trx-commit = 1\ntmpdir = {dir}\n{settings}\n",
         base = base.display(),
-        folder = folder.display(),
+        dir = dir.display(),
     );
     std::fs::write(&defaults_file, text).unwrap();
     MysqldOptions {
         data_dir: None,
-        mysqld: find_mysqld(base).expect("mariadbd below the base folder"),
+        mysqld: find_mysqld(base).expect("mariadbd below the base directory"),
         defaults_file,
         extra_args: vec![],
         user: None,
-        meta_dir: folder.to_owned(),
+        meta_dir: dir.to_owned(),
     }
 }
 
-/// A data folder that is made once for all tests.
+/// A data directory that is made once for all tests.
 fn template(base: &Path) -> PathBuf {
-    let folder = scratch().join(format!("template-{}", base.to_string_lossy().replace('/', "-")));
+    let dir = scratch().join(format!("template-{}", base.to_string_lossy().replace('/', "-")));
     let lock = std::fs::File::create(scratch().join("template.lock")).unwrap();
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
-    let data = folder.join("data");
-    if folder.join("complete").exists() {
+    let data = dir.join("data");
+    if dir.join("complete").exists() {
         return data;
     }
-    let _ = std::fs::remove_dir_all(&folder);
+    let _ = std::fs::remove_dir_all(&dir);
     std::fs::create_dir_all(&data).unwrap();
     // One statement ends with each line that ends with a semicolon.
     let mut sql = b"CREATE DATABASE mysql;\nUSE mysql;\n".to_vec();
@@ -106,12 +105,12 @@ fn template(base: &Path) -> PathBuf {
         .arg("--no-defaults")
         .arg(format!("--basedir={}", base.display()))
         .arg(format!("--datadir={}", data.display()))
-        .arg(format!("--tmpdir={}", folder.display()))
+        .arg(format!("--tmpdir={}", dir.display()))
         .args(["--character-set-server=utf8mb4", "--innodb-log-file-size=16M"]);
     if rustix::process::geteuid().is_root() {
         command.arg("--user=root");
     }
     super::sql_files::bootstrap(&mut command, &sql);
-    std::fs::write(folder.join("complete"), "").unwrap();
+    std::fs::write(dir.join("complete"), "").unwrap();
     data
 }

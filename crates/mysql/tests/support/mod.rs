@@ -23,14 +23,14 @@ pub const PASSWORD: &str = r#"p'a\s"s%w;ä"#;
 pub const SECOND: Duration = Duration::from_secs(1);
 pub const LONG: Duration = Duration::from_secs(20);
 
-/// One server with its own data folder, address and client. Killed when dropped.
+/// One server with its own data directory, address and client. Killed when dropped.
 pub struct Server {
     pub mysql_client: MysqlClient,
     pub mysqld: Mysqld,
     pub options: MysqldOptions,
     pub host: String,
     pub port: u16,
-    pub folder: tempfile::TempDir,
+    pub dir: tempfile::TempDir,
 }
 
 impl Server {
@@ -40,14 +40,14 @@ impl Server {
     }
 
     pub async fn start_with(number: u8, settings: &str) -> Self {
-        let folder = tempfile::Builder::new().prefix("xenon-mysql-").tempdir_in(scratch()).unwrap();
-        copy_template(folder.path());
+        let dir = tempfile::Builder::new().prefix("xenon-mysql-").tempdir_in(scratch()).unwrap();
+        copy_template(dir.path());
         let host = format!("127.0.71.{number}");
         let port = free_port(&host);
-        let options = write_defaults(folder.path(), &host, port, number, settings);
+        let options = write_defaults(dir.path(), &host, port, number, settings);
         let mysql_client = MysqlClient::new(mysql_client_options(&host, port));
         let mysqld = Mysqld::start(&options).await.expect("start");
-        let server = Self { mysql_client, mysqld, options, host, port, folder };
+        let server = Self { mysql_client, mysqld, options, host, port, dir };
         server.wait_serving().await;
         server
     }
@@ -77,7 +77,7 @@ impl Server {
     }
 
     pub fn data_dir(&self) -> PathBuf {
-        self.folder.path().join("data")
+        self.dir.path().join("data")
     }
 }
 
@@ -163,30 +163,30 @@ pub fn in_server_dialect(text: &str) -> String {
     old.iter().fold(text.to_owned(), |text, (new, old)| text.replace(new, old))
 }
 
-pub fn write_defaults(folder: &Path, host: &str, port: u16, number: u8, settings: &str) -> MysqldOptions {
+pub fn write_defaults(dir: &Path, host: &str, port: u16, number: u8, settings: &str) -> MysqldOptions {
     let settings = in_server_dialect(settings);
-    let (data, base) = (folder.join("data"), basedir());
-    let defaults_file = folder.join("my.cnf");
+    let (data, base) = (dir.join("data"), basedir());
+    let defaults_file = dir.join("my.cnf");
     let text = format!(
         "[mysqld]\nbasedir = {base}\nplugin-dir = {base}/lib/plugin\ndatadir = {data}\nbind-address = {host}\nport = {port}\n\
-         socket = {folder}/s\nserver-id = {number}\nlog-bin = binlog\ngtid-mode = ON\nenforce-gtid-consistency = ON\n\
+         socket = {dir}/s\nserver-id = {number}\nlog-bin = binlog\ngtid-mode = ON\nenforce-gtid-consistency = ON\n\
          loose-mysqlx = OFF\nskip-name-resolve\ninnodb-buffer-pool-size = 32M\nloose-innodb-redo-log-capacity = 16M\n\
          innodb-log-buffer-size = 4M\nperformance-schema-digests-size = 100\nloose-performance-schema-error-size = 0\n\
          innodb-flush-log-at-trx-commit = 2\nsync-binlog = 1\nrelay-log = relay\nrelay-log-recovery = OFF\n\
-         report-host = {host}\nmax-connections = 40\ntmpdir = {folder}\nloose-log-slave-updates = ON\n{settings}\n",
+         report-host = {host}\nmax-connections = 40\ntmpdir = {dir}\nloose-log-slave-updates = ON\n{settings}\n",
         base = base.display(),
         data = data.display(),
-        folder = folder.display(),
+        dir = dir.display(),
     );
     std::fs::write(&defaults_file, text).unwrap();
-    let program = find_mysqld(&base).expect("mysqld below the base folder");
+    let program = find_mysqld(&base).expect("mysqld below the base directory");
     MysqldOptions {
         data_dir: None,
         mysqld: program,
         defaults_file,
         extra_args: vec![],
         user: None,
-        meta_dir: folder.to_owned(),
+        meta_dir: dir.to_owned(),
     }
 }
 
@@ -194,13 +194,13 @@ fn scratch() -> &'static Path {
     Path::new(env!("CARGO_TARGET_TMPDIR"))
 }
 
-/// The base folder of the server under test.
+/// The base directory of the server under test.
 pub fn basedir() -> PathBuf {
     static BASEDIR: OnceLock<PathBuf> = OnceLock::new();
     BASEDIR
         .get_or_init(|| {
-            if let Some(folder) = std::env::var_os("MYSQL_BASEDIR") {
-                return folder.into();
+            if let Some(dir) = std::env::var_os("MYSQL_BASEDIR") {
+                return dir.into();
             }
             let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
             let output = Command::new(root.join("scripts/mysql")).arg("basedir").output().unwrap();
@@ -210,10 +210,10 @@ pub fn basedir() -> PathBuf {
         .clone()
 }
 
-/// Copies the data folder that is initialised once for all tests.
-pub fn copy_template(folder: &Path) {
+/// Copies the data directory that is initialised once for all tests.
+pub fn copy_template(dir: &Path) {
     let template = template();
-    let to = folder.join("data");
+    let to = dir.join("data");
     let copied = Command::new("cp")
         .args(["-a", "--reflink=auto"])
         .arg(template.join("data"))
@@ -227,15 +227,15 @@ pub fn copy_template(folder: &Path) {
 
 fn template() -> PathBuf {
     let name = basedir().file_name().unwrap().to_string_lossy().into_owned();
-    let folder = scratch().join(format!("template-1-{name}"));
+    let dir = scratch().join(format!("template-1-{name}"));
     let lock = std::fs::File::create(scratch().join("template.lock")).unwrap();
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
-    if folder.join("complete").exists() {
-        return folder;
+    if dir.join("complete").exists() {
+        return dir;
     }
-    let _ = std::fs::remove_dir_all(&folder);
-    std::fs::create_dir_all(&folder).unwrap();
-    let init = folder.join("init.sql");
+    let _ = std::fs::remove_dir_all(&dir);
+    std::fs::create_dir_all(&dir).unwrap();
+    let init = dir.join("init.sql");
     let password = PASSWORD.replace('\\', "\\\\").replace('\'', "''");
     std::fs::write(
         &init,
@@ -249,8 +249,8 @@ fn template() -> PathBuf {
     command
         .arg("--no-defaults")
         .arg(format!("--basedir={}", base.display()))
-        .arg(format!("--datadir={}", folder.join("data").display()))
-        .arg(format!("--tmpdir={}", folder.display()))
+        .arg(format!("--datadir={}", dir.join("data").display()))
+        .arg(format!("--tmpdir={}", dir.display()))
         .arg(format!("--init-file={}", init.display()))
         .args(["--initialize-insecure", "--skip-log-bin", "--character-set-server=utf8mb4"])
         .args(["--loose-innodb-redo-log-capacity=16M", "--innodb-buffer-pool-size=32M"]);
@@ -259,6 +259,6 @@ fn template() -> PathBuf {
     }
     let output = command.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    std::fs::write(folder.join("complete"), "").unwrap();
-    folder
+    std::fs::write(dir.join("complete"), "").unwrap();
+    dir
 }

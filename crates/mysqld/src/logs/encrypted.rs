@@ -82,7 +82,7 @@ pub(super) fn read_relay_log(
         }
         let mut events = page(LogKind::Relay, path, at, ends.len(), budget)?.into_iter();
         for end in ends {
-            let missing = ScanError::Shrank { promised_bytes: file_bytes, seen_bytes: at };
+            let missing = ScanError::Shrank { expected_bytes: file_bytes, seen_bytes: at };
             let event = events.next().filter(|event| event.start == at).ok_or(missing);
             previous = previous.or_else(|| event.as_ref().ok()?.previous_gtids());
             let step = event.and_then(|event| listing.step(&ListedEvent { end, ..event }));

@@ -36,9 +36,9 @@ pub async fn relay_ranges(
     tail: &BinlogTail,
     limits: DiskLimits,
 ) -> Result<Vec<Vec<FileRange>>, DiskError> {
-    let (folder, tail) = (log_paths.data_dir.clone(), tail.clone());
+    let (dir, tail) = (log_paths.data_dir.clone(), tail.clone());
     read_with_deadline(limits, move |_| {
-        require_not_running(&folder)?;
+        require_not_running(&dir)?;
         ranges(&tail)
     })
     .await

@@ -3,7 +3,7 @@
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use xenon_binlog::{ClosedBy, LAST_BYTES, closed_by};
+use xenon_binlog::{CLOSING_EVENT_BYTES_MAX, ClosedBy, closed_by};
 use xenon_plan::LogPaths;
 
 use super::files::read_index;
@@ -50,7 +50,7 @@ pub fn ended_cleanly(log_paths: &LogPaths) -> Result<bool, DiskError> {
 pub(super) fn end_of(path: &Path) -> std::io::Result<ClosedBy> {
     let file = std::fs::File::open(path)?;
     let length = file.metadata()?.len();
-    let from = length.saturating_sub(LAST_BYTES as u64);
+    let from = length.saturating_sub(CLOSING_EVENT_BYTES_MAX as u64);
     let mut end = vec![0; usize::try_from(length - from).unwrap_or(0)];
     file.read_exact_at(&mut end, from)?;
     Ok(closed_by(&end, length))

@@ -73,8 +73,8 @@ mod tests {
     use super::*;
 
     fn options(text: &str) -> (tempfile::TempDir, MysqldOptions) {
-        let folder = tempfile::tempdir().expect("folder");
-        let defaults_file = folder.path().join("my.cnf");
+        let dir = tempfile::tempdir().expect("directory");
+        let defaults_file = dir.path().join("my.cnf");
         std::fs::write(&defaults_file, text).expect("write");
         let options = MysqldOptions {
             mysqld: crate::process::test_mysqld(),
@@ -82,14 +82,14 @@ mod tests {
             extra_args: vec!["--port=1".to_owned()],
             data_dir: None,
             user: None,
-            meta_dir: folder.path().to_owned(),
+            meta_dir: dir.path().to_owned(),
         };
-        (folder, options)
+        (dir, options)
     }
 
     #[test]
     fn applies_supported_options_and_lists_others() {
-        let (_folder, options) = options(
+        let (_dir, options) = options(
             "[mysqld]\npid-file=/run/a.pid\n[mysqld_safe]\nmalloc-lib = /usr/lib/libjemalloc.so.2\nopen-files-limit=65535\nnice=5\n\
              core-file-size=unlimited\nlog-error=/var/log/mysqld.log\npid-file=/run/a.pid\nnuma-interleave\n[client]\nuser=x\n",
         );
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn the_servers_own_section_prevails_and_a_bare_name_is_no_library() {
-        let (_folder, options) = options(
+        let (_dir, options) = options(
             "[mysqld]\nopen_files_limit=1000\n[mysqld_safe]\nopen-files-limit=65535\nmalloc-lib=tcmalloc\n",
         );
         let section = SafeSection::of(&options);

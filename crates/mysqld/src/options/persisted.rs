@@ -58,7 +58,7 @@ fn correct_file(path: &Path, adds: bool) -> Result<Option<Vec<String>>, StartErr
             if !adds {
                 return Ok(None);
             }
-            (EMPTY.as_bytes().to_vec(), path.parent().and_then(|folder| folder.metadata().ok()))
+            (EMPTY.as_bytes().to_vec(), path.parent().and_then(|dir| dir.metadata().ok()))
         }
         Err(error) => return Err(failed(error.to_string())),
     };

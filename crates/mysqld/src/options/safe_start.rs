@@ -27,14 +27,14 @@ mod tests {
 
     #[test]
     fn lists_missing_safe_start_options() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let options = MysqldOptions {
             mysqld: crate::process::test_mysqld(),
-            defaults_file: folder.path().join("my.cnf"),
+            defaults_file: dir.path().join("my.cnf"),
             extra_args: Vec::new(),
             data_dir: None,
             user: None,
-            meta_dir: folder.path().to_owned(),
+            meta_dir: dir.path().to_owned(),
         };
         assert!(missing_safe_start_options(&options).is_empty(), "there is no such file");
         for (text, lacks) in [

@@ -11,17 +11,17 @@ fn programs() -> impl Iterator<Item = PathBuf> {
 }
 
 fn options(program: &Path, text: impl AsRef<[u8]>) -> (tempfile::TempDir, MysqldOptions) {
-    let folder = tempfile::tempdir().expect("folder");
+    let dir = tempfile::tempdir().expect("directory");
     let options = MysqldOptions {
         mysqld: program.to_owned(),
-        defaults_file: folder.path().join("my file.cnf"),
+        defaults_file: dir.path().join("my file.cnf"),
         extra_args: Vec::new(),
         data_dir: None,
         user: None,
-        meta_dir: folder.path().to_owned(),
+        meta_dir: dir.path().to_owned(),
     };
     std::fs::write(&options.defaults_file, text).expect("write");
-    (folder, options)
+    (dir, options)
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn comments_quotes_and_encodings() {
     ];
     for program in programs() {
         for (lines, expected) in cases {
-            let (_folder, options) = options(&program, [b"[mysqld]\n", lines, b"\nlog-error=e.log"].concat());
+            let (_dir, options) = options(&program, [b"[mysqld]\n", lines, b"\nlog-error=e.log"].concat());
             let defaults = Defaults::of(&options).expect("read");
             let expected = PathBuf::from(OsString::from_vec(expected.to_vec()));
             assert_eq!(defaults.error_log(), Some(expected.join("e.log")), "{program:?}");
@@ -49,7 +49,7 @@ fn comments_quotes_and_encodings() {
 
 #[tokio::test]
 async fn version_groups_suffixes_and_includes() {
-    let included = tempfile::tempdir().expect("folder");
+    let included = tempfile::tempdir().expect("directory");
     std::fs::write(included.path().join("a.cnf"), b"# \xca\xfd\n[mysqld]\nport=1\nuser=a\n").expect("write");
     for program in programs() {
         let version = mysqld_version(&program).await.expect("version");
@@ -60,7 +60,7 @@ async fn version_groups_suffixes_and_includes() {
             version.major,
             version.minor
         );
-        let (_folder, mut options) = options(&program, text);
+        let (_dir, mut options) = options(&program, text);
         let read =
             |options: &MysqldOptions| Defaults::of(options).expect("read").arguments(&["port", "datadir"]);
         assert_eq!(read(&options), ["--port=1", "--datadir=/own"]);
@@ -76,14 +76,14 @@ async fn version_groups_suffixes_and_includes() {
 fn errors_quote_the_server_but_no_password() {
     let text = "[mysqld]\nreport-password=top-secret\n";
     for program in programs() {
-        let (_folder, good) = options(&program, text);
+        let (_dir, good) = options(&program, text);
         assert!(!format!("{:?}", Defaults::of(&good).expect("read")).contains("top-secret"));
         for (text, mode, message) in [
             (format!("\u{feff}{text}"), 0o600, "without preceding group"),
             (format!("{text}!includedir /no/such/directory\n"), 0o600, "/no/such/directory"),
             (text.to_owned(), 0o666, "World-writable"),
         ] {
-            let (_folder, options) = options(&program, text);
+            let (_dir, options) = options(&program, text);
             std::fs::set_permissions(&options.defaults_file, PermissionsExt::from_mode(mode)).expect("chmod");
             let error = Defaults::of(&options).expect_err("rejected").to_string();
             assert!(error.contains(message) && !error.contains("top-secret"), "{error}");

@@ -27,11 +27,13 @@ pub enum StartError {
     )]
     NoUser { path: PathBuf },
     /// The data directory is empty or missing.
-    #[error("the data folder {data_dir} holds no data; bring it back, mount its disk, or rebuild this node")]
+    #[error(
+        "the data directory {data_dir} holds no data; bring it back, mount its disk, or rebuild this node"
+    )]
     NoData { data_dir: PathBuf },
     /// The disk of the data directory is not mounted, and below it lies the data of another server.
     #[error(
-        "the data folder {data_dir} holds another server's data, since the disk that was mounted at {mounted_at} is \
+        "the data directory {data_dir} holds another server's data, since the disk that was mounted at {mounted_at} is \
          missing; mount it"
     )]
     NotMounted { data_dir: PathBuf, mounted_at: PathBuf },

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::{Defaults, Mysqld, MysqldOptions};
 
 const LAST_LINES: usize = 20;
-const LAST_BYTES: u64 = 16 * 1024;
+const CLOSING_EVENT_BYTES_MAX: u64 = 16 * 1024;
 /// Lines reserved for earlier errors, because MySQL 5.7 logs each plugin's shutdown after a fatal error.
 const EARLIER_ERRORS: usize = 8;
 const ERROR: &str = "[ERROR]";
@@ -109,7 +109,7 @@ fn end_of(path: &Path, from: u64, bytes_max: u64) -> String {
 }
 
 fn last_lines(path: &Path, from: u64) -> Vec<String> {
-    let text = end_of(path, from, LAST_BYTES);
+    let text = end_of(path, from, CLOSING_EVENT_BYTES_MAX);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(LAST_LINES));
     let this_run = match last.iter().any(|line| line.contains(STARTING)) {
@@ -128,9 +128,9 @@ mod tests {
 
     #[test]
     fn a_shutdown_of_the_last_run_counts_and_no_earlier_one() {
-        let folder = tempfile::tempdir().expect("folder");
-        let log = folder.path().join("err.log");
-        let defaults_file = folder.path().join("my.cnf");
+        let dir = tempfile::tempdir().expect("directory");
+        let log = dir.path().join("err.log");
+        let defaults_file = dir.path().join("my.cnf");
         std::fs::write(&defaults_file, format!("[mysqld]\nlog-error={}\n", log.display())).expect("write");
         let options = MysqldOptions {
             data_dir: None,
@@ -138,7 +138,7 @@ mod tests {
             defaults_file,
             extra_args: vec![],
             user: None,
-            meta_dir: folder.path().to_owned(),
+            meta_dir: dir.path().to_owned(),
         };
         assert!(!shutdown_had_begun(&options), "there is no log");
         let (start, shutdown) =
@@ -152,7 +152,7 @@ mod tests {
         assert!(with(shutdown.to_owned()), "a log that was rotated meanwhile");
         assert!(with(format!("{start}21 [Warning] [MY-011145] SEMISYNC: Forced shutdown\n")));
 
-        let json = folder.path().join("err.log.00.json");
+        let json = dir.path().join("err.log.00.json");
         let line = |code| format!("{{ \"prio\" : 0, \"err_code\" : {code}, \"subsystem\" : \"Server\" }}\n");
         for (codes, shut_down) in [([10116, 13172], true), ([13172, 10116], false)] {
             std::fs::write(&json, codes.map(line).concat()).expect("write");
@@ -166,8 +166,8 @@ mod tests {
 
     #[test]
     fn only_the_last_lines_since_the_start() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("log");
+        let dir = tempfile::tempdir().expect("directory");
+        let path = dir.path().join("log");
         let old = "old line\n";
         let new: String = (0..30).map(|i| format!("line {i}\n")).collect();
         std::fs::write(&path, format!("{old}{new}")).expect("write");
@@ -182,8 +182,8 @@ mod tests {
     /// As MySQL 5.7 ends that cannot start.
     #[test]
     fn the_error_is_among_the_last_lines_whatever_follows_it() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("log");
+        let dir = tempfile::tempdir().expect("directory");
+        let path = dir.path().join("log");
         let start = "0 [Note] /usr/sbin/mysqld (mysqld 5.7.41-log) starting as process 7 ...\n";
         let notes: String = (0..45).map(|i| format!("0 [Note] Shutting down plugin '{i}'\n")).collect();
         let run = |error: &str| format!("{start}0 [ERROR] {error}\n0 [ERROR] Aborting\n{notes}");

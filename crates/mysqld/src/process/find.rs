@@ -22,8 +22,8 @@ impl Mysqld {
         }
         let (from_server, server_data_dir) = match observation.await {
             Ok(state) => {
-                let folder = PathBuf::from(&state.data_dir);
-                (Some(folder.join(&state.pid_file)), Some(folder))
+                let dir = PathBuf::from(&state.data_dir);
+                (Some(dir.join(&state.pid_file)), Some(dir))
             }
             Err(_) => (None, None),
         };
@@ -42,7 +42,7 @@ impl Mysqld {
                 .chain(in_file)
                 .find_map(|path| find_by_pid_file(&path))
                 // A stale PID file may name another instance.
-                .filter(|mysqld| data_dir.as_deref().is_none_or(|folder| works_in(mysqld.raw_pid(), folder)));
+                .filter(|mysqld| data_dir.as_deref().is_none_or(|dir| works_in(mysqld.raw_pid(), dir)));
             let mut mysqld = by_pid_file.or_else(|| find_in_data_dir(data_dir.as_deref()?))?;
             let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
             if let Err(error) = record.save(&options.record_path()) {
@@ -83,24 +83,24 @@ fn find_by_pid_file(path: &PathBuf) -> Option<Mysqld> {
 
 /// Finds the live mysqld whose working directory is `data_dir`, even an unresponsive one. Blocking.
 pub fn find_in_data_dir(data_dir: &Path) -> Option<Mysqld> {
-    all_in_folder(data_dir).find_map(|pid| Mysqld::attach(pid).ok().filter(Mysqld::is_alive))
+    all_in_dir(data_dir).find_map(|pid| Mysqld::attach(pid).ok().filter(Mysqld::is_alive))
 }
 
 /// Returns the PID of a running or exiting mysqld in this data directory. Blocking.
 pub fn pid_in_data_dir(data_dir: &Path) -> Option<i32> {
-    all_in_folder(data_dir).next().map(|pid| pid.as_raw_nonzero().get())
+    all_in_dir(data_dir).next().map(|pid| pid.as_raw_nonzero().get())
 }
 
-fn all_in_folder(data_dir: &Path) -> impl Iterator<Item = Pid> {
+fn all_in_dir(data_dir: &Path) -> impl Iterator<Item = Pid> {
     // Resolve the path once, because a host can have thousands of processes.
-    let folder = std::fs::canonicalize(data_dir).ok();
-    processes().filter(move |pid| folder.is_some() && working_folder(*pid) == folder && is_mysqld(*pid))
+    let dir = std::fs::canonicalize(data_dir).ok();
+    processes().filter(move |pid| dir.is_some() && working_dir(*pid) == dir && is_mysqld(*pid))
 }
 
-/// Finds every mysqld whose working directory is below `folder`, even a deleted one. Blocking.
-pub fn find_all_below(folder: &Path) -> Vec<Mysqld> {
-    let Ok(folder) = std::fs::canonicalize(folder) else { return Vec::new() };
-    let below = |pid: Pid| working_folder(pid).is_some_and(|cwd| cwd.starts_with(&folder));
+/// Finds every mysqld whose working directory is below `dir`, even a deleted one. Blocking.
+pub fn find_all_below(dir: &Path) -> Vec<Mysqld> {
+    let Ok(dir) = std::fs::canonicalize(dir) else { return Vec::new() };
+    let below = |pid: Pid| working_dir(pid).is_some_and(|cwd| cwd.starts_with(&dir));
     processes()
         .filter(|pid| below(*pid) && is_mysqld(*pid))
         .filter_map(|pid| {
@@ -110,9 +110,9 @@ pub fn find_all_below(folder: &Path) -> Vec<Mysqld> {
 }
 
 fn works_in(pid: Pid, data_dir: &Path) -> bool {
-    std::fs::canonicalize(data_dir).is_ok_and(|folder| working_folder(pid) == Some(folder))
+    std::fs::canonicalize(data_dir).is_ok_and(|dir| working_dir(pid) == Some(dir))
 }
 
-fn working_folder(pid: Pid) -> Option<PathBuf> {
+fn working_dir(pid: Pid) -> Option<PathBuf> {
     std::fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero())).ok()
 }

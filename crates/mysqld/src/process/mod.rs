@@ -77,7 +77,7 @@ impl MysqldOptions {
 pub fn find_mysqld(basedir: &Path) -> Option<PathBuf> {
     ["mysqld", "mariadbd"]
         .iter()
-        .flat_map(|name| ["bin", "sbin", "libexec"].map(|folder| basedir.join(folder).join(name)))
+        .flat_map(|name| ["bin", "sbin", "libexec"].map(|dir| basedir.join(dir).join(name)))
         .find(|path| path.is_file())
 }
 
@@ -94,10 +94,10 @@ mod tests {
 
     #[test]
     fn the_program_is_found_by_either_name() {
-        let base = tempfile::tempdir().expect("folder");
+        let base = tempfile::tempdir().expect("directory");
         let make = |name: &str| {
             let path = base.path().join(name);
-            std::fs::create_dir_all(path.parent().expect("a folder")).expect("create");
+            std::fs::create_dir_all(path.parent().expect("a directory")).expect("create");
             std::fs::write(&path, "").expect("write");
             path
         };

@@ -59,24 +59,24 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    fn options(folder: &Path, text: &str) -> MysqldOptions {
-        let defaults_file = folder.join("my.cnf");
+    fn options(dir: &Path, text: &str) -> MysqldOptions {
+        let defaults_file = dir.join("my.cnf");
         std::fs::write(&defaults_file, format!("[mysqld]\n{text}\n")).expect("written");
         MysqldOptions {
-            mysqld: folder.join("mysqld"),
+            mysqld: dir.join("mysqld"),
             defaults_file,
             extra_args: Vec::new(),
             data_dir: None,
             user: None,
-            meta_dir: folder.to_owned(),
+            meta_dir: dir.to_owned(),
         }
     }
 
     #[test]
     fn writeset_tracking_requires_extraction() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let tracks = |version: &str, text: &str| {
-            let file = options(folder.path(), text).defaults_file;
+            let file = options(dir.path(), text).defaults_file;
             let defaults = Defaults::read(&crate::process::test_mysqld(), &file, &[]).expect("read");
             dependency_tracking(&Dialect::parse(version).expect("a version"), &defaults).is_some()
         };
@@ -91,14 +91,14 @@ mod tests {
     #[tokio::test]
     async fn renews_server_id_only_on_57() {
         use std::os::unix::fs::PermissionsExt;
-        let folder = tempfile::tempdir().expect("a folder");
-        let options = options(folder.path(), "server_id = 7");
+        let dir = tempfile::tempdir().expect("a directory");
+        let options = options(dir.path(), "server_id = 7");
         let says = |version: &str| {
             let script = format!("#!/bin/sh\necho 'mysqld  Ver {version} for Linux on x86_64'\n");
             std::fs::write(&options.mysqld, script).expect("written");
             std::fs::set_permissions(&options.mysqld, std::fs::Permissions::from_mode(0o755)).expect("made");
         };
-        let given = || crate::start_options(folder.path()).expect("options");
+        let given = || crate::start_options(dir.path()).expect("options");
         says("8.0.36");
         renew_server_id(&options, 5).await.expect("nothing to do");
         assert!(given().is_empty());

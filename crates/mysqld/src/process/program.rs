@@ -96,9 +96,9 @@ pub(crate) async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartEr
     let line = message_text.lines().find_map(|line| line.strip_prefix("datadir "));
     let none = || StartError::Program {
         program: program.to_owned(),
-        source: io::Error::other("it names no data folder; set datadir in its option file"),
+        source: io::Error::other("it names no data directory; set datadir in its option file"),
     };
-    line.map(|folder| PathBuf::from(folder.trim())).ok_or_else(none)
+    line.map(|dir| PathBuf::from(dir.trim())).ok_or_else(none)
 }
 
 /// Runs the program and returns its standard output. Empty output is an error.

@@ -69,8 +69,8 @@ mod tests {
 
     #[test]
     fn record_round_trips_and_detects_pid_reuse() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("mysqld.pid");
+        let dir = tempfile::tempdir().expect("directory");
+        let path = dir.path().join("mysqld.pid");
         let own = rustix::process::getpid();
         let record = ProcessRecord::of(own, read_stat(own).expect("stat").start_ticks);
         record.save(&path).expect("save");

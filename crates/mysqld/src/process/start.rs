@@ -82,7 +82,7 @@ impl Mysqld {
         arguments.extend(others.into_iter().map(translate_argument));
         arguments.extend(forced_arguments(&dialect, &prepared.defaults).into_iter().map(OsString::from));
         let data_dir = named.or_else(|| options.data_dir.clone()).or_else(|| recorded_data_dir(options));
-        let persisted = data_dir.and_then(|folder| persisted::value(&folder, "gtid_mode"));
+        let persisted = data_dir.and_then(|dir| persisted::value(&dir, "gtid_mode"));
         arguments.extend(
             same_server_id_argument(&dialect, &prepared.defaults, persisted.as_deref()).map(OsString::from),
         );
@@ -127,7 +127,7 @@ async fn ensure_read_only_start(
     };
     for corrected in persisted::correct(&data_dir)? {
         tracing::warn!(
-            folder = %data_dir.display(),
+            dir = %data_dir.display(),
             "{corrected} was persisted (SET PERSIST) and is corrected: a server starts read-only and without replication, and the agent \
              opens the primary"
         );
@@ -186,7 +186,7 @@ pub fn run_as_user(options: &MysqldOptions, defaults: &Defaults) -> Result<Optio
     if defaults.value("user").is_some() {
         return Ok(None);
     }
-    let owner = defaults.data_dir().and_then(|folder| std::fs::metadata(folder).ok()).map(|meta| meta.uid());
+    let owner = defaults.data_dir().and_then(|dir| std::fs::metadata(dir).ok()).map(|meta| meta.uid());
     match owner {
         Some(0) => Ok(Some("root".to_owned())),
         Some(uid) => Ok(Some(uid.to_string())),

@@ -160,7 +160,7 @@ fn commands(summary: &QuarantineSummary) -> String {
         }
     };
     format!(
-        "To read them, in this folder (nothing is changed by that):\n\n    {read}\n\n\
+        "To read them, in this directory (nothing is changed by that):\n\n    {read}\n\n\
          To write all of them again, on the present primary and under new GTIDs, if that is what you want:\n\n    {write}"
     )
 }

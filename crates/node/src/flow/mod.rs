@@ -210,11 +210,11 @@ fn switchover_bottleneck<'a>(
 }
 
 fn acknowledger_applies(cx: &Context) -> bool {
-    cx.server.observed().is_some_and(|server| server.relay_logs_end_with_source)
+    cx.server.observed().is_some_and(|server| server.repoint_drops_relay_logs)
 }
 
 fn mechanism(cx: &Context) -> Mechanism {
-    let is_mariadb = cx.server.observed().is_some_and(|server| server.takes_in_order);
+    let is_mariadb = cx.server.observed().is_some_and(|server| server.has_ordered_gtids);
     if is_mariadb { Mechanism::Hold } else { Mechanism::GroupDelay }
 }
 

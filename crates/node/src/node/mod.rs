@@ -321,7 +321,7 @@ impl Node {
             Input::Started(mysqld) => self.on_started(mysqld),
             Input::NotFound => self.server.on_not_found(server_cx, out),
             Input::StartFailed(why) => self.on_start_failed(&why),
-            Input::NoData(folder) => self.on_no_data(folder),
+            Input::NoData(dir) => self.on_no_data(dir),
             Input::Exiting { pid } => self.server.on_exiting(server_cx, out, pid),
             Input::Exited { pid, detail } => self.on_exited(pid, detail),
             Input::KillFailed { pid, why } => on_kill_failed(out, pid, &why),
@@ -334,7 +334,7 @@ impl Node {
                 self.server.on_paths(server_cx, out, *paths, disks, as_root)
             }
             Input::Disk(outcome) => self.server.on_disk(server_cx, *outcome),
-            Input::DiskProbePending { folder, is_stalled } => self.server.on_disk_waits(&folder, is_stalled),
+            Input::DiskProbePending { dir, is_stalled } => self.server.on_disk_waits(&dir, is_stalled),
             Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),
             Input::ApplierTables(tables) => self.server.on_applier_tables(self.now, tables),
             Input::Locks(result) => self.server.on_locks(out, result),

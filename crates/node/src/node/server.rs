@@ -173,8 +173,8 @@ impl Node {
         self.rebuild.copy_did_not_start(why);
     }
 
-    pub(super) fn on_no_data(&mut self, folder: PathBuf) {
-        self.server.on_no_data(&server_context!(self), folder);
+    pub(super) fn on_no_data(&mut self, dir: PathBuf) {
+        self.server.on_no_data(&server_context!(self), dir);
         self.rebuild.copy_did_not_start(self.server.mysqld_error());
     }
 

@@ -310,10 +310,10 @@ fn replication_status(replication: &Replication) -> ReplicationStatus {
 /// Formats the thirteen settings that the Go version shows, under the same names.
 fn settings(config: &Config) -> String {
     let Config { raft, mysql, backup, .. } = config;
-    let folder = backup.backupdir.as_deref().unwrap_or(Path::new(""));
+    let dir = backup.backupdir.as_deref().unwrap_or(Path::new(""));
     let list: [(&str, &dyn Display); 13] = [
         ("LogLevel", &config.log.level),
-        ("BackupDir", &folder.display()),
+        ("BackupDir", &dir.display()),
         ("BackupIOPSLimits", &backup.backup_iops_limits),
         ("XtrabackupBinDir", &backup.xtrabackup_bindir.display()),
         ("MysqldBaseDir", &mysql.basedir.display()),

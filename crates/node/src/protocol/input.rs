@@ -103,7 +103,7 @@ pub enum Input {
     /// A test write takes long.
     DiskProbePending {
         /// The tested directory.
-        folder: PathBuf,
+        dir: PathBuf,
         /// The device shows no activity.
         is_stalled: bool,
     },

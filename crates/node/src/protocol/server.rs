@@ -7,7 +7,7 @@ use xenon_api::NodeStatus;
 use xenon_election::NodeId;
 use xenon_plan::disk::DiskReport;
 use xenon_plan::flow::{GroupCommit, Override};
-use xenon_plan::{Folder, Seen};
+use xenon_plan::{DataDirState, Seen};
 
 /// The process of the local server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub struct Snapshot {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskTarget {
     /// The directory to write to.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The process ID of mysqld, if this is its working directory.
     pub worker: Option<i32>,
     /// mysqld may use the blocks that the file system reserves for root.
@@ -60,11 +60,11 @@ pub struct DiskTarget {
 #[derive(Debug, Clone)]
 pub struct DiskProbe {
     /// The tested directory.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The state of the disk.
     pub report: DiskReport,
     /// The state of mysqld's working directory.
-    pub place: Folder,
+    pub place: DataDirState,
     /// The size of the binlog.
     pub binlog_bytes: Option<u64>,
 }

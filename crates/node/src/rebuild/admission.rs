@@ -211,7 +211,7 @@ async fn check_disk(host: &impl Host, request: &CheckRequest) -> Result<DiskSpac
         check_mount(host).await?;
     }
     let space = host.disk_space().await.map_err(|why| {
-        let detail = format!("this node's data folder cannot be replaced: {why}");
+        let detail = format!("this node's data directory cannot be replaced: {why}");
         BlockedRepair::new(BlockCause::Disk, detail, LAYOUT_HINT)
     })?;
     if request.automatic && space.kept >= KEPT_MAX {

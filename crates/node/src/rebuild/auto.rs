@@ -120,7 +120,7 @@ impl Rebuild {
             .is_data_corrupt()
             .then_some("InnoDB finds its files corrupt, and mysqld does not start"));
         let need =
-            RebuildReason::of(&cx.server.faults().folder, cx.server.observed(), &record.errant, lost_rows);
+            RebuildReason::of(&cx.server.faults().dir, cx.server.observed(), &record.errant, lost_rows);
         need.or_else(|| self.missing_data.need()).or_else(|| self.missing_data.unlogged.need())
     }
 

@@ -312,7 +312,7 @@ impl Rebuild {
             let with_data = config.members.iter().filter(|(id, member)| **id != me && !member.witness);
             with_data.map(|(id, _)| (id.clone(), config.is_voter(id))).collect()
         });
-        let lost = cx.server.faults().folder.is_lost();
+        let lost = cx.server.faults().dir.is_lost();
         let server = cx.server.observed();
         let of_its_own = record.errant.union(&cx.server.harmless());
         let received = server.filter(|_| !lost).map(|server| {
@@ -355,7 +355,7 @@ impl Rebuild {
         if self.active_job().is_some_and(|job| job.journal.backup.is_some()) {
             return false;
         }
-        let Some(server) = cx.server.observed() else { return cx.server.faults().folder.is_lost() };
+        let Some(server) = cx.server.observed() else { return cx.server.faults().dir.is_lost() };
         let replication = server.replication.as_ref();
         let has_error =
             replication.is_some_and(|it| !it.applier_error.is_empty() || !it.receiver_error.is_empty());

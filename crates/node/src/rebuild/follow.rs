@@ -102,7 +102,7 @@ fn stuck(cx: &Context) -> Option<Stuck> {
     // The host may have lost power since the copy was verified.
     let loss = cx.core.record().possible_loss.as_ref().filter(|loss| loss.rows);
     if let Some(need) =
-        RebuildReason::of(&cx.server.faults().folder, server, &errant, loss.map(|loss| loss.reason.as_str()))
+        RebuildReason::of(&cx.server.faults().dir, server, &errant, loss.map(|loss| loss.reason.as_str()))
     {
         return Some(Stuck::Needs(need));
     }

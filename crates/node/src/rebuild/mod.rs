@@ -203,7 +203,7 @@ impl Rebuild {
     fn copy_for_rebuild(&mut self, cx: &Context, out: &mut Out) {
         let own = cx.server.is_serving();
         // A server whose files were deleted cannot be trusted to read its own plugins, and is about to end.
-        let own = own && !cx.server.faults().folder.is_lost();
+        let own = own && !cx.server.faults().dir.is_lost();
         self.work(cx, out, RebuildWork::Copy { own });
     }
 

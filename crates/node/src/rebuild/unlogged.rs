@@ -33,7 +33,7 @@ impl Unlogged {
             self.purged.clone_from(&server.purged);
         }
         // MariaDB has no gtid_purged.
-        if server.takes_in_order || self.next_check.is_some_and(|at| at > cx.now) {
+        if server.has_ordered_gtids || self.next_check.is_some_and(|at| at > cx.now) {
             return false;
         }
         self.next_check = Some(cx.now + CHECK_INTERVAL);
@@ -65,7 +65,7 @@ impl Unlogged {
     pub(super) fn only_copy(&self, cx: &Context) -> Option<String> {
         let record = cx.core.record();
         let gtids = record.errant.intersect(&self.purged).without_uuid(&record.config.as_ref()?.cluster);
-        (!gtids.is_empty() && !cx.server.faults().folder.is_lost()).then(|| {
+        (!gtids.is_empty() && !cx.server.faults().dir.is_lost()).then(|| {
             format!(
                 "it is not rebuilt automatically, because it may have the only copy of {}, which no binary log \
                  contains (an imported dump, for example). Copy the data that you need to the primary (mysqldump \

@@ -94,7 +94,7 @@ fn leader_has_all(cx: &Context, server: &ServerState) -> bool {
     };
     let Some(leader_uuid) = &leader.server_uuid else { return false };
     // On MariaDB a local transaction stops the applier. Unless it proves errant, it is removed and the applier goes on.
-    let compared = if server.takes_in_order {
+    let compared = if server.has_ordered_gtids {
         server.received().subtract(&cx.core.record().errant).union(&server.unapplied())
     } else {
         server.unapplied()

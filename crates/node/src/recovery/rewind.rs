@@ -250,7 +250,7 @@ impl Recovery {
     ) -> Option<RecoveryEffect> {
         let Some((_, comparison)) = &self.crash.compared else { return None };
         let (Some(server_uuid), Some(config)) = (paths.server_uuid, cx.core.config()) else {
-            self.refuse(out, "the server_uuid of the data folder is unknown", HINT);
+            self.refuse(out, "the server_uuid of the data directory is unknown", HINT);
             return None;
         };
         let mut history = cx.server.history().known().cloned();

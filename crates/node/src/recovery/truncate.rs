@@ -55,10 +55,10 @@ impl Recovery {
         );
         let quarantined = rewind.gtids.clone();
         out.queue_follow_up(FollowUp { what, quarantined, decide: true });
-        let (bytes, folders) = rewind.kept;
-        if bytes > QUARANTINE_BYTES_WARN || folders > QUARANTINE_DIRS_WARN {
+        let (bytes, dirs) = rewind.kept;
+        if bytes > QUARANTINE_BYTES_WARN || dirs > QUARANTINE_DIRS_WARN {
             out.log_warning(format!(
-                "the quarantine holds {} MiB in {folders} folders: review it, and delete what you no longer \
+                "the quarantine holds {} MiB in {dirs} directories: review it, and delete what you no longer \
                      need ({})",
                 bytes >> 20,
                 rewind.quarantine.parent().unwrap_or(&rewind.quarantine).display()

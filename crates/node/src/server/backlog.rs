@@ -57,7 +57,7 @@ impl Server {
         let source =
             replication.auto_position.then(|| (replication.source.host.clone(), replication.source.port));
         (remaining > 0)
-            .then_some((Backlog { source, pins_source: server.relay_logs_end_with_source }, remaining))
+            .then_some((Backlog { source, pins_source: server.repoint_drops_relay_logs }, remaining))
     }
 
     pub(crate) fn on_applier_tables(&mut self, now: Instant, tables: Vec<String>) {

@@ -29,7 +29,7 @@ impl Server {
     }
 
     fn due_reset(&self, cx: &ServerContext) -> Option<PendingReset> {
-        let server = self.local.server().filter(|server| server.takes_in_order)?;
+        let server = self.local.server().filter(|server| server.has_ordered_gtids)?;
         if !self.harmless_here(cx).intersects(&server.executed) {
             return None;
         }
@@ -87,7 +87,7 @@ impl Server {
     /// GTID sets decide and not a receiver error.
     pub(super) fn refused_tail(&self, cx: &ServerContext) -> Option<GtidSet> {
         let server =
-            self.local.server().filter(|server| server.takes_in_order && server.unapplied().is_empty())?;
+            self.local.server().filter(|server| server.has_ordered_gtids && server.unapplied().is_empty())?;
         let (_, leader) = cx.core.followed()?;
         let leader_uuid = leader.server_uuid?;
         let others = mariadb::last_of_domains(&server.executed.without_uuid(&leader_uuid));

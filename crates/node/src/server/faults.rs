@@ -14,7 +14,7 @@ use xenon_plan::disk::worst;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::ServerState;
 use xenon_plan::{
-    ApplierWatch, CommitGroupWatch, Commits, Committing, Faults, Folder, LockedOut, ReadOnlyWatch,
+    ApplierWatch, CommitGroupWatch, Commits, Committing, DataDirState, Faults, LockedOut, ReadOnlyWatch,
     ServerPaths, SqlError,
 };
 
@@ -39,8 +39,8 @@ pub(crate) struct FaultWatch {
     /// The current mysqld process has reported its file paths.
     paths_known: bool,
     binlog: Option<PathBuf>,
-    folder: Folder,
-    folder_lost: u32,
+    dir: DataDirState,
+    dir_lost: u32,
     /// The time when the server began to reject the agent, and the latest reason.
     rejected_since: Option<(Instant, LockedOut)>,
     /// Every observation since this time has timed out.
@@ -65,9 +65,9 @@ impl FaultWatch {
     }
 
     /// Records that mysqld could not start because the data directory is missing.
-    pub(super) fn on_no_data(&mut self, folder: PathBuf) {
-        self.data = folder;
-        self.folder = Folder::Missing;
+    pub(super) fn on_no_data(&mut self, dir: PathBuf) {
+        self.data = dir;
+        self.dir = DataDirState::Missing;
     }
 
     /// Returns the warning for a server that answers probes but cannot be observed, which blocks all planning.
@@ -116,19 +116,19 @@ impl Server {
         watch.paths_known = true;
         watch.data.clone_from(&paths.data);
         watch.binlog.clone_from(&paths.binlog);
-        let left: Vec<PathBuf> = watch.disks.iter().map(|disk| disk.target.folder.clone()).collect();
-        watch.disks.retain(|disk| disks.contains(&disk.target.folder));
-        for folder in left.into_iter().filter(|folder| !disks.contains(folder)) {
-            out.act(Action::UnwatchDisk(folder));
+        let left: Vec<PathBuf> = watch.disks.iter().map(|disk| disk.target.dir.clone()).collect();
+        watch.disks.retain(|disk| disks.contains(&disk.target.dir));
+        for dir in left.into_iter().filter(|dir| !disks.contains(dir)) {
+            out.act(Action::UnwatchDisk(dir));
         }
-        for folder in disks {
-            let worker = pid.filter(|_| folder == paths.data);
-            self.watch_disk(cx, out, DiskTarget { folder, worker, as_root, binlog: None });
+        for dir in disks {
+            let worker = pid.filter(|_| dir == paths.data);
+            self.watch_disk(cx, out, DiskTarget { dir, worker, as_root, binlog: None });
         }
     }
 
     fn watch_disk(&mut self, cx: &ServerContext, out: &mut Out, target: DiskTarget) {
-        match self.watch.disks.iter_mut().find(|disk| disk.target.folder == target.folder) {
+        match self.watch.disks.iter_mut().find(|disk| disk.target.dir == target.dir) {
             Some(disk) if disk.target == target => return,
             Some(disk) => disk.target = target.clone(),
             None => self.watch.disks.push(WatchedDisk::new(target.clone(), cx.now)),
@@ -136,28 +136,28 @@ impl Server {
         out.act(Action::WatchDisk(target));
     }
 
-    pub(crate) fn on_disk_waits(&mut self, folder: &Path, is_stalled: bool) {
-        if let Some(disk) = self.watch.disks.iter_mut().find(|disk| disk.target.folder == folder) {
+    pub(crate) fn on_disk_waits(&mut self, dir: &Path, is_stalled: bool) {
+        if let Some(disk) = self.watch.disks.iter_mut().find(|disk| disk.target.dir == dir) {
             disk.is_stalled = is_stalled;
         }
     }
 
     pub(crate) fn on_disk(&mut self, cx: &ServerContext, update: DiskProbe) {
-        let DiskProbe { folder, report, place, binlog_bytes } = update;
+        let DiskProbe { dir, report, place, binlog_bytes } = update;
         let watch = &mut self.watch;
-        if let Some(disk) = watch.disks.iter_mut().find(|disk| disk.target.folder == folder) {
+        if let Some(disk) = watch.disks.iter_mut().find(|disk| disk.target.dir == dir) {
             watch.space_waiters.on_report(&report);
             disk.on_report(cx.now, report);
         }
-        if folder == watch.data {
+        if dir == watch.data {
             // Until mysqld has reported its data directory, a different working directory may be legitimate.
-            let is_early = !watch.paths_known && matches!(place, Folder::Moved(_));
-            let place = if is_early { Folder::Unknown } else { place };
-            watch.folder_lost = if place.is_lost() { watch.folder_lost + 1 } else { 0 };
+            let is_early = !watch.paths_known && matches!(place, DataDirState::Moved(_));
+            let place = if is_early { DataDirState::Unknown } else { place };
+            watch.dir_lost = if place.is_lost() { watch.dir_lost + 1 } else { 0 };
             // Without a process, the state is unknown. That does not mean that the directory is back.
-            let still_missing = watch.folder == Folder::Missing && place == Folder::Unknown;
-            if !still_missing && !place.is_lost() || watch.folder_lost >= LOST_DIR_REPORTS_MIN {
-                watch.folder = place;
+            let still_missing = watch.dir == DataDirState::Missing && place == DataDirState::Unknown;
+            if !still_missing && !place.is_lost() || watch.dir_lost >= LOST_DIR_REPORTS_MIN {
+                watch.dir = place;
             }
         }
         if let Some(bytes) = binlog_bytes {
@@ -182,9 +182,9 @@ impl Server {
         watch.commits.on_observation(state, &held, &markers);
         watch.commit_groups.on_observation(now_ms, state);
         watch.applier.on_observation(now_ms, state);
-        if let Some(folder) = watch.binlog.as_ref().filter(|_| !state.binlog_file.is_empty()) {
-            let file = folder.join(&state.binlog_file);
-            let disk = watch.disks.iter().find(|disk| disk.target.folder == *folder);
+        if let Some(dir) = watch.binlog.as_ref().filter(|_| !state.binlog_file.is_empty()) {
+            let file = dir.join(&state.binlog_file);
+            let disk = watch.disks.iter().find(|disk| disk.target.dir == *dir);
             if let Some(target) = disk.map(|disk| DiskTarget { binlog: Some(file), ..disk.target.clone() }) {
                 self.watch_disk(cx, out, target);
             }
@@ -253,13 +253,13 @@ impl Server {
         watch.commit_groups.on_process_change();
         (watch.rejected_since, watch.unobserved) = (None, None);
         watch.paths_known = false;
-        watch.folder = Folder::Unknown;
-        watch.folder_lost = 0;
+        watch.dir = DataDirState::Unknown;
+        watch.dir_lost = 0;
         let targets: Vec<DiskTarget> = watch.disks.iter().map(|disk| disk.target.clone()).collect();
         let pid = self.local.pid();
         for target in targets {
             // Monitor from the start: if its directory is deleted during recovery, mysqld neither answers nor exits.
-            let worker = pid.filter(|_| target.folder == self.watch.data);
+            let worker = pid.filter(|_| target.dir == self.watch.data);
             self.watch_disk(cx, out, DiskTarget { worker, binlog: None, ..target });
         }
     }
@@ -277,14 +277,14 @@ impl Server {
         let names: Vec<_> = watch
             .disks
             .iter()
-            .map(|disk| (disk.target.folder.to_string_lossy(), disk.watch.verdict()))
+            .map(|disk| (disk.target.dir.to_string_lossy(), disk.watch.verdict()))
             .collect();
-        let (disk_folder, disk) = worst(names.iter().map(|(name, disk)| (name.as_ref(), disk.clone())));
+        let (disk_dir, disk) = worst(names.iter().map(|(name, disk)| (name.as_ref(), disk.clone())));
         let before = std::mem::take(&mut watch.faults);
         let wakes = watch.space_waiters.may_be_woken(now, &disk);
         watch.faults = Faults {
-            data_folder: watch.data.to_string_lossy().into_owned(),
-            folder: watch.folder.clone(),
+            data_dir: watch.data.to_string_lossy().into_owned(),
+            dir: watch.dir.clone(),
             commit_stall: watch.commits.stall(&disk),
             applier: watch.applier.error().map(str::to_owned),
             applier_unproven: watch.applier.is_unproven(),
@@ -297,7 +297,7 @@ impl Server {
                 .as_ref()
                 .filter(|(since, _)| now - *since >= LOCKED_OUT_TIMEOUT)
                 .map(|(_, why)| why.clone()),
-            disk_folder,
+            disk_dir,
             disk,
         };
         if before.disk.cannot_serve().is_some() && watch.faults.disk.is_responsive() {
@@ -366,9 +366,9 @@ impl Server {
 
     /// W4: clears the directory fault after the data directory was replaced.
     pub(crate) fn on_data_replaced(&mut self) {
-        self.watch.folder = Folder::Unknown;
-        self.watch.folder_lost = 0;
-        self.watch.faults.folder = Folder::Unknown;
+        self.watch.dir = DataDirState::Unknown;
+        self.watch.dir_lost = 0;
+        self.watch.faults.dir = DataDirState::Unknown;
     }
 }
 

@@ -155,7 +155,9 @@ impl Server {
     /// transactions count only if the last one is known to be harmless.
     fn confirmed_harmless(&self) -> GtidSet {
         let known = self.harmless.known();
-        let Some(server) = self.local.server().filter(|server| server.takes_in_order) else { return known };
+        let Some(server) = self.local.server().filter(|server| server.has_ordered_gtids) else {
+            return known;
+        };
         let is_whole = |uuid: &Uuid| known.last_number(uuid) >= server.executed.last_number(uuid);
         known
             .uuids()
@@ -166,7 +168,7 @@ impl Server {
     /// MariaDB: returns this server's own transactions since the start of its relay log's last unapplied term. Only the
     /// leader writes in a term, so the server wrote these as a replica.
     fn written_as_replica(&self) -> GtidSet {
-        let server = self.local.server().filter(|server| server.takes_in_order);
+        let server = self.local.server().filter(|server| server.has_ordered_gtids);
         let writes =
             |server: &ServerState| Some(own_writes_since(server, mariadb::last_term(&server.unapplied())?));
         server.and_then(writes).unwrap_or_default()
@@ -188,7 +190,7 @@ impl Server {
     /// Classifies the new local transactions in each raw observation.
     pub(super) fn find_harmless(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
         self.record_source(cx, state);
-        if state.takes_in_order {
+        if state.has_ordered_gtids {
             let reused = self.harmless.drop_stale_verdicts(&state.executed);
             if !reused.is_empty() {
                 self.read_binlog(out, reused, Search::Everywhere, ScanScope::Recent);

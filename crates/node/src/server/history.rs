@@ -46,7 +46,8 @@ struct SavedHistory {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Holes {
     server_uuid: Uuid,
-    folder: Option<Uuid>,
+    #[serde(rename = "folder")]
+    dir: Option<Uuid>,
     why: String,
 }
 
@@ -172,7 +173,7 @@ impl HistoryFile {
     /// S3: returns why the data lacks rows, but only after the unsafe setting is removed. An earlier rebuild would lose
     /// rows again.
     pub(super) fn holes(&self, server: &ServerState) -> Option<String> {
-        let is_it = |holes: &&Holes| (holes.server_uuid, holes.folder) == (server.server_uuid, server.folder);
+        let is_it = |holes: &&Holes| (holes.server_uuid, holes.dir) == (server.server_uuid, server.dir);
         let holes = self.note.holes.as_ref().filter(is_it).filter(|_| lacks_rows(server).is_none())?;
         Some(format!("it ran with an unsafe setting earlier: {}", holes.why))
     }
@@ -261,8 +262,8 @@ impl Server {
         if let Some(danger) = danger(state).or_else(|| danger(before?))
             && before.is_none_or(|before| before.executed != state.executed)
         {
-            let (server_uuid, folder) = (state.server_uuid, state.folder);
-            self.history.note.holes = Some(Holes { server_uuid, folder, why: danger.what });
+            let (server_uuid, dir) = (state.server_uuid, state.dir);
+            self.history.note.holes = Some(Holes { server_uuid, dir, why: danger.what });
         }
         // W1: such a transaction is committed, and is in the tail if this node is elected and crashes before it opens.
         let own = |server: &ServerState| server.executed.last_number(&server.server_uuid);

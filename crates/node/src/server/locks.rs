@@ -91,7 +91,7 @@ fn must_apply_before_acknowledging(cx: &ServerContext, local: &Local) -> bool {
     matches!(local.role, DesiredRole::Replica { acknowledge: true, .. })
         && cx.core.followed().is_some_and(|(_, leader)| !leader.open)
         && local.server().is_some_and(|server| {
-            server.relay_logs_end_with_source
+            server.repoint_drops_relay_logs
                 && server
                     .replication
                     .as_ref()

@@ -27,7 +27,7 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
     let replication = state.replication.as_ref();
     ServerView {
         server_uuid: state.server_uuid,
-        folder: state.folder,
+        dir: state.dir,
         received: state.received(),
         purged: state.purged.clone(),
         unapplied: state.unapplied().count(),
@@ -194,7 +194,7 @@ impl Server {
     /// MariaDB: a leader that is still applying turns away a replica that is further on, and then needs it for its marker.
     /// With the usual pause after a receiver's error clients would wait up to five seconds longer.
     fn await_lagging_leader(&mut self, cx: &ServerContext, state: &ServerState) {
-        if !state.takes_in_order || cx.core.followed().is_none_or(|(_, leader)| leader.open) {
+        if !state.has_ordered_gtids || cx.core.followed().is_none_or(|(_, leader)| leader.open) {
             return;
         }
         let retry_at = self.local.changed + LAGGING_LEADER_INTERVAL;

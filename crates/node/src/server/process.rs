@@ -113,11 +113,11 @@ impl Server {
     }
 
     /// Handles a missing data directory. The node warns and retries periodically.
-    pub(crate) fn on_no_data(&mut self, cx: &ServerContext, folder: PathBuf) {
+    pub(crate) fn on_no_data(&mut self, cx: &ServerContext, dir: PathBuf) {
         self.local.end_transit();
         self.local.mysqld_error =
-            format!("the data folder {} holds no data, or its disk is not mounted", folder.display());
-        self.watch.on_no_data(folder);
+            format!("the data directory {} holds no data, or its disk is not mounted", dir.display());
+        self.watch.on_no_data(dir);
         self.schedule_start(cx, 0);
         // mysqld was never started.
         self.local.crash_loop = None;

@@ -23,7 +23,7 @@ impl Server {
         }
         if cx.rebuild_holds_mysqld {
             return Reply::refused(
-                "a rebuild is replacing the data folder",
+                "a rebuild is replacing the data directory",
                 "wait: the rebuild starts mysqld when it is done",
             );
         }

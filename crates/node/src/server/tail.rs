@@ -48,7 +48,7 @@ impl Server {
         // A vote does not compare errant and harmless transactions, so they stay on this node.
         let skipped = received.union(&cx.core.record().errant).union(&self.harmless.known());
         let mut required = server.received().subtract(&skipped);
-        if let Some(config) = cx.core.config().filter(|_| server.takes_in_order) {
+        if let Some(config) = cx.core.config().filter(|_| server.has_ordered_gtids) {
             // MariaDB's logs have no GTIDs of the cluster's UUID: the agent derives these from sequence numbers.
             required = required.without_uuid(&config.cluster);
         }

@@ -209,7 +209,7 @@ impl Switchover {
         }
         let note = self.clear_scheduled_switchover(out);
         let if_not =
-            "do not restart this agent before that time, or remove switchover.planned from that folder";
+            "do not restart this agent before that time, or remove switchover.planned from that directory";
         out.act(Action::WriteState(note.answering(reply, format!("cancelled: {planned}"), if_not)));
     }
 

@@ -1,6 +1,6 @@
 //! W5: decides when a node needs an automatic rebuild, and when the cluster can allow one.
 
-use crate::faults::Folder;
+use crate::faults::DataDirState;
 use crate::follow::{has_diverged, lacks_purged};
 use crate::observation::ServerState;
 use crate::step::brief;
@@ -66,21 +66,21 @@ impl fmt::Display for RebuildReason {
 impl RebuildReason {
     /// Returns why the observed node needs a rebuild, if it does. `lost_rows` explains possibly missing rows.
     pub fn of(
-        folder: &Folder,
+        dir: &DataDirState,
         server: Option<&ServerState>,
         errant: &GtidSet,
         lost_rows: Option<&str>,
     ) -> Option<RebuildReason> {
-        match folder {
-            Folder::Deleted => {
-                return Some(RebuildReason::DataLost { why: "its data folder was deleted".to_owned() });
+        match dir {
+            DataDirState::Deleted => {
+                return Some(RebuildReason::DataLost { why: "its data directory was deleted".to_owned() });
             }
-            Folder::Missing => {
-                return Some(RebuildReason::DataLost { why: "its data folder holds no data".to_owned() });
+            DataDirState::Missing => {
+                return Some(RebuildReason::DataLost { why: "its data directory holds no data".to_owned() });
             }
             // The data still exists and may be moved back.
-            Folder::Moved(_) => return None,
-            Folder::Unknown | Folder::InPlace => {}
+            DataDirState::Moved(_) => return None,
+            DataDirState::Unknown | DataDirState::InPlace => {}
         }
         if !errant.is_empty() {
             return Some(RebuildReason::Invalid { errant: errant.clone() });

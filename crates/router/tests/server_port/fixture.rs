@@ -10,7 +10,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use xenon_router::{AgentAccount, Options, PeerAnswer, Peers, Port, Router, Routes, Target};
-use xenon_testkit::{Base, Flavor, PlainServer};
+use xenon_testkit::{Flavor, Installation, PlainServer};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const USER: Login<'static> =
@@ -32,7 +32,7 @@ pub(crate) type Case = (&'static str, fn(&mut Fixture<'_>));
 
 /// Runs each case with a new router and empty tables.
 pub(crate) fn run(flavor: Flavor, cases: &[Case]) {
-    let Some(base) = Base::from_environment(flavor).unwrap() else {
+    let Some(base) = Installation::from_environment(flavor).unwrap() else {
         return xenon_skip::missing(flavor);
     };
     let server = PlainServer::start(&base).unwrap();
@@ -110,7 +110,7 @@ impl Peers for OnlyAgent {
 
 pub(crate) struct Fixture<'a> {
     pub(crate) server: &'a PlainServer,
-    pub(crate) base: &'a Base,
+    pub(crate) base: &'a Installation,
     pub(crate) admin: Client,
     pub(crate) router: Router,
     pub(crate) routes: watch::Sender<Routes>,
@@ -122,17 +122,21 @@ pub(crate) struct Fixture<'a> {
 }
 
 impl<'a> Fixture<'a> {
-    pub(crate) fn new(server: &'a PlainServer, base: &'a Base) -> Self {
+    pub(crate) fn new(server: &'a PlainServer, base: &'a Installation) -> Self {
         Self::with_options(server, base, |_| {})
     }
 
-    pub(crate) fn with_options(server: &'a PlainServer, base: &'a Base, change: fn(&mut Options)) -> Self {
+    pub(crate) fn with_options(
+        server: &'a PlainServer,
+        base: &'a Installation,
+        change: fn(&mut Options),
+    ) -> Self {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (address, user, password) = (server.address, &server.admin.user, &server.admin.password);
         let mut options = Options {
             wait: TIMEOUT * 2,
             sessions_max: 100,
-            tls: Some(xenon_router::tls_of_its_own("localhost").unwrap()),
+            tls: Some(xenon_router::self_signed_tls("localhost").unwrap()),
             proxy_protocol: false,
             peers: None,
             allow_node_accounts: false,

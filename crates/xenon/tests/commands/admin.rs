@@ -34,7 +34,7 @@ fn accounts_go_to_the_leader() {
         database: "shop".to_owned(),
         table: "*".to_owned(),
     };
-    let file = stage.folder.path().join("pwd");
+    let file = stage.dir.path().join("pwd");
     std::fs::write(&file, "hush hush\n").unwrap();
     let change = Request::ChangePassword {
         user: "app".to_owned(),
@@ -365,11 +365,11 @@ fn completions_and_manual_pages() {
         let outcome = run(program().args(["completions", shell]));
         assert!(outcome.code == 0 && outcome.out.contains("createuserwithgrants"), "{shell}");
     }
-    let folder = tempfile::TempDir::new().unwrap();
-    let outcome = run(program().arg("man").arg("--dir").arg(folder.path().join("man1")));
+    let dir = tempfile::TempDir::new().unwrap();
+    let outcome = run(program().arg("man").arg("--dir").arg(dir.path().join("man1")));
     assert_eq!(outcome.code, 0, "{outcome:?}");
     for page in ["xenoncli.1", "xenoncli-cluster-switchover.1", "xenoncli-mysql-createuser.1"] {
-        let text = std::fs::read_to_string(folder.path().join("man1").join(page)).unwrap();
+        let text = std::fs::read_to_string(dir.path().join("man1").join(page)).unwrap();
         assert!(text.contains(".TH"), "{page}: {text}");
     }
     assert_eq!(run(program().args(["man", "--dir", "/proc/nowhere"])).code, 1);

@@ -141,7 +141,7 @@ fn cluster_selection_follows_precedence() {
 #[test]
 fn a_node_writes_a_file_that_makes_its_cluster_a_context() {
     let (stage, laptop) = (shop(2), Laptop::new());
-    let file = stage.folder.path().join("shop.context");
+    let file = stage.dir.path().join("shop.context");
     let export = format!("context export {}", file.display());
     let written = stage.run(0, &export);
     assert_eq!(written.code, 0, "{written:?}");
@@ -158,11 +158,11 @@ fn a_node_writes_a_file_that_makes_its_cluster_a_context() {
     assert!(laptop.run("status").out.starts_with("cluster shop\nHEALTHY: db1"), "{:?}", laptop.run("status"));
 
     // A cluster without server.secret: its secret comes from the replication account, and goes along.
-    let derived = stage.folder.path().join("derived.json");
+    let derived = stage.dir.path().join("derived.json");
     let text =
         json!({"server": {"endpoint": stage.ids()[0]}, "replication": {"user": "r", "passwd": "a password"}});
     std::fs::write(&derived, text.to_string()).unwrap();
-    let file = stage.folder.path().join("derived.context");
+    let file = stage.dir.path().join("derived.context");
     let written = run(program().arg("-c").arg(&derived).args(["context", "export"]).arg(&file));
     assert_eq!(written.code, 0, "{written:?}");
     let text: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();

@@ -77,8 +77,8 @@ fn the_configuration_is_named_or_found() {
     let pong = format!("pong from {}\n", stage.ids()[0]);
     let ping = |command: &mut assert_cmd::Command| run(command.args(["xenon", "ping"]));
     assert_eq!(ping(program().env("XENON_CONFIG", &config)).out, pong);
-    std::fs::write(stage.folder.path().join("config.path"), config.to_str().unwrap()).unwrap();
-    assert_eq!(ping(program().current_dir(stage.folder.path())).out, pong);
+    std::fs::write(stage.dir.path().join("config.path"), config.to_str().unwrap()).unwrap();
+    assert_eq!(ping(program().current_dir(stage.dir.path())).out, pong);
 
     let outcome = ping(program().args(["-c", "/nowhere/xenon.json"]));
     assert!(
@@ -86,7 +86,7 @@ fn the_configuration_is_named_or_found() {
         "{}",
         outcome.err
     );
-    let broken = stage.folder.path().join("broken.json");
+    let broken = stage.dir.path().join("broken.json");
     std::fs::write(&broken, "{\"raft\": {\"election-timeout\": 1}, \"mysql\": {\"port\": 0}}").unwrap();
     let outcome = ping(program().arg("-c").arg(&broken));
     assert!(
@@ -101,7 +101,7 @@ fn the_configuration_is_named_or_found() {
 #[test]
 fn derived_secret_causes_no_warning_in_scripts() {
     let stage = Stage::cluster(1);
-    let path = stage.folder.path().join("derived.json");
+    let path = stage.dir.path().join("derived.json");
     let text = json!({"server": {"endpoint": stage.ids()[0]}, "replication": {"user": "repl", "passwd": "a password"}});
     std::fs::write(&path, text.to_string()).unwrap();
     let outcome = run(program().arg("-c").arg(&path).args(["xenon", "ping"]));

@@ -122,7 +122,7 @@ pub(crate) fn refused(what: &str, hint: &str, ask: Option<&NodeId>) -> Reply {
 /// Played agents, and a configuration for each.
 pub(crate) struct Stage {
     pub(crate) agents: Vec<Agent>,
-    pub(crate) folder: TempDir,
+    pub(crate) dir: TempDir,
     runtime: Runtime,
 }
 
@@ -136,7 +136,7 @@ impl Stage {
         let addresses: Vec<SocketAddr> =
             taken.iter().map(|listener| listener.local_addr().unwrap()).collect();
         drop(taken);
-        let mut stage = Self { agents: Vec::new(), folder: TempDir::new().unwrap(), runtime };
+        let mut stage = Self { agents: Vec::new(), dir: TempDir::new().unwrap(), runtime };
         for address in addresses {
             let id = NodeId::new(address.to_string());
             let state = State {
@@ -237,7 +237,7 @@ impl Stage {
 
     /// Where a node's agent would keep what it must not forget.
     fn meta(&self, place: usize) -> PathBuf {
-        self.folder.path().join(format!("meta{place}"))
+        self.dir.path().join(format!("meta{place}"))
     }
 
     /// Notes who the members are, as a node's agent does.
@@ -250,7 +250,7 @@ impl Stage {
     /// A configuration of one node with any secret.
     pub(crate) fn config(&self, place: usize, secret: &str) -> PathBuf {
         use std::io::Write;
-        let path = self.folder.path().join(format!("{place}-{}.json", secret.len()));
+        let path = self.dir.path().join(format!("{place}-{}.json", secret.len()));
         let text = serde_json::json!({
             "server": { "endpoint": self.agents[place].id, "secret": secret },
             "raft": { "meta-datadir": self.meta(place) },

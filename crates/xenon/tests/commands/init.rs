@@ -16,9 +16,9 @@ fn init(path: &Path, line: &str, stdin: &str) -> Outcome {
 
 #[test]
 fn a_configuration_that_loads_and_only_its_owner_can_read() {
-    let folder = TempDir::new().unwrap();
-    std::fs::write(folder.path().join("repl.pwd"), "replication's own\n").unwrap();
-    let path = folder.path().join("xenon.json");
+    let dir = TempDir::new().unwrap();
+    std::fs::write(dir.path().join("repl.pwd"), "replication's own\n").unwrap();
+    let path = dir.path().join("xenon.json");
     let line = "--address 10.0.0.11 --port 8802 --vip 10.0.0.100/24 --repluser rep --replpwd-file repl.pwd \
                 --mysqluser admin --mysqlpwd-stdin --mysql-port 3307 --basedir /opt/mysql --defaults-file /etc/m.cnf \
                 --datadir /data --meta-datadir /var/lib/x --socket /run/m.sock";
@@ -41,14 +41,14 @@ fn a_configuration_that_loads_and_only_its_owner_can_read() {
     assert_eq!(addresses, ["10.0.0.100/24"]);
     assert!(config.raft.leader_start_command.command().is_none(), "the agent moves it itself");
     assert_eq!(config.server.secret.unwrap().expose().len(), 64);
-    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 2, "nothing else is left behind");
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2, "nothing else is left behind");
 }
 
 #[test]
 fn the_old_form_is_accepted() {
-    let folder = TempDir::new().unwrap();
-    let path = folder.path().join("new/xenon.json");
-    std::fs::create_dir(folder.path().join("new")).unwrap();
+    let dir = TempDir::new().unwrap();
+    let path = dir.path().join("new/xenon.json");
+    std::fs::create_dir(dir.path().join("new")).unwrap();
     let outcome = init(
         &path,
         "--address=10.0.0.11 --port=8801 --vip=10.0.0.9 --repluser=repl --replpwd=given --output json",
@@ -61,10 +61,10 @@ fn the_old_form_is_accepted() {
 
 #[test]
 fn an_address_that_only_this_host_reaches_is_warned_about() {
-    let folder = TempDir::new().unwrap();
+    let dir = TempDir::new().unwrap();
     for (address, warned) in [("localhost", true), ("127.0.0.1", true), ("10.0.0.11", false)] {
         let outcome =
-            init(&folder.path().join(address), &format!("--address {address} --replpwd-stdin"), "pwd\n");
+            init(&dir.path().join(address), &format!("--address {address} --replpwd-stdin"), "pwd\n");
         assert_eq!(outcome.code, 0, "{outcome:?}");
         let told = outcome.err.contains(&format!("other hosts cannot reach {address}"));
         assert_eq!(told, warned, "{}", outcome.err);
@@ -73,23 +73,23 @@ fn an_address_that_only_this_host_reaches_is_warned_about() {
 
 #[test]
 fn two_secrets_differ_and_one_can_be_shared() {
-    let folder = TempDir::new().unwrap();
+    let dir = TempDir::new().unwrap();
     let secret = |name: &str, line: &str| {
-        let path = folder.path().join(name);
+        let path = dir.path().join(name);
         let outcome = init(&path, &format!("--address 10.0.0.11 --replpwd-stdin {line}"), "pwd\n");
         assert_eq!(outcome.code, 0, "{outcome:?}");
         xenon_config::load(&path).unwrap().config.server.secret.unwrap()
     };
     let first = secret("1.json", "");
     assert_ne!(first, secret("2.json", ""));
-    std::fs::write(folder.path().join("shared"), format!("{}\n", first.expose())).unwrap();
+    std::fs::write(dir.path().join("shared"), format!("{}\n", first.expose())).unwrap();
     assert_eq!(first, secret("3.json", "--secret-file shared"));
 }
 
 #[test]
 fn keeps_existing_file_unless_forced() {
-    let folder = TempDir::new().unwrap();
-    let path = folder.path().join("xenon.json");
+    let dir = TempDir::new().unwrap();
+    let path = dir.path().join("xenon.json");
     std::fs::write(&path, "mine").unwrap();
     let outcome = init(&path, "--address 10.0.0.11 --replpwd-stdin", "pwd\n");
     assert_eq!(outcome.code, 1);
@@ -101,8 +101,8 @@ fn keeps_existing_file_unless_forced() {
 
 #[test]
 fn wrong_values_are_refused_before_anything_is_written() {
-    let folder = TempDir::new().unwrap();
-    let path = folder.path().join("xenon.json");
+    let dir = TempDir::new().unwrap();
+    let path = dir.path().join("xenon.json");
     for (line, stdin, words) in [
         ("--address 0.0.0.0 --replpwd-stdin", "pwd\n", "a wildcard address"),
         ("--address 10.0.0.1", "", "no password is given"),
@@ -127,8 +127,8 @@ fn wrong_values_are_refused_before_anything_is_written() {
 
 #[test]
 fn on_a_terminal_it_is_a_short_conversation() {
-    let folder = TempDir::new().unwrap();
-    let path = folder.path().join("xenon.json");
+    let dir = TempDir::new().unwrap();
+    let path = dir.path().join("xenon.json");
     let mut terminal = Terminal::run(&["init".as_ref(), "-c".as_ref(), path.as_os_str()], 100, 40);
     let until = Instant::now() + Duration::from_secs(20);
     let mut answered = 0;
@@ -162,19 +162,18 @@ fn on_a_terminal_it_is_a_short_conversation() {
 
 const MHA_FILE: &str = include_str!("../../../../docs/samples/mha-app.cnf");
 
-fn import(folder: &TempDir, file: &[u8], arguments: &str) -> Outcome {
-    std::fs::write(folder.path().join("app.cnf"), file).unwrap();
-    std::fs::write(folder.path().join("global.cnf"), "[server default]\nuser=global\nssh_port=2222\n")
-        .unwrap();
+fn import(dir: &TempDir, file: &[u8], arguments: &str) -> Outcome {
+    std::fs::write(dir.path().join("app.cnf"), file).unwrap();
+    std::fs::write(dir.path().join("global.cnf"), "[server default]\nuser=global\nssh_port=2222\n").unwrap();
     let line = format!("--from-mha app.cnf --mha-defaults global.cnf --force --address {arguments}");
-    let outcome = init(&folder.path().join("xenon.json"), &line, "");
+    let outcome = init(&dir.path().join("xenon.json"), &line, "");
     assert!(!format!("{outcome:?}").contains("CHANGE"), "{outcome:?}");
     outcome
 }
 
 #[test]
 fn imports_an_mha_file_however_it_was_saved() {
-    let folder = TempDir::new().unwrap();
+    let dir = TempDir::new().unwrap();
     let windows = format!("\u{feff}{}", MHA_FILE.replace('\n', "\r\n"));
     for file in [
         MHA_FILE.into(),
@@ -183,14 +182,14 @@ fn imports_an_mha_file_however_it_was_saved() {
         [b"# \xd6\xf7\xbf\xe2\n", MHA_FILE.as_bytes()].concat(),
         MHA_FILE.replace("port=3307", "\tport = 3307\t# note").replace("TOO", "TOO ; note").into(),
     ] {
-        let outcome = import(&folder, &file, "10.0.0.3 --output json");
+        let outcome = import(&dir, &file, "10.0.0.3 --output json");
         assert_eq!(outcome.code, 0, "{outcome:?}");
         let omitted = outcome.json()["not_imported"].as_array().unwrap().clone();
         assert_eq!(
             omitted.iter().map(|it| &it["key"]).collect::<Vec<_>>(),
             ["manager_workdir", "ping_interval"]
         );
-        let config = xenon_config::load(&folder.path().join("xenon.json")).unwrap().config;
+        let config = xenon_config::load(&dir.path().join("xenon.json")).unwrap().config;
         assert_eq!((&*config.mysql.admin, config.mysql.passwd.expose()), ("mha", "CHANGE#ME"));
         assert_eq!(
             (&*config.replication.user, config.replication.passwd.expose()),
@@ -203,14 +202,14 @@ fn imports_an_mha_file_however_it_was_saved() {
         );
         assert_eq!(config.mha.shutdown_script.command(), None);
         assert_eq!(config.failover.on_fence_failure, xenon_config::FencePolicy::Wait);
-        let refusal = xenon_config::load(&folder.path().join("app.cnf")).unwrap_err().to_string();
+        let refusal = xenon_config::load(&dir.path().join("app.cnf")).unwrap_err().to_string();
         assert!(refusal.contains("xenoncli init --from-mha"), "{refusal}");
     }
 }
 
 #[test]
 fn a_faulty_mha_file_is_refused_with_the_cause() {
-    let folder = TempDir::new().unwrap();
+    let dir = TempDir::new().unwrap();
     for (from, to, wanted) in [
         ("10.0.0.3", "db3", "--address with one of 10.0.0.1, 10.0.0.2, db3"),
         ("3307", "33o7", "app.cnf:23: port must be a number"),
@@ -218,8 +217,8 @@ fn a_faulty_mha_file_is_refused_with_the_cause() {
         ("10.0.0.2", "10.0.0.3\nport=3308", "--mysql-port"),
         ("[server default]", "[mysqld]", "expected an MHA section"),
     ] {
-        let outcome = import(&folder, MHA_FILE.replace(from, to).as_bytes(), "10.0.0.3");
+        let outcome = import(&dir, MHA_FILE.replace(from, to).as_bytes(), "10.0.0.3");
         assert!(outcome.code == 2 && outcome.err.contains(wanted), "{outcome:?}");
-        assert!(!folder.path().join("xenon.json").exists());
+        assert!(!dir.path().join("xenon.json").exists());
     }
 }

@@ -169,7 +169,7 @@ fn completes_node_names() {
 fn the_script_for_bash_asks_for_names() {
     let stage = shop(2);
     let (ids, config) = (stage.ids(), stage.a_config(0));
-    let script = stage.folder.path().join("completions");
+    let script = stage.dir.path().join("completions");
     std::fs::write(&script, run(program().args(["completions", "bash"])).out).unwrap();
     let program = env!("CARGO_BIN_EXE_xenoncli");
     let complete = |line: &str| {

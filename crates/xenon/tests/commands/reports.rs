@@ -441,9 +441,9 @@ fn writes_merged_log_for_go_tool_scripts() {
     let stage = Stage::cluster(1);
     stage.agents[0].event(EventKind::Mysqld, "mysqld has died");
     let mut command = program();
-    command.current_dir(stage.folder.path()).arg("-c").arg(stage.a_config(0));
+    command.current_dir(stage.dir.path()).arg("-c").arg(stage.a_config(0));
     let outcome = run(command.args(["cluster", "log", "--logdir=/data/log"]));
     assert_eq!((outcome.code, outcome.err.as_str()), (0, ""));
-    let merged = std::fs::read_to_string(stage.folder.path().join("cluster.logs/cluster.log")).unwrap();
+    let merged = std::fs::read_to_string(stage.dir.path().join("cluster.logs/cluster.log")).unwrap();
     assert!(merged == outcome.out && merged.contains("mysqld has died"), "{merged}");
 }

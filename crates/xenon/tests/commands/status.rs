@@ -227,13 +227,13 @@ fn a_server_that_is_down_for_a_moment_and_one_that_was_stopped() {
     }
 }
 
-/// Somebody has removed a data folder.
+/// Somebody has removed a data directory.
 #[test]
 fn rebuild() {
     let stage = cluster(3);
     let donor = stage.ids()[1].clone();
     stage.agents[2].set(|status| {
-        server_ends(status, "the data folder /var/lib/mysql holds no data, or its disk is not mounted");
+        server_ends(status, "the data directory /var/lib/mysql holds no data, or its disk is not mounted");
         let job = JobStatus {
             kind: JobKind::Rebuild,
             phase: "copy".to_owned(),

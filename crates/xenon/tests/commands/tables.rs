@@ -131,7 +131,7 @@ fn without_a_primary_the_first_line_says_so_and_why() {
 #[test]
 fn long_errors_are_broken_between_words() {
     let stage = Stage::cluster(1);
-    let error = "the folder cannot be used, ".repeat(20);
+    let error = "the directory cannot be used, ".repeat(20);
     stage.agents[0].set(|status| {
         status.backup.last_error.clone_from(&error);
         status.mysql.last_error.clone_from(&error);

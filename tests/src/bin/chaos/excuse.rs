@@ -3,7 +3,7 @@
 //! An excuse covers only that setting. A commit that such a server acknowledges still fails the run.
 
 use std::time::{Duration, Instant};
-use xenon_testkit::{Damage, Fault, LocalCluster, Sighting, Whom};
+use xenon_testkit::{Damage, Fault, FaultTarget, LocalCluster, WritableOverlap};
 
 /// An agent that runs again has closed its server within this.
 const CLOSES: Duration = Duration::from_secs(5);
@@ -25,8 +25,8 @@ impl Excuses {
     pub(crate) fn on_strike(&mut self, cluster: &LocalCluster, fault: Fault) {
         let open = matches!(
             fault,
-            Fault::Stop(_, Whom::Agent | Whom::Both)
-                | Fault::Kill(_, Whom::Agent)
+            Fault::Stop(_, FaultTarget::Agent | FaultTarget::Both)
+                | Fault::Kill(_, FaultTarget::Agent)
                 | Fault::Disk(_, _, Damage::Stalled)
         );
         if let Some(node) = cluster.node(fault.node()).ok().filter(|_| open) {
@@ -42,7 +42,7 @@ impl Excuses {
     }
 
     /// Those sightings that nothing excuses.
-    pub(crate) fn unexcused(&self, mut sightings: Vec<Sighting>) -> Vec<Sighting> {
+    pub(crate) fn unexcused(&self, mut sightings: Vec<WritableOverlap>) -> Vec<WritableOverlap> {
         sightings.retain(|sighting| {
             let (one, another) = &sighting.nodes;
             !self.0.iter().any(|excuse| {

@@ -1,7 +1,7 @@
 //! `chaos`: for a bounded time, everything that can go wrong goes wrong on a cluster of real servers, in an order that a seed
 //! gives; at the end it must be whole again, and nothing that a client was told may be lost.
 //!
-//! One line an event, in columns. Ends with 0 when all was well; else with 1, and the logs are in a folder that it names.
+//! One line an event, in columns. Ends with 0 when all was well; else with 1, and the logs are in a directory that it names.
 
 mod cluster;
 mod excuse;
@@ -42,7 +42,7 @@ struct Arguments {
     /// No faults with one of these words in their names.
     #[arg(long, value_delimiter = ',')]
     without: Vec<String>,
-    /// Where a run leaves its logs: a folder of its own in this one.
+    /// Where a run leaves its logs: a directory of its own in this one.
     #[arg(long, default_value = "target/chaos")]
     logs: PathBuf,
 }
@@ -71,24 +71,24 @@ fn begin(arguments: &Arguments) -> Result<()> {
     let rounds = schedule::Schedule::new(seed, usize::from(arguments.nodes), |name| arguments.wants(name));
     let rounds = (1..).zip(rounds).skip(arguments.from.saturating_sub(1));
     let network = Arc::new(Network::create().context("hosts of their own")?);
-    let folder = arguments.logs.join(format!("{server}-seed-{seed}"));
+    let dir = arguments.logs.join(format!("{server}-seed-{seed}"));
     network.clone().run_client(async || {
         let cluster = cluster::create(usize::from(arguments.nodes), network)?;
         let report = Report::begin();
         let time = Duration::from_secs(arguments.minutes * 60);
         match run::run(&cluster, seed, rounds, time, &report).await {
             Ok(()) => {
-                report.leave(&folder, &cluster, None)?;
-                println!("PASSED; logs: {}", folder.display());
+                report.leave(&dir, &cluster, None)?;
+                println!("PASSED; logs: {}", dir.display());
                 cluster.end()
             }
             Err(error) => {
-                let picture = cluster.picture().await;
-                report.leave(&folder, &cluster, Some(&format!("{error:#}\n\n{picture}")))?;
+                let diagnostics = cluster.diagnostics().await;
+                report.leave(&dir, &cluster, Some(&format!("{error:#}\n\n{diagnostics}")))?;
                 // The first lines say what is wrong; the rest is in the file.
                 let text = format!("{error:#}");
                 let brief: Vec<&str> = text.lines().take(12).collect();
-                anyhow::bail!("FAILED: {}\nlogs: {}\nagain: {again}", brief.join("\n"), folder.display())
+                anyhow::bail!("FAILED: {}\nlogs: {}\nagain: {again}", brief.join("\n"), dir.display())
             }
         }
     })

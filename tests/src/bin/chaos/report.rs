@@ -1,4 +1,4 @@
-//! Lines for a person, and the folder for whoever must find out why.
+//! Lines for a person, and the directory for whoever must find out why.
 
 use anyhow::{Context, Result};
 use std::fs;
@@ -34,24 +34,24 @@ impl Report {
     }
 
     /// Saves the events and the logs. After a failure it also saves its description and the binary logs.
-    pub(crate) fn leave(&self, folder: &Path, cluster: &LocalCluster, wrong: Option<&str>) -> Result<()> {
+    pub(crate) fn leave(&self, dir: &Path, cluster: &LocalCluster, wrong: Option<&str>) -> Result<()> {
         let write = || -> Result<()> {
-            fs::create_dir_all(folder)?;
+            fs::create_dir_all(dir)?;
             let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner).join("\n");
-            fs::write(folder.join("events.txt"), lines + "\n")?;
+            fs::write(dir.join("events.txt"), lines + "\n")?;
             if let Some(wrong) = wrong {
-                fs::write(folder.join("wrong.txt"), wrong)?;
+                fs::write(dir.join("wrong.txt"), wrong)?;
             }
             for node in cluster.nodes() {
                 let binlogs = wrong.and(node.binlog()).into_iter().flat_map(fs::read_dir).flatten().flatten();
                 for log in binlogs.map(|entry| entry.path()).chain([node.agent_log(), node.server_log()]) {
                     let name = log.file_name().unwrap_or_default().to_string_lossy().into_owned();
                     // A node that never started has none.
-                    let _ = fs::copy(&log, folder.join(format!("{}-{name}", node.name)));
+                    let _ = fs::copy(&log, dir.join(format!("{}-{name}", node.name)));
                 }
             }
             Ok(())
         };
-        write().with_context(|| format!("the logs cannot be left in {}", folder.display()))
+        write().with_context(|| format!("the logs cannot be left in {}", dir.display()))
     }
 }

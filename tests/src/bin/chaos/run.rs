@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{NodeState, NodeStatus, Request};
 use xenon_testkit::{
-    Check, Delay, Fault, History, InjectedFault, Inserter, InserterOptions, LocalCluster, Sighting,
+    Check, Delay, Fault, History, InjectedFault, Inserter, InserterOptions, LocalCluster, WritableOverlap,
     WriterWatch, check,
 };
 use xenon_tests::workload::Workload;
@@ -281,7 +281,7 @@ impl Chaos<'_> {
     }
 
     /// Compares what clients were told with what the servers hold, while nobody writes.
-    async fn check(&mut self, sightings: Vec<Sighting>) -> Result<()> {
+    async fn check(&mut self, sightings: Vec<WritableOverlap>) -> Result<()> {
         let summary = self.workload.check(self.cluster, WHOLE).await?;
         self.say("check", &summary);
         self.told.push(self.client.stop()?);

@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use std::time::Duration;
-use xenon_testkit::{Damage, Fault, Reach, Volume, Way, Whom};
+use xenon_testkit::{Damage, Direction, Fault, FaultTarget, Reach, Volume};
 use xenon_tests::workload::Job;
 
 /// Whom a fault strikes, before it is known who leads then.
@@ -54,18 +54,18 @@ pub(crate) type Kind = fn(usize) -> Fault;
 
 /// Every fault, with how often it comes relative to the others.
 const KINDS: [(u32, Kind); 22] = [
-    (4, |node| Fault::Kill(node, Whom::Mysqld)),
-    (3, |node| Fault::Kill(node, Whom::Agent)),
-    (3, |node| Fault::Kill(node, Whom::Both)),
-    (3, |node| Fault::Stop(node, Whom::Mysqld)),
-    (3, |node| Fault::Stop(node, Whom::Agent)),
-    (3, |node| Fault::Stop(node, Whom::Both)),
-    (3, |node| Fault::Cut(node, Way::Both, Reach::Nodes)),
-    (2, |node| Fault::Cut(node, Way::Both, Reach::Everybody)),
-    (2, |node| Fault::Cut(node, Way::Incoming, Reach::Nodes)),
-    (2, |node| Fault::Cut(node, Way::Outgoing, Reach::Nodes)),
-    (1, |node| Fault::Cut(node, Way::Incoming, Reach::Everybody)),
-    (1, |node| Fault::Cut(node, Way::Outgoing, Reach::Everybody)),
+    (4, |node| Fault::Kill(node, FaultTarget::Mysqld)),
+    (3, |node| Fault::Kill(node, FaultTarget::Agent)),
+    (3, |node| Fault::Kill(node, FaultTarget::Both)),
+    (3, |node| Fault::Stop(node, FaultTarget::Mysqld)),
+    (3, |node| Fault::Stop(node, FaultTarget::Agent)),
+    (3, |node| Fault::Stop(node, FaultTarget::Both)),
+    (3, |node| Fault::Cut(node, Direction::Both, Reach::Nodes)),
+    (2, |node| Fault::Cut(node, Direction::Both, Reach::Everybody)),
+    (2, |node| Fault::Cut(node, Direction::Incoming, Reach::Nodes)),
+    (2, |node| Fault::Cut(node, Direction::Outgoing, Reach::Nodes)),
+    (1, |node| Fault::Cut(node, Direction::Incoming, Reach::Everybody)),
+    (1, |node| Fault::Cut(node, Direction::Outgoing, Reach::Everybody)),
     (2, |node| Fault::Disk(node, Volume::Data, Damage::Full)),
     (2, |node| Fault::Disk(node, Volume::Binlog, Damage::Full)),
     (2, |node| Fault::Disk(node, Volume::Record, Damage::Full)),

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
-use xenon_testkit::Bins;
+use xenon_testkit::Executables;
 
 /// Prefixes of the commands that these tests do not run, each with the reason.
 const NOT_RUN: &[(&str, &str)] = &[
@@ -201,7 +201,7 @@ fn every_command_is_run_or_has_a_reason() -> Result<()> {
         let name = path.strip_prefix(root)?.display().to_string();
         wrong.extend(untested(&text, &run, &mut used).into_iter().map(|shown| format!("{name}:{shown}")));
     }
-    let help = examples_of_help(&Bins::find()?.xenoncli, &[])?;
+    let help = examples_of_help(&Executables::find()?.xenoncli, &[])?;
     wrong.extend(untested(&help, &run, &mut used).into_iter().map(|shown| format!("--help:{shown}")));
     ensure!(
         wrong.is_empty(),

@@ -48,8 +48,8 @@ fn target_of(from: &Path, target: &str) -> Option<(PathBuf, Option<String>)> {
         Some((path, anchor)) => (path, Some(anchor.to_owned())),
         None => (target, None),
     };
-    let folder = from.parent().unwrap_or(from);
-    Some((if path.is_empty() { from.to_owned() } else { folder.join(path) }, anchor))
+    let dir = from.parent().unwrap_or(from);
+    Some((if path.is_empty() { from.to_owned() } else { dir.join(path) }, anchor))
 }
 
 fn dead(path: &Path, text: &str) -> Vec<String> {
@@ -107,8 +107,8 @@ fn every_document_is_reached_from_the_table_of_contents() {
 
 #[test]
 fn a_planted_dead_link_is_found() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("a.md");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.md");
     let text = "# The way\n\n[x](b.md) ![y](c.png#z) `…[code](d.md)`\n[out](https://e.f/g)\n\
                 ```sh\n[in](h.md)\n```\n[self](#the-way) [no](#nothing)\n";
     std::fs::write(&path, text).unwrap();

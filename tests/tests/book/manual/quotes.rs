@@ -8,8 +8,8 @@ use std::path::Path;
 const FRAGMENT_LENGTH_MIN: usize = 14;
 
 /// Appends all Rust source below a directory, with continued string literals joined.
-fn sources(folder: &Path, into: &mut String) -> std::io::Result<()> {
-    for entry in std::fs::read_dir(folder)? {
+fn sources(dir: &Path, into: &mut String) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() {
             sources(&path, into)?;
@@ -51,8 +51,8 @@ fn missing_quotes(text: &str, source: &str) -> Vec<String> {
 #[test]
 fn quoted_messages_exist_in_source() {
     let mut source = String::new();
-    for folder in std::fs::read_dir(root().join("crates")).unwrap() {
-        sources(&folder.unwrap().path().join("src"), &mut source).unwrap();
+    for dir in std::fs::read_dir(root().join("crates")).unwrap() {
+        sources(&dir.unwrap().path().join("src"), &mut source).unwrap();
     }
     for page in ["troubleshooting", "node-not-back", "damaged-record", "failover"]
         .map(|name| format!("docs/{name}.md"))

@@ -6,7 +6,7 @@ use anyhow::Result;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
-use xenon_testkit::Bins;
+use xenon_testkit::Executables;
 
 /// Returns the program's usage error, if any. A final `--help` stops the program after it has parsed the arguments.
 fn usage_error(program: &Path, command: &Invocation) -> Result<Option<String>> {
@@ -29,7 +29,7 @@ fn wrong_target(shown: &Invocation, makefile: &str) -> Option<String> {
 }
 
 fn mistakes(text: &str, makefile: &str, checked: &mut BTreeSet<(Vec<String>, bool)>) -> Result<Vec<String>> {
-    let bins = Bins::find()?;
+    let bins = Executables::find()?;
     let document = Document::parse(text);
     let mut found = Vec::new();
     for command in document.commands().into_iter().chain(document.inline_commands(&["xenoncli"])) {

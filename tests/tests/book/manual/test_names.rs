@@ -4,10 +4,10 @@ use anyhow::{Result, ensure};
 use std::path::{Path, PathBuf};
 
 /// The directories that contain tests.
-const FOLDERS: [&str; 5] = ["crates", "tests", "sim", "checks", "fuzz"];
+const DIRS: [&str; 5] = ["crates", "tests", "sim", "checks", "fuzz"];
 
-fn sources(folder: &Path, found: &mut Vec<(PathBuf, String)>) -> Result<()> {
-    for entry in std::fs::read_dir(folder)? {
+fn sources(dir: &Path, found: &mut Vec<(PathBuf, String)>) -> Result<()> {
+    for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() && !path.ends_with("node_modules") && !path.ends_with("target") {
             sources(&path, found)?;
@@ -34,16 +34,16 @@ fn named_tests_exist() -> Result<()> {
     let root = crate::root();
     let page = std::fs::read_to_string(root.join("tests/README.md"))?;
     let mut found = Vec::new();
-    for folder in FOLDERS {
-        sources(&root.join(folder), &mut found)?;
+    for dir in DIRS {
+        sources(&root.join(dir), &mut found)?;
     }
     let mut count = 0;
     let mut missing = Vec::new();
     for (file, test) in named(&page) {
         count += 1;
         let is_file = |path: &Path| {
-            let folder = path.parent().and_then(Path::file_name);
-            path.file_stem().is_some_and(|stem| stem == file) || folder.is_some_and(|folder| folder == file)
+            let dir = path.parent().and_then(Path::file_name);
+            path.file_stem().is_some_and(|stem| stem == file) || dir.is_some_and(|dir| dir == file)
         };
         // The tables in tests/cases define tests through a macro.
         let defines_test = |text: &str| {

@@ -118,7 +118,7 @@ impl Session {
 }
 
 fn config(cluster: &LocalCluster, writes: u16, reads: u16) -> Result<PathBuf> {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's directory")?;
     let mut text = std::fs::read_to_string(workspace.join("docs/samples/haproxy.cfg"))?;
     let mut replace = |from: &str, to: &str| {
         ensure!(text.contains(from), "the sample has no {from:?} any more");
@@ -134,7 +134,7 @@ fn config(cluster: &LocalCluster, writes: u16, reads: u16) -> Result<PathBuf> {
             replace("port 6060 inter", &format!("port {port} inter"))?;
         }
     }
-    let file = cluster.node(0)?.folder.join("haproxy.cfg");
+    let file = cluster.node(0)?.dir.join("haproxy.cfg");
     std::fs::write(&file, text)?;
     Ok(file)
 }

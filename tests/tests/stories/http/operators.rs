@@ -66,8 +66,8 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
     }
 
     // A backup of it, put back while it takes no part.
-    let folder = tempfile::tempdir()?;
-    let backup = std::fs::canonicalize(folder.path())?.join("backup");
+    let dir = tempfile::tempdir()?;
+    let backup = std::fs::canonicalize(dir.path())?.join("backup");
     goes_well(&of_node("backup"), json!({"to": backup})).await?;
     let ended = async |kind| {
         let what = format!("{kind:?} has ended");
@@ -86,7 +86,7 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
     cluster.wait_all_following(2, HEALS).await?;
     // What it had is kept until an operator deletes it.
     let data = cluster.node(node)?.data();
-    let beside = std::fs::read_dir(data.parent().context("a folder above it")?)?.flatten();
+    let beside = std::fs::read_dir(data.parent().context("a directory above it")?)?.flatten();
     let kept = beside.map(|entry| entry.path()).find(|path| path.to_string_lossy().contains("xenon-old"));
     std::fs::remove_dir_all(kept.context("its old data is kept")?)?;
 

@@ -12,7 +12,7 @@ const MISPLACED: &str = "Hush-4713-hush-it";
 
 /// Everything that can be read of every node, after a failover has filled events and reports.
 pub(super) async fn nowhere(cluster: &LocalCluster) -> Result<()> {
-    let told = cluster.nodes().iter().filter(|node| node.folder.join("hook").is_file()).count();
+    let told = cluster.nodes().iter().filter(|node| node.dir.join("hook").is_file()).count();
     ensure!(told > 1, "{told} nodes have run their hook");
     let mut known = secrets::of(cluster);
     known.push(("an account that was made over HTTP".to_owned(), super::operators::PASSWORD.to_owned()));

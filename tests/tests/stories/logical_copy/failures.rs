@@ -1,7 +1,7 @@
 //! A logical copy waits or fails rather than being wrong or blocking the primary.
 
 use anyhow::{Context, Result, ensure};
-use xenon_backup::{CopyError, Export, Load, Scratch, ScratchOptions, WorkFolder};
+use xenon_backup::{CopyError, Export, Load, Scratch, ScratchOptions, WorkDir};
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
 use xenon_mysqld::MysqldOptions;
 use xenon_testkit::{Flavor, LocalCluster};
@@ -17,7 +17,7 @@ async fn read_all(mut export: Export) -> Result<Vec<u8>, CopyError> {
 
 async fn load_error(cluster: &LocalCluster, stream: &[u8]) -> Result<String> {
     let node = cluster.node(0)?;
-    let work = WorkFolder::open(&node.folder, "load", &node.data())?;
+    let work = WorkDir::open(&node.dir, "load", &node.data())?;
     let mysqld = MysqldOptions {
         mysqld: cluster.base().mysqld.clone(),
         defaults_file: node.defaults_file(),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use xenon_testkit::Options;
 use xenon_tests::Story;
 
-/// Writes down its environment, and whether the address is here, in the node's folder.
+/// Writes down its environment, and whether the address is here, in the node's directory.
 pub(crate) const NOTES: &str =
     r#"{ echo "HERE=$(ip -o address | grep -c ' 10.77.0.100/')"; env | grep ^XENON_; echo; } >> hooks"#;
 
@@ -21,7 +21,7 @@ pub(crate) fn give(options: &mut Options, key: &str, value: impl Into<serde_json
 /// All runs on a node that are over, in their order.
 pub(crate) fn told(story: &Story, node: usize) -> Vec<Told> {
     let Ok(node) = story.cluster.node(node) else { return Vec::new() };
-    let text = std::fs::read_to_string(node.folder.join("hooks")).unwrap_or_default();
+    let text = std::fs::read_to_string(node.dir.join("hooks")).unwrap_or_default();
     let mut runs: Vec<Told> = text
         .split("\n\n")
         .map(|run| run.lines().filter_map(|line| line.split_once('=')))

@@ -38,13 +38,13 @@ impl Keepalived {
             let told = [told.stdout, told.stderr].concat();
             ensure!(told.is_empty(), "keepalived.conf: {}", String::from_utf8_lossy(&told));
 
-            let log = node.folder.join("keepalived.log");
+            let log = node.dir.join("keepalived.log");
             let into = std::fs::File::create(&log)?;
             let mut command = Command::new("sh");
             command.args(["-c", UNTIL_INPUT_ENDS, "sh", PROGRAM, "--dont-fork", "--vrrp", "--log-console"]);
             command.arg("--log-detail").arg("--use-file").arg(&file);
-            command.arg("--pid").arg(node.folder.join("keepalived.pid"));
-            command.arg("--vrrp_pid").arg(node.folder.join("vrrp.pid"));
+            command.arg("--pid").arg(node.dir.join("keepalived.pid"));
+            command.arg("--vrrp_pid").arg(node.dir.join("vrrp.pid"));
             command.stdin(Stdio::piped()).stdout(into.try_clone()?).stderr(into).process_group(0);
             started.hosts.push((network.within(host, || Ok(command.spawn()?))?, log));
         }
@@ -105,7 +105,7 @@ fn holders(network: &Network, hosts: usize) -> Result<Vec<usize>> {
 
 /// The sample, with nothing changed but where things are. The hosts' interface is called as in the sample.
 fn config(node: &Node) -> Result<PathBuf> {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's folder")?;
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's directory")?;
     let mut text = std::fs::read_to_string(workspace.join("docs/samples/keepalived.conf"))?;
     for (from, to) in [
         ("http://127.0.0.1:6060/", format!("http://{}/", node.http())),
@@ -114,7 +114,7 @@ fn config(node: &Node) -> Result<PathBuf> {
         ensure!(text.matches(from).count() == 1, "the sample does not have {from:?} once");
         text = text.replace(from, &to);
     }
-    let file = node.folder.join("keepalived.conf");
+    let file = node.dir.join("keepalived.conf");
     std::fs::write(&file, text)?;
     Ok(file)
 }

@@ -53,7 +53,7 @@ pub(in crate::admin) fn host(host: &Host, check_context: &CheckContext, found: &
                  local clients may find no server",
                 socket.display()
             ),
-            "restart mysqld, and exclude the file from whatever cleans that folder, or put the socket elsewhere",
+            "restart mysqld, and exclude the file from whatever cleans that directory, or put the socket elsewhere",
         );
     }
     if !host.ignored_wrapper_options.is_empty() {
@@ -69,7 +69,7 @@ pub(in crate::admin) fn host(host: &Host, check_context: &CheckContext, found: &
     }
     if !host.denied.is_empty() {
         let list = |after: &str| {
-            host.denied.iter().map(|folder| format!("{}{after}", folder.display())).collect::<Vec<_>>()
+            host.denied.iter().map(|dir| format!("{}{after}", dir.display())).collect::<Vec<_>>()
         };
         let (text, rules) = (list("").join(", "), list("/** rwk,").join(" "));
         found.add(

@@ -80,7 +80,7 @@ fn holds(condition: Condition, server: &ServerSettings, check_context: &CheckCon
         Condition::ParallelApplier => variable("replica_parallel_workers")
             .or_else(|| variable("slave_parallel_workers"))
             .is_some_and(|threads| threads.parse().is_ok_and(|threads: u32| threads > 1)),
-        Condition::RoomForAppliers => {
+        Condition::MemoryForAppliers => {
             check_context.has_applier_memory
                 && (server.dialect().is_mariadb() || server.dialect().applies_in_parallel_by_default())
         }

@@ -53,9 +53,9 @@ async fn retries_and_reports_port_in_use() {
 #[tokio::test]
 async fn tls_with_the_operators_own_certificate() {
     use rustls::pki_types::{CertificateDer, ServerName};
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let files = crate::http::tls::Files { cert: folder.path().join("cert"), key: folder.path().join("key") };
+    let files = crate::http::tls::Files { cert: dir.path().join("cert"), key: dir.path().join("key") };
     std::fs::write(&files.cert, made.cert.pem()).unwrap();
     std::fs::write(&files.key, made.signing_key.serialize_pem()).unwrap();
     let mode = |mode| {

@@ -39,7 +39,7 @@ pub(crate) enum GuardEvent {
 
 /// Supervises the current guard, and those that earlier agents left running.
 pub(crate) struct Guard {
-    folder: PathBuf,
+    dir: PathBuf,
     watch: Order,
     inputs: mpsc::Sender<Input>,
     running: Option<Running>,
@@ -61,14 +61,9 @@ struct Running {
 }
 
 impl Guard {
-    pub(super) fn start(
-        folder: &Path,
-        watch: Order,
-        old: Vec<OwnedFd>,
-        inputs: mpsc::Sender<Input>,
-    ) -> Guard {
+    pub(super) fn start(dir: &Path, watch: Order, old: Vec<OwnedFd>, inputs: mpsc::Sender<Input>) -> Guard {
         let mut guard = Guard {
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             watch,
             inputs,
             running: None,
@@ -85,7 +80,7 @@ impl Guard {
     fn launch(&mut self) {
         self.last_id += 1;
         self.start_at = None;
-        match launch(self.last_id, &self.folder, &self.inputs) {
+        match launch(self.last_id, &self.dir, &self.inputs) {
             Ok(running) => {
                 self.running = Some(running);
                 let watch = self.watch.clone();
@@ -190,7 +185,7 @@ impl Guard {
     }
 }
 
-fn launch(id: u64, folder: &Path, inputs: &mpsc::Sender<Input>) -> std::io::Result<Running> {
+fn launch(id: u64, dir: &Path, inputs: &mpsc::Sender<Input>) -> std::io::Result<Running> {
     let (ours, theirs) = UnixStream::pair()?;
     ours.set_nonblocking(true)?;
     // This path names the running binary, even after an upgrade has replaced the file.
@@ -198,7 +193,7 @@ fn launch(id: u64, folder: &Path, inputs: &mpsc::Sender<Input>) -> std::io::Resu
         // `pkill xenon` must not hit the guard, too.
         .arg0("xenon-address-guard")
         .arg(GUARD)
-        .arg(folder)
+        .arg(dir)
         .stdin(Stdio::from(OwnedFd::from(theirs)))
         .stdout(Stdio::null())
         .process_group(0)
@@ -227,11 +222,11 @@ pub(crate) fn run(mut arguments: impl Iterator<Item = std::ffi::OsString>) -> Op
     if arguments.next()? != GUARD {
         return None;
     }
-    let Some(folder) = arguments.next() else {
+    let Some(dir) = arguments.next() else {
         eprintln!("xenon {GUARD} is internal: only the agent starts it");
         return Some(ExitCode::from(2));
     };
-    match guard(Path::new(&folder)) {
+    match guard(Path::new(&dir)) {
         Ok(()) => Some(ExitCode::SUCCESS),
         Err(error) => {
             eprintln!("xenon {GUARD}: {error}");
@@ -240,10 +235,10 @@ pub(crate) fn run(mut arguments: impl Iterator<Item = std::ffi::OsString>) -> Op
     }
 }
 
-fn guard(folder: &Path) -> std::io::Result<()> {
+fn guard(dir: &Path) -> std::io::Result<()> {
     // Detach from the agent's terminal and its signals. This can fail harmlessly if the guard already leads a session.
     let _ = rustix::process::setsid();
-    let path = lock_path(folder, std::process::id());
+    let path = lock_path(dir, std::process::id());
     // If the lock file cannot be created (disk full), the guard still works, but the next agent cannot find it.
     let lock = std::fs::File::create(&path).ok();
     if let Some(file) = &lock {
@@ -253,7 +248,7 @@ fn guard(folder: &Path) -> std::io::Result<()> {
     let ended = xenon_address::guard::serve(agent, |text, agent_gone| {
         eprintln!("xenon {GUARD}: {text}");
         if agent_gone {
-            let _ = std::fs::write(leftover::message_path(folder), text);
+            let _ = std::fs::write(leftover::message_path(dir), text);
         }
     });
     let _ = std::fs::remove_file(&path);
@@ -275,7 +270,7 @@ mod tests {
         let running =
             Running { id: 1, stream: ours, waiting: VecDeque::new(), since: Instant::now(), kill: None };
         let guard = Guard {
-            folder: PathBuf::new(),
+            dir: PathBuf::new(),
             watch: Order::Watch(Vec::new()),
             inputs,
             running: Some(running),

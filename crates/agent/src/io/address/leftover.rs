@@ -32,17 +32,17 @@ pub(super) fn remove(ips: &[IpAddr]) -> Result<(), Error> {
 }
 
 /// Returns pidfds of the running guards. Each guard holds a lock on its file, so a reused PID is not mistaken for one.
-pub(super) fn guards(folder: &Path) -> Vec<OwnedFd> {
-    let Ok(entries) = std::fs::read_dir(folder) else { return Vec::new() };
+pub(super) fn guards(dir: &Path) -> Vec<OwnedFd> {
+    let Ok(entries) = std::fs::read_dir(dir) else { return Vec::new() };
     let pids = entries.filter_map(|entry| {
         let name = entry.ok()?.file_name();
         name.to_str()?.strip_prefix("address-guard.")?.parse::<u32>().ok()
     });
-    pids.take(LOCK_FILES_MAX).filter_map(|pid| running_guard(folder, pid)).collect()
+    pids.take(LOCK_FILES_MAX).filter_map(|pid| running_guard(dir, pid)).collect()
 }
 
-fn running_guard(folder: &Path, pid: u32) -> Option<OwnedFd> {
-    let path = lock_path(folder, pid);
+fn running_guard(dir: &Path, pid: u32) -> Option<OwnedFd> {
+    let path = lock_path(dir, pid);
     let process = Pid::from_raw(i32::try_from(pid).ok()?)?;
     // Open the pidfd before testing the lock, so that it cannot refer to a later process with the same PID.
     let handle = pidfd_open(process, PidfdFlags::empty()).ok();
@@ -60,13 +60,13 @@ pub(super) fn end(guard: &OwnedFd) {
 }
 
 /// The file for a guard's message when its agent is gone.
-pub(super) fn message_path(folder: &Path) -> PathBuf {
-    folder.join("address-guard.said")
+pub(super) fn message_path(dir: &Path) -> PathBuf {
+    dir.join("address-guard.said")
 }
 
 /// Reads and deletes the message that a guard wrote while no agent was running.
-pub(super) fn take_last_message(folder: &Path) -> Option<String> {
-    let path = message_path(folder);
+pub(super) fn take_last_message(dir: &Path) -> Option<String> {
+    let path = message_path(dir);
     let text = std::fs::read_to_string(&path).ok()?;
     let _ = std::fs::remove_file(&path);
     let text: String = text.trim().chars().filter(|letter| !letter.is_control()).take(500).collect();

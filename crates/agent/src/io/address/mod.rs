@@ -65,9 +65,9 @@ impl ServiceAddress {
         let Some(settings) = settings(config) else { return (address, found) };
         let services = settings.services.clone();
         found.services = services.iter().map(ToString::to_string).collect();
-        let folder = &config.raft.meta_datadir;
-        let old = leftover::guards(folder);
-        found.warnings.extend(leftover::take_last_message(folder));
+        let dir = &config.raft.meta_datadir;
+        let old = leftover::guards(dir);
+        found.warnings.extend(leftover::take_last_message(dir));
         remove_left_over(&services, resumes && !old.is_empty(), &mut found);
         if let Err(missing) = xenon_address::check() {
             address.broken = Some(format!("the service address cannot be moved: {missing}"));
@@ -76,7 +76,7 @@ impl ServiceAddress {
             Ok(worker) => {
                 address.worker = Some(worker);
                 let watch = Order::Watch(services.iter().map(|service| service.ip).collect());
-                address.guard = Some(Guard::start(folder, watch, old, inputs.clone()));
+                address.guard = Some(Guard::start(dir, watch, old, inputs.clone()));
             }
             Err(error) => address.broken = Some(format!("the service address cannot be moved: {error}")),
         }
@@ -277,6 +277,6 @@ fn forward(inputs: &mpsc::Sender<Input>) -> impl Fn(xenon_address::WorkerEvent) 
 }
 
 /// Returns the path of a guard's lock file.
-fn lock_path(folder: &Path, pid: u32) -> std::path::PathBuf {
-    folder.join(format!("address-guard.{pid}"))
+fn lock_path(dir: &Path, pid: u32) -> std::path::PathBuf {
+    dir.join(format!("address-guard.{pid}"))
 }

@@ -75,8 +75,8 @@ mod tests {
 
     #[tokio::test]
     async fn stop_command_kills_a_running_start_command() {
-        let folder = tempfile::tempdir().unwrap();
-        let child = folder.path().join("child");
+        let dir = tempfile::tempdir().unwrap();
+        let child = dir.path().join("child");
         let (inputs, mut inbox) = mpsc::channel(4);
         let command = format!("sleep 60 & echo $! > {}; wait", child.display());
         let hook = |command: String, up| Hook {

@@ -160,8 +160,8 @@ mod tests {
 
     #[tokio::test]
     async fn kills_a_hung_command_and_its_children() {
-        let folder = tempfile::tempdir().unwrap();
-        let mark = folder.path().join("mark");
+        let dir = tempfile::tempdir().unwrap();
+        let mark = dir.path().join("mark");
         let command = format!("(sleep 1; touch {}) & wait", mark.display());
         let error = ended(&command, Vec::new(), Duration::from_millis(100)).await.unwrap_err();
         assert!(matches!(error, HookFailure::NotDone(_)));

@@ -37,7 +37,7 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String>
     if aside.is_empty() {
         return Ok(None);
     }
-    let aside: Vec<_> = aside.iter().map(|folder| folder.display().to_string()).collect();
+    let aside: Vec<_> = aside.iter().map(|dir| dir.display().to_string()).collect();
     let aside = aside.join(" and ");
     let Some(dropped) = &order.dropped else {
         return Ok(Some(format!(
@@ -48,9 +48,8 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String>
     match quarantine(order, dropped, &swap).await {
         Ok(kept) => {
             blocking(move || swap.remove_old()).await?;
-            Ok(kept.map(|folder| {
-                format!("transactions that only its old data had are kept in {}", folder.display())
-            }))
+            Ok(kept
+                .map(|dir| format!("transactions that only its old data had are kept in {}", dir.display())))
         }
         Err(why) => {
             let has = if dropped.errant.is_empty() { "may have" } else { "has" };

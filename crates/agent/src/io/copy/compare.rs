@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use xenon_api::{ChecksumsHead, PATH_STREAM, PROTOCOL_VERSION, StreamRequest, TableChecksum, Wanted};
-use xenon_channel::{Bytes, Inflow, Outflow, StreamBounds};
+use xenon_channel::{Bytes, StreamBounds, StreamReader, StreamWriter};
 use xenon_election::NodeId;
 use xenon_gtid::Uuid;
 use xenon_mysql::{Applied, Control, MysqlClient, Snapshot};
@@ -42,8 +42,8 @@ pub(crate) struct CompareRequest {
 
 /// Compares the tables. An error says why that is not possible now.
 pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<Comparison, String> {
-    let folder = order.quarantine.clone();
-    let summary = tokio::task::spawn_blocking(move || read_summary(&folder)).await.map_err(error_text)?;
+    let dir = order.quarantine.clone();
+    let summary = tokio::task::spawn_blocking(move || read_summary(&dir)).await.map_err(error_text)?;
     let mut comparison = Comparison::default();
     let summary = match summary {
         Ok(summary) => summary,
@@ -146,7 +146,7 @@ async fn take_snapshots(
 
 /// Reads the leader's response, one JSON value per line.
 struct Answers {
-    inflow: Inflow,
+    inflow: StreamReader,
     read: Vec<u8>,
 }
 
@@ -175,7 +175,7 @@ async fn kill_timed_out_checksum(mysql_client: &MysqlClient) {
 }
 
 /// The leader's side: streams the checksums of `tables` in order, all from one snapshot.
-pub(crate) async fn serve_checksums(mysql_client: MysqlClient, tables: Vec<Table>, mut writer: Outflow) {
+pub(crate) async fn serve_checksums(mysql_client: MysqlClient, tables: Vec<Table>, mut writer: StreamWriter) {
     match write(&mysql_client, &tables, &mut writer).await {
         // A replica that has hung up needs no answer.
         Ok(()) => drop(writer.finish().await),
@@ -183,7 +183,11 @@ pub(crate) async fn serve_checksums(mysql_client: MysqlClient, tables: Vec<Table
     }
 }
 
-async fn write(mysql_client: &MysqlClient, tables: &[Table], writer: &mut Outflow) -> Result<(), String> {
+async fn write(
+    mysql_client: &MysqlClient,
+    tables: &[Table],
+    writer: &mut StreamWriter,
+) -> Result<(), String> {
     let mut snapshot = mysql_client.snapshot(SNAPSHOT_TIMEOUT).await.map_err(error_text)?;
     let written = write_checksums(&mut snapshot, tables, writer).await;
     if !snapshot.is_usable() {
@@ -195,7 +199,7 @@ async fn write(mysql_client: &MysqlClient, tables: &[Table], writer: &mut Outflo
 async fn write_checksums(
     snapshot: &mut Snapshot,
     tables: &[Table],
-    writer: &mut Outflow,
+    writer: &mut StreamWriter,
 ) -> Result<(), String> {
     send(writer, &ChecksumsHead { position: snapshot.position().clone(), exact: snapshot.is_exact() })
         .await?;
@@ -234,7 +238,7 @@ async fn sum(
     Ok(TableChecksum { checksum: snapshot.checksum(table, time_left).await?, why: None })
 }
 
-async fn send(writer: &mut Outflow, answer: &impl serde::Serialize) -> Result<(), String> {
+async fn send(writer: &mut StreamWriter, answer: &impl serde::Serialize) -> Result<(), String> {
     let mut line = serde_json::to_vec(answer).map_err(error_text)?;
     line.push(b'\n');
     writer.send(Bytes::from(line)).await.map_err(error_text)

@@ -47,7 +47,7 @@ pub(crate) async fn outside_bytes(options: MysqldOptions) -> u64 {
 pub(crate) async fn record_mount(options: MysqldOptions) {
     let noted = tokio::task::spawn_blocking(move || xenon_mysqld::record_mount(&options)).await;
     if let Ok(Err(error)) = noted {
-        tracing::warn!(%error, "cannot record which disk holds the data folder");
+        tracing::warn!(%error, "cannot record which disk holds the data directory");
     }
 }
 
@@ -75,32 +75,32 @@ mod tests {
         }
     }
 
-    fn work_folders(beside: &Path) -> usize {
+    fn work_dirs(beside: &Path) -> usize {
         let entries = std::fs::read_dir(beside).expect("read").flatten();
         entries.filter(|entry| entry.path().join("made-by-xenon").exists()).count()
     }
 
     #[tokio::test]
-    async fn each_node_of_a_host_has_its_own_folders() {
-        let folder = tempfile::tempdir().expect("folder");
-        let beside = folder.path();
+    async fn each_node_of_a_host_has_its_own_dirs() {
+        let dir = tempfile::tempdir().expect("directory");
+        let beside = dir.path();
         let (one, two) = (node(beside, "mysql1"), node(beside, "mysql2"));
         for name in ["mysql2.xenon-old-1-1", "mysql1.xenon-old-1-1", "mysql2.xenon-old-2-1"] {
             std::fs::create_dir(beside.join(name)).expect("create");
         }
         let kept = [room(&one).await.expect("room").kept, room(&two).await.expect("room").kept];
-        assert_eq!((kept, work_folders(beside)), ([1, 2], 0));
+        assert_eq!((kept, work_dirs(beside)), ([1, 2], 0));
         for node in [&one, &two] {
             rebuild_dir::open_empty(node).await.expect("opened");
         }
         rebuild_dir::remove(&one).await.expect("removed");
-        assert_eq!(work_folders(beside), 1, "the other's copy is left alone");
+        assert_eq!(work_dirs(beside), 1, "the other's copy is left alone");
     }
 
     #[tokio::test]
     async fn removes_legacy_work_directory_only_if_unshared() {
-        let folder = tempfile::tempdir().expect("folder");
-        let beside = folder.path();
+        let dir = tempfile::tempdir().expect("directory");
+        let beside = dir.path();
         let one = node(beside, "mysql1");
         node(beside, "mysql2");
         let shared = beside.join(".xenon-rebuild");

@@ -3,8 +3,8 @@
 use super::stream::Incoming;
 use super::{COPY_DIR, ProgressSender, ServeRequest, StreamCopyRequest};
 use crate::io::error_text;
-use xenon_backup::{Export, Load, ScratchOptions, WorkFolder};
-use xenon_channel::{Bytes, Outflow};
+use xenon_backup::{Export, Load, ScratchOptions, WorkDir};
+use xenon_channel::{Bytes, StreamWriter};
 use xenon_mysqld::MysqldOptions;
 use xenon_node::WorkProgress;
 
@@ -14,7 +14,7 @@ const LOAD_MIB: u32 = 256;
 pub(super) async fn receive(
     mysqld: &MysqldOptions,
     stream: &StreamCopyRequest,
-    work: &WorkFolder,
+    work: &WorkDir,
     progress_tx: &ProgressSender,
 ) -> Result<(), String> {
     let options = ScratchOptions { mysqld: mysqld.clone(), work: work.clone(), buffer_pool_mib: LOAD_MIB };
@@ -29,7 +29,7 @@ pub(super) async fn receive(
     load.finish().await.map_err(error_text)
 }
 
-pub(super) async fn send(order: &ServeRequest, writer: &mut Outflow) -> Result<u64, String> {
+pub(super) async fn send(order: &ServeRequest, writer: &mut StreamWriter) -> Result<u64, String> {
     let mut export = Export::start(&order.mysql_client, order.throttle_mib_s).await.map_err(error_text)?;
     let mut sent = 0;
     loop {

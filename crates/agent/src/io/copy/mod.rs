@@ -299,7 +299,7 @@ pub(crate) async fn abort_copy(order: &CopyRequest) -> Result<(), String> {
 pub(crate) async fn data_bytes(data: &Path) -> Result<u64, String> {
     let data = data.to_owned();
     let sum = blocking(move || {
-        let all = xenon_backup::folder_facts(&data)?.bytes_on_disk;
+        let all = xenon_backup::dir_facts(&data)?.bytes_on_disk;
         Ok(all.saturating_sub(log_bytes(&data)))
     });
     tokio::time::timeout(MEASURE_TIMEOUT, sum).await.unwrap_or_else(|_| {
@@ -350,7 +350,7 @@ pub(crate) async fn backup_facts(order: &CopyRequest, backup: &Path) -> Result<B
     manifest.suits(&order.mysqld.mysqld).await?;
     let room = room(&order.mysqld).await?;
     if backup.starts_with(&room.data) {
-        return Err(format!("{} is inside the data folder that it is to replace", backup.display()));
+        return Err(format!("{} is inside the data directory that it is to replace", backup.display()));
     }
     let possible_loss = manifest
         .origin

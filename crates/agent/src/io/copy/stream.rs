@@ -11,10 +11,10 @@ use xenon_api::{
 };
 use xenon_backup::{
     BackupReceiver, BackupSender, BackupToolPaths, BackupTools, CopyPosition, Layout, ScratchOptions,
-    StreamLimits, Tool, WorkFolder, find_backup_tools, logical_copy_obstacle, physical_copy_obstacle,
+    StreamLimits, Tool, WorkDir, find_backup_tools, logical_copy_obstacle, physical_copy_obstacle,
     rebuild_dir,
 };
-use xenon_channel::{Bytes, Client, Inflow, Outflow, StreamBounds};
+use xenon_channel::{Bytes, Client, StreamBounds, StreamReader, StreamWriter};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, mariadb};
 use xenon_mysql::{MysqlClient, written_at};
@@ -144,7 +144,7 @@ pub(super) async fn copy(
 
 /// The donor's stream, with progress reports.
 pub(super) struct Incoming {
-    inflow: Inflow,
+    inflow: StreamReader,
     reported: Instant,
 }
 
@@ -173,7 +173,7 @@ impl Incoming {
 async fn receive(
     stream: &StreamCopyRequest,
     backup_tool: &BackupTools,
-    work: &WorkFolder,
+    work: &WorkDir,
     limits: StreamLimits,
     progress_tx: &ProgressSender,
 ) -> Result<(), String> {
@@ -190,7 +190,7 @@ async fn prepare(
     mysqld: &MysqldOptions,
     stream: &StreamCopyRequest,
     backup_tool: &BackupTools,
-    work: &WorkFolder,
+    work: &WorkDir,
     limits: StreamLimits,
     progress_tx: &ProgressSender,
 ) -> Result<(), String> {
@@ -289,7 +289,7 @@ pub(crate) async fn serve_copy(
     order: ServeRequest,
     method: CopyMethod,
     places: BackupToolPaths,
-    mut writer: Outflow,
+    mut writer: StreamWriter,
 ) -> Result<u64, String> {
     let sent = match tool_of(method) {
         Some(tool) => pump(&order, tool, &places, &mut writer).await,
@@ -311,7 +311,7 @@ async fn pump(
     order: &ServeRequest,
     tool: Tool,
     places: &BackupToolPaths,
-    writer: &mut Outflow,
+    writer: &mut StreamWriter,
 ) -> Result<u64, String> {
     let backup_tool = find_backup_tools(tool, places).await?;
     let mut serve_copy =

@@ -19,13 +19,13 @@ pub(crate) struct JournalFile {
     pub(crate) places: CopyPaths,
 }
 
-pub(super) fn file(folder: &Path) -> PathBuf {
-    folder.join(FILE)
+pub(super) fn file(dir: &Path) -> PathBuf {
+    dir.join(FILE)
 }
 
 /// Returns `None` if the journal is missing or unreadable. The next rebuild then removes any partial copy.
-pub(crate) fn load(folder: &Path) -> Option<JournalFile> {
-    let file = file(folder);
+pub(crate) fn load(dir: &Path) -> Option<JournalFile> {
+    let file = file(dir);
     let text = std::fs::read(&file).ok()?;
     match serde_json::from_slice(&text) {
         Ok(kept) => Some(kept),

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use xenon_api::{CopyMethod, DonorFacts, PROTOCOL_VERSION, Reply, Response, StreamRequest, Wanted};
-use xenon_channel::Outflow;
+use xenon_channel::StreamWriter;
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_mysql::MysqlClient;
@@ -227,7 +227,7 @@ fn describe_plan(checked: &Admission) -> String {
         text.push_str(&format!("  {line}\n"));
     }
     text.push_str(&format!(
-        "  then: copy beside the data folder; verify the copy; stop mysqld; move the old data aside, and the copy \
+        "  then: copy beside the data directory; verify the copy; stop mysqld; move the old data aside, and the copy \
          into its place; start mysqld; follow; remove the old data\nnothing was changed (phases: {} … {})",
         Phase::Check,
         Phase::Clean
@@ -272,7 +272,7 @@ pub(super) struct Donation {
     pub(super) data_dir: PathBuf,
 }
 
-pub(super) async fn serve_copy(context: Arc<Context>, donation: Donation, writer: Outflow) {
+pub(super) async fn serve_copy(context: Arc<Context>, donation: Donation, writer: StreamWriter) {
     let Donation { to, method, throttle_mib_s, data_dir } = donation;
     let backup = &context.config.backup;
     let order = ServeRequest {

@@ -49,7 +49,7 @@ pub(super) async fn check(
         return Err(BlockedRepair::new(
             BlockCause::Disk,
             format!(
-                "{} MiB are needed beside the data folder, and {} MiB are free",
+                "{} MiB are needed beside the data directory, and {} MiB are free",
                 facts.wanted_bytes >> 20,
                 facts.free_bytes >> 20
             ),

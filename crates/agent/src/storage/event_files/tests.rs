@@ -27,28 +27,28 @@ fn until(what: &str, mut is: impl FnMut() -> bool) {
 
 #[test]
 fn reloads_events_and_skips_torn_lines() {
-    let folder = tempfile::tempdir().unwrap();
-    let (event_store, earlier) = EventStore::open(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let (event_store, earlier) = EventStore::open(dir.path());
     assert!(earlier.is_empty());
     (1..=3).for_each(|seq| event_store.event(&event(seq)));
     event_store.flush_within(Duration::from_secs(60));
-    let path = event_files(&folder.path().join(EVENTS)).pop().unwrap().1;
+    let path = event_files(&dir.path().join(EVENTS)).pop().unwrap().1;
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o640);
     let mut file = OpenOptions::new().append(true).open(&path).unwrap();
     file.write_all(b"{\"seq\":4,\"unix").unwrap();
-    let (event_store, earlier) = EventStore::open(folder.path());
+    let (event_store, earlier) = EventStore::open(dir.path());
     assert_eq!(seqs(&earlier), [1, 2, 3]);
     event_store.event(&event(4));
     event_store.flush_within(Duration::from_secs(60));
-    let (_, earlier) = EventStore::open(folder.path());
+    let (_, earlier) = EventStore::open(dir.path());
     assert_eq!(seqs(&earlier), [1, 2, 3, 4]);
-    assert_eq!(event_files(&folder.path().join(EVENTS)).len(), 1, "the file is gone on with");
+    assert_eq!(event_files(&dir.path().join(EVENTS)).len(), 1, "the file is gone on with");
 }
 
 #[test]
 fn files_are_bounded_and_searched() {
-    let folder = tempfile::tempdir().unwrap();
-    let (event_store, _) = EventStore::open(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let (event_store, _) = EventStore::open(dir.path());
     let long = "x".repeat(4000);
     let count = (EVENT_FILES_MAX as u64 + 2) * FILE_BYTES / 4000;
     for seq in 1..=count {
@@ -58,7 +58,7 @@ fn files_are_bounded_and_searched() {
         }
     }
     event_store.flush_within(Duration::from_secs(60));
-    let files = event_files(&folder.path().join(EVENTS));
+    let files = event_files(&dir.path().join(EVENTS));
     assert_eq!(files.len(), EVENT_FILES_MAX);
     let reader = event_store.reader();
     let query = EventQuery { newest: true, limit: 3, ..EventQuery::default() };
@@ -81,7 +81,7 @@ fn reports_full_disk_once_and_recovers() {
             Ok(())
         }
     }
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let full = Arc::new(std::sync::atomic::AtomicBool::new(true));
     let is_full = Arc::clone(&full);
     let open: Open = Box::new(move |path| {
@@ -90,7 +90,7 @@ fn reports_full_disk_once_and_recovers() {
         }
         open_for_events(path)
     });
-    let event_store = EventStore::start(folder.path(), open);
+    let event_store = EventStore::start(dir.path(), open);
     event_store.event(&event(1));
     event_store.flush_within(Duration::from_secs(60));
     let told = event_store.not_kept().unwrap();
@@ -99,18 +99,18 @@ fn reports_full_disk_once_and_recovers() {
     event_store.event(&event(2));
     event_store.flush_within(Duration::from_secs(60));
     assert_eq!(event_store.not_kept(), None);
-    assert_eq!(seqs(&EventStore::open(folder.path()).1), [2]);
+    assert_eq!(seqs(&EventStore::open(dir.path()).1), [2]);
 }
 
 #[test]
 fn hung_disk_does_not_block_callers() {
     let (release, hang) = sync_channel::<()>(0);
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let open: Open = Box::new(move |path| {
         let _ = hang.recv();
         open_for_events(path)
     });
-    let event_store = EventStore::start(folder.path(), open);
+    let event_store = EventStore::start(dir.path(), open);
     // The disk hangs until `release` is dropped, so a blocking call would never return.
     (1..=2 * QUEUE_CAPACITY as u64).for_each(|seq| event_store.event(&event(seq)));
     assert!(event_store.not_kept().is_some_and(|what| what.contains("too slowly")));
@@ -120,9 +120,9 @@ fn hung_disk_does_not_block_callers() {
 
 #[test]
 fn report_ids_cannot_traverse_paths() {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("secret.json"), "{}").unwrap();
-    let (event_store, _) = EventStore::open(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("secret.json"), "{}").unwrap();
+    let (event_store, _) = EventStore::open(dir.path());
     for id in ["", "../secret", "a/b", "a.b", &"a".repeat(300)] {
         assert!(event_store.reader().report(id).unwrap().is_none(), "{id}");
     }
@@ -130,23 +130,23 @@ fn report_ids_cannot_traverse_paths() {
 
 #[test]
 fn skips_and_names_damaged_reports() {
-    let folder = tempfile::tempdir().unwrap();
-    let reports = folder.path().join(REPORTS_DIR);
+    let dir = tempfile::tempdir().unwrap();
+    let reports = dir.path().join(REPORTS_DIR);
     std::fs::create_dir(&reports).unwrap();
     std::fs::write(reports.join("20260101T000000-1-a.json"), "{ torn").unwrap();
-    let found = EventStore::open(folder.path()).0.reader().reports();
+    let found = EventStore::open(dir.path()).0.reader().reports();
     assert!(found.heads.is_empty());
     assert!(found.damaged[0].contains("20260101T000000-1-a.json"), "{:?}", found.damaged);
 }
 
 #[test]
 fn prunes_oldest_reports() {
-    let folder = tempfile::tempdir().unwrap();
-    let (event_store, _) = EventStore::open(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let (event_store, _) = EventStore::open(dir.path());
     let mut report = report("one", ReportOutcome::Promoted);
     let id = |number: usize| format!("20260101T{number:06}-1-a");
-    let reports = folder.path().join(REPORTS_DIR);
-    make_folder(&reports).unwrap();
+    let reports = dir.path().join(REPORTS_DIR);
+    make_dir(&reports).unwrap();
     std::fs::write(reports.join("notes.txt"), "of somebody else").unwrap();
     for number in 0..REPORTS_MAX + 7 {
         report.head.id = id(number);

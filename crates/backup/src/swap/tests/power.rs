@@ -11,7 +11,7 @@ struct Disk(tempfile::TempDir);
 
 impl Disk {
     fn made() -> Self {
-        let disk = Self(folder());
+        let disk = Self(dir());
         std::fs::create_dir(disk.top()).expect("create");
         File::create(disk.image()).and_then(|image| image.set_len(DISK_BYTES)).expect("an image");
         run(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(disk.image()));
@@ -54,8 +54,8 @@ fn run(command: &mut Command) {
 
 /// Everything in it is on disk, as the copy is before a swap is planned.
 fn durable_place(disk: &Disk, inside: bool) -> Place {
-    let folder = tempfile::tempdir_in(disk.top()).expect("folder");
-    let place = Place::filled(folder, inside, true);
+    let dir = tempfile::tempdir_in(disk.top()).expect("directory");
+    let place = Place::filled(dir, inside, true);
     rustix::fs::syncfs(File::open(disk.top()).expect("open")).expect("sync");
     place
 }

@@ -66,7 +66,7 @@ pub(super) fn fill(
     }
     let proposed = server.datadir.as_ref().map(|path| path.display().to_string());
     arguments.datadir = prompt.ask(
-        "MySQL data folder (-: the agent asks the server)",
+        "MySQL data directory (-: the agent asks the server)",
         proposed.as_deref().unwrap_or("-"),
         |answer| match answer {
             "-" => Ok(None),

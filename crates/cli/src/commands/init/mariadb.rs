@@ -8,7 +8,7 @@ pub(super) const ACCOUNT: &str = "xenon";
 
 /// Whether the installation is MariaDB's.
 pub(super) fn is_installed_in(basedir: &Path) -> bool {
-    ["bin", "sbin", "libexec"].iter().any(|folder| basedir.join(folder).join("mariadbd").exists())
+    ["bin", "sbin", "libexec"].iter().any(|dir| basedir.join(dir).join("mariadbd").exists())
 }
 
 /// Returns the statements that create the account, as text for a terminal.
@@ -36,10 +36,10 @@ mod tests {
 
     #[test]
     fn an_installation_is_known_by_its_program() {
-        let folder = tempfile::tempdir().expect("a folder");
-        assert!(!is_installed_in(folder.path()));
-        std::fs::create_dir(folder.path().join("sbin")).expect("made");
-        std::fs::write(folder.path().join("sbin/mariadbd"), "").expect("written");
-        assert!(is_installed_in(folder.path()));
+        let dir = tempfile::tempdir().expect("a directory");
+        assert!(!is_installed_in(dir.path()));
+        std::fs::create_dir(dir.path().join("sbin")).expect("made");
+        std::fs::write(dir.path().join("sbin/mariadbd"), "").expect("written");
+        assert!(is_installed_in(dir.path()));
     }
 }

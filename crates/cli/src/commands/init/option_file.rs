@@ -81,8 +81,8 @@ mod tests {
     use super::*;
 
     fn missing(file: &str, socket: Option<&str>, template: Template) -> String {
-        let folder = tempfile::tempdir().expect("a folder");
-        let defaults_file = folder.path().join("my.cnf");
+        let dir = tempfile::tempdir().expect("a directory");
+        let defaults_file = dir.path().join("my.cnf");
         std::fs::write(&defaults_file, format!("[mysqld]\n{file}")).expect("written");
         let basedir = std::env::var_os("MYSQL_BASEDIR").unwrap_or_else(|| "/usr".into());
         let present = options_in(&defaults_file, Path::new(&basedir)).expect("a server in MYSQL_BASEDIR");

@@ -15,8 +15,8 @@ fn xenon(option: &str, file: &Path) -> (Option<i32>, String, String) {
 
 #[test]
 fn a_file_that_keeps_the_agent_from_starting_is_told_of_in_the_same_words() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("xenon.json");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("xenon.json");
     for text in [
         r#"{"server": {"endpoint": "10.0.0.1"}, "raft": {"election-timeout": "1s"}, "rtaf": {}}"#,
         "{",
@@ -33,15 +33,15 @@ fn a_file_that_keeps_the_agent_from_starting_is_told_of_in_the_same_words() {
 
 #[test]
 fn a_file_that_is_in_order_gives_one_line_and_its_warnings() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("xenon.json");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("xenon.json");
     let base = tempfile::tempdir().unwrap();
     let with = |more: &str| {
         let text = format!(
             r#"{{"server": {{"endpoint": "127.0.0.1:1", "secret": "f3a9c1d47be8025613fa9d0e84c7b265" {more}}},
                 "raft": {{"meta-datadir": "{0}/meta"}}, "replication": {{"passwd": "p"}},
                 "mysql": {{"basedir": "{1}", "defaults-file": "{1}/my.cnf"}}}}"#,
-            folder.path().display(),
+            dir.path().display(),
             base.path().display()
         );
         std::fs::write(&file, text).unwrap();
@@ -72,14 +72,14 @@ fn a_file_that_is_in_order_gives_one_line_and_its_warnings() {
     assert!(warnings.contains("server.colour: unknown key, ignored"), "{warnings}");
     assert!(warnings.contains("\nthe HTTP API is not served: "), "{warnings}");
     let left: Vec<_> =
-        std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left, ["xenon.json"], "nothing was made");
 }
 
 #[test]
 fn warns_of_a_relative_directory_for_the_record() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("xenon.json");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("xenon.json");
     std::fs::write(&file, r#"{"raft": {"meta-datadir": "raft.meta"}}"#).unwrap();
     let (code, _, warnings) = xenon("--check", &file);
     assert!(code == Some(0) && warnings.contains("raft.meta-datadir is relative"), "{warnings}");

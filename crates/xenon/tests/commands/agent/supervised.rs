@@ -14,18 +14,18 @@ struct Agent {
     child: Child,
     socket: UnixDatagram,
     heard: Vec<String>,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Agent {
     fn start(watchdog: Duration) -> Agent {
-        let folder = tempfile::tempdir().unwrap();
-        let (config, path) = (folder.path().join("xenon.json"), folder.path().join("notify"));
+        let dir = tempfile::tempdir().unwrap();
+        let (config, path) = (dir.path().join("xenon.json"), dir.path().join("notify"));
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let text = format!(
             r#"{{"server": {{"endpoint": "127.0.0.1:{port}", "secret": "a secret for this test alone"}},
                 "raft": {{"witness": true, "meta-datadir": {:?}}}}}"#,
-            folder.path()
+            dir.path()
         );
         std::fs::write(&config, text).unwrap();
         std::fs::set_permissions(&config, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
@@ -40,7 +40,7 @@ impl Agent {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        Agent { child, socket, heard: Vec::new(), _folder: folder }
+        Agent { child, socket, heard: Vec::new(), _dir: dir }
     }
 
     /// Listens until `done` with all that was heard.

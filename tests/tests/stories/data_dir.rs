@@ -1,4 +1,4 @@
-//! The data folder of the primary is moved away, or deleted, under the running server.
+//! The data directory of the primary is moved away, or deleted, under the running server.
 
 use anyhow::Result;
 use xenon_testkit::Fault;

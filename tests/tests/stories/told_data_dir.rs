@@ -1,4 +1,4 @@
-//! L6: a data folder that is moved or deleted under the running server is seen, told, and hands over.
+//! L6: a data directory that is moved or deleted under the running server is seen, told, and hands over.
 
 use anyhow::Result;
 use std::time::Duration;
@@ -56,7 +56,7 @@ async fn nightly_deleted_under_a_server_that_is_starting() -> Result<()> {
     };
     story
         .cluster
-        .wait_until(HEALS, "the next one works in the folder", starts)
+        .wait_until(HEALS, "the next one works in the directory", starts)
         .await?
         .value
         .signal(Signal::STOP)?;
