@@ -4,7 +4,7 @@ use crate::{Story, strike};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::NodeState;
-use xenon_mysqld::Dialect;
+use xenon_dialect::Dialect;
 use xenon_testkit::{Fault, FaultTarget, Signal, Sql};
 
 const STATEMENT: Duration = Duration::from_secs(5);
@@ -206,7 +206,7 @@ async fn waiting(admin: &mut Sql) -> Result<u64> {
 /// Where the binlog ends.
 pub(crate) async fn written(admin: &mut Sql) -> Result<(String, u64)> {
     let (version,) = admin.row::<(String,)>("SELECT @@version", STATEMENT).await?;
-    let status = Dialect::of(&version)?.words.binlog_status;
+    let status = Dialect::parse(&version).context("a server version")?.keywords().binlog_status;
     let row: mysql_async::Row = admin.row(status, STATEMENT).await?;
     row.get(0).zip(row.get(1)).context("a file and a position")
 }

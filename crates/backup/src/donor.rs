@@ -49,10 +49,7 @@ pub async fn left_out_by_clone(client: &MysqlClient, deadline: Duration) -> Resu
 }
 
 /// Lists the user tables of third-party engines, whose files the backup tools do not copy.
-pub async fn left_out_by_stream(
-    client: &MysqlClient,
-    deadline: Duration,
-) -> Result<UncopiedTables, SqlError> {
+async fn left_out_by_stream(client: &MysqlClient, deadline: Duration) -> Result<UncopiedTables, SqlError> {
     let engines = "IN ('Columnstore', 'Mroonga', 'TokuDB')";
     tables_of(client, "looking for tables that a stream leaves out", engines, deadline).await
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
-use xenon_dialect::{Dialect, Flavor, ServerVersion};
+use xenon_dialect::{Dialect, ServerVersion};
 use xenon_mysqld::program_dialect;
 
 use super::DATA;
@@ -205,6 +205,7 @@ fn require_same_checksum(path: &Path, wanted: &BackupFile, found: &BackupFile) -
 mod tests {
     use super::super::manifest::example;
     use super::*;
+    use xenon_dialect::Flavor;
 
     fn backup() -> (tempfile::TempDir, Manifest) {
         let dir = tempfile::tempdir().expect("directory");

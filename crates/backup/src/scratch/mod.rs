@@ -8,13 +8,12 @@ mod initialize;
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use xenon_mysql::{MysqlClient, MysqlClientOptions, Secret, ServerFacts};
-use xenon_mysqld::{Mysqld, MysqldOptions, SafeSection, find_all_below, run_as_user, spawn};
+use xenon_mysqld::{Mysqld, MysqldOptions, SafeSection, find_all_below, spawn};
 
 use crate::scratch::arguments::{common_arguments, socket};
 use crate::task::blocking;

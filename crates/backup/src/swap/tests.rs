@@ -1,5 +1,6 @@
 mod power;
 
+use crate::data_dir::node_files::PERSISTED;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -95,7 +96,7 @@ impl Place {
     fn files(&self) -> BTreeMap<String, String> {
         let mut files = BTreeMap::new();
         let root = self.root();
-        super::super::facts::walk(&root, &mut |path, meta| {
+        crate::data_dir::walk(&root, &mut |path, meta| {
             if meta.is_file() {
                 let name = path.strip_prefix(&root).expect("below").to_string_lossy().into_owned();
                 files.insert(name, std::fs::read_to_string(path).expect("read"));

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::process::test_mysqld;
-use crate::{find_mysqld, mysqld_version};
+use crate::{find_mysqld, program_dialect};
 use std::os::unix::fs::PermissionsExt;
 
 fn programs() -> impl Iterator<Item = PathBuf> {
@@ -52,7 +52,7 @@ async fn version_groups_suffixes_and_includes() {
     let included = tempfile::tempdir().expect("directory");
     std::fs::write(included.path().join("a.cnf"), b"# \xca\xfd\n[mysqld]\nport=1\nuser=a\n").expect("write");
     for program in programs() {
-        let version = mysqld_version(&program).await.expect("version");
+        let version = program_dialect(&program).await.expect("version").version;
         let text = format!(
             "!includedir {}\n[mysqld-{}.{}]\ndatadir=/own\n[mysqld-5.6]\ndatadir=/old\n[mysqld@b]\ndatadir=/b\n\
              [mysqld_safe]\nuser=a\nnice=5\n[mariadbd-safe]\ntimezone=UTC\n",

@@ -236,7 +236,7 @@ fn rebuild() {
         server_ends(status, "the data directory /var/lib/mysql holds no data, or its disk is not mounted");
         let job = JobStatus {
             kind: JobKind::Rebuild,
-            phase: "copy".to_owned(),
+            phase: xenon_api::JobPhase::Copy,
             donor: Some(donor),
             bytes_done: 31 << 20,
             bytes_total: 82 << 20,

@@ -1,6 +1,7 @@
 //! Power is lost at every step of a swap, on a real file system: what was not synced is gone.
 
 use super::*;
+use std::fs::File;
 use std::process::Command;
 
 /// Small, and large enough for ext4 to have a journal.
