@@ -35,7 +35,7 @@ pub(crate) fn svg(rows: &[Row], version: &str) -> String {
 <text x="28" y="38" font-size="20" font-weight="600">How long clients wait: <tspan fill="{XENON_COLOR}">Xenon</tspan>, <tspan fill="{GROUP_COLOR}">Group Replication</tspan>, <tspan fill="{FASTEST_GROUP_COLOR}">its fastest detection</tspan></text>
 <text x="28" y="60" font-size="13" fill="{MUTED_COLOR}">MySQL {version} on one machine. Bars are medians, dots are runs; the scale is logarithmic.</text>"##
     )];
-    for (power, label) in (0..).zip(MARKS) {
+    for (power, label) in (0..).zip(AXIS_LABELS) {
         let (x, y) = (x(10_f64.powi(power)), foot + 18.0);
         lines.push(format!(
             r##"<path d="M{x:.1} {TOP}V{foot}" stroke="#e3e8ed"/><text x="{x:.1}" y="{y}" fill="{MUTED_COLOR}" text-anchor="middle">{label}</text>"##
@@ -50,7 +50,7 @@ pub(crate) fn svg(rows: &[Row], version: &str) -> String {
         ));
         let measured: Vec<_> = series
             .iter()
-            .zip([OURS, PEER, FASTEST_PEER])
+            .zip([XENON_COLOR, GROUP_COLOR, FASTEST_GROUP_COLOR])
             .filter(|(numbers, _)| !numbers.values().is_empty())
             .collect();
         for (index, (numbers, colour)) in measured.iter().enumerate() {
@@ -63,10 +63,10 @@ pub(crate) fn svg(rows: &[Row], version: &str) -> String {
 
 /// Returns the x coordinate of a duration in milliseconds.
 fn x(ms: f64) -> f64 {
-    LEFT + (ms.log10() / (MARKS.len() - 1) as f64).clamp(0.0, 1.0) * (WIDTH - LEFT - RIGHT)
+    LEFT + (ms.log10() / (AXIS_LABELS.len() - 1) as f64).clamp(0.0, 1.0) * (WIDTH - LEFT - RIGHT)
 }
 
-fn bar(numbers: &Numbers, middle: f64, colour: &str) -> Option<String> {
+fn bar(numbers: &Samples, middle: f64, colour: &str) -> Option<String> {
     let dot = |ms: &f64| format!(r#"<circle cx="{:.1}" cy="{middle}" r="2" fill-opacity="0.45"/>"#, x(*ms));
     let (behind, dots) =
         (x(*numbers.values().last()?) + 8.0, numbers.values().iter().map(dot).collect::<String>());
@@ -75,7 +75,7 @@ fn bar(numbers: &Numbers, middle: f64, colour: &str) -> Option<String> {
         middle - BAR / 2.0,
         x(numbers.median()) - LEFT,
         middle + 4.0,
-        shown(numbers.median()),
+        format_ms(numbers.median()),
     ))
 }
 
@@ -88,7 +88,7 @@ mod tests {
         assert!((x(10.0) - LEFT - (x(1_000.0) - x(100.0))).abs() < 1e-9);
         let row = |peer| Row {
             title: "a fault".to_owned(),
-            series: [Numbers::new(vec![9.0, 11.0, 30.0]), Numbers::new(peer), Numbers::default()],
+            series: [Samples::new(vec![9.0, 11.0, 30.0]), Samples::new(peer), Samples::default()],
         };
         let svg = svg(&[row(vec![21_000.0]), row(Vec::new())], "9.7.4");
         assert_eq!(svg.matches("<circle").count(), 7);

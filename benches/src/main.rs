@@ -27,7 +27,7 @@ use clap::Parser;
 use outage::Fault;
 use page::Page;
 use std::path::{Path, PathBuf};
-use xenon_testkit::{Executables, Flavor, Installation, Options};
+use xenon_testkit::{Executables, Flavor, Options};
 
 /// The sections that follow the fault tables, in page order.
 const SECTIONS: [&str; 12] = [

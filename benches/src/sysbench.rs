@@ -2,7 +2,7 @@
 
 pub(crate) mod load;
 
-use crate::client_port::{Peer, free_port, start_haproxy};
+use crate::client_port::{Proxy, free_port, start_haproxy};
 use crate::load::{ANSWER_TIMEOUT, applied, connect, server};
 use crate::page::{Page, bold_if_missed};
 use crate::samples::Samples;
@@ -98,7 +98,7 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
     Ok(())
 }
 
-fn sample_haproxy(cluster: &LocalCluster) -> Result<Peer> {
+fn sample_haproxy(cluster: &LocalCluster) -> Result<Proxy> {
     let sample = include_str!("../../docs/samples/haproxy.cfg");
     let mut config = sample.split_once("listen reads").context("the sample's read section")?.0.to_owned();
     let (port, http) = (free_port()?, cluster.node(0)?.http());

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::time::{Duration, Instant};
-use xenon_backup::{Manifest, ServerKind};
+use xenon_backup::Manifest;
 use xenon_testkit::{Executables, Fault, Flavor, Installation, Options, Signal};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, strike};
 
@@ -74,7 +74,7 @@ async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
     let text = said(&story, node, &["mysql", "backup", &option("to", &to)]).await?;
     println!("{:.1} s: {text}", begun.elapsed().as_secs_f64());
     let manifest: Manifest = serde_json::from_slice(&std::fs::read(to.join("manifest.json"))?)?;
-    ensure!(manifest.server == ServerKind::MariaDb && manifest.method == "mariabackup", "{manifest:?}");
+    ensure!(manifest.server == Flavor::MariaDb && manifest.method == "mariabackup", "{manifest:?}");
     story.some_more().await?;
 
     let fourth = story.cluster.add_node()?;
