@@ -57,7 +57,7 @@ async fn new_log(story: &Story, node: usize) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
+async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     let dir = tempfile::tempdir()?;

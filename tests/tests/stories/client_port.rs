@@ -205,7 +205,7 @@ async fn nightly_clients_of_mariadb_stay_connected_in_switchovers() -> Result<()
 
 /// MariaDB takes the PROXY protocol, and then knows where a client is, whichever node leads it.
 #[test]
-fn nightly_a_server_learns_where_its_client_is() -> Result<()> {
+fn a_server_learns_where_its_client_is() -> Result<()> {
     let Some(base) = mariadb()? else { return Ok(()) };
     let change = |options: &mut Options| {
         (options.base, options.has_client_ports) = (base, true);

@@ -10,7 +10,7 @@ use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, on_hosts_with, options};
 const FEW: &str = "max-connections=40";
 
 #[test]
-fn none_is_left_and_the_primary_stays() -> Result<()> {
+fn nightly_none_is_left_and_the_primary_stays() -> Result<()> {
     let few = |options: &mut xenon_testkit::Options| options.server_lines.push(FEW.to_owned());
     on_hosts_with(3, few, async |mut story, leader| {
         let term = story.cluster.status(leader).await?.view_id;

@@ -164,7 +164,7 @@ async fn the_only_one_with_data_leads_on_under_another_server_uuid() -> Result<(
 
 /// As a learner finds it whose primary lost the end of its binary log, and leads on for want of another.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_with_what_its_primary_has_forgotten_is_rebuilt() -> Result<()> {
+async fn nightly_a_replica_with_what_its_primary_has_forgotten_is_rebuilt() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     let mut sql = story.cluster.admin(leader).await?;

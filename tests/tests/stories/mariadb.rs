@@ -328,7 +328,7 @@ async fn nightly_a_hung_primary() -> Result<()> {
 
 /// W1: commits that nobody has acknowledged are in the binlog of the dead primary. Its server undoes them, and it follows.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_crashed_primary_is_rewound() -> Result<()> {
+async fn a_crashed_primary_is_rewound() -> Result<()> {
     let Some((mut story, leader)) = begin(3).await? else { return Ok(()) };
     let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
     let mut replicas = Vec::new();

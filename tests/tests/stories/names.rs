@@ -44,7 +44,7 @@ fn addresses_everywhere_and_a_silent_name_server() -> Result<()> {
 
 /// As where something else starts mysqld: the C library waits for ten seconds.
 #[test]
-fn replicas_that_log_in_for_long_are_waited_for() -> Result<()> {
+fn nightly_replicas_that_log_in_for_long_are_waited_for() -> Result<()> {
     let change = |options: &mut Options| {
         looks_up_names(options);
         options.environment.push(("RES_OPTIONS".to_owned(), "timeout:5 attempts:2".to_owned()));

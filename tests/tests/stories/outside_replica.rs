@@ -51,7 +51,7 @@ async fn it_is_named_and_counts_for_nobody() -> Result<()> {
 
 /// Commits wait for one acknowledgement more than the voters need; where a voter is away that is the outside replica's.
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_hangs_keeps_nobody_waiting() -> Result<()> {
+async fn nightly_one_that_hangs_keeps_nobody_waiting() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;
     let outside = follows_from_outside(&story, leader, true).await?;
     commits_wait_for(&story, leader, 2).await?;

@@ -86,7 +86,7 @@ async fn two_servers_with_accounts_and_one_with_a_database() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_servers_with_accounts_of_their_own() -> Result<()> {
+async fn nightly_three_servers_with_accounts_of_their_own() -> Result<()> {
     let cluster = servers(3).await?;
     for index in 0..3 {
         by_hand(&cluster, index, ACCOUNT).await?;
@@ -125,7 +125,7 @@ async fn two_servers_with_databases_are_asked_about() -> Result<()> {
 
 /// One that was not there when the cluster was formed, and has a history of its own: nobody could ever be elected.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_with_accounts_comes_late() -> Result<()> {
+async fn nightly_a_server_with_accounts_comes_late() -> Result<()> {
     let cluster = servers(2).await?;
     by_hand(&cluster, 0, SHOP).await?;
     by_hand(&cluster, 1, ACCOUNT).await?;
@@ -243,7 +243,7 @@ async fn a_database_that_no_gtid_tells_of() -> Result<()> {
 
 /// As many dumps are restored: `SET sql_log_bin = 0` stands in them. A member is told of, a newcomer gets it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_table_that_no_gtid_tells_of() -> Result<()> {
+async fn nightly_a_table_that_no_gtid_tells_of() -> Result<()> {
     let (story, leader) = Story::begin(2).await?;
     let cluster = &story.cluster;
     let mut sql = cluster.admin(leader).await?;

@@ -60,7 +60,7 @@ async fn flushed_replicas_lead_when_the_primary_dies_a_moment_later() -> Result<
 
 /// Their agents were not there to see it, and neither was anybody else: the binary logs must tell.
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_flushed_while_no_agent_runs_lead_afterwards() -> Result<()> {
+async fn nightly_replicas_flushed_while_no_agent_runs_lead_afterwards() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     for node in 0..3 {
         story.cluster.kill_agent(node)?;
@@ -138,7 +138,7 @@ async fn with_all_replicas_invalid_a_crashed_primary_serves_again() -> Result<()
 
 /// The crashed primary's server waits for the new one to be open, and that one for an acknowledgement.
 #[tokio::test(flavor = "multi_thread")]
-async fn one_invalid_node_and_a_commit_in_flight_cost_no_time() -> Result<()> {
+async fn nightly_one_invalid_node_and_a_commit_in_flight_cost_no_time() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     story.rejoin(Rejoin::Ask).await?;
     let [invalid, next] = others(leader);

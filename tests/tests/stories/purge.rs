@@ -78,7 +78,7 @@ const EXPIRY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
      ('binlog_expire_logs_auto_purge', 'binlog_expire_logs_seconds', 'expire_logs_days')";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_binlogs_go_on_all_nodes_and_a_replica_that_is_gone_holds_them() -> Result<()> {
+async fn binlogs_go_on_all_nodes_and_a_replica_that_is_gone_holds_them() -> Result<()> {
     let (story, leader) = Story::begin_with(purging(3, DAY_MS)?, COMES_UP).await?;
     let (replica, other) = ((leader + 1) % 3, (leader + 2) % 3);
     for node in 0..3 {

@@ -101,7 +101,7 @@ async fn uuid(story: &Story, node: usize) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_node_is_rebuilt_by_a_tools_stream() -> Result<()> {
+async fn a_node_is_rebuilt_by_a_tools_stream() -> Result<()> {
     let tools = Tools::empty()?;
     let (story, leader) = begin(&tools).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);

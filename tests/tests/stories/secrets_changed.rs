@@ -45,7 +45,7 @@ fn told(story: &Story, what: &str, since: Instant) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_while_the_cluster_serves() -> Result<()> {
+async fn while_the_cluster_serves() -> Result<()> {
     let (story, _) = Story::begin(3).await?;
     let accounts = story.cluster.accounts();
 

@@ -90,7 +90,7 @@ async fn nightly_a_crashed_primary_that_is_written_to_after_its_return() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_an_idle_node_that_is_written_to_by_hand() -> Result<()> {
+async fn an_idle_node_that_is_written_to_by_hand() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;
     let idle = story.cluster.add_node()?;
     story.cluster.start_agent(idle)?;
