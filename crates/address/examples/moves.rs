@@ -1,4 +1,4 @@
-//! Moves an address to and fro between two hosts (network namespaces, as root) and prints what the moves take.
+//! Benchmarks moving an address between two network namespaces. Requires root.
 //!
 //! `cargo run -p xenon-address --example moves [ROUNDS]`
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a measuring tool")]

@@ -13,7 +13,7 @@ pub struct Missing {
 }
 
 impl Missing {
-    /// Their names, `CAP_NET_ADMIN` or `CAP_NET_RAW`.
+    /// The capability names, `CAP_NET_ADMIN` or `CAP_NET_RAW`.
     pub fn names(&self) -> &[&'static str] {
         &self.names
     }

@@ -1,7 +1,7 @@
 //! The thread of the agent that holds the address.
 //!
-//! It does nothing without a command, and holds the address no longer than the last `Hold` allows. The agent sends one
-//! with every heartbeat that a majority has answered, so an agent that hangs loses the address, too.
+//! The worker does nothing without a command, and holds the address no longer than the last `Hold` allows. The agent
+//! sends one with every heartbeat that a majority has answered, so an agent that hangs loses the address, too.
 
 use crate::manager::AddressManager;
 use crate::moment::Moment;

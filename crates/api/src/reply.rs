@@ -40,7 +40,7 @@ pub enum Response {
         /// The answering node.
         id: NodeId,
     },
-    /// To [`Request::PrimaryTasks`].
+    /// To [`Request::Duties`].
     Duties(Box<PrimaryTasks>),
     /// To every request that changes something.
     Done {

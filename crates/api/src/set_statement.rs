@@ -55,10 +55,10 @@ fn reject<T>(why: impl Into<String>) -> Result<T, SetSyntaxError> {
     Err(SetSyntaxError(why.into()))
 }
 
-/// Reads `SET GLOBAL a = 1, PERSIST b = 'x'`; `@@global.a` and `@@persist.b` are the same in other words.
+/// Reads `SET GLOBAL a = 1, PERSIST b = 'x'`; `@@global.a` and `@@persist.b` are equivalent forms.
 ///
 /// # Errors
-/// It is something else: another statement, a session variable, an expression, several statements.
+/// The input is unsupported: another statement, a session variable, an expression, several statements.
 pub fn parse_set(text: &str) -> Result<Vec<Assignment>, SetSyntaxError> {
     if text.len() > STATEMENT_BYTES_MAX {
         return reject(format!("the statement has more than {STATEMENT_BYTES_MAX} bytes"));

@@ -203,7 +203,8 @@ mod tests {
         }
         let set = |text: &str| xenon_gtid::mariadb::set_of(text).expect("positions");
         let mut old = old_data(&root, "log-bin=../logs/bin");
-        // Only the rows before the first term are elsewhere: what is lacking begins with its marker.
+        // The new data has only the rows before the first term, so the missing transactions start with that term's
+        // marker.
         old.known = set("0-1-8,3-1-1");
         old.errant = set("0-1-1099511627795").subtract(&old.known);
         let kept = quarantine_old_data(&old, 1 << 20, LIMITS).await.expect("kept").expect("a directory");

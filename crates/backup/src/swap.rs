@@ -40,9 +40,9 @@ pub struct Swap {
     layout: Layout,
     /// The copy that takes the place of the data directory.
     new: PathBuf,
-    /// Where the old data goes.
+    /// The destination of the old data.
     old: PathBuf,
-    /// There was a data directory.
+    /// A data directory existed before the swap.
     had_data: bool,
     stamp: String,
     /// The copy's inode, which identifies it during an exchange. Absent in the plans of older agents.

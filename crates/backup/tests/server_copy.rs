@@ -98,7 +98,7 @@ async fn remote_clone_is_verified_and_swapped_in() {
     let mut server = Server::start(32).await;
     let work = work_dir(&server);
     let to = work.path().join("data");
-    // Own binlog and account: what a node has of its own, and loses in the swap.
+    // Give the node a binlog and an account of its own, which the swap discards.
     let before = server.mysql_client.observe(LONG).await.unwrap();
     assert!(before.super_read_only, "CLONE needs no write in the server that runs it");
 
@@ -115,7 +115,7 @@ async fn remote_clone_is_verified_and_swapped_in() {
     let facts = dir_facts(&to).unwrap();
     println!("{facts:?}");
     assert!(facts.bytes > 50_000_000 && facts.files > 6);
-    // The limits are as they were.
+    // The CLONE limits have been restored.
     let mut client = server.client().await;
     let donors: Option<Option<String>> = client.query_first("SELECT @@clone_valid_donor_list").await.unwrap();
     assert_eq!(donors, Some(None));
@@ -139,7 +139,7 @@ async fn remote_clone_is_verified_and_swapped_in() {
     chown_like(&to, &server.data_dir()).unwrap();
     sync_all(&to).unwrap();
 
-    // In its place, and the server has the donor's data and GTIDs and an identity of its own.
+    // After the swap, the server has the donor's data and GTIDs, and its own identity.
     drop(client);
     server.mysqld.kill().unwrap();
     server.mysqld.gone(LONG).await.unwrap();
@@ -150,7 +150,7 @@ async fn remote_clone_is_verified_and_swapped_in() {
     assert_eq!(after.executed, wanted);
     assert_ne!(after.server_uuid, before.server_uuid, "GTID numbers are never used twice (I4)");
     assert_eq!(checksum(&server.mysql_client, None, Some(&server)).await, rows);
-    // Undone: the old server, as it was.
+    // The rollback restores the old server.
     server.mysqld.kill().unwrap();
     server.mysqld.gone(LONG).await.unwrap();
     swap.undo().unwrap();
@@ -184,14 +184,14 @@ async fn nightly_server_scratch_server_receives_clone_and_is_cleaned_up() {
     assert!(Scratch::kill_stale(work.path()).await.unwrap());
     assert!(!Scratch::kill_stale(work.path()).await.unwrap());
     eventually("gone", || async { !Path::new(&format!("/proc/{pid}")).exists() }).await;
-    // And one whose directory has been removed below it.
+    // A scratch server is also found after its directory was removed.
     let scratch = Scratch::start_empty(&options, MINUTE).await.unwrap();
-    // It makes files while they are removed.
+    // The server creates files during the removal.
     eventually("removed", || async { work.clear("scratch-data").is_ok() }).await;
     assert!(Scratch::kill_stale(work.path()).await.unwrap());
     assert!(!scratch.mysqld().is_alive());
 
-    // A damaged copy says so in the server's words; a directory with nothing in it does.
+    // A damaged copy fails with the server's error message. An empty directory fails too.
     let damaged = work.path().join("damaged");
     std::fs::create_dir(&damaged).unwrap();
     let error = Scratch::start_on(&options, &damaged, LONG).await.unwrap_err();
@@ -210,7 +210,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     let donor =
         with_rows(35, "general-log = 1\ngeneral-log-file = general\nslow-query-log = 1\nlong-query-time = 0")
             .await;
-    // CLONE's limits take hold after a second (seen on 9.7.4): what it has copied until then must not be all.
+    // CLONE's limits take effect after a second (seen on 9.7.4), so the copy must take longer than that.
     donor.sql("CREATE TABLE d.large (id INT PRIMARY KEY) AUTOEXTEND_SIZE = 512M").await;
     let server = Server::start_with(36, "general-log = 1\ngeneral-log-file = general").await;
     let work = work_dir(&server);
@@ -233,7 +233,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     let error = check_complete(&work.path().join("a")).unwrap_err();
     assert!(matches!(error, CopyError::Incomplete { .. }), "{error}");
 
-    // The password is nowhere to be read while it runs, on neither side.
+    // Neither server exposes the password during the copy.
     let mut watcher = server.client().await;
     let watched = tokio::spawn(async move {
         for _ in 0..200 {
@@ -266,7 +266,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
         }
     }
 
-    // A future that is dropped: the next control ends the statement.
+    // If the future is dropped, the next control connection kills the statement.
     let request = slow("c", MINUTE);
     let dropped =
         tokio::time::timeout(SECOND, clone_data(&server.mysql_client, &request, &progress(), pending()))
@@ -279,7 +279,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     })
     .await;
 
-    // Only one at a time: the second one is told that the donor is busy.
+    // A second concurrent copy fails because the donor is busy.
     let other = Server::start(37).await;
     let (first, second) = (slow("d", MINUTE), slow("e", MINUTE));
     let told = progress();
@@ -312,7 +312,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     let (outcome, killed) = tokio::join!(copy, kill);
     let error = outcome.unwrap_err();
     println!("{error}; {:?} after the kill", killed.elapsed());
-    // The recipient goes on trying: it is the limit that ends it.
+    // The recipient keeps retrying until the timeout.
     assert!(
         matches!(error, CopyError::TooSlow { after_ms: 5_000, .. }) || error.is_donor_failure(),
         "{error}"
@@ -374,7 +374,7 @@ async fn explains_invalid_clone_requests() {
     let after = donor.mysql_client.observe(LONG).await.unwrap();
     assert!(after.super_read_only && after.executed == before);
 
-    // What CLONE would leave out is known beforehand.
+    // The tables that CLONE would omit are known in advance.
     assert_eq!(left_out_by_clone(&donor.mysql_client, LONG).await.unwrap().count, 0);
     control.open_for_writes(LONG).await.unwrap();
     donor

@@ -47,7 +47,7 @@ struct MariaDb {
 }
 
 impl MariaDb {
-    /// Its option file, without a server and without data.
+    /// Writes only the option file.
     fn at(base: &Path, dir: &Path, id: u32) -> Self {
         std::fs::create_dir_all(dir.join("meta")).unwrap();
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
@@ -63,7 +63,7 @@ impl MariaDb {
         Self { base: base.to_owned(), dir: dir.to_owned(), port, child: None }
     }
 
-    /// With data of its own, running.
+    /// Initializes and starts a server.
     fn new(base: &Path, dir: &Path, id: u32) -> Self {
         Self::at(base, dir, id).initialized()
     }
@@ -133,7 +133,7 @@ impl MariaDb {
         self.client("root", sql).unwrap_or_else(|error| panic!("{sql}: {error}"))
     }
 
-    /// As an agent reaches it.
+    /// Returns a client that connects as the agent does.
     fn mysql_client(&self) -> MysqlClient {
         MysqlClient::new(MysqlClientOptions {
             host: "localhost".to_owned(),
@@ -248,7 +248,7 @@ async fn server_mariadb_rebuilt_node_recovers_its_own_transactions() {
     remove_non_data_files(&copy).expect("tidied");
     assert!(!copy.join("xtrabackup_info").exists() && copy.join("aria_log.00000001").exists());
 
-    // The donor has all of it meanwhile, and leads.
+    // The donor has since caught up and become the primary.
     donor.sql("START SLAVE SQL_THREAD");
     donor.has_all_of(&old);
     donor.sql("STOP SLAVE; INSERT INTO app.t (b) VALUES ('of the next one')");
@@ -281,7 +281,7 @@ async fn server_mariadb_rebuilt_node_recovers_its_own_transactions() {
     assert_eq!(node.sql(sums), donor.sql(sums));
     assert!(node.sql(sums).contains("2050\t") && node.sql(sums).contains("\t1\n1"), "{}", node.sql(sums));
     assert_eq!(node.sql("SELECT @@server_id"), "1");
-    // It can be followed in turn, from any place.
+    // The rebuilt node can serve replicas from any position.
     assert_eq!(
         set_of(&node.sql("SELECT @@gtid_binlog_state")),
         set_of(&donor.sql("SELECT @@gtid_binlog_state"))
@@ -352,7 +352,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
     check_backup(&to, &manifest, never.clone(), |_| {}).await.expect("sound");
     manifest.suits(&server.options().mysqld).await.expect("its own program");
 
-    // As a nightly job does, and given up half-way: the older one stays.
+    // An aborted replacement keeps the older backup.
     let (stop, cancelled) = watch::channel(false);
     let mut seen = progress.subscribe();
     let (ended, ()) = tokio::join!(take_backup(&request, &progress, cancelled), async {

@@ -46,7 +46,7 @@ async fn server_a_copy_gets_the_position_that_its_tool_has_noted() {
     let options = ScratchOptions { mysqld: server.options.clone(), work: work.clone(), buffer_pool_mib: 32 };
     let facts = finalize_copy(&options, &copy, &noted).await.unwrap();
     assert_eq!((facts.executed, facts.tables), (position.clone(), 1));
-    // It was written, and a second time there is nothing to add.
+    // The position was stored, so a second run adds nothing.
     strip_identity(&copy).unwrap();
     let scratch = Scratch::start_on(&options, &copy, LONG).await.unwrap();
     assert_eq!(scratch.facts(LONG).await.unwrap().executed, position);

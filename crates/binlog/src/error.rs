@@ -84,7 +84,7 @@ pub enum Damage {
     TooLong {
         /// Type of the event.
         kind: EventKind,
-        /// Its length, bytes.
+        /// The event's length in bytes.
         event_bytes: u32,
     },
     /// The first event does not describe the format.

@@ -1,4 +1,4 @@
-//! The 19 bytes in front of every event.
+//! Parses the 19-byte header of a binlog event.
 
 use std::fmt;
 

@@ -1,6 +1,6 @@
-//! The events of MariaDB in place of Gtid and Previous_gtids, and its GTIDs in sets.
+//! Parses MariaDB's counterparts of the Gtid and Previous_gtids events into GTID sets.
 //!
-//! Its GTIDs have no UUID, so [`xenon_gtid::mariadb`] makes one of domain and `server_id`.
+//! MariaDB GTIDs have no UUID, so [`xenon_gtid::mariadb`] makes one of domain and `server_id`.
 
 use xenon_gtid::mariadb::{Position, insert, server_of, uuid_of};
 use xenon_gtid::{Gtid, GtidSet, NUMBER_MAX};

@@ -273,7 +273,7 @@ fn rejects_invalid_logs() {
     // The same event twice.
     let twice = [&bytes[..], &bytes[4..]].concat();
     assert!(matches!(read(log, &twice), Err(ScanError::Corrupt { offset: 880, .. })));
-    // A relay log is no binary log.
+    // A relay log is rejected as a binary log.
     assert!(read(LogKind::Binlog, &file("relay.000002").1).is_err());
     // The file grows or shrinks during the scan.
     let mut scan = Scan::new(log, 400);

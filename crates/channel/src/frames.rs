@@ -26,7 +26,7 @@ const FAILED: u8 = b'F';
 pub struct StreamDigest {
     /// Bytes of the stream.
     pub bytes: u64,
-    /// Their SHA-256.
+    /// The SHA-256 of the stream's data.
     pub sha256: [u8; 32],
 }
 

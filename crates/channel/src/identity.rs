@@ -215,7 +215,7 @@ pub enum IdentityError {
     KeyExposed {
         /// The file's path.
         path: PathBuf,
-        /// Its permission bits.
+        /// The file's permission bits.
         mode: u32,
     },
     /// The cryptographic library refused; not expected with valid input.

@@ -4,7 +4,7 @@
 //! - [`Server`]: answers requests with a [`Handler`], which learns from [`Peer`] whom the certificate names.
 //! - [`Client`]: calls a peer and waits for its answer, within a deadline.
 //! - [`Link`]: sends messages to a peer in order, without waiting for what becomes of them; as bare frames, not as requests.
-//! - [`stream`] answers a request with bytes of unknown length, [`Client::open`] receives them: an [`StreamReader`] that ends
+//! - [`stream`] answers a request with bytes of unknown length, [`Client::open`] receives them: a [`StreamReader`] that ends
 //!   well is proved to be whole.
 //!
 //! The crate knows nothing of elections or MySQL. Nothing in it depends on the hosts' clocks being right (the expiry

@@ -35,11 +35,11 @@ pub struct Limits {
     pub max_streams_per_peer: usize,
     /// Concurrent TLS handshakes. At the limit, a new one evicts the oldest.
     pub max_handshakes: usize,
-    /// From accepting a connection to the end of its TLS handshake.
+    /// The time limit from accepting a connection to the end of its TLS handshake.
     pub handshake_timeout: Duration,
-    /// From the first byte of a request to the end of its head.
+    /// The time limit from the first byte of a request to the end of its head.
     pub head_timeout: Duration,
-    /// From the first byte of a request to the last byte of its body.
+    /// The time limit from the first byte of a request to the last byte of its body.
     pub request_timeout: Duration,
     /// The time limit for a handler. Callers have shorter deadlines, so this only contains bugs.
     pub handler_timeout: Duration,

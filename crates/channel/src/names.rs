@@ -1,4 +1,4 @@
-//! How a certificate names a node.
+//! Encodes a node's endpoint as a name in its certificate.
 //!
 //! With a shared secret a certificate names the whole endpoint, port included: two nodes of one host are two senders.
 //! A port has no place in a DNS name, so the endpoint's bytes are written as hexadecimal labels below a domain that

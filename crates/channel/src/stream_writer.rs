@@ -1,4 +1,4 @@
-//! The sending end of a stream: a bounded queue between an [`StreamWriter`] and the connection.
+//! The sending end of a stream: a bounded queue between a [`StreamWriter`] and the connection.
 
 use crate::frames::{self, CHUNK_BYTES_MAX, StreamDigest};
 use crate::phase::{Phase, PhaseClock};
@@ -20,7 +20,7 @@ pub fn stream() -> (StreamWriter, StreamedAnswer) {
     (StreamWriter { pieces, hash: Sha256::new(), bytes: 0 }, StreamedAnswer { waiting })
 }
 
-/// A response whose body is written through an [`StreamWriter`].
+/// A response whose body is written through a [`StreamWriter`].
 #[derive(Debug)]
 pub struct StreamedAnswer {
     waiting: mpsc::Receiver<Chunk>,

@@ -7,7 +7,7 @@ use crate::tree::Node;
 pub(crate) trait Section: Default {
     /// The section's name in the file.
     const NAME: &'static str;
-    /// Its keys, in the order of the documentation.
+    /// The section's keys, in the order of the documentation.
     const KEYS: &'static [&'static str];
 
     /// Sets the field of one of [`Section::KEYS`]; any other key is left alone.

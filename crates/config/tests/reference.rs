@@ -1,6 +1,6 @@
-//! The reference of the configuration file, its schema and the sample beside them are what the code says.
+//! Checks that the configuration reference, schema and sample match the code.
 //!
-//! They are written anew by: XENON_UPDATE=1 cargo test -p xenon-config reference::
+//! Regenerate them with: XENON_UPDATE=1 cargo test -p xenon-config reference::
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap in a helper is a failed test")]
 
@@ -46,7 +46,7 @@ fn meaning(key: &Value) -> String {
     cell(&if others.is_empty() { text } else { format!("{text} Also: {}.", others.join(", ")) })
 }
 
-/// Of a key that only the Go tool uses: what stands for it here, if anything does.
+/// Returns the replacement, if any, for a key that only the Go tool uses.
 fn instead(key: &Value) -> Option<&str> {
     let rest = key["description"].as_str()?.strip_prefix("Accepted from files of the Go tool")?;
     let rest = rest.trim_start_matches([',', ';', ' ']);

@@ -1,4 +1,4 @@
-//! The service address: how it is written, and what is refused.
+//! Parsing and validation of the service address.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! From keys to timers.
+//! Derivation of the protocol's timers from configuration keys.
 
 use std::path::Path;
 use xenon_config::parse;

@@ -1,3 +1,5 @@
+//! Tests the keywords, capabilities and support status of each server version.
+
 use super::*;
 
 #[test]

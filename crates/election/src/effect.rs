@@ -240,7 +240,7 @@ pub enum Note {
         /// Leadership was resumed without an election (T3).
         resumed: bool,
     },
-    /// D4: this node has lost its lease and serves nobody until it hears a majority, or of a newer term.
+    /// D4: this node has lost its lease and serves no clients until it hears a majority, or of a newer term.
     Suspended {
         /// The term of the leader.
         term: Term,

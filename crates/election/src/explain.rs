@@ -18,7 +18,7 @@ pub struct Explained {
     pub nodes: Vec<ExplainedNode>,
     /// Statements about the whole cluster, one sentence each.
     pub cluster: Vec<String>,
-    /// Who would be elected if the primary died now, and why.
+    /// The node that would be elected if the primary died now, and why.
     pub next: Option<String>,
 }
 

@@ -117,11 +117,11 @@ pub struct Forced {
 pub struct GroupConfig {
     /// M of the protocol: names the cluster, and is the UUID of its term markers.
     pub cluster: Uuid,
-    /// Its place in the order of configs.
+    /// The config's position in the order of configs.
     pub id: ConfigId,
     /// The members by name.
     pub members: BTreeMap<NodeId, Member>,
-    /// T4: nobody campaigns, and nobody steps down for a lost lease.
+    /// T4: no node campaigns, and no leader steps down for a lost lease.
     #[serde(default, skip_serializing_if = "is_false")]
     pub paused: bool,
     /// The policy for nodes that cannot rejoin with their own data. Elections do not depend on it.

@@ -52,7 +52,7 @@ pub(crate) struct Leader {
     pub(crate) handed_over: bool,
     /// T1: enough voters already acknowledge to this node, so it opens before writing its marker.
     pub(crate) opens_at_once: bool,
-    /// C5: why commits wait for nobody; `None` while they wait.
+    /// C5: the reason why commits need no acknowledgement; `None` while they need one.
     pub(crate) async_reason: Option<String>,
     /// C5: the DEGRADED reason last reported to operators.
     pub(crate) degraded: Option<String>,
@@ -187,7 +187,7 @@ impl Election {
             self.on_heartbeat_timer(out);
         }
         if self.is_in_every_majority() || !self.rules.keep(Rule::MajorityToResume) {
-            // C5: nobody can have been elected without this node, so there is nobody to ask.
+            // C5: no other leader can have been elected without this node, so no confirmation is needed.
             self.confirm_leadership(out);
         }
     }
@@ -354,7 +354,7 @@ impl Election {
         }
         leader.majority_round = round;
         if config.majority() == 1 {
-            // Its own vote is the majority: there is nobody whose silence could end the lease.
+            // The leader's own vote is a majority, so its lease cannot expire.
             out.disarm(Timer::Lease);
         } else {
             out.arm(Timer::Lease, Delay::LeaseFrom { round });

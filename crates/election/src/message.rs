@@ -183,7 +183,7 @@ pub enum Message {
         term: Term,
         /// Why the receiver does not campaign.
         reason: String,
-        /// [`FinalSet::attempt`] of what is refused; 0 when there was none.
+        /// [`FinalSet::attempt`] of the refused handover; 0 when there was none.
         #[serde(default)]
         attempt: u64,
     },

@@ -18,7 +18,7 @@ impl Election {
         self.catching_up = None;
         self.leader_fresh = false;
         self.deferred_pre_votes.clear();
-        // Nothing is known of what is on disk.
+        // The state of the record on disk is unknown.
         self.promised = (0, None);
         self.saved_ahead = None;
         self.unsaved = Some(reason);

@@ -41,7 +41,7 @@ pub(crate) struct StrictWait {
 }
 
 impl Election {
-    /// C5: nobody can be elected without this leader, now and in any config that may be in force elsewhere.
+    /// C5: no node can be elected without this leader, now and in any config that may be in force elsewhere.
     pub(crate) fn is_in_every_majority(&self) -> bool {
         let Some(config) = self.config() else { return false };
         if self.rules.keep(Rule::LowerOnlyAlone) {

@@ -186,7 +186,7 @@ impl Election {
         }
         let had_data = self.record.server_uuid.is_some();
         if self.local.wish.as_ref().is_some_and(|wish| wish.witness) && !self.is_witness() && had_data {
-            // It may have had data, and acknowledged some, before it was configured as a witness.
+            // The node may have had data and acknowledged commits before it was configured as a witness.
             let reason = "it is to be a witness, and its cluster does not know that yet".to_owned();
             return Some(Refusal::Unreadable { reason });
         }

@@ -1,4 +1,4 @@
-//! One GTID.
+//! The global transaction identifier (GTID) of a single transaction.
 
 use std::fmt;
 
@@ -11,11 +11,11 @@ pub const NUMBER_MAX: u64 = i64::MAX as u64 - 1;
 /// The name of one transaction: `uuid:number` or `uuid:tag:number`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Gtid {
-    /// Where the transaction comes from.
+    /// The UUID of the transaction's origin.
     pub uuid: Uuid,
-    /// The tag, since MySQL 8.3; numbers of each tag are counted apart.
+    /// The tag (MySQL 8.3 and later). Each tag has its own sequence of numbers.
     pub tag: Option<Tag>,
-    /// 1 to [`NUMBER_MAX`]. Reading keeps to this range; a set takes no GTID outside of it.
+    /// The sequence number, from 1 to [`NUMBER_MAX`]. The parser and GTID sets accept no other values.
     pub number: u64,
 }
 

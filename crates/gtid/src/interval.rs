@@ -1,7 +1,8 @@
 //! Sorted, disjoint, non-adjacent intervals of numbers, and the five operations on them.
 //!
-//! All five are one walk along both sides: with n and m intervals they take at most n + m steps (the tests count
-//! them). They take iterators, so that only what is kept is allocated; `contains` and `intersects` allocate nothing.
+//! Each operation is a single pass over both inputs: with n and m intervals they take at most n + m steps (the tests
+//! count them). They take iterators, so that only what is kept is allocated; `contains` and `intersects` allocate
+//! nothing.
 
 /// Numbers from `first` to `last`, both included; `first <= last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

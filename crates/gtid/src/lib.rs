@@ -1,9 +1,8 @@
 //! GTID sets of MySQL: parse, print, compare.
 //!
-//! A GTID names one transaction for ever: `uuid:number`, or `uuid:tag:number` since MySQL 8.3. What a server has
-//! executed or received is a set of them, and the whole of Xenon's safety is arithmetic on such sets: who has
-//! everything that was acknowledged, what a failed primary has too many, how far the term markers go. This crate
-//! is that arithmetic and nothing else: no IO, no clock, no randomness.
+//! A GTID identifies one transaction: `uuid:number`, or `uuid:tag:number` since MySQL 8.3. Xenon compares GTID sets to
+//! find the nodes that have every acknowledged transaction, a failed primary's extra transactions, and the latest term
+//! marker. This crate implements the set operations, without IO, a clock or randomness.
 //!
 //! ```
 //! use xenon_gtid::GtidSet;
@@ -17,8 +16,8 @@
 //!
 //! # What text is accepted
 //!
-//! What MySQL 9.7.4's `GTID_SUBSET` and `GTID_SUBTRACT` accept; `tests/server_oracle.rs` compares the two on
-//! thousands of texts. In short:
+//! The parser accepts what MySQL 9.7.4's `GTID_SUBSET` and `GTID_SUBTRACT` accept; `tests/server_oracle.rs` compares
+//! the two on thousands of texts. In short:
 //!
 //! ```text
 //! set      = item { "," item }                      items may be empty: ",,", "" and "  " are the empty set

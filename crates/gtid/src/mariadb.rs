@@ -10,7 +10,7 @@ use crate::{GtidSet, Uuid};
 
 /// The first eight bytes of such a UUID: "mariadb" in letters.
 const PREFIX: [u8; 8] = *b"mariadb\0";
-/// So many low bits of a number count transactions; those above them are the term.
+/// The number of low bits of a sequence number that count transactions. The higher bits hold the term.
 const TERM_SHIFT: u32 = 40;
 
 /// The last transaction of a domain.

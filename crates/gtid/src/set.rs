@@ -11,7 +11,7 @@ use crate::mariadb;
 use crate::tag::Tag;
 use crate::uuid::Uuid;
 
-/// Where numbers are counted: each UUID has one sequence without a tag and one for each tag.
+/// Identifies a sequence of GTID numbers: each UUID has one sequence without a tag and one for each tag.
 pub(crate) type Source = (Uuid, Option<Tag>);
 
 /// A set of GTIDs, as `gtid_executed`, `Retrieved_Gtid_Set` and the binary log hold it.
@@ -60,9 +60,9 @@ impl FromIterator<(Source, Vec<Interval>)> for Sources {
 /// Some successive GTIDs of a set: the numbers from `first` to `last`, both included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SourceInterval {
-    /// The UUID of all of them.
+    /// The UUID of the interval's GTIDs.
     pub uuid: Uuid,
-    /// The tag of all of them.
+    /// The tag of the interval's GTIDs.
     pub tag: Option<Tag>,
     /// The least number.
     pub first: u64,

@@ -1,4 +1,4 @@
-//! Every operation against the simplest thing that can be right: a set of single transactions.
+//! Compares every set operation with a naive model: a set of single transactions.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap is a failed test, in its helpers too")]
 
@@ -150,7 +150,7 @@ proptest! {
     }
 
     #[test]
-    fn insertion_tells_what_is_new(a in pieces(), b in pieces()) {
+    fn insert_reports_whether_gtid_is_new(a in pieces(), b in pieces()) {
         let (mut all, mut model) = (set(&a), model(&a));
         for gtid in self::model(&b) {
             prop_assert_eq!(all.insert(gtid), model.insert(gtid));

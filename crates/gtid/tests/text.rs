@@ -1,4 +1,4 @@
-//! What is read and printed, as tables. The accepted and refused texts were all seen on MySQL 9.7.4.
+//! Table tests of parsing and formatting. The accepted and refused texts were all seen on MySQL 9.7.4.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap is a failed test, in its helpers too")]
 
@@ -128,7 +128,7 @@ fn refused_with_kind_and_position() {
 }
 
 #[test]
-fn messages_say_what_where_and_what_was_expected() {
+fn errors_report_position_and_expected_token() {
     let message = |text: &str| with_uuid(text).parse::<GtidSet>().unwrap_err().to_string();
     assert_eq!(message("U:1-x5"), r#"bad GTID text at byte 39: expected a number, found "x5""#);
     assert_eq!(

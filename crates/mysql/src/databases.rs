@@ -25,7 +25,7 @@ pub struct Databases {
 /// The tables and views of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Tables {
-    /// As `database.table`, in no order.
+    /// The unordered table names, as `database.table`.
     pub names: Vec<String>,
     /// The day on which the oldest of them was created, by the server's clock: `2024-03-01`.
     pub since: Option<String>,

@@ -137,7 +137,8 @@ impl Link {
             dir: None,
             lag: None,
         };
-        // Asked first and alone: an unsupported server gets a clear refusal and none of our session settings.
+        // Query the version first and separately: an unsupported server gets a clear refusal and none of our session
+        // settings.
         let sets = link.query("asking for the server's version", "SELECT @@version", until).await?;
         let version =
             sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).unwrap_or_default();

@@ -50,7 +50,7 @@ pub struct ServerThread {
     pub os_id: u32,
     /// `thread/sql/one_connection`.
     pub name: String,
-    /// Its client and state, without the statement's text: `app@10.0.0.1, Query for 3 s, executing`.
+    /// The session's client and state, without the statement's text: `app@10.0.0.1, Query for 3 s, executing`.
     pub session: String,
 }
 

@@ -1,4 +1,4 @@
-//! A server's tables at a known position, so that those of two servers can be compared.
+//! Reads a server's tables at a known GTID position, so that two servers can be compared.
 
 use std::str::FromStr;
 use std::time::Duration;

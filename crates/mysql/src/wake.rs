@@ -55,7 +55,7 @@ mod tests {
         let mut held = Vec::new();
         for _ in 0..2 {
             let accepted = tokio::time::timeout(Duration::from_secs(30), listener.accept()).await;
-            // Greeted by nobody, as by a server that is still asleep.
+            // The listener sends no greeting, like a server that is still asleep.
             held.push(accepted.expect("somebody connects").unwrap());
         }
     }

@@ -28,7 +28,7 @@ async fn logs_in(server: &Server, password: &str) -> bool {
     client(&server.host, server.port, "repl", password).await.is_ok()
 }
 
-/// As an operator on this server only.
+/// Runs SQL as an operator would, on this server only.
 async fn by_hand(server: &Server, sql: &str) {
     server
         .sql(&format!(
@@ -58,7 +58,7 @@ async fn creates_account_once_without_logging() {
     let now = server.mysql_client.observe(LONG).await.unwrap();
     assert!(now.is_writable(), "a primary stays one");
     assert_eq!(now.executed, before.executed);
-    // What the server refuses leaves it as closed as it was.
+    // A rejected statement leaves the server read-only.
     control.set_read_only(SECOND).await.unwrap();
     let password = Secret::from("other");
     let ensured =
@@ -81,7 +81,7 @@ async fn repairs_account_that_cannot_log_in() {
         "ALTER USER repl IDENTIFIED BY 'another'",
         "ALTER USER repl WITH MAX_CONNECTIONS_PER_HOUR 1",
         "DROP USER repl",
-        // It is closer to this host than the one for all.
+        // This account matches the host more specifically than the `%` account.
         "CREATE USER repl@'127.0.0.%' IDENTIFIED BY 'another'",
         "ALTER USER repl@'127.0.0.%' IDENTIFIED BY 'one more' ACCOUNT LOCK",
     ] {
@@ -120,7 +120,7 @@ async fn reports_password_policy_error() {
         "{warning}"
     );
     assert!(server.mysql_client.observe(LONG).await.unwrap().super_read_only);
-    // One that came before the policy is kept from expiring all the same.
+    // A password that predates the policy is still kept from expiring.
     by_hand(&server, "SET GLOBAL validate_password.policy = 0, GLOBAL validate_password.length = 4").await;
     by_hand(&server, "CREATE USER repl IDENTIFIED BY 'simple'; SET GLOBAL validate_password.length = 20")
         .await;
@@ -147,7 +147,7 @@ async fn suggests_missing_grants() {
     let mysql_client = MysqlClient::new(options);
     let mut control = mysql_client.control(LONG).await.unwrap();
     let ensured = ensure(&mut control, "simple", &members).await;
-    // Its password is without an end, which needs no right to grant.
+    // Disabling password expiry needs no GRANT OPTION.
     assert_eq!(ensured.repaired, [Repair::Unlock { host: "%".to_owned() }]);
     let [warning] = &ensured.warnings[..] else { panic!("{ensured:?}") };
     assert!(

@@ -17,7 +17,7 @@ use xenon_plan::observation::{ReceiverState, ServerState, SourceAddress};
 const LONG: Duration = Duration::from_secs(10);
 const CLUSTER: Uuid = Uuid::from_bytes([7; 16]);
 
-/// The base directory of MariaDB; `None` says how to have the test run.
+/// Returns MariaDB's base directory, or reports a skip and returns `None`.
 fn base() -> Option<PathBuf> {
     let base = std::env::var_os("MARIADB_BASEDIR").filter(|base| !base.is_empty()).map(PathBuf::from);
     if base.is_none() {
@@ -74,7 +74,7 @@ impl MariaDb {
         let (dir, share) = (self.dir.display(), self.base.join("share/mysql"));
         command.args(["--no-defaults", "--user=root", "--bind-address=127.0.0.1", "--skip-name-resolve"]);
         command.arg(format!("--datadir={dir}/data")).arg(format!("--socket={dir}/s"));
-        // A server that starts removes what others have in a directory that they share.
+        // A starting server deletes other servers' files in a shared temporary directory.
         command.arg(format!("--tmpdir={dir}"));
         command.arg(format!("--pid-file={dir}/pid")).arg(format!("--port={}", self.port));
         command.arg(format!("--lc-messages-dir={}", share.display()));
@@ -83,7 +83,7 @@ impl MariaDb {
         command
     }
 
-    /// Starts it closed, as an agent does.
+    /// Starts the server read-only, as an agent does.
     fn run(&mut self) {
         let log = std::fs::File::create(self.dir.join("log")).unwrap();
         let mut command = self.program();
@@ -362,7 +362,7 @@ async fn server_mariadb_does_not_repeat_ddl_after_crash() {
     }
 }
 
-/// A replica that received a commit when it did not acknowledge yet says nothing of it later.
+/// A replica does not later acknowledge a commit that it received with semi-sync off.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {
     let Some(base) = base() else { return };
@@ -398,7 +398,7 @@ async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_marker_that_nobody_acknowledges_counts_for_nothing() {
+async fn server_mariadb_unacknowledged_marker_does_not_count() {
     let Some(base) = base() else { return };
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let one = MariaDb::start(&base, dir.path(), 1);
@@ -416,7 +416,7 @@ async fn server_mariadb_marker_that_nobody_acknowledges_counts_for_nothing() {
     let state = one.client.observe(LONG).await.unwrap();
     assert_eq!(state.unacknowledged_marker, Some(3), "{state:?}");
     assert!(state.received().last_number(&CLUSTER) == Some(3), "an election counts it");
-    // Its session is ended without telling anybody that it succeeded, and the next one has its turn.
+    // The session is killed without reporting success, and the next commit proceeds.
     let two = MariaDb::start(&base, dir.path(), 2);
     let mut control = one.client.control(LONG).await.unwrap();
     one.sql("SET SESSION lock_wait_timeout = 5; BACKUP STAGE START; BACKUP STAGE END")
@@ -431,7 +431,7 @@ async fn server_mariadb_marker_that_nobody_acknowledges_counts_for_nothing() {
 
 /// A monitor that flushes hosts writes to a replica's binary log, and its source gives out the same number next.
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_goes_on_after_a_replica_has_written_something_of_its_own() {
+async fn server_mariadb_replicates_after_local_write_on_replica() {
     let Some(base) = base() else { return };
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let (one, two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
@@ -464,9 +464,9 @@ async fn server_mariadb_goes_on_after_a_replica_has_written_something_of_its_own
     assert_eq!(two.sql("SELECT COUNT(*) FROM d.t").unwrap(), "3");
 }
 
-/// Its binary log is empty by then, and says nothing of who wrote what before.
+/// The binary log is empty by then, so it no longer records the earlier writers.
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_killed_while_it_forgets_its_own_transactions_lacks_nothing() {
+async fn server_mariadb_interrupted_binlog_reset_loses_nothing() {
     let Some(base) = base() else { return };
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let (one, mut two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));

@@ -14,7 +14,7 @@ use xenon_mysql::{
 use xenon_plan::SqlError;
 use xenon_plan::primary_tasks::EventState;
 
-/// Less than the agent gives a question.
+/// Shorter than the agent's query timeout.
 const SOON: Duration = Duration::from_secs(1);
 
 /// A server that takes writes, with the plugins of its installation.
@@ -240,7 +240,7 @@ async fn server_mariadb_reports_lock_holders() {
     let work = once_idle(&one, writer.id()).await;
     assert!(work.rows_changed == 1 && work.user == ADMIN && work.statement.is_empty(), "{work:?}");
 
-    // What follows is told by a plugin, which the agent loads where the server has it.
+    // The following locks are visible through a plugin, which the agent loads if it is available.
     two.mysql_client.server_paths(LONG).await.unwrap();
     let plugins =
         "SELECT PLUGIN_NAME FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'METADATA_LOCK_INFO'";
@@ -304,7 +304,7 @@ async fn server_mariadb_purges_only_allowed_files() {
     assert_eq!((rest.files, rest.files_left, rest.blocked), (2, 2, None));
 }
 
-/// Whoever opens a MEMORY table first after a start writes that it is empty. On a replica that ends replication.
+/// The first access to a MEMORY table after a start logs that it is empty. On a replica that breaks replication.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_tables_are_listed_without_a_write_on_a_replica() {
     let Some(mut one) = open(70, "").await else { return };

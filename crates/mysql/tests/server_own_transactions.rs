@@ -8,8 +8,7 @@ use xenon_mysql::{Applied, PeerTls, Secret};
 use xenon_mysqld::Mysqld;
 use xenon_plan::observation::SourceAddress;
 
-/// Adopts the server under the same server_id, with fresh data: what a node is that was built from one that had nothing of
-/// what it had written.
+/// Gives the server fresh data under the same server_id, like a rebuild from a donor that lacked all its writes.
 async fn lose_data(server: &mut Server) {
     server.mysqld.kill().unwrap();
     server.mysqld.gone(LONG).await.unwrap();
@@ -55,7 +54,7 @@ async fn own_transactions_replicate_back_without_loop() {
     };
     assert_eq!(rows, Some(3));
 
-    // Each follows the other now, and the second writes: it is applied once on each, and then there is rest.
+    // The servers now replicate from each other. The second one's write is applied once on each, without looping.
     let mut control = second.mysql_client.control(LONG).await.unwrap();
     control.stop_replication(LONG).await.unwrap();
     drop(control);

@@ -6,7 +6,7 @@ use mysql_async::prelude::Queryable;
 use xenon_dialect::ServerVersion;
 use xenon_gtid::GtidSet;
 
-/// The first with `binlog_expire_logs_auto_purge`.
+/// The first version with `binlog_expire_logs_auto_purge`.
 const HAS_SWITCH: ServerVersion = ServerVersion { major: 8, minor: 0, patch: 29 };
 
 /// Six files, of which file n holds transaction n, and an empty seventh; as a replica, read-only.
@@ -49,16 +49,16 @@ async fn purges_what_it_may(number: u8, settings: &str) {
     assert!(three.bytes > 0 && three.bytes_left > 0);
     let state = server.mysql_client.observe(LONG).await.unwrap();
     assert_eq!(state.purged, up_to(&server, 3).await);
-    // 4 is what somebody lacks.
+    // A member lacks transaction 4.
     let uuid = state.server_uuid;
     assert_eq!(three.blocked.unwrap().to_string(), format!("{uuid}:4"));
 
     let again = server.mysql_client.purge_binlogs(Some(&up_to(&server, 3).await), 0, LONG).await.unwrap();
     assert_eq!(again.files, 0);
-    // A hole: 4 is not there, so nothing behind it goes either.
+    // The set lacks transaction 4, so no later file is purged either.
     let hole: GtidSet = format!("{uuid}:1-3:5-6").parse().unwrap();
     assert_eq!(server.mysql_client.purge_binlogs(Some(&hole), 0, LONG).await.unwrap().files, 0);
-    // The newest two stay, whatever may go.
+    // The newest two files are always kept.
     let rest = server.mysql_client.purge_binlogs(Some(&up_to(&server, 1000).await), 0, LONG).await.unwrap();
     assert_eq!((rest.files, rest.files_left, rest.blocked), (2, 2, None));
     assert_eq!(files(&server).await, all[5..]);

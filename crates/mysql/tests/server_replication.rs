@@ -149,7 +149,7 @@ async fn changing_source_keeps_relay_logs() {
     assert_eq!(frozen.received(), all);
     assert_eq!(frozen.unapplied().count(), 5);
 
-    // Elsewhere: to where nothing listens, then back. The received transactions survive it.
+    // Point the replica at a closed port and back. The received transactions survive.
     let nowhere = SourceAddress { host: "127.0.71.99".into(), port: 1 };
     control.point_at(&nowhere, "repl", &pair.password, &PeerTls::Unverified, false, LONG).await.unwrap();
     control.start_receiver(LONG).await.unwrap();
@@ -194,7 +194,7 @@ async fn abandoned_start_never_undoes_freeze() {
     for round in 0..20_u64 {
         let mut control = mysql_client.control(LONG).await.unwrap();
         control.freeze_replica(None, LONG).await.unwrap();
-        // Given up somewhere between before it was sent and after it was answered.
+        // The call is cancelled at any point from before the request to after the reply.
         let given_up = Duration::from_micros(round * 150);
         let outcome = tokio::time::timeout(given_up, control.start_receiver(LONG)).await;
         drop(control);
@@ -291,7 +291,7 @@ async fn a_marker_waits_for_its_acknowledgement() {
     assert!(!pair.source.mysql_client.observe(LONG).await.unwrap().semi_sync_source.unwrap().enabled);
 }
 
-/// As after somebody has given it a timeout: MySQL leaves it off until a replica has caught up, whatever its settings say.
+/// After a semi-sync timeout, MySQL leaves semi-sync off until a replica has caught up, whatever the settings.
 #[tokio::test(flavor = "multi_thread")]
 async fn semi_sync_that_mysql_has_switched_off_is_on_again() {
     let pair = Pair::start(96, true).await;
@@ -327,7 +327,7 @@ async fn demotion_kills_stale_dump_threads() {
         WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%' AND PROCESSLIST_STATE LIKE '%waiting for more updates%'";
     let pair = Pair::start(62, true).await;
     let mut replica = pair.replica.mysql_client.control(LONG).await.unwrap();
-    // So rarely does the source find out by itself that nobody is there any more.
+    // With this interval, the source is slow to notice that the replica is gone.
     replica.stop_receiver(LONG).await.unwrap();
     pair.replica.sql("CHANGE REPLICATION SOURCE TO SOURCE_HEARTBEAT_PERIOD = 3600").await;
     let mut source = pair.source.mysql_client.control(LONG).await.unwrap();
@@ -337,7 +337,7 @@ async fn demotion_kills_stale_dump_threads() {
         pair.replica.mysql_client.observe(LONG).await.unwrap().semi_sync_replica.unwrap().operational
     })
     .await;
-    // While it still sends what there is, it finds out at once that its replica has left.
+    // A source that is still sending notices at once that its replica has left.
     eventually("the source has sent all", || async {
         pair.source.client().await.query_first::<u64, _>(IDLE).await.unwrap() == Some(1)
     })
@@ -354,10 +354,10 @@ async fn demotion_kills_stale_dump_threads() {
     .await;
 }
 
-/// So it is on the target of a handover whose agent died before it opened, and that follows again: its source side is on, and
-/// its applier's commits wait for nobody.
+/// This happens on a handover target whose agent died before enabling writes. As a replica it still has source-side
+/// semi-sync on, so its applier waits for acknowledgements that never arrive.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_source_side_goes_off_though_the_applier_waits() {
+async fn disables_source_semi_sync_while_applier_waits() {
     let pair = Pair::start(39, false).await;
     let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
     control.load_semi_sync_plugins(LONG).await.unwrap();
@@ -375,8 +375,8 @@ async fn the_source_side_goes_off_though_the_applier_waits() {
     .await;
 }
 
-/// A server that is killed while it forgets its source has no relay logs any more and remembers where it was in them: it starts
-/// no replication again, whomever it is pointed at.
+/// A server that is killed during RESET REPLICA loses its relay logs but keeps its position in them. It then cannot
+/// start replication from any source.
 #[tokio::test(flavor = "multi_thread")]
 async fn recovers_from_interrupted_replica_reset() {
     let mut pair = Pair::start(42, false).await;
@@ -403,7 +403,7 @@ async fn recovers_from_interrupted_replica_reset() {
     control.point_at(&pair.address(), "repl", &pair.password, &PeerTls::Off, true, LONG).await.unwrap();
     assert!(control.start_receiver(LONG).await.is_err(), "pointing it anew is not enough");
 
-    // What the plan makes of what is seen, and nothing else.
+    // Run only the steps that the planner derives from the observation.
     let state = pair.replica.mysql_client.observe(LONG).await.unwrap();
     let error = state.replication.unwrap().applier_error;
     assert!(error.starts_with(if is_57() { "error 1872:" } else { "error 13124:" }), "{error}");
@@ -415,7 +415,7 @@ async fn recovers_from_interrupted_replica_reset() {
 
 /// A new primary that waits for two acknowledgements: the second replica connects after the first.
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_that_were_there_before_semi_sync_are_heard_at_once() {
+async fn replicas_connected_before_semi_sync_acknowledge_at_once() {
     let pair = Pair::start(50, false).await;
     let second = Server::start(54).await;
     let mut control = second.mysql_client.control(LONG).await.unwrap();
@@ -451,7 +451,7 @@ async fn partial_transaction_does_not_block_stop() {
     let pair = Pair::start(58, false).await;
     let all = receive_a_part(&pair).await;
     let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
-    // Within the time that the agent gives it; without more it takes a minute.
+    // The stop must meet the agent's deadline. By default it takes a minute.
     let stopped = if is_57() { Stopped::Whole } else { Stopped::PartialRolledBack };
     assert_eq!(control.stop_replication(5 * SECOND).await.unwrap(), stopped);
     let state = pair.replica.mysql_client.observe(LONG).await.unwrap();
@@ -467,7 +467,7 @@ async fn partial_transaction_does_not_block_stop() {
         .unwrap();
     assert_eq!(locks, Some(0), "its rows are free for clients");
 
-    // Whoever follows goes on with it from its beginning.
+    // Replication resumes from the start of the partial transaction.
     assert_eq!(control.stop_replication(LONG).await.unwrap(), Stopped::Whole);
     control.start_replication(LONG).await.unwrap();
     let all = pair.source.mysql_client.observe(LONG).await.unwrap().executed;
@@ -495,7 +495,7 @@ async fn rescues_partly_received_transaction() {
     assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied);
 }
 
-/// Stops the receiver in the middle of a large transaction; gives what has come whole.
+/// Stops the receiver in the middle of a large transaction; returns the complete transactions.
 async fn receive_a_part(pair: &Pair) -> xenon_gtid::GtidSet {
     pair.source.sql("CREATE TABLE d.big (id INT PRIMARY KEY, body LONGBLOB)").await;
     let mut control = pair.replica.mysql_client.control(LONG).await.unwrap();
@@ -523,7 +523,7 @@ async fn receive_a_part(pair: &Pair) -> xenon_gtid::GtidSet {
         if relay_bytes(&pair.replica) < before + 60_000_000 {
             break all;
         }
-        // It came whole before the receiver had stopped.
+        // The whole transaction arrived before the receiver stopped.
         first += 60;
         assert!(first < 600, "it always comes whole");
     }
@@ -598,7 +598,7 @@ async fn tables_are_compared_at_one_position_while_they_change() {
     assert_eq!(theirs.table_bytes(&table("none"), LONG).await.unwrap(), None);
     assert!(theirs.table_bytes(&written, LONG).await.unwrap().unwrap() > 0);
 
-    // Whoever changes a definition does not wait for the snapshot, which says so.
+    // DDL does not wait for the snapshot, which reports the change.
     pair.source
         .sql("SET lock_wait_timeout = 1; ALTER TABLE d.`a``b.c` ADD COLUMN w INT, ALGORITHM = COPY")
         .await;
@@ -606,7 +606,7 @@ async fn tables_are_compared_at_one_position_while_they_change() {
     assert!(error.to_string().contains("definition"), "{error}");
 }
 
-/// It starts with fewer threads than others do.
+/// The rescue channel starts with fewer applier threads than other channels.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rescue_leaves_the_number_of_threads_alone() {
     let server = Server::start(70).await;

@@ -111,7 +111,7 @@ mod tests {
         record_mount(&options).expect("noted");
         assert_eq!(disk_missing(&options), None);
 
-        // As if one had been mounted there.
+        // Simulate a disk that was mounted there.
         let [old, new] = ["0f0f0f0f-0000-0000-0000-000000000001", "0f0f0f0f-0000-0000-0000-000000000002"];
         let record = |data: &Path| MountRecord {
             data: data.to_owned(),

@@ -13,7 +13,7 @@ use xenon_plan::observation::SourceAddress;
 
 const LIMITS: DiskLimits = DiskLimits { bytes_max: 1 << 32, deadline: Duration::from_secs(20) };
 
-/// Kills it, reads its files, starts it, and compares.
+/// Kills the server, reads its position from its files, restarts it, and compares.
 async fn killed_and_compared(server: &mut Server, round: &str) -> DiskPosition {
     let places = server.mysql_client.log_paths(LONG).await.unwrap();
     server.mysqld.kill().unwrap();
@@ -67,7 +67,7 @@ async fn server_a_primary_killed_while_commits_wait_for_an_acknowledgement() {
     control.open_for_writes(LONG).await.unwrap();
     drop(control);
     server.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1)").await;
-    // What no binary log names: the base must come from what was last seen.
+    // These GTIDs are in no binary log, so they must come from the last observation.
     server.sql("SET GLOBAL gtid_purged = '+bbbbbbbb-0000-0000-0000-000000000001:1-100'").await;
     server.sql("FLUSH BINARY LOGS; INSERT INTO d.t VALUES (2); FLUSH BINARY LOGS").await;
     let acknowledged = executed(&server).await;

@@ -31,7 +31,7 @@ async fn status(server: &Server, column: &str) -> String {
     row.unwrap().get::<Option<String>, _>(column).unwrap().unwrap_or_default()
 }
 
-/// A source with a table, and who may replicate from it.
+/// Starts a source with a table and a replication account.
 async fn source(number: u8, settings: &str) -> Option<Server> {
     let server = Server::start_mariadb(number, settings).await?;
     server
@@ -62,7 +62,7 @@ async fn restart(server: &mut Server) {
     server.wait_connecting().await;
 }
 
-/// The last of each domain, as a server writes it.
+/// Formats the last GTID of each domain as the server does.
 fn last_of(set: &GtidSet) -> String {
     last_of_domains(set).iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
@@ -101,7 +101,7 @@ async fn recover(server: &Server, options: &[String]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_dead_replica_has_what_its_relay_logs_have() {
+async fn server_mariadb_dead_replica_position_includes_relay_logs() {
     let Some(source) = source(53, "").await else { return };
     // In a directory of their own, and begun again wherever they are full.
     let logs = tempfile::tempdir().unwrap();
@@ -168,7 +168,7 @@ async fn server_mariadb_dead_replica_has_what_its_relay_logs_have() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_dead_primary_ends_with_what_nobody_acknowledged() {
+async fn server_mariadb_dead_primary_has_unacknowledged_tail() {
     let Some(mut primary) = source(55, "").await else { return };
     let replica = Server::start_mariadb(56, "").await.unwrap();
     follow(&replica, &primary).await;
@@ -226,7 +226,7 @@ async fn server_mariadb_dead_primary_ends_with_what_nobody_acknowledged() {
     let rows: u64 = value(&replica, "(SELECT COUNT(*) FROM d.t)").await.parse().unwrap();
     assert_eq!(rows, 1 + tail.count);
 
-    // Its own recovery commits all of it, and a shutdown is told from a death.
+    // Crash recovery commits everything, and a shutdown can be distinguished from a crash.
     restart(&mut primary).await;
     assert_eq!(position(&primary, "@@gtid_binlog_state").await, dead.executed);
     assert!(!has_shut_down(&places, "").unwrap());
@@ -239,7 +239,7 @@ async fn server_mariadb_dead_primary_ends_with_what_nobody_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_mariadb_own_transactions_are_told_apart() {
+async fn server_mariadb_classifies_local_transactions() {
     let Some(server) = Server::start_mariadb(57, "").await else { return };
     // As a replica has written them itself: numbers between them are others'.
     server
@@ -368,8 +368,8 @@ fn write_until_dead(server: &Server) {
     }
 }
 
-/// What it had when it was started. In the middle of a DDL statement that is more than its recovery has left: that writes
-/// what it has undone to the next file, as a transaction of its own.
+/// Returns the server's GTIDs at its start. After a crash during DDL, the set after recovery differs, because
+/// recovery logs its undo in the next file as a new transaction.
 async fn had_at_start(server: &Server) -> GtidSet {
     let mut conn = server.client().await;
     let row: Option<mysql_async::Row> = conn.query_first("SHOW MASTER STATUS").await.unwrap();

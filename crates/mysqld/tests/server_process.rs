@@ -47,7 +47,7 @@ async fn a_kill_is_seen_at_once_and_the_process_is_found_again() {
             (started, mysqld.is_alive())
         });
         seen.push((exit.unwrap().how, at - started));
-        // What tells a killed server from one that shuts down.
+        // A killed server must be distinguishable from one that shuts down.
         assert!(!alive_when_refused, "a killed process that refuses connections is seen ending");
         assert!(!server.mysqld.is_alive());
         server.mysqld.gone(LONG).await.unwrap();
@@ -62,11 +62,11 @@ async fn a_kill_is_seen_at_once_and_the_process_is_found_again() {
         server.restart().await;
     }
     println!("kill to seen (by looks every 1 ms in every other one): {seen:?}; gone after {gone:?}");
-    // Threads tell since Linux 6.9.
+    // Threads have pidfds since Linux 6.9.
     let by_threads = seen.iter().filter(|(how, _)| *how == DetectedBy::Thread).count();
     assert!(by_threads >= 1 || !linux_is_at_least(6, 9), "{seen:?}");
     assert!(seen.iter().any(|(how, _)| *how == DetectedBy::ProcStat));
-    // One that was found, not started here: no exit status, all the rest.
+    // A server that this agent did not start yields everything but an exit status.
     let found = Mysqld::find(&server.options, server.mysql_client.observe(SECOND)).await.unwrap();
     server.mysql_client.terminate(&found).unwrap();
     found.wait_exit().await.unwrap();
@@ -78,7 +78,7 @@ async fn a_kill_is_seen_at_once_and_the_process_is_found_again() {
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_loop_reports_error_log() {
     let dir = tempfile::tempdir().unwrap();
-    // What looks like data.
+    // Make the directory look as if it held data.
     std::fs::create_dir_all(dir.path().join("data/mysql")).unwrap();
     let options =
         write_defaults(dir.path(), "127.0.71.22", free_port("127.0.71.22"), 22, "no-such-option = 1");
@@ -142,7 +142,7 @@ async fn starts_read_only_and_loads_plugins_once() {
     assert!(state.super_read_only && state.semi_sync_source.is_some() && state.semi_sync_replica.is_some());
     assert!(std::fs::metadata(server.options.meta_dir.join("mysqld.out")).unwrap().len() > 0);
 
-    // One that INSTALL PLUGIN wrote into the server's own table, and we load it, too.
+    // The agent also loads a plugin that INSTALL PLUGIN has registered.
     let mut control = server.mysql_client.control(LONG).await.unwrap();
     server.sql("SET GLOBAL super_read_only = 0; UNINSTALL PLUGIN rpl_semi_sync_replica").await;
     assert!(server.mysql_client.observe(LONG).await.unwrap().semi_sync_replica.is_none());
@@ -216,7 +216,7 @@ async fn settings_of_the_old_semi_sync_plugins_are_understood() {
     assert!(state.semi_sync_source.is_some() && state.semi_sync_replica.is_some());
 }
 
-/// Several servers that share one option file are told apart so.
+/// The group suffix distinguishes servers that share an option file.
 #[tokio::test(flavor = "multi_thread")]
 async fn group_suffix_argument_comes_first() {
     let mut server = Server::start_with(27, "[mysqld@b]\nreplica-parallel-workers = 9").await;

@@ -21,7 +21,7 @@ const MARKERS: Uuid = Uuid::from_bytes([9; 16]);
 const LEADER: Uuid = Uuid::from_bytes([2; 16]);
 const NEW: &str = "0f0f0f0f-1111-2222-3333-";
 
-/// One tail, and what must come of it.
+/// A binlog tail and the expected result of its rewind.
 struct Case {
     name: &'static str,
     /// In one session; the last of them is to wait for its acknowledgement.
@@ -58,7 +58,7 @@ const PREPARED: &[&str] = &[
     "XA START 'kept too'; INSERT INTO d.other VALUES (51, 'prepared'); XA END 'kept too'; XA PREPARE 'kept too'",
 ];
 
-/// The first whose recovery undoes a part of a distributed transaction.
+/// The first version whose recovery rolls back an XA branch.
 const UNDOES_XA: ServerVersion = ServerVersion { major: 8, minor: 0, patch: 30 };
 
 const CASES: &[Case] = &[
@@ -135,7 +135,7 @@ const CASES: &[Case] = &[
     ),
 ];
 
-/// One of each kind; the rest is tried at night.
+/// One case of each kind. The nightly run covers the rest.
 const BY_DAY: &[&str] = &[
     "many rows",
     "a transaction larger than what is read at once",
@@ -164,7 +164,7 @@ async fn wait_for_ever(server: &Server) {
 /// Runs the statements in a session of their own until the last one is in the binlog, and waits; then kills the
 /// server.
 async fn die_waiting(server: &Server, statements: &'static [&'static str]) {
-    // Taken before: a statement on accounts that waits keeps everybody from logging in.
+    // Connect first, because a waiting account statement blocks all logins.
     let mut watch = server.client().await;
     let mut conn = server.client().await;
     let id = u64::from(conn.id());
@@ -377,7 +377,7 @@ async fn undone_or_refused(cases: Vec<&Case>) {
         let rewind = kept(&places, &tail, meta.path(), number);
         check_quarantine(&rewind, &tail);
         rewind.save(meta.path()).unwrap();
-        // The agent is killed behind each of the steps in turn, and the next one goes on.
+        // The agent is killed after each step in turn, and its successor continues.
         rewind.run_first_steps(number % (REWIND_STEPS + 1)).unwrap();
         let again = Rewind::load(meta.path()).unwrap().unwrap();
         assert_eq!(again, rewind);
@@ -400,7 +400,7 @@ async fn undone_or_refused(cases: Vec<&Case>) {
 
 /// If the plan is lost midway, mysqld still starts and reuses no GTID.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_server_a_rewind_that_ends_half_way_harms_nothing() {
+async fn nightly_server_interrupted_rewind_is_safe() {
     let mut server = Server::start(92).await;
     server.sql("SET GLOBAL super_read_only = 0; SET GLOBAL read_only = 0; CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").await;
     let meta = tempfile::tempdir().unwrap();
@@ -433,7 +433,7 @@ async fn nightly_server_a_rewind_that_ends_half_way_harms_nothing() {
     }
 }
 
-/// A marker that waits keeps nobody from beginning a new file; a client's commit does.
+/// A waiting marker does not block log rotation, but a client's waiting commit does.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_tails_in_several_files() {
     let mut server = Server::start(93).await;
@@ -458,7 +458,7 @@ async fn server_tails_in_several_files() {
     die_waiting(&server, &["INSERT INTO d.t VALUES (2)"]).await;
     writing.await.unwrap().unwrap_err();
     let tail = tail_of(&places, &acknowledged).await;
-    // What came before a new file and was not committed then is named by no later file: the server itself forgets it.
+    // No later file lists a transaction that was uncommitted at the rotation, so the server forgets it.
     assert_eq!((tail.later_files.len(), tail.count), (0, 1), "{tail:?}");
     let decision = decide(&facts(&places, &tail));
     assert!(matches!(decision, Decision::Rewind { .. }), "{decision:?}");
@@ -469,8 +469,8 @@ async fn server_tails_in_several_files() {
     assert_eq!(executed(&server).await, acknowledged);
     assert_eq!(everything(&server).await, before);
 
-    // Commits that were let go on, over three files: committed, so refused; and if they were cut off all the same, the
-    // server's own set would tell.
+    // Released commits span three files, so the rewind is refused. If they were truncated regardless, the server's GTID
+    // set would reveal it.
     server.sql("SET GLOBAL super_read_only = 0; SET GLOBAL read_only = 0").await;
     let places = server.mysql_client.log_paths(LONG).await.unwrap();
     for id in 10..13 {
@@ -498,7 +498,7 @@ async fn server_rewind_after_shutdown_or_torn_write() {
     let places = server.mysql_client.log_paths(LONG).await.unwrap();
     wait_for_ever(&server).await;
     die_waiting(&server, &["INSERT INTO d.t VALUES (1)"]).await;
-    // A second transaction that had come half-way when the power went.
+    // A second transaction was half written at the power loss.
     let tail = tail_of(&places, &acknowledged).await;
     let mut bytes = std::fs::read(&tail.file).unwrap();
     let start = usize::try_from(tail.start).unwrap();
@@ -521,7 +521,7 @@ async fn server_rewind_after_shutdown_or_torn_write() {
     assert_eq!(executed(&server).await, acknowledged);
     assert_eq!(everything(&server).await, before);
 
-    // An orderly shutdown tells waiting commits OK.
+    // A clean shutdown reports success for waiting commits.
     let places = server.mysql_client.log_paths(LONG).await.unwrap();
     wait_for_ever(&server).await;
     let mut conn = server.client().await;

@@ -119,7 +119,7 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) awaits_fencing: bool,
     /// The agent was asked to stop.
     pub(crate) is_stopping: bool,
-    /// W4: nobody but the rebuild may start mysqld.
+    /// W4: only the rebuild may start mysqld.
     pub(crate) rebuild_holds_mysqld: bool,
     /// W4: the role waits for the rebuild.
     pub(crate) rebuild_holds_role: bool,
@@ -129,7 +129,7 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) replicas_without_agent: usize,
     /// W1: a dead mysqld may be started.
     pub(crate) is_recovered: bool,
-    /// W1: the server's files are being changed, and nobody may read them.
+    /// W1: the server's files are being changed and must not be read.
     pub(crate) is_truncating: bool,
 }
 

@@ -29,7 +29,7 @@ struct SavedMaintenance {
     stays_down: bool,
 }
 
-/// This node's own maintenance, and what other members have said of theirs.
+/// The maintenance windows of this node and of the other members.
 #[derive(Default)]
 pub(crate) struct MaintenanceWatch {
     note: Option<SavedMaintenance>,

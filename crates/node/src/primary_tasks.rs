@@ -1,5 +1,5 @@
 //! Transfers a primary's tasks: scheduled events, inbound replication channels and external binlog readers. A new
-//! primary takes them over or tells the operator what to do, as `xenon_plan::tasks` decides.
+//! primary takes them over or tells the operator what to do, as `xenon_plan::primary_tasks` decides.
 //!
 //! The leader polls its server every few seconds. Followers fetch and persist the result, because they need it after
 //! the leader has died.

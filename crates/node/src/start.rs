@@ -12,9 +12,9 @@ use xenon_plan::observation::ServerState;
 /// The arguments for creating a node.
 #[derive(Debug)]
 pub struct Start {
-    /// Its name among the members.
+    /// The node's ID in the member list.
     pub id: NodeId,
-    /// Its settings.
+    /// The node's configuration.
     pub config: Arc<Config>,
     /// The path of the configuration file.
     pub config_path: String,
@@ -24,7 +24,7 @@ pub struct Start {
     pub rules: Rules,
     /// The server, if it answers.
     pub server: Option<ServerState>,
-    /// Its process, if it is known.
+    /// The mysqld process, if known.
     pub mysqld: Option<Mysqld>,
     /// Identifies this boot of the host.
     pub boot: Option<String>,
@@ -45,27 +45,27 @@ pub struct Start {
 /// The state files from the agent's previous run.
 #[derive(Debug, Default)]
 pub struct SavedState {
-    /// [`NoteFile::RunHistory`](crate::StateFile::RunHistory).
+    /// [`StateFile::RunHistory`](crate::StateFile::RunHistory).
     pub history: Option<Vec<u8>>,
-    /// [`NoteFile::Logs`](crate::StateFile::Logs).
+    /// [`StateFile::Logs`](crate::StateFile::Logs).
     pub logs: Option<Vec<u8>>,
-    /// [`NoteFile::PrimaryTasks`](crate::StateFile::PrimaryTasks).
+    /// [`StateFile::PrimaryTasks`](crate::StateFile::PrimaryTasks).
     pub tasks: Option<Vec<u8>>,
-    /// [`NoteFile::Throttle`](crate::StateFile::Throttle).
+    /// [`StateFile::Throttle`](crate::StateFile::Throttle).
     pub throttle: Option<Vec<u8>>,
-    /// [`NoteFile::ScheduledSwitchover`](crate::StateFile::ScheduledSwitchover), or what is wrong with it.
+    /// [`StateFile::ScheduledSwitchover`](crate::StateFile::ScheduledSwitchover), or what is wrong with it.
     pub planned: Option<Result<Vec<u8>, String>>,
-    /// [`NoteFile::Maintenance`](crate::StateFile::Maintenance).
+    /// [`StateFile::Maintenance`](crate::StateFile::Maintenance).
     pub maintenance: Option<Vec<u8>>,
-    /// [`NoteFile::PauseEnd`](crate::StateFile::PauseEnd).
+    /// [`StateFile::PauseEnd`](crate::StateFile::PauseEnd).
     pub pause_end: Option<Vec<u8>>,
-    /// [`NoteFile::Fencing`](crate::StateFile::Fencing).
+    /// [`StateFile::Fencing`](crate::StateFile::Fencing).
     pub fencing: Option<Vec<u8>>,
     /// A rewind that is under way.
     pub rewind: Option<Rewind>,
     /// The last rebuild.
     pub rebuild: Option<SavedRebuild>,
-    /// Where a backup was being made.
+    /// The directory of an interrupted backup.
     pub backup: Option<PathBuf>,
     /// The last promotion here.
     pub last_promotion: Option<TimingStatus>,

@@ -148,7 +148,7 @@ mod tests {
             ConnectionLimit { usual: 151, limit: 151, was: 151 },
             "nobody is kept out"
         );
-        // Raised already to what the server can take, or beyond the bound by hand.
+        // The limit is already at the server's capacity, or an operator has raised it beyond the bound.
         assert_eq!(
             ConnectionLimit::of(None, seen(LIMIT_MAX, LIMIT_MAX), 2, 2),
             ConnectionLimit { usual: LIMIT_MAX, limit: LIMIT_MAX, was: LIMIT_MAX }

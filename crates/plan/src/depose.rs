@@ -61,7 +61,7 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     }
     let server = seen.server.as_ref();
     if seen.drain_timed_out && server.is_some_and(|server| !server.super_read_only) {
-        // Its waiting commits cannot be released without acknowledging them to their clients (D2).
+        // The server's waiting commits cannot be released without acknowledging them to their clients (D2).
         plan.push(Step::KillMysqld, format!("its writes cannot be closed: {reason}"));
         return None;
     }

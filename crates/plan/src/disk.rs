@@ -17,7 +17,7 @@ const LOW_SPACE_PERCENT: u64 = 5;
 const REPORTS_TO_CONFIRM: u32 = 2;
 /// A write that takes longer is reported.
 const SLOW_MS: u64 = 2_000;
-/// A device that has finished nothing at all for so long is stalled.
+/// A device that completes no write for this long is stalled.
 pub const STALLED_MS: u64 = 8_000;
 /// The stall limit for a busy or unobservable device, which may be flushing a huge transaction.
 pub const BUSY_STALLED_MS: u64 = 30_000;
@@ -75,7 +75,7 @@ pub enum Disk {
         /// How long the write has taken so far, milliseconds.
         waited_ms: u64,
     },
-    /// Nothing is free.
+    /// The disk has no free space.
     Full,
     /// The disk takes no writes.
     ReadOnly,

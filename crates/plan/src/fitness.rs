@@ -90,7 +90,7 @@ pub fn never_follows(server: &ServerState) -> Option<String> {
 /// A setting that can lose acknowledged rows, and that only an operator can correct.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnsafeSetting {
-    /// Its name among the checks of `doctor`.
+    /// The name of the corresponding `doctor` check.
     pub check: &'static str,
     /// The problem.
     pub what: String,

@@ -20,7 +20,7 @@ pub struct Server {
     pub received: GtidSet,
     /// The non-empty user databases, if known.
     pub databases: Option<BTreeSet<String>>,
-    /// Their tables and views, as `database.table`; `None` = not known.
+    /// The tables and views, as `database.table`, if known.
     pub tables: Option<BTreeSet<String>>,
     /// Clients may write to the server.
     pub writable: bool,
@@ -192,7 +192,7 @@ pub fn lacked(own: &DataNames, primary: &DataNames) -> BTreeSet<String> {
 pub struct DataNames {
     /// The non-empty user databases.
     pub databases: BTreeSet<String>,
-    /// Their tables and views, as `database.table`; `None` = not known.
+    /// The tables and views, as `database.table`, if known.
     pub tables: Option<BTreeSet<String>>,
 }
 

@@ -32,7 +32,7 @@ pub struct AcknowledgingReplica {
 /// Members whose acknowledgements count.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Acknowledgers {
-    /// Their known server UUIDs.
+    /// The known server UUIDs.
     pub known: BTreeSet<Uuid>,
     /// How many more members have not reported their `server_uuid` yet.
     pub unknown: usize,

@@ -26,7 +26,7 @@ pub struct ServerState {
     pub executed: GtidSet,
     /// `@@gtid_purged`: part of `executed` whose binlog is gone.
     pub purged: GtidSet,
-    /// The default replication channel; `None` when the server follows nobody.
+    /// The default replication channel; `None` when the server has no source.
     pub replication: Option<Replication>,
     /// The source side of semi-sync; `None` when its plugin is not loaded.
     pub semi_sync_source: Option<SemiSyncSource>,
@@ -48,7 +48,7 @@ pub struct ServerState {
     pub repoint_drops_relay_logs: bool,
     /// MariaDB: the binary log requires increasing sequence numbers, so a local write blocks replication.
     pub has_ordered_gtids: bool,
-    /// Its commits wait for one acknowledgement, and cannot wait for more (MariaDB).
+    /// The server's commits wait for one acknowledgement, and cannot wait for more (MariaDB).
     pub waits_for_one: bool,
     /// MariaDB: the number of commits that ended without an acknowledgement (`Rpl_semi_sync_master_no_tx`).
     pub unacknowledged_commits: u64,
@@ -127,7 +127,7 @@ impl ServerState {
 /// The durability of a commit when its client sees it succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CommitSync {
-    /// Its binary log is on disk (`sync_binlog=1`).
+    /// The binary log is on disk (`sync_binlog=1`).
     pub binlog: bool,
     /// The durability of the redo log.
     pub redo: RedoSync,
@@ -145,7 +145,7 @@ pub enum RedoSync {
     Buffered,
 }
 
-/// Where a replica gets its transactions from.
+/// The address of a replication source.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct SourceAddress {
     /// Host name or address of the source's mysqld.

@@ -47,7 +47,7 @@ impl PrimaryTasks {
 /// A replication channel that an operator has set up.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Channel {
-    /// Its name.
+    /// The channel's name.
     pub name: String,
     /// Host and port of its source.
     pub source: String,
@@ -56,9 +56,9 @@ pub struct Channel {
 /// A scheduled event of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ScheduledEvent {
-    /// Its schema.
+    /// The event's schema.
     pub schema: String,
-    /// Its name.
+    /// The event's name.
     pub name: String,
     /// The account that runs the event: `user@host`.
     pub definer: String,

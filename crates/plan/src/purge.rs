@@ -22,7 +22,7 @@ pub struct PurgeAnswer {
     pub agrees: bool,
     /// `gtid_executed`; `None` while its server does not answer.
     pub executed: Option<GtidSet>,
-    /// Its applier runs, and has something to apply: a delayed replica, or a long transaction.
+    /// The member's applier runs, and has something to apply: a delayed replica, or a long transaction.
     pub applies: bool,
     /// Why no binlogs may be purged for the time being: the member is being rebuilt, or copied from.
     pub hold: Option<String>,
@@ -94,7 +94,7 @@ pub struct PurgeWarning {
 pub enum PurgeStage {
     /// Half the limit has passed.
     Warned,
-    /// All of the limit has passed.
+    /// The time limit has expired.
     Expired,
     /// The member is back, and lacks what was purged.
     Lost,
@@ -381,7 +381,7 @@ fn duration(ms: u64) -> String {
 pub struct FileSearch {
     /// All transactions before this file may be purged.
     good: usize,
-    /// Not all transactions before this file may be.
+    /// Some transactions before this file must be kept.
     bad: usize,
 }
 

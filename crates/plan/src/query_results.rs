@@ -42,13 +42,13 @@ pub struct ServerPaths {
 pub struct Purged {
     /// How many files were purged.
     pub files: u64,
-    /// Their size, bytes.
+    /// The total size of those files, in bytes.
     pub bytes: u64,
     /// The oldest file that is left.
     pub first_left: String,
     /// How many are left.
     pub files_left: u64,
-    /// Their size, bytes.
+    /// The total size of those files, in bytes.
     pub bytes_left: u64,
     /// The transactions that kept the oldest purge candidate, because a member lacks some of them.
     pub blocked: Option<GtidSet>,

@@ -20,7 +20,7 @@ const LISTED_MAX: usize = 5;
 pub struct Reader {
     /// The account's name.
     pub user: String,
-    /// Its host.
+    /// The reader's host.
     pub host: String,
 }
 
@@ -42,7 +42,7 @@ pub struct LogSession {
 /// The other members' servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MemberServers {
-    /// Their known server UUIDs.
+    /// The known server UUIDs.
     pub known: BTreeSet<Uuid>,
     /// How many members have not reported their `server_uuid` yet.
     pub unknown: usize,

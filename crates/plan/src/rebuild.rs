@@ -113,7 +113,7 @@ pub struct Donor {
 /// The durable state of a rebuild.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Journal {
-    /// Who asked for the rebuild.
+    /// The requester of the rebuild.
     pub by: String,
     /// Why the node is rebuilt.
     pub reason: String,

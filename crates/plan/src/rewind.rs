@@ -52,7 +52,7 @@ pub struct Waiting {
     pub election_ms: u64,
     /// The term in which the server died as the primary. Only a primary can have a tail.
     pub primary_in: Option<u64>,
-    /// This node leads: nobody has anything newer.
+    /// This node leads, so no other node has newer data.
     pub leads: bool,
     /// The other reachable voters are no majority, or the leader needs this node's acknowledgements.
     pub needed: bool,

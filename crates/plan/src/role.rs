@@ -158,7 +158,7 @@ pub enum Process {
 pub enum Address {
     /// Here: the start hook ran last.
     Here,
-    /// Not here: the stop hook ran last.
+    /// The address is not on this host: the stop hook ran last.
     Away,
     /// The agent has just started, or a hook failed.
     Unknown,

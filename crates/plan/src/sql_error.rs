@@ -76,7 +76,7 @@ pub enum SqlError {
     Unsupported {
         /// The requested operation.
         what: String,
-        /// Why not, and what to do instead.
+        /// The reason, and a suggested alternative.
         why: String,
     },
     /// The server's answer was not understood: a bug here, or an unknown server version.

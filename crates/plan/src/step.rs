@@ -7,7 +7,7 @@ use crate::warning::Warning;
 use std::fmt;
 use xenon_gtid::{Gtid, GtidSet, Uuid};
 
-/// One thing to do at the local mysqld.
+/// A single action on the local mysqld.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     /// Start the process (read-only, replication not started: L5).
@@ -98,7 +98,7 @@ pub enum Step {
     },
     /// Remove this replica's harmless local transactions from its binary log's GTID state.
     ForgetOwn {
-        /// Their GTIDs.
+        /// The transactions' GTIDs.
         gtids: GtidSet,
     },
     /// C6: commit undecided XA branches, and apply the relay log over conflicting local rows.
@@ -262,7 +262,7 @@ impl Plan {
         self
     }
 
-    /// Nothing to do.
+    /// Returns whether the plan has no steps.
     pub fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }

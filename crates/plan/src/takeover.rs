@@ -40,7 +40,7 @@ pub struct OwnHistory<'a> {
     pub uuid: &'a Uuid,
     /// The transactions that its source lacks.
     pub lacked: &'a GtidSet,
-    /// Those of them that were written to set the server up, by its binary log.
+    /// The part of `lacked` that set the server up, according to its binary log.
     pub set_up: &'a GtidSet,
     /// `gtid_purged`.
     pub purged: &'a GtidSet,

@@ -1,10 +1,10 @@
-//! A broken applier is broken between two attempts, too.
+//! A failed applier counts as broken even between restart attempts.
 
 use crate::support::*;
 use xenon_plan::observation::ServerState;
 use xenon_plan::{ApplierWatch, relay_log_is_torn, unfit};
 
-/// A replica that has received b:1-12, with so much applied, and its applier's error while it does not run.
+/// A replica that has received b:1-12, with the given applied set and applier error.
 fn replica(executed: &str, error: Option<&str>) -> ServerState {
     let mut seen = replica_of("old");
     server_of(&mut seen).executed = set(executed);

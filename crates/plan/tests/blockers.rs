@@ -55,7 +55,7 @@ fn t1_never_suggests_killing_waiting_commit() {
     assert!(said(behind).contains("KILL 7"));
 }
 
-/// Killing those that wait would free nobody.
+/// Killing the waiting sessions would not release the lock.
 #[test]
 fn t1_only_the_holder_of_a_read_lock_is_named() {
     let backup = SessionActivity { session: 8, holds_writes: true, ..running("SELECT * FROM t", 60) };

@@ -1,4 +1,4 @@
-//! L6: commits that do not end.
+//! Detection of stalled commits (L6).
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test, in its helpers too")]
 
@@ -11,7 +11,7 @@ use xenon_plan::{
     ACK_LOST_AFTER_MS, CommitStall, Commits, NO_ACKS_TIMEOUT_MS, STUCK_MS, STUCK_ON_SLOW_DISK_MS,
 };
 
-/// A primary with so many sessions that wait for an acknowledgement.
+/// A primary with this many sessions that wait for an acknowledgement.
 fn primary_with_waiting(waiting_sessions: u32) -> ServerState {
     let mut seen = open_primary();
     server_of(&mut seen).executed = set("a:1-10,m:1-5");
@@ -63,7 +63,7 @@ fn distinguishes_lost_from_pending_acknowledgement() {
     }
 }
 
-/// MariaDB: what waits counts as executed there.
+/// MariaDB counts a waiting transaction as executed.
 #[test]
 fn an_acknowledgement_is_lost_where_the_voters_have_all_that_waits() {
     for (held, unreleased) in [("a:1-10", Some("a:10")), ("a:1-9", None), ("b:1-10", None)] {
@@ -100,7 +100,7 @@ fn a_wedge_is_the_same_commits_for_long_on_a_quick_disk() {
         lasts_ms: u64,
         /// Sessions that commit at each second.
         committing: fn(u64) -> Vec<u64>,
-        /// The size of the binlog then.
+        /// The binlog's size at each second.
         binlog_bytes: fn(u64) -> u64,
         stuck_for: bool,
     }
@@ -153,7 +153,7 @@ fn those_that_wait_for_a_replica_are_no_wedge() {
     commits.on_observation(&server, &GtidSet::new(), &uuid(MARKERS));
     watch(&mut commits, 1_000, 120_000, |commits| {
         commits.on_observation(&server, &GtidSet::new(), &uuid(MARKERS));
-        // Those behind the one that waits.
+        // These sessions are queued behind the waiting one.
         commits.on_sessions(&sessions(&[7, 8]));
     });
     assert_eq!(commits.stall(&Disk::Healthy), None);

@@ -1,5 +1,5 @@
-//! From any state, with any interruption: the role is reached in a bounded number of steps, then there is nothing left
-//! to do, and on the way nothing happens that must never happen.
+//! Property tests of the planner: from any state and despite interruptions, the server reaches its role in a bounded
+//! number of steps and violates no invariant.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap is a failed test, in its helpers too")]
 
@@ -154,7 +154,7 @@ fn any_role() -> impl Strategy<Value = DesiredRole> {
     ]
 }
 
-/// How far a plan is carried out before something comes between.
+/// The point at which a plan is interrupted.
 #[derive(Debug, Clone, Copy)]
 struct Interruption {
     steps: usize,
@@ -165,7 +165,7 @@ fn any_interruption() -> impl Strategy<Value = Interruption> {
     (0..STEPS, any::<bool>()).prop_map(|(steps, agent_crashes)| Interruption { steps, agent_crashes })
 }
 
-/// One observation, one plan, its first `steps` steps. Says whether there was anything to do.
+/// Observes, plans, and runs the first `steps` steps. Returns whether there was anything to do.
 fn one_plan(role: &DesiredRole, world: &mut World, steps: usize) -> bool {
     world.observe();
     let plan = plan(role, &world.seen);
@@ -184,7 +184,7 @@ fn converges(role: &DesiredRole, world: &mut World) {
     for _ in 0..PLANS {
         if !one_plan(role, world, STEPS) && is_reached(role, world) {
             if world.seen.health == Verdict::Serving {
-                // And it stays so.
+                // The result is stable.
                 assert!(!one_plan(role, world, STEPS) && is_reached(role, world), "{role:?}\n{world:#?}");
             }
             return;
@@ -194,7 +194,7 @@ fn converges(role: &DesiredRole, world: &mut World) {
     panic!("{role:?} is not reached after {PLANS} plans; the next would be {plan:#?}\nof {world:#?}");
 }
 
-/// A leader that nobody acknowledges does not get further; it hands over (L2).
+/// A leader without acknowledgements cannot complete its promotion, and hands over (L2).
 fn may_be_reached(role: &DesiredRole, world: &mut World) {
     if matches!(role, DesiredRole::Primary { acknowledgements, .. } if *acknowledgements > 0) {
         world.acks = true;
@@ -265,7 +265,7 @@ proptest! {
     }
 
     #[test]
-    fn a_plan_says_why(role in any_role(), seen in any_seen()) {
+    fn every_step_has_a_reason(role in any_role(), seen in any_seen()) {
         let plan = plan(&role, &seen);
         for planned in &plan.steps {
             prop_assert!(planned.why.len() > 8, "{planned:?}");

@@ -1,4 +1,4 @@
-//! D1–D3: state in, steps out.
+//! The steps that demote a primary (D1–D3).
 
 use crate::support::*;
 use xenon_plan::health::Verdict;
@@ -39,13 +39,13 @@ fn d1_plans_only_remaining_steps() {
 
 #[test]
 fn d1_closing_needs_no_observation() {
-    // Deposed right after its opening, or half-way through a step that was given up: nothing was observed since.
+    // Deposed right after its opening, or half-way through a step that was aborted: nothing was observed since.
     for role in [fenced(), follow("new")] {
         let steps = plan(&role, &open_primary()).without_observation().steps;
         let names: Vec<_> = steps.iter().map(|planned| planned.step.name()).collect();
         assert_eq!(names, ["address-down", "go-offline", "close-writes", "kill-sessions"], "{role:?}");
     }
-    // S3: a plan for what was before could throw away what has come in since.
+    // S3: a plan from a stale observation could discard transactions that have arrived since.
     assert!(plan(&follow("new"), &replica_of("old")).without_observation().is_empty());
 }
 
@@ -79,7 +79,7 @@ fn d2_shutdown_must_not_acknowledge_waiting_commits() {
     seen.health = Verdict::Dying;
     assert_eq!(names(&fenced(), &seen), ["kill-mysqld"]);
     assert!(why(&plan(&fenced(), &seen), "kill-mysqld").contains("would acknowledge its waiting commits"));
-    // One that was handed over, or never was the primary, shuts down in its own time.
+    // A server that was handed over, or never was the primary, shuts down in its own time.
     server_of(&mut seen).super_read_only = true;
     seen.sessions = OldSessions::Gone;
     assert!(plan(&fenced(), &seen).is_empty());
@@ -91,7 +91,8 @@ fn d3_a_server_that_hangs_and_may_be_open() {
     seen.health = Verdict::Hung;
     assert_eq!(names(&fenced(), &seen), ["address-down", "kill-mysqld"]);
     assert!(why(&plan(&fenced(), &seen), "kill-mysqld").contains("hangs"));
-    // It was observed closed, but was the primary a moment ago: the observation may be older than its opening.
+    // The server was observed read-only, but was the primary a moment ago: the observation may be older than its
+    // opening.
     server_of(&mut seen).super_read_only = true;
     seen.address = Address::Away;
     assert_eq!(names(&fenced(), &seen), ["kill-mysqld"]);
@@ -102,7 +103,7 @@ fn d3_a_server_that_hangs_and_may_be_open() {
 }
 
 #[test]
-fn d3_is_no_reason_to_kill_a_replica_that_hangs_or_a_server_that_starts() {
+fn d3_spares_hung_replica_and_starting_server() {
     for role in [fenced(), follow("new")] {
         let mut seen = replica_of("old");
         seen.health = Verdict::Hung;
@@ -112,7 +113,7 @@ fn d3_is_no_reason_to_kill_a_replica_that_hangs_or_a_server_that_starts() {
             seen.health = health;
             assert!(!names(&role, &seen).contains(&"kill-mysqld"), "{health:?}");
         }
-        // Recovery may take long, and is no hang.
+        // A long crash recovery is not a hang.
         seen.health = Verdict::Starting;
         seen.server = None;
         assert!(plan(&role, &seen).is_empty());
@@ -120,7 +121,7 @@ fn d3_is_no_reason_to_kill_a_replica_that_hangs_or_a_server_that_starts() {
 }
 
 #[test]
-fn i5_the_address_goes_though_the_server_is_dead_or_dying() {
+fn i5_releases_address_of_dead_or_dying_server() {
     let roles = [
         fenced(),
         follow("new"),
@@ -135,7 +136,7 @@ fn i5_the_address_goes_though_the_server_is_dead_or_dying() {
         seen.process = Process::Down;
         seen.server = None;
         assert_eq!(names(&role, &seen), ["address-down"], "{role:?}");
-        // A picture of a server that is gone is no reason for steps.
+        // A stale observation of a dead server yields no steps.
         seen.server = open_primary().server;
         assert_eq!(names(&role, &seen), ["address-down"], "{role:?}");
     }
@@ -152,7 +153,7 @@ fn d4_a_suspended_leader_is_closed_like_a_deposed_one_but_not_killed() {
     server_of(&mut seen).offline_mode = true;
     seen.offline_is_ours = true;
     assert!(plan(&suspended, &seen).is_empty());
-    // The term stands: clients are let in. It does not: commits that cannot drain end with the process (D3).
+    // If the term continues, clients are admitted. Otherwise mysqld is killed if its commits cannot drain (D3).
     assert_eq!(names(&primary(), &seen), ["go-online", "address-up"]);
     assert_eq!(names(&fenced(), &seen), ["kill-mysqld"]);
 }

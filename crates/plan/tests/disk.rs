@@ -11,7 +11,7 @@ fn report(written: WriteResult, free_bytes: u64) -> DiskReport {
     DiskReport { written, free_bytes: Some(free_bytes), total_bytes: 100 * GIB, read_only: false }
 }
 
-/// The verdict after the same report so many times.
+/// Returns the verdict after repeating the same report.
 fn after(report: &DiskReport, times: usize) -> Disk {
     let mut watch = DiskWatch::default();
     (0..times).for_each(|_| watch.on_report(report.clone()));
@@ -23,7 +23,7 @@ fn verdicts_of_reports() {
     use WriteResult::*;
     let table = [
         (report(Done, 50 * GIB), Disk::Healthy),
-        // Little is what is little in both ways.
+        // Space is low only if it is low both in bytes and as a percentage.
         (report(Done, 2 * GIB), Disk::Healthy),
         (report(Done, GIB / 2), Disk::Low { free_bytes: GIB / 2 }),
         (DiskReport { total_bytes: 4 * GIB, ..report(Done, GIB / 2) }, Disk::Healthy),
@@ -38,7 +38,7 @@ fn verdicts_of_reports() {
             report(Failed("Input/output error".to_owned()), GIB),
             Disk::Failing("Input/output error".to_owned()),
         ),
-        // Not ours to write to: what the system says of it must do.
+        // The agent may not write there, so it relies on the file system's statistics.
         (report(NotAllowed, 50 * GIB), Disk::Healthy),
         (report(NotAllowed, 0), Disk::Full),
         (DiskReport { read_only: true, ..report(NotAllowed, 50 * GIB) }, Disk::ReadOnly),
@@ -49,7 +49,7 @@ fn verdicts_of_reports() {
 }
 
 #[test]
-fn one_bad_report_is_no_verdict_and_one_good_one_ends_it() {
+fn disk_fault_needs_repeated_reports_and_clears_at_once() {
     let mut watch = DiskWatch::default();
     assert_eq!(watch.verdict(), Disk::Unknown);
     watch.on_report(report(WriteResult::NoSpace, 0));
@@ -66,17 +66,17 @@ fn one_bad_report_is_no_verdict_and_one_good_one_ends_it() {
 fn a_full_one_has_room_again_with_more_than_a_server_that_fails_gives_up() {
     let mut watch = DiskWatch::default();
     (0..2).for_each(|_| watch.on_report(report(WriteResult::NoSpace, 0)));
-    // What mysqld has given up, and takes again in a moment.
+    // mysqld has freed this space, and will use it again shortly.
     watch.on_report(report(WriteResult::Done, 16 << 20));
     assert_eq!(watch.verdict(), Disk::Full);
     watch.on_report(report(WriteResult::Done, RECOVERED_FREE_BYTES - 1));
     assert_eq!(watch.verdict(), Disk::Full);
     watch.on_report(report(WriteResult::Done, RECOVERED_FREE_BYTES));
     assert_eq!(watch.verdict(), Disk::Low { free_bytes: RECOVERED_FREE_BYTES });
-    // From above, little is little only.
+    // Low space does not count as full unless the disk was full before.
     watch.on_report(report(WriteResult::Done, 16 << 20));
     assert_eq!(watch.verdict(), Disk::Low { free_bytes: 16 << 20 });
-    // One report is no verdict.
+    // One report is not enough for a verdict.
     watch.on_report(report(WriteResult::NoSpace, 0));
     watch.on_report(report(WriteResult::Done, 16 << 20));
     assert_eq!(watch.verdict(), Disk::Low { free_bytes: 16 << 20 });

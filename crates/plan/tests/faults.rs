@@ -1,4 +1,4 @@
-//! L6: what is wrong with a server that answers, and what follows from it.
+//! Faults of a responsive server, and their consequences (L6).
 
 use crate::support::*;
 use xenon_gtid::Gtid;
@@ -73,7 +73,7 @@ fn a_lost_data_dir_is_a_better_reason_than_a_server_that_does_not_run() {
     seen.faults.dir = DataDirState::Missing;
     assert!(unfit(&seen).is_some_and(|why| why.contains("was deleted or moved away")));
     assert!(warnings(&DesiredRole::Hold, &seen).contains("mysqld is not started"));
-    // A disk is no reason of its own: it may be what the server died of, or not.
+    // A disk fault is not a separate reason, because it may or may not have caused the crash.
     seen.faults.dir = DataDirState::Unknown;
     seen.faults.disk = Disk::Full;
     assert_eq!(unfit(&seen).as_deref(), Some("its mysqld does not run"));
@@ -125,7 +125,7 @@ fn a_marker_whose_acknowledgement_was_lost_is_released_before_it_is_written_agai
 }
 
 #[test]
-fn nobody_but_an_open_primary_releases_anything() {
+fn only_writable_primary_releases_commits() {
     type Case = (DesiredRole, fn() -> Seen);
     let closed = DesiredRole::Primary {
         term: TERM,

@@ -1,4 +1,4 @@
-//! Whether a node may campaign at all: each reason with its sentence.
+//! The reasons why a node may not campaign, and their messages.
 
 use crate::support::*;
 use xenon_plan::health::Verdict;

@@ -1,4 +1,4 @@
-//! F1, F3, S3: state in, steps out.
+//! The steps that make a server a replica (F1, F3, S3).
 
 use crate::support::*;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica};
@@ -12,7 +12,7 @@ fn f1_nothing_is_left_to_do_for_a_follower() {
 }
 
 #[test]
-fn f1_a_server_that_followed_nobody() {
+fn f1_configures_server_without_source() {
     let seen = seen(fresh_server());
     let expected = [
         Step::SemiSyncReplica { on: true },
@@ -43,7 +43,7 @@ fn t5_idle_applier_stays_stopped_while_the_leader_may_yield() {
 }
 
 #[test]
-fn f1_a_server_that_has_lost_its_place_in_its_relay_logs_forgets_it_first() {
+fn f1_resets_lost_relay_log_position_first() {
     let mut seen = replica_of("old");
     let replication = server_of(&mut seen).replication.as_mut().unwrap();
     replication.receiver = ReceiverState::Stopped;
@@ -51,7 +51,7 @@ fn f1_a_server_that_has_lost_its_place_in_its_relay_logs_forgets_it_first() {
     replication.applier_error = "error 13124: Replica failed to initialize applier metadata".to_owned();
     let steps = names(&follow("new"), &seen);
     assert_eq!(steps[..3], ["forget-source", "point-anew", "start-receiver"]);
-    // What it has received, it keeps (S3).
+    // The replica keeps its received transactions (S3).
     let server = server_of(&mut seen);
     server.replication.as_mut().unwrap().retrieved = set("b:5-12");
     assert!(!names(&follow("new"), &seen).contains(&"forget-source"));
@@ -80,7 +80,7 @@ fn d1_a_deposed_primary_is_closed_before_it_follows_and_before_semi_sync_goes_of
 }
 
 #[test]
-fn d3_one_that_does_not_drain_gets_no_other_step() {
+fn d3_undrained_server_gets_no_other_step() {
     let mut seen = open_primary();
     seen.address = Address::Away;
     seen.drain_timed_out = true;
@@ -167,7 +167,7 @@ fn s3_a_broken_applier_keeps_its_relay_logs_and_says_so() {
     assert!(plan(&follow("new"), &seen).is_empty());
     let warnings = warnings(&follow("new"), &seen);
     assert!(warnings.contains("duplicate key") && warnings.contains("follows no one"), "{warnings}");
-    // At the right source it goes on receiving and acknowledging.
+    // At the right source, the replica keeps receiving and acknowledging.
     assert!(plan(&follow("old"), &seen).is_empty());
     replication_of(&mut seen).receiver = ReceiverState::Stopped;
     assert_eq!(names(&follow("old"), &seen), ["start-receiver"]);
@@ -184,7 +184,7 @@ fn s3_settings_that_are_not_ours_change_only_with_everything_applied() {
     for (index, make_foreign) in foreign.into_iter().enumerate() {
         let mut seen = replica_of("new");
         make_foreign(replication_of(&mut seen));
-        // What it has received until it stopped, only the next observation shows.
+        // Only the next observation shows what arrived before the receiver stopped.
         assert_eq!(names(&follow("new"), &seen), ["stop-receiver"], "{index}");
         replication_of(&mut seen).receiver = ReceiverState::Stopped;
         let anew = ["stop-replication", "point-anew", "start-receiver", "start-applier"];
@@ -260,7 +260,7 @@ fn l4_only_voters_acknowledge_and_the_receiver_takes_it_up() {
 }
 
 #[test]
-fn f3_a_follower_that_somebody_opened_is_closed() {
+fn f3_restores_read_only_on_writable_replica() {
     let mut seen = replica_of("new");
     server_of(&mut seen).super_read_only = false;
     assert_eq!(names(&follow("new"), &seen), ["close-writes", "kill-sessions"]);
@@ -294,7 +294,7 @@ fn d2_an_applier_never_starts_while_its_commits_would_wait_for_acknowledgements(
     assert_eq!(names(&follow("new"), &seen), ["semi-sync-source-off"]);
 }
 
-/// MariaDB.
+/// Applies only to MariaDB.
 #[test]
 fn s3_relay_logs_that_end_with_their_source_are_applied_first() {
     let mut seen = replica_of("old");
@@ -329,7 +329,7 @@ fn s3_relay_logs_that_end_with_their_source_are_applied_first() {
     assert_eq!(names(&follow("old"), &seen), ["start-receiver", "start-applier"]);
 }
 
-/// MariaDB.
+/// Applies only to MariaDB.
 #[test]
 fn f2_removes_local_gtids_that_block_replication() {
     let mut seen = replica_of("new");

@@ -1,4 +1,4 @@
-//! C4: whose data a cluster begins with.
+//! The choice of a new cluster's initial data (C4).
 
 #![allow(clippy::expect_used)]
 
@@ -92,7 +92,7 @@ fn a_person_chooses() {
     assert_eq!(told(&[servers[0].clone(), servers[2].clone(), server("e", "e1:1", "", "")], None), "a < e");
 }
 
-/// Its replicas keep their own accounts, and it stays the primary.
+/// The primary keeps its role, and its replicas keep their own accounts.
 #[test]
 fn replication_that_runs_is_taken_over() {
     let primary = server("a", "a1:1-90", "s", "w");
@@ -127,7 +127,7 @@ fn replication_that_runs_is_taken_over() {
     }
 }
 
-/// A primary that was restarted closed, and whose replicas have not begun again.
+/// The primary was restarted read-only, and its replicas have not resumed.
 #[test]
 fn a_majority_that_is_behind_elects_nobody() {
     let of = |b: &str, c: &str| {

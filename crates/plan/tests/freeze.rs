@@ -1,4 +1,4 @@
-//! V3, V5: which servers can be asked for the promise before a vote.
+//! The preconditions for freezing a server's position before a vote (V3, V5).
 
 use crate::support::*;
 use xenon_plan::health::Verdict;

@@ -14,7 +14,7 @@ fn after(probes: &[Probe]) -> Verdict {
 fn verdicts() {
     let table: [(&[Probe], Verdict); 16] = [
         (&[], Starting),
-        // Recovery may take long, and is no hang.
+        // A long crash recovery is not a hang.
         (&[TimedOut, TimedOut, TimedOut], Starting),
         (&[Refused, Refused], Starting),
         (&[Answered], Serving),
@@ -27,7 +27,7 @@ fn verdicts() {
         (&[Answered, TimedOut, TimedOut], Hung),
         (&[Answered, TimedOut, TimedOut, TimedOut], Hung),
         (&[Answered, TimedOut, TimedOut, Answered], Serving),
-        // Its queue of new connections is full: still a hang, so that D3 may end it.
+        // The listen queue is full. That still counts as a hang, so the agent may kill the server (D3).
         (&[Answered, TimedOut, TimedOut, Refused], Hung),
         (&[Answered, Refused], Dying),
         (&[Answered, Refused, TimedOut, TimedOut], Dying),
@@ -99,7 +99,7 @@ fn found_process_without_greeting_is_hung() {
         (true, &[Refused; 20], Starting),
         (true, &[TimedOut, TimedOut, Refused, TimedOut, TimedOut], Starting),
         (true, &[TimedOut, TimedOut, Answered, TimedOut], Missing(1)),
-        // This agent's own child, which is read-only: nobody is harmed by waiting.
+        // This agent started the server read-only, so waiting is harmless.
         (false, &[TimedOut; 20], Starting),
     ];
     for (found, probes, expected) in table {

@@ -1,4 +1,4 @@
-//! F2: an errant node is closed, follows nobody, and says what it has.
+//! A node with errant transactions stays read-only, stops replicating and reports them (F2).
 
 use crate::support::*;
 use xenon_plan::observation::ReceiverState;
@@ -32,7 +32,7 @@ fn f2_an_errant_primary_is_closed_and_its_semi_sync_left_on() {
 }
 
 #[test]
-fn d3_one_that_is_killed_gets_no_other_step() {
+fn d3_killed_server_gets_no_other_step() {
     let mut seen = open_primary();
     server_of(&mut seen).replication = Some(replication("new"));
     seen.drain_timed_out = true;

@@ -1,5 +1,4 @@
-//! L4: replicas that acknowledge and are no voters: who counts as one, what commits wait for then, and when they are
-//! ended.
+//! Semi-sync replicas that are not voters: their detection, their effect on commits, and their disconnection (L4).
 
 use crate::support::*;
 use xenon_gtid::{GtidSet, Uuid};
@@ -24,13 +23,13 @@ fn list(now_ms: u64, servers: &[u8], under_way: &str) -> AcknowledgingList {
     AcknowledgingList { now_ms, replicas: servers.iter().map(replica).collect(), under_way: set(under_way) }
 }
 
-/// All that there is, so that nothing is held up by voters.
+/// A set with every transaction, so that no voter delays a commit.
 fn all() -> GtidSet {
     set("a:1-100")
 }
 
 #[test]
-fn commits_wait_for_one_more_as_soon_as_one_is_there() {
+fn non_member_raises_required_acks_at_once() {
     let mut non_members = NonMembers::default();
     assert!(non_members.on_list(&list(0, &[1, 2], ""), &voters(), &all(), 2).is_empty());
     assert_eq!((non_members.extra(), non_members.warning()), (0, None));
@@ -45,7 +44,7 @@ fn commits_wait_for_one_more_as_soon_as_one_is_there() {
 }
 
 #[test]
-fn where_one_acknowledgement_is_enough_the_warning_says_what_is_lost() {
+fn warns_of_loss_when_required_acks_cannot_be_raised() {
     let mut non_members = NonMembers::default();
     let mut list = list(0, &[1, 2, 9], "");
     list.replicas[2].server_uuid = xenon_gtid::mariadb::uuid_of(0, 9);
@@ -65,7 +64,7 @@ fn a_server_with_two_connections_counts_once() {
 #[test]
 fn rebuilt_voter_is_not_a_non_member() {
     let mut non_members = NonMembers::default();
-    // It is connected, and its agent has yet to say which server is its own now.
+    // The replica is connected, but its agent has not reported the new server UUID yet.
     non_members.on_list(&list(0, &[1, 7], ""), &voters(), &all(), 2);
     assert_eq!(non_members.extra(), 0, "one of those that are known is missing: it may be this one");
     let said = Acknowledgers { known: [1, 7].map(server).into(), unknown: 0 };
@@ -91,9 +90,9 @@ fn counts_non_member_at_second_listing_while_voter_is_down() {
     assert_eq!(non_members.extra(), 1);
 }
 
-/// When fewer acknowledgements are wanted, MySQL counts those again that it has: of the non-member that has gone, too.
+/// When the required count falls, MySQL recounts past acknowledgements, including those of a departed non-member.
 #[test]
-fn commits_wait_for_fewer_only_when_the_voters_have_what_is_under_way() {
+fn lowers_required_acks_only_when_voters_have_pending_commits() {
     let mut non_members = NonMembers::default();
     non_members.on_list(&list(0, &[1, 2, 9], "a:5"), &voters(), &set("a:1-4"), 3);
     assert_eq!(non_members.extra(), 1);
@@ -117,7 +116,7 @@ fn kills_non_member_that_delays_commits() {
     assert_eq!(observe(from + NON_MEMBER_TIMEOUT_MS, "a:5", "a:1-5"), [9], "its session, and no voter's");
     assert!(observe(from + NON_MEMBER_TIMEOUT_MS + 1, "a:5", "a:1-5").is_empty(), "it has had no time to go");
 
-    // Commits that go on are held up by nobody.
+    // Commits are progressing, so no replica delays them.
     let from = NON_MEMBER_TIMEOUT_MS * 10;
     assert!(observe(from, "a:6", "a:1-6").is_empty());
     assert!(observe(from + NON_MEMBER_TIMEOUT_MS / 2, "", "a:1-6").is_empty());

@@ -1,4 +1,4 @@
-//! L2: state in, steps out, in the order that the rule gives.
+//! The steps that promote a server, and their order (L2).
 
 use crate::support::*;
 use xenon_plan::health::Verdict;
@@ -45,7 +45,7 @@ fn t1_a_target_that_may_write_on_has_its_marker_after_the_first_clients() {
     assert_eq!(names(&role, &open), [""; 0]);
     open.clients_first = false;
     assert_eq!(names(&role, &open), ["write-marker", "stop-replication"]);
-    // Somebody else has opened it: what was written then is acknowledged by nobody.
+    // Another client made the server writable, so its writes are unacknowledged.
     assert_eq!(names(&role, &Seen { opening: Opening::MayPrecedeMarker, ..open.clone() })[0], "close-writes");
     assert_eq!(names(&role, &Seen { opening: Opening::AfterMarker, ..open })[0], "close-writes");
 }
@@ -121,7 +121,7 @@ fn l2_primary_always_clears_offline_mode() {
 }
 
 #[test]
-fn l2_a_follower_that_somebody_opened_is_closed_before_it_waits_for_its_applier() {
+fn l2_restores_read_only_before_waiting_for_applier() {
     let mut seen = elected();
     server_of(&mut seen).read_only = false;
     server_of(&mut seen).super_read_only = false;
@@ -144,7 +144,7 @@ fn l2_a_follower_that_somebody_opened_is_closed_before_it_waits_for_its_applier(
 }
 
 #[test]
-fn d3_one_that_cannot_be_closed_before_its_marker_is_killed() {
+fn d3_kills_server_that_stays_writable_before_marker() {
     let mut seen = elected();
     server_of(&mut seen).super_read_only = false;
     replication_of(&mut seen).retrieved = set("b:5-12");
@@ -186,7 +186,7 @@ fn l2_a_promotion_goes_on_where_it_was_interrupted() {
     assert_eq!(names(&primary(), &seen), ["open", "address-up"]);
     server_of(&mut seen).super_read_only = true;
     assert_eq!(names(&primary(), &seen), ["allow-own-writes", "open", "address-up"]);
-    // Open, and the agent was restarted: nothing but what it forgot.
+    // After an agent restart, a writable primary needs only the steps whose results the agent has forgotten.
     let mut seen = open_primary();
     seen.address = Address::Unknown;
     seen.account_checked = false;
@@ -238,7 +238,7 @@ fn l4_warns_of_fallback_to_async() {
     let mut seen = open_primary();
     server_of(&mut seen).semi_sync_source.as_mut().unwrap().operational = false;
     assert!(warnings(&primary(), &seen).contains("without an acknowledgement"));
-    // C5: so it is while no replica is connected, and goes on again when one has caught up.
+    // C5: semi-sync is inactive while no replica is connected, and resumes when one has caught up.
     let mut only_while_connected = primary();
     if let DesiredRole::Primary { only_while_connected, .. } = &mut only_while_connected {
         *only_while_connected = true;
@@ -268,7 +268,7 @@ fn l4_two_acknowledgements_come_from_replicas_that_are_there_before_semi_sync_is
 }
 
 #[test]
-fn l4_without_the_plugin_it_is_loaded_before_the_server_opens() {
+fn l4_loads_missing_plugin_before_enabling_writes() {
     let mut seen = elected();
     server_of(&mut seen).semi_sync_source = None;
     let plan = plan(&primary(), &seen);
@@ -293,7 +293,7 @@ fn c5_leader_in_every_quorum_releases_commits() {
     let mut off = open_primary();
     server_of(&mut off).semi_sync_source = Some(semi_sync_source(false));
     assert!(plan(&primary_with(0), &off).is_empty());
-    // Not open yet: the marker waits for nobody either.
+    // Before writes are enabled, the marker needs no acknowledgement either.
     let mut closed = elected();
     server_of(&mut closed).semi_sync_source = Some(semi_sync_source(true));
     let names = names(&primary_with(0), &closed);
@@ -345,7 +345,7 @@ fn t1_closed_for_a_handover_and_nothing_else() {
 fn s3_a_primary_forgets_its_source_only_with_everything_applied() {
     let mut seen = open_primary();
     server_of(&mut seen).replication = Some(replication("old"));
-    // What comes in until it has stopped, the next observation shows.
+    // Only the next observation shows what arrived before the receiver stopped.
     assert_eq!(names(&primary(), &seen), ["stop-replication"]);
     replication_of(&mut seen).receiver = ReceiverState::Stopped;
     assert_eq!(names(&primary(), &seen), ["stop-replication", "forget-source"]);
@@ -357,7 +357,7 @@ fn s3_a_primary_forgets_its_source_only_with_everything_applied() {
 }
 
 #[test]
-fn l6_nothing_is_asked_of_a_server_that_goes_down_or_is_not_there() {
+fn l6_sends_no_statement_to_stopping_or_dead_server() {
     let mut seen = elected();
     seen.health = Verdict::Dying;
     assert!(plan(&primary(), &seen).is_empty());
@@ -375,7 +375,7 @@ fn l6_nothing_is_asked_of_a_server_that_goes_down_or_is_not_there() {
     }
 }
 
-/// MariaDB.
+/// Applies only to MariaDB.
 #[test]
 fn f2_removes_blocking_gtids_before_applying() {
     let mut seen = elected();

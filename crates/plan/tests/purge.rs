@@ -1,4 +1,4 @@
-//! Which binary logs may go.
+//! The choice of the binary logs that may be purged.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use proptest::prelude::*;
@@ -74,13 +74,13 @@ fn purges_only_what_all_executed_a_round_ago() {
     );
     assert_eq!(group.round(&[("b", has(90)), ("c", has(80))]), within(40), "as of the round before");
     assert_eq!(group.round(&[("b", has(90)), ("c", has(80))]), within(80));
-    // A crash took something back: at once.
+    // A position that a crash has moved back takes effect at once.
     assert_eq!(group.round(&[("b", has(30)), ("c", has(80))]), within(30));
     assert_eq!(group.round(&[("b", has(95)), ("c", has(80))]), within(30));
 }
 
 #[test]
-fn one_that_is_gone_holds_until_the_limit_and_is_warned_of_in_time() {
+fn absent_member_blocks_purge_until_limit_with_warning() {
     let mut group = Group::new();
     for _ in 0..2 {
         group.round(&[("b", has(50)), ("c", has(50))]);
@@ -98,17 +98,17 @@ fn one_that_is_gone_holds_until_the_limit_and_is_warned_of_in_time() {
     assert_eq!(group.round(&[("b", has(90))]), within(90), "let go");
     assert!(group.watch.warnings()[0].text.contains("will need a rebuild"));
     group.purged = set(90);
-    // It comes back, and nothing here can help it.
+    // The member returns, but the logs that it needs are gone.
     assert_eq!(group.round(&[("b", has(95)), ("c", has(50))]), within(90));
     assert!(group.watch.warnings()[0].text.contains("c lacks transactions whose binlogs are purged here"));
-    // It comes back rebuilt.
+    // The member returns after a rebuild.
     group.round(&[("b", has(95)), ("c", has(93))]);
     assert_eq!(group.round(&[("b", has(95)), ("c", has(94))]), within(93));
     assert_eq!(group.watch.warnings(), []);
 }
 
 #[test]
-fn one_that_was_never_heard_holds_everything_until_the_limit() {
+fn never_seen_member_blocks_purge_until_limit() {
     let mut group = Group::new();
     why(group.round(&[("b", has(50))]));
     for last in 51..=60 {
@@ -141,7 +141,7 @@ fn suspended_agent_does_not_expire_members() {
 }
 
 #[test]
-fn a_rebuild_holds_everything_and_goes_on_holding_when_its_agent_is_silent() {
+fn rebuild_blocks_purge_even_while_agent_is_unreachable() {
     let mut group = Group::new();
     for _ in 0..2 {
         group.round(&[("b", has(50)), ("c", has(50))]);
@@ -159,7 +159,7 @@ fn a_rebuild_holds_everything_and_goes_on_holding_when_its_agent_is_silent() {
             "its agent is restarted"
         );
     }
-    // Its server starts: no job any more, and no report of what it has.
+    // The member's server is starting, so it reports neither a job nor a position.
     let starts = PurgeAnswer { agrees: true, applies: false, executed: None, hold: None };
     assert!(why(group.round(&[("b", has(90)), ("c", starts)])).contains("it is rebuilt from b"));
     group.round(&[("b", has(90)), ("c", has(70))]);
@@ -193,7 +193,7 @@ fn a_follower_purges_nothing_without_its_leader() {
         assert!(why(group.round(&[])).contains("b, does not answer"), "cut off");
     }
     assert_eq!(group.round(&[("b", has(90))]), within(50), "c's silence was this node's own");
-    // This node was let go of by b, or has purged what b never had.
+    // This node was removed by b, or has purged what b never had.
     group.purged = set(95);
     assert!(why(group.round(&[("b", has(90)), ("c", has(97))])).contains("lacks what is purged here"));
     group.role = PurgeRole::Neither;
@@ -210,7 +210,7 @@ fn purges_nothing_during_membership_change() {
     let told = why(group.round(&[("b", has(50)), ("c", other.clone())]));
     assert!(told.contains("c holds them: its member list differs"), "{told}");
 
-    // One that was disabled hears of no change for ever.
+    // A disabled node never learns of config changes.
     let disabled = |last| PurgeAnswer { agrees: false, ..has(last) };
     for last in 51..=59 {
         assert!(why(group.round(&[("b", has(last)), ("c", disabled(last))])).contains("c holds them"));
@@ -228,7 +228,7 @@ fn purges_nothing_during_membership_change() {
 }
 
 #[test]
-fn one_that_answers_and_stands_still_is_waited_for_as_long_as_one_that_is_gone() {
+fn stalled_member_blocks_purge_as_long_as_absent_member() {
     let mut group = Group::new();
     for last in 50..=59 {
         group.round(&[("b", has(last)), ("c", has(40))]);
@@ -237,18 +237,18 @@ fn one_that_answers_and_stands_still_is_waited_for_as_long_as_one_that_is_gone()
     assert!(warnings[0].text.starts_with("c answers, lacks transactions, and has executed nothing new for"));
     assert_eq!(group.round(&[("b", has(60)), ("c", has(40))]), within(40), "at the limit");
     assert_eq!(group.round(&[("b", has(61)), ("c", has(40))]), within(60), "let go");
-    // It goes on, with what is still there.
+    // The member makes progress with the remaining logs.
     assert_eq!(group.round(&[("b", has(63)), ("c", has(41))]), within(40));
     assert_eq!(group.watch.warnings(), []);
 
-    // Slow on purpose, or with one long transaction: what it has received it may have to fetch again (S3).
+    // A delayed or busy replica may have to fetch its received transactions again (S3).
     let applies = PurgeAnswer { applies: true, ..has(41) };
     for last in 64..=80 {
         group.round(&[("b", has(last)), ("c", applies.clone())]);
     }
     assert_eq!(group.round(&[("b", has(81)), ("c", applies)]), within(41));
 
-    // Whoever has all is not behind, however long nothing happens.
+    // A member with all transactions is not behind, however long the cluster is idle.
     for _ in 0..20 {
         group.round(&[("b", has(100)), ("c", has(100))]);
     }
@@ -273,7 +273,7 @@ fn reports_holders_with_reason_and_duration() {
     assert!(holders[0].why.starts_with("it is gone") && holders[0].for_ms == INTERVAL, "{holders:?}");
 }
 
-/// Where it ends, and how many questions that took.
+/// Returns the search result and the number of queries.
 fn search(mut files: FileSearch, may_go: usize) -> (usize, u32) {
     let mut asked = 0;
     while let Some(file) = files.wants() {
@@ -284,7 +284,7 @@ fn search(mut files: FileSearch, may_go: usize) -> (usize, u32) {
 }
 
 proptest! {
-    /// Nothing that somebody may ask for goes, whatever the members say in whatever order.
+    /// No binlog that a member may need is purged, for any sequence of reports.
     #[test]
     fn keeps_binlogs_for_responsive_members(
         rounds in prop::collection::vec((0u64..100, 0u64..100, any::<bool>(), any::<bool>()), 1..40)

@@ -1,4 +1,4 @@
-//! W4: the order of phases, what a restarted agent does, who is the donor, who may be rebuilt.
+//! Rebuilds: the order of phases, resumption after a restart, donor selection and admission (W4).
 
 #![allow(clippy::expect_used)]
 
@@ -65,7 +65,7 @@ fn cancellation_needs_intact_data_and_running_server() {
 }
 
 #[test]
-fn another_copy_is_made_only_where_it_may_do_better() {
+fn repeats_copy_only_if_retry_may_help() {
     let purged = RebuildReason::CannotFollow { error: "1236: purged".to_owned() };
     let table = [
         (Stuck::Needs(purged.clone()), purged.grace_period_s(), true),
@@ -190,7 +190,7 @@ fn detects_reasons_for_rebuild() {
         need(DataDirState::InPlace, Some(server), &none),
         Some(RebuildReason::CannotFollow { .. })
     ));
-    // As MariaDB 10.11 says it.
+    // The message of MariaDB 10.11.
     let replication = server.replication.as_mut().expect("a replica");
     replication.receiver_error = "Got fatal error 1236: 'Error: connecting slave requested to start from GTID 0-2-7, \
          which is not in the master's binlog. Since the master's binlog contains GTIDs with higher sequence numbers, it \
@@ -213,7 +213,7 @@ fn never_the_last_copy() {
         cannot_receive: false,
         healthy_others,
     };
-    // Voters with data, this node among them: so many others must be well.
+    // The number of data voters, including this node, determines how many others must be healthy.
     for (voters, wanted) in [(2, 1), (3, 2), (4, 2), (5, 3)] {
         assert!(permit(&seen(voters, true, wanted)).is_ok(), "{voters}");
         assert!(permit(&seen(voters, true, wanted - 1)).is_err(), "{voters}");
@@ -222,7 +222,7 @@ fn never_the_last_copy() {
         assert!(permit(&seen(voters, false, wanted)).is_ok(), "a learner beside {voters}");
         assert!(permit(&seen(voters, false, wanted - 1)).is_err(), "a learner beside {voters}");
     }
-    // L4: one that is well is counted on until its server is ended. Of two, the primary goes on alone (C5).
+    // L4: a healthy node counts until its server is stopped. With two nodes, the primary continues alone (C5).
     for (voters, wanted) in [(2, 1), (3, 2), (4, 3), (5, 3), (6, 4)] {
         let seen = |healthy| ClusterHealth { acknowledges: true, ..seen(voters, true, healthy) };
         assert!(permit(&seen(wanted)).is_ok(), "{voters}");

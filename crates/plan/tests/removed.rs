@@ -1,4 +1,4 @@
-//! L4: a node that was let go acknowledges nothing.
+//! A removed node acknowledges no commits (L4).
 
 use crate::support::*;
 use xenon_plan::observation::{ReceiverState, SemiSyncReplica};

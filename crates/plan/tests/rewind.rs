@@ -83,7 +83,7 @@ fn is_start(next: &Next) -> bool {
 }
 
 #[test]
-fn w1_nothing_is_waited_for_where_nothing_newer_can_come() {
+fn w1_does_not_wait_if_no_newer_leader_is_possible() {
     assert!(is_start(&next(&Waiting { primary_in: None, ..waiting() })), "it was a replica");
     assert!(is_start(&next(&Waiting { leads: true, ..waiting() })), "T4: a paused leader's server");
     let needed = Waiting { needed: true, ..waiting() };
@@ -106,7 +106,7 @@ fn w1_leader_set_is_final_after_opening_and_observation() {
 
     assert!(is_start(&next(&heard(leader(true, false, 2 * LEADER_OPEN_TIMEOUT_MS)))), "it never says");
 
-    // What it lacks before it is open it may fetch (W2).
+    // Until it enables writes, the leader may still fetch missing transactions (W2).
     let provisional =
         |leader, outside| Waiting { compared: Some(Compared { is_final: false, outside }), ..heard(leader) };
     assert!(
@@ -140,7 +140,7 @@ fn w1_the_tail_of_its_own_writing_is_cut_off_with_the_marker_of_its_own_failed_t
 }
 
 #[test]
-fn f2_what_the_leader_has_written_itself_is_no_tail() {
+fn f2_tail_excludes_writes_of_leader() {
     let of_leader = with(|tail| tail.gtids = set(&[(LEADER, 1, 2)]));
     assert!(matches!(decide(&of_leader), Decision::Start { .. }));
     let its_marker = with(|tail| {

@@ -5,7 +5,7 @@ use xenon_plan::{AfterFailure, StartCommand};
 const MISSING: &str = "exit status: 127: bash: arping: command not found";
 
 #[test]
-fn one_that_always_fails_is_given_up_with_its_first_failure() {
+fn exhausted_retries_report_first_failure() {
     let mut command = StartCommand::default();
     let mut pauses = Vec::new();
     loop {

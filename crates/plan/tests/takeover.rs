@@ -14,7 +14,7 @@ fn replica(change: impl FnOnce(&mut xenon_plan::observation::Replication)) -> Se
 }
 
 #[test]
-fn the_primary_goes_first_while_it_is_there() {
+fn prefers_existing_primary_while_reachable() {
     let table: [(&str, ServerState, bool, bool); 9] = [
         ("it follows", replica(|_| ()), true, true),
         ("stopped for an election", replica(|it| it.receiver = ReceiverState::Stopped), true, true),

@@ -99,7 +99,7 @@ pub(crate) struct Stat {
     pub(crate) name: String,
     pub(crate) state: u8,
     pub(crate) parent: i32,
-    /// Its process group.
+    /// The process group ID.
     pub(crate) group: i32,
     pub(crate) start_ticks: u64,
 }

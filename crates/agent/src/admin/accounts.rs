@@ -183,7 +183,7 @@ mod tests {
             ("root", "%"),
             ("repl", "10.0.0.%"),
             ("mysql.sys", "localhost"),
-            // To MySQL these are the same.
+            // MySQL treats these names as equal.
             ("root ", "%"),
             ("repl  ", "%"),
             (" root", "%"),

@@ -58,7 +58,7 @@ async fn observe_as_primary(context: &Context, known: Option<KnownTasks>) -> Tas
         // After a switchover, the former primary is still up and knows the latest changes.
         let tasks = match context.ask(&former.of, Request::Duties, ANSWER_TIMEOUT).await {
             Ok(Reply::Ok(Response::Duties(tasks))) => *tasks,
-            // Asked again at the next observation.
+            // The next observation repeats the query.
             Ok(Reply::Refused(refusal)) if refusal.is_transient() => return outcome,
             _ => former.tasks,
         };

@@ -211,7 +211,7 @@ impl Io {
                     tokio::spawn(hook.supersede());
                 }
             }
-            // Carried out by the driver.
+            // The driver executes these actions.
             Action::Save(_)
             | Action::WriteState(_)
             | Action::Answer { .. }

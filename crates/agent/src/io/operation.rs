@@ -1,4 +1,4 @@
-//! Operations at the local server: one at a time, each in a task that only reports back.
+//! Runs operations on the local server, one at a time. Each runs in a task that reports its result to the node.
 //!
 //! A task can be aborted at any await: the MySQL client then remembers the statement that was under way and kills it
 //! before it hands out the next control connection, so nothing of an aborted operation takes effect later.

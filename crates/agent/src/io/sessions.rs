@@ -1,4 +1,4 @@
-//! Questions between client ports and agents about single sessions.
+//! Lets a client port ask other agents for a session's server thread or user variables, and answers such queries.
 
 use super::Context;
 use futures_util::future::select_ok;

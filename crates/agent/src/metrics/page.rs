@@ -23,7 +23,7 @@ impl Kind {
     }
 }
 
-/// A metric: what all samples of one name have in common.
+/// A metric's name, type, help text and label names.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Family {
     pub(crate) name: &'static str,

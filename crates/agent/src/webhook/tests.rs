@@ -24,13 +24,13 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 const TOKEN: &str = "geheim-token";
 const PATH: &str = "/geheim-path?key=geheim-key";
 
-/// What the server does with a request that it has read.
+/// The server's response to a request.
 #[derive(Clone, Copy)]
 enum Act {
     Answer(&'static str),
     /// Answers with status 200 and this body.
     Body(&'static str),
-    /// Closes amid its answer.
+    /// Closes the connection in the middle of the response.
     Break,
     Hang,
 }

@@ -154,7 +154,7 @@ mod tests {
         let page = |number: u8| {
             let mut page = vec![number; 16384];
             page[24..26].copy_from_slice(&[0, 2]);
-            // 16 KiB, and the mark of the form.
+            // The flags for 16 KiB pages in the `full_crc32` format.
             page[FLAGS_AT..FLAGS_AT + 4].copy_from_slice(&21_u32.to_be_bytes());
             let sum = crc32c::crc32c(&page[..16380]);
             page[16380..].copy_from_slice(&sum.to_be_bytes());

@@ -97,7 +97,7 @@ impl Manifest {
 /// Verifies every file of a backup against the manifest. `each` receives the number of bytes read.
 ///
 /// # Errors
-/// [`CopyError::Incomplete`] names the first file that is not as it was.
+/// [`CopyError::Incomplete`] names the first file that differs from the manifest.
 pub async fn check_backup(
     dir: &Path,
     manifest: &Manifest,
@@ -120,7 +120,7 @@ pub async fn check_backup(
 /// The backup is not modified. A failure may leave a partial copy.
 ///
 /// # Errors
-/// [`CopyError::Incomplete`] names the first file that is not as it was.
+/// [`CopyError::Incomplete`] names the first file that differs from the manifest.
 pub async fn copy_backup(
     dir: &Path,
     manifest: &Manifest,
@@ -238,7 +238,7 @@ mod tests {
         assert!(to.join("empty").is_dir() && std::fs::read(to.join("b")).expect("read") == b"b");
         assert!(copy_backup(dir.path(), &manifest, &to, cancel(), |_| {}).await.is_err(), "it is there");
 
-        // One bit; same length, so only its checksum tells.
+        // Flip one bit. The length is unchanged, so only the checksum detects it.
         let a = dir.path().join("data/d/a");
         let mut bytes = std::fs::read(&a).expect("read");
         bytes[2_000_000] ^= 1;

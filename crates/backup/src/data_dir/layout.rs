@@ -353,7 +353,7 @@ mod tests {
             found[0].files().expect("files"),
             [logs.join("mysql-bin.000001"), logs.join("mysql-bin.index")]
         );
-        // MariaDB's: a server without logs would take over the one, and with it what only the old data had.
+        // A MariaDB server without logs would read the `.state` file, and inherit GTIDs that only the old data had.
         for name in ["relay.state", "relay.000002.idx", "relay.idx"] {
             std::fs::write(logs.join(name), "").expect("write");
         }

@@ -1,7 +1,8 @@
 //! Runs a temporary mysqld on a private socket, to receive a copy or to verify one by starting on it.
 //!
-//! It skips the node's option file: one that names a directory for redo logs or binary logs would make it write into those of the
-//! real server. The few options that decide whether it can read the data at all are passed on one by one.
+//! The scratch server skips the node's option file: one that names a directory for redo logs or binary logs would make
+//! it write into those of the real server. The few options that decide whether it can read the data at all are passed
+//! on one by one.
 
 pub(crate) mod arguments;
 mod initialize;

@@ -252,7 +252,7 @@ pub async fn kill_tools_of(dir: &Path) -> Result<(), StreamError> {
             return Err(StreamError::io("cannot clear", dir, source));
         }
         for (_, process) in found {
-            // It may have ended by itself.
+            // The tool may have exited already.
             let _ = pidfd_send_signal(&process, Signal::KILL);
         }
         sleep(POLL_INTERVAL).await;

@@ -1,4 +1,4 @@
-//! The recipient's side: a stream, unpacked into a directory.
+//! The recipient's side of a streamed copy: unpacks the backup tool's output into a directory.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;

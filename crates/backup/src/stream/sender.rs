@@ -238,7 +238,7 @@ fn throttle(tool: Tool, iops: u64, mib_s: u32) -> Option<u64> {
         (Tool::Xtrabackup, 1..) => Some(u64::from(mib_s.div_ceil(CHUNK_MIB))),
         _ => None,
     };
-    // It is an `int` in the tools.
+    // The tools store this value in an `int`.
     let by_iops = (iops > 0).then(|| iops.min(1_000_000_000));
     by_speed.into_iter().chain(by_iops).min()
 }

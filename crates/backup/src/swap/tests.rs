@@ -1,3 +1,5 @@
+//! Tests the data directory swap, including its resumption and rollback.
+
 mod power;
 
 use crate::data_dir::node_files::PERSISTED;

@@ -213,7 +213,7 @@ async fn a_slow_reader_slows_the_source_and_is_not_cut() {
         }),
     );
     let mut inflow = open(&client("a:1"), &addr.to_string(), BOUNDS).await.unwrap();
-    // A megabyte now and then (less would vanish in the sockets' buffers), for longer than the limit on taking nothing.
+    // Read a megabyte at intervals, for longer than the stall timeout. Socket buffers would absorb smaller reads.
     for megabytes in 1..=10_u64 {
         while inflow.bytes() < megabytes << 20 {
             inflow.next().await.unwrap().unwrap();

@@ -58,7 +58,7 @@ async fn a_client_that_the_server_alone_refuses_learns_why() {
     let server = ours.identity(&ours.issue("server", &["127.0.102.4"]), addr);
     let _server = Server::bind(addr, &server, Limits::default(), Arc::new(echo)).unwrap();
 
-    // This one trusts both CAs, the server only its own: the refusal comes after the client's side is done.
+    // This client trusts both CAs, the server only its own: the refusal comes after the client's side is done.
     let both = ours.dir.path().join("both.pem");
     let pem = std::fs::read_to_string(&ours.ca).unwrap() + &std::fs::read_to_string(&theirs.ca).unwrap();
     std::fs::write(&both, pem).unwrap();

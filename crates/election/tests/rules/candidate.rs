@@ -1,4 +1,4 @@
-//! V2, V6, V7: the campaign, counting, giving way; and who may campaign (V8).
+//! Campaign eligibility, vote counting, and deferring to a more recent node (V2, V6–V8).
 
 use crate::kit::*;
 use xenon_election::*;
@@ -29,7 +29,7 @@ fn v2_own_vote_saved_then_frozen_then_asked_with_the_frozen_position() {
 }
 
 #[test]
-fn v2_without_a_position_nobody_is_asked_and_the_timer_runs() {
+fn v2_unknown_position_requests_no_votes_and_keeps_timer() {
     let mut node = standing("", three());
     node.did("arm Election random rank 1");
     let ticket = node.ticket();
@@ -86,7 +86,7 @@ fn v7_nomination_is_valid_for_one_term() {
     node.hear("n2", Message::TimeoutNow { term: 0, after: None }).did_exactly(&[]);
     node.hear("n2", Message::TimeoutNow { term: 1, after: None });
     node.did("freeze");
-    // Twice is once.
+    // A duplicate counts once.
     node.hear("n2", Message::TimeoutNow { term: 1, after: None }).did_exactly(&[]);
 }
 
@@ -113,7 +113,7 @@ fn v8_unfit_nodes_do_not_campaign() {
         let mut node = Node::start("n1", record(1, None, Some(config)), "");
         node.step(Event::Observed(Box::new(view)));
         assert_eq!(node.core.unfit().as_deref(), Some(why));
-        // It asks nobody, refuses a request to campaign, and its timer goes on.
+        // The node requests no votes and refuses to campaign, but its timer keeps running.
         node.fire(Timer::Election).did_exactly(&[]);
         node.did("arm Election random rank 1");
         node.hear("n2", Message::TimeoutNow { term: 1, after: last(gtids("")) });
@@ -138,7 +138,7 @@ fn v8_priority_zero_leads_only_to_pass_on_its_transactions() {
 fn an_election_that_takes_too_long_begins_again() {
     let mut node = standing("", three());
     let ticket = node.ticket();
-    // Not while its server is being frozen: it could not win, and the next term would take down who does.
+    // The node does not campaign during a freeze: it could not win, and its new term would depose the winner.
     node.fire(Timer::Election).did_exactly(&[]);
     node.did("arm Election random rank 1");
     node.step(Event::Frozen { ticket, result: Ok(gtids("")) });

@@ -1,4 +1,4 @@
-//! C1–C3, L4: members in and out.
+//! Adding and removing members (C1–C3, L4).
 
 use crate::kit::*;
 use xenon_election::*;
@@ -37,7 +37,7 @@ fn c3_a_learner_that_lacks_this_terms_marker_is_not_raised() {
     assert_eq!(members(&node), "2.2[n1 n2 n3 n4(joining)]");
 }
 
-/// What it lacks may be purged where it would get it.
+/// The source may have purged the transactions that the learner lacks.
 #[test]
 fn c3_stalled_learner_is_not_promoted() {
     let mut node = Node::leader(2, three(), "n1:1");
@@ -86,7 +86,8 @@ fn c1_a_voter_leaves_in_two_steps_one_voter_at_a_time() {
             seen.push(members(&node));
         }
     }
-    // One more observation than strays need: what they acknowledged until they stopped must be carried over, too.
+    // One more observation is needed after the non-voters stop: the commits that they acknowledged must be carried
+    // over.
     assert_eq!(seen, ["2.2[n1 n2 n3 n4(leaving) n5]", "2.4[n1 n2 n3 n5(leaving)]", "2.5[n1 n2 n3]"]);
 }
 
@@ -167,9 +168,9 @@ fn c2_a_candidate_that_is_taught_a_config_asks_anew_at_once() {
     let refusal = Some(Refusal::OldConfig { mine: config(1, 2, "n1 n2 n3").id });
     node.hear("n3", Message::Offer { config: config(1, 2, "n1 n2 n3") }).did("freeze");
     node.frozen("n2:1").did("→ n3 Vote 3 config 1.2 (marker 0 data n2:1)");
-    // The answer to what was asked under the old one comes late.
+    // A reply to a request from the old config arrives late.
     node.hear("n3", Message::VoteReply { term: 2, refusal });
-    // One that asks only whether it would be elected.
+    // The same happens to a node that is still collecting pre-votes.
     let mut node = Node::follower("n2:1");
     node.fire(Timer::LeaderFresh).fire(Timer::Election).did("→ n3 PreVote 2 config 1.1");
     node.hear("n3", Message::Offer { config: config(1, 2, "n1 n2 n3") }).did("arm Election Now");

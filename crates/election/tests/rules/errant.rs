@@ -1,4 +1,4 @@
-//! F1–F2: whom to follow, and when not.
+//! Detection of errant transactions before a node follows a leader (F1, F2).
 
 use crate::kit::*;
 use xenon_election::*;
@@ -25,7 +25,7 @@ fn f2_markers_are_never_errant() {
 }
 
 #[test]
-fn f2_nobody_is_followed_before_the_suspicion_is_cleared() {
+fn f2_follows_only_after_errant_check() {
     let mut node = hears_n2("n3:1-2");
     node.observe("n3:1-2").did_not("mysqld: follow");
     observation_of_leader(&mut node, 10, "n3:1,n2:1");
@@ -43,7 +43,7 @@ fn f2_suspect_becomes_errant_after_two_observations() {
     node.did("mysqld: invalid n3:2");
     node.did("save term 2 vote - config 1.1 errant n3:2");
     assert_eq!(node.core.state(), State::Invalid);
-    // It answers the leader all the same, and says why it does not campaign.
+    // The node still answers the leader, and reports why it does not campaign.
     let answer = "→ n2 HeartbeatReply 2.1 config 1.1 (marker 0 data n3:1-2 errant n3:2) \
                   unfit: it has errant transactions: 03030303-0303-0303-0303-030303030303:2";
     node.did(answer);
@@ -59,7 +59,7 @@ fn f2_a_copy_of_other_data_is_compared_before_it_follows() {
     observation_of_leader(&mut node, 10, "n3:1,n2:1");
     observation_of_leader(&mut node, 11, "n3:1,n2:1");
     node.did("mysqld: invalid n3:2");
-    // One that holds nothing else follows at once.
+    // A copy without extra transactions follows at once.
     let mut node = hears_n2("n3:1,n2:1");
     node.observe("n3:1,n2:1").did("mysqld: follow n2 of term 2");
     node.step(Event::DataReplaced { by: Replaced::Copied, reason: "a copy".to_owned() });
@@ -100,7 +100,7 @@ fn f2_follows_once_no_longer_errant() {
 }
 
 #[test]
-fn f2_a_leader_that_never_looked_at_its_server_is_no_measure() {
+fn f2_skips_comparison_with_unobserved_leader() {
     let mut node = Node::voter("n3:1");
     node.observe("n3:1");
     observation_of_leader(&mut node, 0, "");
@@ -110,7 +110,7 @@ fn f2_a_leader_that_never_looked_at_its_server_is_no_measure() {
 }
 
 #[test]
-fn f1_no_server_no_following_until_it_answers() {
+fn f1_follows_only_once_server_answers() {
     let mut node = Node::voter("");
     node.step(Event::Observed(Box::default()));
     node.heartbeat("n2", 2, "n2:1").did_not("mysqld: follow");
@@ -162,7 +162,7 @@ fn f2_leader_without_server_uses_last_known_set() {
     let mut node = Node::leader(2, three(), "n1:1");
     node.observe("n1:1-9,M:2");
     for _ in 0..3 {
-        // Paused, it leads on while its mysqld is started again.
+        // During a pause, the leader keeps leading while its mysqld restarts.
         node.step(Event::Observed(Box::default()));
     }
     node.fire(Timer::Heartbeat);
@@ -172,7 +172,7 @@ fn f2_leader_without_server_uses_last_known_set() {
     });
     let info = info.unwrap();
     assert_eq!(info.received, gtids("n1:1-9,M:2"));
-    // Its own are never errant; and an observation that showed nothing is none.
+    // The leader's own transactions are never errant, and an empty observation does not count.
     assert_eq!(info.server_uuid, view("n1", "").server.map(|server| server.server_uuid));
     node.observe("n1:1-9,M:2").fire(Timer::Heartbeat);
     let observations = node.effects.iter().find_map(|effect| match effect {

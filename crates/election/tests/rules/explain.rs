@@ -1,4 +1,4 @@
-//! Why each node leads or may lead: what is reported is what the rules would decide.
+//! The explanation of each node's eligibility agrees with the election rules.
 
 use crate::kit::*;
 use xenon_election::*;
@@ -33,7 +33,7 @@ fn leader_explains_every_member() {
     );
 }
 
-/// L4: MariaDB.
+/// L4: MariaDB commits can wait for only one acknowledgement.
 #[test]
 fn a_fourth_member_does_not_vote_where_commits_wait_for_one() {
     let mut node = Node::elected(2, config(1, 1, "n1 n2 n3 n4+"), "n1:1-3");
@@ -45,7 +45,7 @@ fn a_fourth_member_does_not_vote_where_commits_wait_for_one() {
 }
 
 #[test]
-fn what_a_node_lacks_is_counted() {
+fn counts_missing_transactions() {
     let mut node = Node::leader(2, three(), "n1:1-9,M:2");
     node.reply("n2", 1, "n1:1-4,M:2").reply("n3", 1, "n1:1-9,M:1");
     let explained = node.core.explain();
@@ -55,7 +55,7 @@ fn what_a_node_lacks_is_counted() {
 }
 
 #[test]
-fn a_leader_that_hears_nobody_says_so() {
+fn reports_isolated_leader() {
     let node = Node::elected(2, three(), "");
     let explained = node.core.explain();
     says(&explained, "n2", "the leader does not hear it");

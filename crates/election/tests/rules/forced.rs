@@ -1,9 +1,9 @@
-//! C6: a majority is gone for good, and an operator lets those that are left go on.
+//! Forced elections after the permanent loss of a quorum (C6).
 
 use crate::kit::*;
 use xenon_election::*;
 
-/// What the lost cannot have reached.
+/// A term that the lost members cannot have reached.
 const LATER: Term = 1000;
 
 fn force(node: &mut Node, lost: &str) {
@@ -15,7 +15,7 @@ fn seven() -> GroupConfig {
     config(1, 4, "n1 n2 n3 n4 n5 n6 n7")
 }
 
-/// n1, left of seven with n2 and n3, stands.
+/// n1 campaigns. Of seven members, only n1, n2 and n3 survive.
 fn left_of_seven(received: &str) -> Node {
     let mut node = Node::start("n1", record(1, None, Some(seven())), received);
     force(&mut node, "n4 n5 n6 n7");
@@ -29,13 +29,13 @@ fn yes(term: Term) -> Message {
     Message::VoteReply { term, refusal: None }
 }
 
-/// What n2 and n3 got from it.
+/// The config that n2 and n3 received from n1.
 fn forced_config() -> GroupConfig {
     left_of_seven("n4:1").core.record().config.clone().unwrap()
 }
 
 #[test]
-fn c6_the_only_one_that_is_left_leads_alone() {
+fn c6_sole_survivor_leads_alone() {
     let mut node = Node::follower("n2:1-3");
     node.fire(Timer::LeaderFresh);
     force(&mut node, "n2 n3");
@@ -130,7 +130,7 @@ fn config_of(members: &str) -> GroupConfig {
 }
 
 #[test]
-fn c6_one_that_is_taken_in_again_or_removed_is_not_lost_any_more() {
+fn c6_readded_or_removed_member_is_no_longer_lost() {
     let mut node = Node::start("n1", record(1, None, Some(three())), "");
     force(&mut node, "n2 n3");
     node.frozen("").observe("M:1001").step(Event::Promoted { term: 1001 });

@@ -1,4 +1,4 @@
-//! C4: how a cluster comes to be.
+//! Cluster formation (C4).
 
 use crate::kit::*;
 use xenon_election::*;
@@ -173,7 +173,7 @@ fn c4_messages_of_another_cluster_are_ignored() {
 }
 
 #[test]
-fn c4_the_offers_go_on_after_a_restart_and_after_a_pause() {
+fn c4_offers_resume_after_restart_and_pause() {
     let mut node = Node::start("n1", record(0, None, Some(config(0, 1, "n1 n2 n3"))), "");
     node.did("arm Offer Heartbeat");
     node.step(Event::Request(Request::Disable)).fire(Timer::Offer).did_exactly(&[]);
@@ -200,9 +200,9 @@ fn c4_only_removed_node_may_join_another_cluster() {
     assert_eq!(member.core.record().term, 3);
 }
 
-/// Servers with histories of their own: nobody would vote for anybody.
+/// The servers have diverged histories, so none would vote for another.
 #[test]
-fn c4_one_begins_alone_and_the_others_join() {
+fn c4_first_node_starts_alone_and_others_join() {
     let mut node = Node::start("n1", Record::default(), "n1:1-3");
     let (voters, joining) = (vec![id("n1")], vec![id("n2"), id("n3")]);
     let form = Request::Form { cluster: cluster(1), voters, joining, idle: vec![], after: 5 };
@@ -219,24 +219,24 @@ fn disband(node: &mut Node) -> &mut Node {
 }
 
 #[test]
-fn c4_a_cluster_that_never_had_a_leader_is_given_up() {
+fn c4_disbands_cluster_that_never_had_a_leader() {
     let never_led = || record(3, Some("n2"), Some(config(0, 1, "n1 n2 n3")));
     let mut node = Node::start("n1", never_led(), "n1:1-3");
     assert!(node.core.has_never_had_a_leader());
-    // What it has promised in these terms stays promised.
+    // The node's promises in these terms remain binding.
     disband(&mut node).did("save term 3 vote n2 config -");
     disband(&mut node).did("answer: this node does not belong to it");
     // A member that was not asked yet offers it again.
     node.hear("n2", Message::Offer { config: config(0, 1, "n1 n2 n3") }).did_exactly(&[]);
     node.hear("n2", Message::PreVote { term: 4, config: config(0, 1, "n1 n2 n3").id });
     node.did_exactly(&["→ n2 PreVoteReply 4 from term 0: no: not a voter"]);
-    // But there was a leader after all: it is taken back, whatever terms it has been in meanwhile.
+    // The cluster had a leader after all, so the node rejoins regardless of its terms since.
     node.hear("n2", Message::Offer { config: config(2, 1, "n1 n2 n3") })
         .did("save term 3 vote n2 config 2.1");
 }
 
 #[test]
-fn c4_a_cluster_that_may_have_had_a_leader_is_not_given_up() {
+fn c4_keeps_cluster_that_may_have_had_a_leader() {
     let formed = || config(0, 1, "n1 n2 n3");
     for (what, mut node) in [
         ("its term is on the config", Node::start("n1", record(1, None, Some(three())), "n1:1-3")),
@@ -260,6 +260,6 @@ fn c4_candidate_of_disbanded_cluster_learns_new_config() {
     let ask = |term| Message::PreVote { term: 1, config: ConfigId { term, version: 1 } };
     let step = |message| Event::Message { from: id("n3"), cluster: cluster(9), message };
     leader.step(step(ask(0))).did("→ n3 Offer 2.1[n1 n2 n3(joining)]");
-    // One that has had a leader is another cluster, and stays it.
+    // A cluster that has had a leader remains separate.
     leader.step(step(ask(1))).did_not("→ n3");
 }

@@ -24,7 +24,7 @@ fn t1_close_then_tell_the_target_what_to_apply() {
     node.vote("n2", 3, &config(2, 1, "n1 n2 n3"), "n1:1-2,M:2");
     node.did("mysqld: fence");
     node.did("disarm HandOver");
-    // It is closed already, at a set that is known: nothing is to be frozen.
+    // The server is already read-only at a known GTID set, so no freeze is needed.
     node.did("→ n2 VoteReply 3: yes");
 }
 
@@ -114,7 +114,7 @@ fn t1_the_others_hang_below_the_target_before_writes_are_closed() {
     assert!(!node.seen().contains(&"close writes".to_owned()), "n3 is still below n1");
     hear_of_both(&mut node, "n2");
     node.did("close writes");
-    // Given up: n3 goes back.
+    // After the abort, n3 returns to the old primary.
     let ticket = node.ticket();
     node.step(Event::Quiesced { ticket, result: Err("a long transaction".to_owned()) });
     assert_eq!(nominated("n3", &node).as_deref(), Some("n1"));
@@ -175,7 +175,7 @@ fn t1_writes_go_on_while_the_target_lags_for_two_seconds_at_most() {
     let mut patient = Node { core: node.core.clone(), effects: Vec::new() };
     hear_of_lagging(&mut node, "n2", 200);
     assert!(node.seen().contains(&"close writes".to_owned()));
-    // It lags all the time: then it takes as long as it takes.
+    // The target lags throughout, so the handover proceeds regardless.
     let rounds = (0..20).take_while(|_| {
         hear_of_lagging(&mut patient, "n2", 5_000);
         !patient.seen().contains(&"close writes".to_owned())
@@ -186,7 +186,7 @@ fn t1_writes_go_on_while_the_target_lags_for_two_seconds_at_most() {
 #[test]
 fn t1_writes_are_not_closed_for_a_target_that_applies_something_long() {
     let mut node = leader_that_hears("n1");
-    // One ALTER, perhaps.
+    // The backlog may be a single long ALTER.
     hear_of_behind(&mut node, "n1", 1, 61_200);
     let no = "n2 is 61.2 s behind: writes would be closed until it has applied its backlog";
     hand_over(&mut node, Some("n2"));
@@ -250,7 +250,7 @@ fn t1_target_replicating_from_old_primary_campaigns_at_once() {
     let mut heard = Node { core: waited.core.clone(), effects: Vec::new() };
     heard.hear("n2", Message::VoteReply { term: 2, refusal: None });
     assert!(matches!(heard.core.directive(), Directive::Lead { handed_over: true, .. }));
-    // It never answers: then as any candidate.
+    // Without an answer, the target continues as an ordinary candidate.
     waited.fire(Timer::HandOver);
     waited.did("freeze");
     waited.frozen("n2:1-3").did("→ n3 Vote 2 config 1.1 (marker 0 data n2:1-3)");
@@ -337,7 +337,7 @@ fn t1_the_target_waits_for_its_marker_beside_an_older_agent() {
 }
 
 #[test]
-fn t1_f2_what_a_target_writes_is_not_errant_before_the_old_primary_has_heard_of_it() {
+fn t1_f2_early_writes_of_target_are_not_errant() {
     let mut leader = leader_that_hears("n1");
     hand_over(&mut leader, Some("n2"));
     let is_for_n3 = |effect: &Effect| match effect {
@@ -348,7 +348,7 @@ fn t1_f2_what_a_target_writes_is_not_errant_before_the_old_primary_has_heard_of_
     let config = config(2, 1, "n1 n2 n3");
     let mut node = Node::start("n3", record(2, Some("n1"), Some(config.clone())), "n1:1,M:2");
     node.hear("n1", prepared);
-    // Late heartbeats, of before the handover or of after it was given up.
+    // Late heartbeats arrive from before the handover, or from after its abort.
     node.heartbeat_with("n1", 2, "n1:1,M:2", config.id, None, 9);
     let mut node = Node::start("n3", node.core.record().clone(), "n1:1,n2:1,n3:1,M:2");
     for observation in 10..13 {
@@ -426,7 +426,7 @@ fn t1_a_target_that_cannot_catch_up_says_so() {
 
 /// The vote was asked for in the term that the leader has won since.
 #[test]
-fn t1_a_target_that_was_being_frozen_may_stand_later() {
+fn t1_target_may_campaign_after_interrupted_freeze() {
     let mut node = Node::voter("n2:1");
     node.vote("n3", 2, &three(), "n2:1").did("freeze");
     node.heartbeat("n2", 2, "n2:1");
@@ -535,13 +535,13 @@ fn t1_failed_quiesce_needs_no_undo() {
 }
 
 #[test]
-fn t1_writes_closed_after_the_handover_was_given_up_are_opened_again() {
+fn t1_reopens_writes_that_close_after_abort() {
     let mut node = Node::leader(2, three(), "");
     hand_over(&mut node, Some("n2"));
     let ticket = node.ticket();
     node.fire(Timer::HandOver);
     node.step(Event::Quiesced { ticket, result: Ok(gtids("M:2")) });
-    // The directive was "open" all along; only repeating it makes somebody act.
+    // The directive was "open" all along; only repeating it makes the agent reopen the server.
     node.did_exactly(&["mysqld: lead term 2 W=1"]);
 }
 

@@ -3,7 +3,7 @@
 use crate::kit::*;
 use xenon_election::*;
 
-/// What the agent has found in the binary log.
+/// Builds an observation with the agent's findings from the binary log.
 fn view_with(name: &str, received: &str, harmless: &str) -> LocalView {
     LocalView { harmless: gtids(harmless), ..view(name, received) }
 }
@@ -30,7 +30,7 @@ fn v3_positions_are_compared_without_them() {
     let mut node = Node::voter("n2:1-5,n1:1");
     observe(&mut node, "n2:1-5,n1:1", "n1:1");
     node.vote("n3", 2, &three(), "n2:1-5,n3:1").frozen("n2:1-5,n1:1").did("→ n3 VoteReply 2: yes");
-    // A real one is held against a candidate as ever.
+    // A transaction that changes rows still counts against a candidate.
     let mut node = Node::voter("n2:1-6,n1:1");
     observe(&mut node, "n2:1-6,n1:1", "n1:1");
     node.vote("n3", 2, &three(), "n2:1-5,n3:1").frozen("n2:1-6,n1:1");
@@ -38,7 +38,7 @@ fn v3_positions_are_compared_without_them() {
 }
 
 #[test]
-fn v2_a_candidate_says_what_of_its_position_is_harmless() {
+fn v2_candidate_reports_harmless_transactions() {
     let mut node = Node::voter("n2:1,n1:1");
     observe(&mut node, "n2:1,n1:1", "n1:1");
     node.hear("n2", Message::TimeoutNow { term: 1, after: None }).frozen("n2:1,n1:1");
@@ -60,7 +60,7 @@ fn f2_only_the_others_are_named() {
 }
 
 #[test]
-fn f2_what_turns_out_harmless_is_errant_no_more() {
+fn f2_harmless_transactions_stop_being_errant() {
     // Also where no leader is there to compare with.
     let before = Record { errant: gtids("n1:1-2"), ..record(1, None, Some(three())) };
     let mut node = Node::start("n1", before, "n2:1,n1:1-2");

@@ -39,7 +39,7 @@ pub(crate) fn at(text: &str) -> Position {
     Position::of(&gtids(text), &cluster_uuid(1), &GtidSet::new())
 }
 
-/// What a target must have applied, at a leader's first attempt.
+/// The GTID set that a target must apply in the first handover attempt.
 pub(crate) fn last(set: GtidSet) -> Option<FinalSet> {
     Some(FinalSet { set, attempt: 1, served: false })
 }
@@ -153,7 +153,7 @@ impl Node {
         node
     }
 
-    /// The same with its marker acknowledged and every follower caught up and heard.
+    /// Like `elected`, with the marker acknowledged and every follower caught up.
     pub(crate) fn leader(term: Term, config: GroupConfig, received: &str) -> Node {
         let mut node = Node::elected(term, config, received);
         let received = format!("{received},M:{term}");
@@ -206,7 +206,7 @@ impl Node {
         rounds.max().unwrap()
     }
 
-    /// What the last step led to, once its record is on disk.
+    /// Returns the effects that follow the last step's save.
     pub(crate) fn after_the_save(&self) -> &[Effect] {
         match self.effects.last() {
             Some(Effect::Save { then, .. }) => then,

@@ -1,4 +1,4 @@
-//! L1, L6, T2, T3: the lease, giving up, and resuming.
+//! The leader's lease, stepping down, and resuming after a restart (L1, L6, T2, T3).
 
 use crate::kit::*;
 use xenon_election::*;
@@ -17,7 +17,7 @@ fn l1_the_lease_counts_from_the_newest_round_that_a_majority_answered() {
 }
 
 #[test]
-fn l1_a_leader_whose_lease_is_over_before_it_is_open_is_fenced_and_stands_again_later() {
+fn l1_lease_expiry_during_promotion_fences_and_campaigns_again() {
     let mut node = Node::elected(2, three(), "");
     node.fire(Timer::Lease).did_exactly(&["mysqld: fence"]);
     node.did("arm Election random rank 1");
@@ -35,7 +35,7 @@ fn a_leader_that_hears_of_a_newer_term_is_fenced_at_once() {
 
 #[test]
 fn d1_deposed_leader_is_fenced_and_observed_before_following() {
-    // Its last observation is from before the fence: what was committed since would go unnoticed (F2).
+    // The last observation predates the fence, so later commits would go unnoticed (F2).
     let mut node = Node::leader(2, three(), "n1:1");
     node.heartbeat_with("n2", 3, "n1:1,M:2", three().id, None, 9);
     assert_eq!(node.seen()[0], "mysqld: fence");
@@ -44,7 +44,7 @@ fn d1_deposed_leader_is_fenced_and_observed_before_following() {
 }
 
 #[test]
-fn d1_what_was_committed_before_the_fence_makes_it_errant_not_a_follower() {
+fn d1_commits_before_fence_make_former_leader_errant() {
     let mut node = Node::leader(2, three(), "n1:1");
     node.heartbeat_with("n2", 3, "n1:1,M:2", three().id, None, 9);
     node.observe("n1:1-2,M:2").did_exactly(&[]);
@@ -104,7 +104,7 @@ fn t3_only_the_elected_of_this_very_term_resumes() {
 }
 
 #[test]
-fn t3_without_an_answer_within_the_lease_it_is_fenced() {
+fn t3_restarted_leader_is_fenced_without_reply_within_lease() {
     let mut node = Node::start_as("n1", record(2, Some("n1"), Some(config(2, 1, "n1 n2 n3"))), "M:2", true);
     node.fire(Timer::Lease).did_exactly(&["mysqld: fence"]);
 }
@@ -160,7 +160,7 @@ fn v8_the_order_of_succession_goes_out_with_heartbeats() {
     node.did(&format!("→ n2 Heartbeat 2.2 {config} rank 2"));
 }
 
-/// A member that answers with this position, and with logs that do not have this any more.
+/// A member reports this position and these purged GTIDs.
 fn answers_with(node: &mut Node, from: &str, position: &str, purged: &str) {
     let (round, record) = (node.round(), node.core.record());
     let (term, config) = (record.term, record.config.clone().unwrap().id);
@@ -181,7 +181,7 @@ fn v8_a_replica_may_be_newer_than_its_source_and_not_older() {
         ("11.4.3-MariaDB", "11.8.9-MariaDB", true),
         ("11.8.9-MariaDB", "10.11.19-MariaDB", false),
         ("10.11.9-MariaDB", "10.11.19-MariaDB", false),
-        // Another family cannot follow for other reasons, which are told elsewhere.
+        // Another flavor cannot replicate for other reasons, which are reported elsewhere.
         ("8.0.45", "11.8.9-MariaDB", false),
     ] {
         let (replica, source) = (Series::of(replica).expect(replica), Series::of(source).expect(source));
@@ -218,7 +218,7 @@ fn v8_the_next_leader_is_one_that_the_others_can_replicate_from() {
     node.step(Event::Request(Request::HandOver { target: Some(id("n2")) }));
     assert!(!node.core.is_handing_over());
 
-    // The old primary is the last one. An agent that does not say is in nobody's way.
+    // The old primary is the last one. An agent that reports no version blocks no candidate.
     for versions in [[new, new], [new, ""], [old, "10.11.9-MariaDB"]] {
         hear(&mut node, versions);
         assert_eq!(plan(&node, Some("n2")).too_old, None, "{versions:?}");

@@ -1,5 +1,5 @@
-//! Tables: a state, an event, the effects and the state that follow. One file a group, named after the rules
-//! of the protocol.
+//! Tests of the election rules. Each sets a state, sends an event, and checks the effects. Test names start with the
+//! rule's number in docs/internals/protocol.md.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap here is a failed test")]
 

@@ -1,4 +1,4 @@
-//! C5: two voters, and one beside a witness.
+//! Clusters with two servers, with and without a witness (C5).
 
 use crate::kit::*;
 use crate::show;
@@ -38,7 +38,7 @@ fn c5_a_pair_waits_softly_once_both_have_the_config() {
     let mut node = Node::elected(2, config(1, 1, "n1 n2"), "n1:1");
     node.did("mysqld: lead term 2 W=1");
     node.hear_all("n1:1").did("mysqld: lead term 2 W=1 soft");
-    // Three wait strictly.
+    // With three voters, commits always wait for an acknowledgement.
     let three = Node::leader(2, three(), "n1:1");
     assert!(matches!(
         three.core.directive(),
@@ -47,7 +47,7 @@ fn c5_a_pair_waits_softly_once_both_have_the_config() {
 }
 
 #[test]
-fn c5_a_partner_that_is_silent_is_not_waited_for_and_waited_for_again_when_it_is_back() {
+fn c5_semi_sync_pauses_while_partner_is_unreachable() {
     let mut node = pair();
     rounds(&mut node, 4);
     assert_eq!(node.waits(), (0, false));
@@ -158,7 +158,7 @@ fn c5_a_voter_that_is_not_reached_becomes_a_learner_beside_a_witness_before_w_is
 }
 
 #[test]
-fn c5_a_witness_is_not_missed_for_the_server_that_it_does_not_have() {
+fn c5_witness_is_not_expected_to_have_a_server() {
     let mut node = beside_witness();
     for round in 2..=20 {
         node.fire(Timer::Heartbeat).reply("n2", round, M2).witness_reply("n3", round);
@@ -200,7 +200,7 @@ fn c5_two_of_three_servers_suffice_while_the_witness_still_votes() {
 }
 
 #[test]
-fn c5_back_beside_a_witness_it_acknowledges_and_catches_up_before_it_votes() {
+fn c5_returning_server_catches_up_before_voting_with_witness() {
     let mut config = witnessed("n1 n2+ n3");
     config.id.version = 4;
     let mut learner = Node::start("n1", record(1, None, Some(witnessed("n1+ n2 n3"))), "n2:1");
@@ -229,7 +229,7 @@ fn c5_a_witness_votes_and_never_stands() {
 
 #[test]
 fn c5_a_node_turns_into_a_witness_by_leaving_and_joining() {
-    // It may have acknowledged something while it had data.
+    // The witness may have acknowledged something while it had data.
     let had = Record { server_uuid: Some(show::server_uuid(3)), ..record(1, None, Some(three())) };
     let wish = Some(Box::new(Wish { witness: true, ..Wish::default() }));
     let mut node = Node::start_in("n3", had, LocalView { wish, ..LocalView::default() }, "a");
@@ -237,7 +237,7 @@ fn c5_a_node_turns_into_a_witness_by_leaving_and_joining() {
     node.did("→ n2 VoteReply 2: no: the voter's GTID set cannot be read: it is to be a witness, and its cluster does \
               not know that yet");
 
-    // One that never had any may vote before its cluster knows what it is.
+    // A witness that never had data may vote before the config lists it as a witness.
     let mut fresh = Node::start_as_witness("n3", three());
     fresh.vote("n2", 2, &three(), "n1:1").frozen("").did("→ n2 VoteReply 2: yes");
 

@@ -1,4 +1,4 @@
-//! S3: a node that may have lost what it acknowledged votes, but its vote counts only beside every other voter's.
+//! S3: a node that may have lost what it acknowledged votes, but its vote counts only if all voters vote.
 
 use crate::kit::*;
 use crate::show;
@@ -144,7 +144,7 @@ fn s3_possible_loss_clears_at_later_leader_position() {
 
 /// n1 had acknowledged n2:2, and lost it; the leader's server counts that acknowledgement, and waits for a second one.
 #[test]
-fn s3_where_commits_wait_for_two_replicas_a_node_that_may_have_lost_some_waits_until_they_have_ended() {
+fn s3_possible_loss_lasts_while_commits_await_second_ack() {
     let five = config(1, 1, "n1 n2 n3 n4 n5");
     let before = Record { boot: Some("a".to_owned()), ..record(1, None, Some(five.clone())) };
     let mut node = Node::start_in("n1", before, view("n1", "n2:1"), "b");
@@ -243,7 +243,7 @@ fn s3_pre_votes_count_the_same() {
 }
 
 #[test]
-fn s3_a_server_with_another_uuid_has_another_data_dir_and_must_not_stand() {
+fn s3_changed_server_uuid_prevents_campaign() {
     // Replication never brings back what a server wrote under its own server_id, so later markers prove nothing.
     let known = Record { server_uuid: Some(show::server_uuid(9)), ..record(1, None, Some(three())) };
     let mut node = Node::start("n1", known, "");
@@ -296,14 +296,14 @@ fn w1_rewound_server_must_have_announced_uuid() {
     node.step(Event::Observed(Box::new(after)));
     let possible_loss = node.core.record().possible_loss.clone().expect("its vote does not count alone");
     assert!(!possible_loss.holes, "n1:3 is gone by this agent's own doing, and n1:1-2 is in order");
-    // And any other uuid is a surprise.
+    // Any other UUID is unexpected.
     replaced(&mut node, Replaced::Rewound { server_uuid: new });
     node.observe("n1:1-2");
     assert!(node.core.record().possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.holes));
 }
 
 #[test]
-fn w4_a_copy_has_no_holes_whatever_was_there_before() {
+fn w4_rebuild_clears_gtid_holes() {
     let known = Record { server_uuid: Some(show::server_uuid(9)), ..record(1, None, Some(three())) };
     let mut node = Node::start("n1", known, "");
     assert!(node.core.record().possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.holes));

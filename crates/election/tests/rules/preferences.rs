@@ -103,7 +103,7 @@ fn the_name_in_a_nodes_own_config_goes_into_the_config_of_all() {
     let before = called(&mut node, Some("db3"));
     assert_eq!((name_of(&node, "n3").as_deref(), name_of(&node, "n2")), (Some("db3"), None));
     assert_eq!(called(&mut node, Some("db3")), before, "the same name changes nothing");
-    // An agent that says nothing of itself leaves things as they are.
+    // An agent that reports no preferences leaves the config unchanged.
     node.reply("n3", 1, M2);
     assert_eq!(name_of(&node, "n3").as_deref(), Some("db3"));
     called(&mut node, None);

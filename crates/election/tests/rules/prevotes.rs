@@ -73,7 +73,7 @@ fn v1_a_majority_of_pre_votes_is_needed() {
 
 #[test]
 fn c2_unaware_voter_receives_config() {
-    // n4 was raised, the leader died before n4 heard of it, and without n4 there is no majority.
+    // n4 was promoted to voter, the leader died before n4 heard of it, and without n4 there is no majority.
     let mut node = Node::start("n1", record(1, None, Some(config(1, 2, "n1 n2 n3 n4"))), "");
     node.fire(Timer::Election);
     let no = Message::PreVoteReply { term: 1, asked: 2, refusal: Some(Refusal::NotVoter) };
@@ -92,7 +92,7 @@ fn c2_unaware_voter_receives_config() {
 fn v1_an_agent_that_has_just_started_may_have_answered_a_leader_a_moment_ago() {
     let mut node = Node::voter("");
     node.hear("n3", ask(2)).did_exactly(&["→ n3 PreVoteReply 2 from term 1: no: leader n1 is still heard"]);
-    // The yes comes as soon as that leader's lease must be over.
+    // The pre-vote is granted as soon as that leader's lease must have expired.
     node.fire(Timer::LeaderFresh).did_exactly(&["→ n3 PreVoteReply 2 from term 1: yes"]);
 }
 

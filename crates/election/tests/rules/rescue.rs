@@ -36,7 +36,7 @@ fn w2_in_a_pair_the_dead_ones_tail_is_fetched_at_once_and_the_position_read_anew
     let mut node = asking("n2:1,M:1", two());
     node.hear("n2", dead("n2:1-3,M:1")).did("rescue from n2: n2:2-3");
     let ticket = node.ticket();
-    // It takes as long as it takes: no other candidacy of its own meanwhile.
+    // The candidate starts no other campaign during the rescue, however long it takes.
     node.fire(Timer::Election).did_not("→ n2 PreVote");
     node.step(Event::Rescued { ticket, result: Ok(()) });
     node.did_exactly(&["save term 3 vote n1 config 1.1", "  freeze", "  → n2 Freeze 3 config 1.1"]);
@@ -46,7 +46,7 @@ fn w2_in_a_pair_the_dead_ones_tail_is_fetched_at_once_and_the_position_read_anew
 }
 
 #[test]
-fn w2_a_dead_voter_says_so() {
+fn w2_voter_reports_dead_server() {
     let mut node = Node::start("n1", record(1, None, Some(two())), "n1:1-3,M:1");
     node.step(Event::Observed(Box::default()));
     let position = at("n1:1,M:1");
@@ -71,7 +71,7 @@ fn w2_waits_for_other_votes_before_rescue() {
     let mut node = asking("n2:1", three());
     node.hear("n2", dead("n2:1-3"));
     node.fire(Timer::Rescue).did("rescue from n2: n2:2-3");
-    // It comes back while the fetching goes on: no need to wait for the rest.
+    // The voter returns during the fetch, so the candidate need not wait for the rest.
     node.hear("n3", yes());
     assert_eq!(node.core.state(), State::Leader);
 }
@@ -81,7 +81,7 @@ fn w2_no_rescue_without_enough_votes() {
     // Three of four are needed, and the vote of the dead one makes two.
     let mut node = asking("n2:1", config(1, 1, "n1 n2 n3 n4"));
     node.hear("n2", dead("n2:1-3")).fire(Timer::Rescue).did_exactly(&[]);
-    // With a third it does.
+    // A third vote makes the rescue worthwhile.
     node.hear("n3", yes()).did("rescue from n2: n2:2-3");
 }
 
@@ -100,7 +100,7 @@ fn w2_a_rescue_that_failed_is_not_tried_again_at_once() {
     node.step(Event::Rescued { ticket, result: Err("too large".to_owned()) });
     assert_eq!(node.core.state(), State::Follower);
     node.did("arm Election random rank 1");
-    // The next candidacy lets it pass, the one after tries again.
+    // The next campaign skips the rescue, and the one after retries it.
     for term in [3, 4] {
         node.fire(Timer::Election);
         node.hear("n2", Message::TimeoutNow { term: term - 1, after: None });

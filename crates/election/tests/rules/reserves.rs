@@ -83,7 +83,7 @@ fn acknowledges(node: &Node) -> Option<bool> {
 }
 
 #[test]
-fn f2_an_invalid_node_follows_a_leader_that_needs_it_and_rests_when_others_are_there() {
+fn f2_invalid_node_acknowledges_only_when_needed() {
     let mut node = Node::voter("n2:1,n1:1");
     node.observe("n2:1,n1:1");
     beat(&mut node, Reserves::Rest);
@@ -134,7 +134,7 @@ fn v3_inactive_reserve_does_not_veto() {
     let mut node = resting();
     node.vote("n3", 3, &three(), "n2:1-3").frozen("n2:1-9,n1:1");
     assert_eq!(node.core.record().vote, None, "n2:4 may have been acknowledged here");
-    // Called upon again, it acknowledges all that it has.
+    // When it is needed again, the node acknowledges everything that it has.
     let mut node = resting();
     beat(&mut node, Reserves::Invalid);
     node.vote("n3", 3, &three(), "n2:1-4").frozen("n2:1-9,n1:1");

@@ -1,4 +1,4 @@
-//! S1: nothing leaves before what it depends on is on disk; and what follows when it cannot be saved.
+//! Messages wait until the election record is on disk, and failed saves are handled (S1).
 
 use crate::kit::*;
 use xenon_election::*;

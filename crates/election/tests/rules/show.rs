@@ -137,7 +137,7 @@ fn note(note: &Note) -> Option<String> {
         Note::HandOver { what, .. } => what.clone(),
         Note::Warning { what } => format!("WARNING {what}"),
         Note::Over { what } => format!("over: {what}"),
-        // The messages say it.
+        // The messages already show this.
         _ => return None,
     })
 }

@@ -26,7 +26,7 @@ fn d4_a_suspended_leader_that_hears_of_a_newer_term_is_deposed() {
 }
 
 #[test]
-fn d4_a_suspended_leader_is_no_reason_to_wait_with_an_election() {
+fn d4_suspended_leader_does_not_delay_election() {
     let mut node = Node::leader(2, three(), "");
     node.fire(Timer::Lease);
     node.hear("n3", Message::PreVote { term: 3, config: config(2, 1, "").id });
@@ -58,7 +58,7 @@ fn d4_a_suspended_leader_is_no_reason_to_wait_with_an_election() {
 }
 
 #[test]
-fn d4_a_promotion_that_loses_the_lease_is_given_up() {
+fn d4_lost_lease_aborts_promotion() {
     let mut node = Node::elected(2, three(), "");
     node.fire(Timer::Lease).did("mysqld: fence");
 }
@@ -103,7 +103,7 @@ fn t4_no_campaign_while_paused() {
     node.did("arm Election random rank 1");
     node.hear("n2", Message::TimeoutNow { term: 1, after: None })
         .did("→ n2 TimeoutNowRefused 1: the cluster is paused (end it: xenoncli cluster resume)");
-    // It still votes: the pause says who campaigns.
+    // The node still votes, because a pause only prevents campaigns.
     node.vote("n3", 2, &config, "n2:1").frozen("n2:1").did("→ n3 VoteReply 2: yes");
 }
 

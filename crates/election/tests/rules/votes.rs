@@ -56,7 +56,7 @@ fn v2_a_voter_stops_its_receiver_while_the_candidate_does() {
     node.hear("n3", request(2)).vote("n3", 2, &three(), "n2:1").did_exactly(&[]);
     node.step(Event::Frozen { ticket, result: Ok(gtids("n2:1")) }).did("→ n3 VoteReply 2: yes");
 
-    // It has promised nothing yet: another candidate may come first.
+    // The voter has promised nothing yet: another candidate may come first.
     let mut node = Node::follower("n2:1");
     node.fire(Timer::LeaderFresh).hear("n3", request(2));
     node.frozen("n2:1").did_exactly(&[]);
@@ -179,8 +179,8 @@ fn recency_table() {
     ] {
         assert_eq!(at(a).recency(&at(b)), expected, "{a} to {b}");
     }
-    // The marker of a term waits in the binlog of who led it, where no set shows it; and who led it had all that was
-    // acknowledged before.
+    // A term's marker may wait in its leader's binlog, where no GTID set shows it. That leader had all earlier
+    // acknowledged transactions.
     let led = |term| Position { led: Some(Box::new(Led { term, server: server_uuid(1) })), ..at("n1:1,M:3") };
     for (term, other, recent) in [
         (4, "n1:1,M:4", true),

@@ -1,4 +1,4 @@
-//! Texts of GTID sets, good and bad, by chance.
+//! Generates random valid and invalid GTID set texts.
 
 use std::fmt::Write as _;
 
@@ -25,7 +25,7 @@ impl Random {
         self.below(bound) == 0
     }
 
-    /// One of them.
+    /// Picks a random element.
     pub(crate) fn pick<'a, T>(&mut self, of: &'a [T]) -> &'a T {
         &of[self.below(of.len())]
     }

@@ -16,7 +16,7 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 /// The first version with the parser that the crate follows; before it, numbers were read by C's `strtoll`.
 const LEAST_VERSION: (u32, u32) = (9, 7);
 
-/// A server of its own, gone with this value.
+/// A private server that is killed when dropped.
 pub(crate) struct Server {
     process: Child,
     base: PathBuf,
@@ -101,7 +101,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Nothing of its data is wanted any more. Errors: it has ended by itself.
+        // The data is disposable. An error means that the server has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

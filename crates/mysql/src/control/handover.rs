@@ -68,7 +68,7 @@ impl Control {
     ) -> Result<Result<GtidSet, StillWriting>, SqlError> {
         self.stop_other_appliers(until(bound)).await?;
         let is_mariadb = self.dialect()?.is_mariadb();
-        // Asked before closing, because clients wait from then on.
+        // Query before disabling writes, because clients wait from then on.
         let has_privileged_routines = is_mariadb && !self.rows_of(PRIVILEGED_ROUTINE).await?.is_empty();
         let deadline = until(bound);
         if self.set_read_only_under_load(bound).await? == ReadOnlyOutcome::TimedOut {

@@ -1,4 +1,4 @@
-//! Loading a plugin into a server that runs.
+//! Loads a plugin into a running server.
 
 use std::time::Duration;
 

@@ -361,7 +361,7 @@ impl Control {
     /// | true | every option | both threads stopped | thrown away: only when all that was received is executed (S3) |
     /// | false | host and port | receiver stopped, applier **running** | kept |
     ///
-    /// What the third column requires is checked just before, since an applier may stop at any moment; without it
+    /// The precondition in the third column is checked last, since an applier may stop at any moment; without it
     /// [`SqlError::Unsupported`].
     ///
     /// The password is in the statement, which is never logged here; the server masks it in its own logs.
@@ -419,7 +419,7 @@ impl Control {
                 ", {prefix}CONNECT_RETRY = 1, {prefix}RETRY_COUNT = 4294967295, {prefix}HEARTBEAT_PERIOD = 1"
             ));
         } else if is_57 {
-            // Its previous source may have had a certificate while this one has none, or the reverse.
+            // The replica's previous source may have had a certificate while this one has none, or the reverse.
             options.push_str(&format!(", {prefix}SSL = {}", u8::from(tls.is_on())));
         }
         let sql = format!("{} {options} FOR CHANNEL ''", keywords.change_source);

@@ -1,8 +1,8 @@
 //! Applies transactions fetched from another node through the server's own applier (W2).
 //!
-//! They are written as the relay logs of a dedicated channel whose receiver never runs. Its applier handles GTIDs,
-//! tags, compression, XA and DDL as in normal replication, even under `super_read_only`. Applied transactions are in
-//! the local binlog and the rest is disposable, so a channel left by a crashed agent is removed with its files.
+//! The transactions are written as the relay logs of a dedicated channel whose receiver never runs. Its applier handles
+//! GTIDs, tags, compression, XA and DDL as in normal replication, even under `super_read_only`. Applied transactions
+//! are in the local binlog and the rest is disposable, so a channel left by a crashed agent is removed with its files.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

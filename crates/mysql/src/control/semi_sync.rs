@@ -191,8 +191,8 @@ impl Control {
 
     /// Loads missing semi-sync plugins, and returns whether there were any.
     ///
-    /// They can be missing if another program started the server, or if an operator installed them under their old
-    /// names: the two variants then block each other at startup.
+    /// The plugins can be missing if another program started the server, or if an operator installed them under their
+    /// old names: the two variants then block each other at startup.
     pub async fn load_semi_sync_plugins(&mut self, deadline: Duration) -> Result<bool, SqlError> {
         let what = "loading the semi-sync plugins";
         let until = until(deadline);

@@ -1,4 +1,4 @@
-//! Ending the clients' sessions (D1).
+//! Kills client sessions when a primary is demoted (D1).
 
 use std::time::Duration;
 

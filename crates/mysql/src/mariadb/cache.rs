@@ -75,7 +75,7 @@ mod tests {
         let set = |text: &str| set_of(text).expect("positions");
         assert_eq!(mariadb_cache.retrieved(set("0-1-20")), set("0-1-20"));
         assert_eq!(mariadb_cache.retrieved(set("0-2-21")), set("0-1-20,0-2-21"));
-        // Its relay logs were removed, and it begins anew.
+        // The relay logs were removed, so the retrieved set starts again.
         assert_eq!(mariadb_cache.retrieved(set("0-2-15")), set("0-2-15"));
         assert_eq!(mariadb_cache.retrieved(GtidSet::new()), GtidSet::new());
     }

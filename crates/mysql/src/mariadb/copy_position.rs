@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(at(&["0-2-50,0-1-180", "0-1-195,0-2-210"]), set("0-2-50,0-1-195"));
         // 3 led for a moment while it was made.
         assert_eq!(at(&["0-2-50", "0-2-50,0-3-190,0-1-300"]), set("0-2-50,0-3-190,0-1-195"));
-        // In other domains the copy has nothing; markers are nobody's transactions.
+        // In other domains the copy has nothing; markers belong to no server.
         let markers = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5".parse().expect("a set");
         assert_eq!(written_at(&set("0-1-195"), &[&set("7-1-3"), &markers]), set("0-1-195"));
         assert_eq!(written_at(&GtidSet::new(), &[&set("0-1-1")]), GtidSet::new());

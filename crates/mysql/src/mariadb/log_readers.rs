@@ -6,7 +6,7 @@ use xenon_gtid::mariadb::uuid_of;
 
 use crate::link::{Rows, named, text};
 
-/// Both lists; neither waits for commits. The server goes through its sessions in the same order for each.
+/// Lists dump sessions and registered replicas, in the same session order. Neither query waits for commits.
 pub(crate) const READERS: &str = "SELECT ID, USER, HOST FROM information_schema.PROCESSLIST \
      WHERE COMMAND LIKE 'Binlog Dump%' LIMIT 1000; SHOW SLAVE HOSTS";
 

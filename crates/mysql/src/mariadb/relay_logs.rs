@@ -19,8 +19,8 @@ const WHAT: &str = "reading the relay logs of a stopped replica";
 const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(6 * 3600) };
 /// The server cannot read the events either (`ER_ERROR_WHEN_EXECUTING_COMMAND`).
 pub(super) const LISTING_FAILED: u16 = 1220;
-/// The applier error that stands for a gap. It has the server's number and words for a damaged relay log, because the remedy
-/// is the same: a follower fetches its relay logs again.
+/// The applier error that stands for a gap. It has the server's error number and message for a damaged relay log,
+/// because the remedy is the same: a follower fetches its relay logs again.
 pub(super) const GAP_ERROR: (u32, &str) = (
     1594,
     "Relay log read failure: MariaDB has purged a transaction that it had not applied. Only another node can supply it. \

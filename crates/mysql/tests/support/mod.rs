@@ -61,7 +61,7 @@ impl Server {
         }
     }
 
-    /// Starts it again after its end.
+    /// Restarts the server after it has exited.
     pub async fn restart(&mut self) {
         self.mysqld = Mysqld::start(&self.options).await.expect("start");
         self.wait_serving().await;

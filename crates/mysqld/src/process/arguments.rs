@@ -4,9 +4,9 @@ use super::{mariadb, mysql57};
 use crate::Defaults;
 use xenon_dialect::{Dialect, ServerVersion};
 
-/// From here on there are no semi-sync plugins of the old names any more.
+/// The first version without the semi-sync plugins under their old names.
 const OLD_SEMI_SYNC_GONE: ServerVersion = ServerVersion::new(9, 0, 0);
-/// From here on `gtid_mode` is ON unless something sets it.
+/// The first version in which `gtid_mode` defaults to ON.
 const GTIDS_BY_DEFAULT: ServerVersion = ServerVersion::new(9, 5, 0);
 /// See [`applier_workers`]. The server's own default is 4.
 const APPLIER_WORKERS: u32 = 32;

@@ -179,7 +179,7 @@ mod tests {
         assert!(last_lines(Path::new("/nowhere"), 0).is_empty());
     }
 
-    /// As MySQL 5.7 ends that cannot start.
+    /// The log imitates a MySQL 5.7 server that fails to start.
     #[test]
     fn the_error_is_among_the_last_lines_whatever_follows_it() {
         let dir = tempfile::tempdir().expect("directory");
@@ -192,7 +192,7 @@ mod tests {
         assert_eq!(lines.len(), 20);
         assert_eq!(lines[..2], ["0 [ERROR] unknown variable 'b=1'", "0 [ERROR] Aborting"]);
         assert_eq!(lines[19], "0 [Note] Shutting down plugin '44'");
-        // That of an earlier run explains nothing.
+        // An earlier run's error does not explain this exit.
         std::fs::write(&path, run("unknown variable 'a=1'") + start + &notes).expect("write");
         assert!(last_lines(&path, 0).iter().all(|line| line.contains("Shutting down")));
     }

@@ -23,7 +23,7 @@ const GONE_CHECK_INTERVAL: Duration = Duration::from_millis(2);
 const CHOOSE_INTERVAL: Duration = Duration::from_secs(1);
 /// The polling interval while a thread is being watched.
 const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
-/// Checks, a millisecond apart, when a thread has ended.
+/// The number of checks, a millisecond apart, after a thread has exited.
 const ENDING_READS: u32 = 20;
 
 /// The mechanism that detected a process exit.

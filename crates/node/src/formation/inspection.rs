@@ -42,7 +42,7 @@ struct Inspection<'a, H> {
 /// The replies of the prospective members.
 #[derive(Default)]
 struct Replies {
-    /// Their configured endpoints, without duplicates.
+    /// The nodes' configured endpoints, without duplicates.
     nodes: Vec<NodeId>,
     /// Maps each name in the request to that node's configured endpoint.
     names: BTreeMap<NodeId, NodeId>,

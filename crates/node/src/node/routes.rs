@@ -9,11 +9,11 @@ use xenon_election::{NodeId, Report, Term};
 pub struct ClientServer {
     /// The host at which it is reached.
     pub host: String,
-    /// Its port.
+    /// The server's port.
     pub port: u16,
     /// The term in which it became the primary; 0 for a replica.
     pub term: Term,
-    /// It is not known to take writes yet.
+    /// The server is not yet known to accept writes.
     pub opens: bool,
 }
 

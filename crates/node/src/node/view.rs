@@ -47,7 +47,7 @@ pub struct MetricsSnapshot {
     pub lease: Option<Duration>,
     /// The time since each other member's last message.
     pub heard: BTreeMap<NodeId, Duration>,
-    /// The cluster is paused: nobody is elected.
+    /// The cluster is paused, so no elections take place.
     pub paused: bool,
     /// Commits wait for no replica.
     pub degraded: bool,

@@ -50,11 +50,11 @@ pub enum Action {
     },
     /// Record an event: for the log, for operators and for the disk.
     Log {
-        /// Its kind.
+        /// The event's kind.
         kind: EventKind,
         /// The code, if programs react to the event.
         code: Option<EventCode>,
-        /// One sentence.
+        /// The event's message.
         text: String,
         /// Milliseconds since the failover or handover under way began.
         since_start_ms: Option<f64>,
@@ -113,12 +113,12 @@ pub enum Action {
     },
     /// Send SIGKILL to mysqld.
     KillMysqld {
-        /// Its process ID; a process that has ended is left alone.
+        /// The PID of mysqld. The action has no effect if that process has exited.
         pid: i32,
     },
     /// Send SIGTERM to mysqld.
     TerminateMysqld {
-        /// Its process ID; a process that has ended is left alone.
+        /// The PID of mysqld. The action has no effect if that process has exited.
         pid: i32,
     },
     /// Close idle sessions to speed up the server's shutdown.
@@ -129,7 +129,7 @@ pub enum Action {
     UnwatchDisk(PathBuf),
     /// Kill these sessions.
     KillSessions {
-        /// Their connection IDs.
+        /// The sessions' connection IDs.
         sessions: Vec<u64>,
         /// The sessions block a promotion, so a failure to kill one must be reported.
         for_promotion: bool,
@@ -140,7 +140,7 @@ pub enum Action {
     ClassifyTransactions {
         /// How much of the log may be read.
         reading: ScanScope,
-        /// Where the binary log is.
+        /// The locations of the server's logs.
         paths: Box<LogPaths>,
         /// The transactions.
         wanted: GtidSet,
@@ -149,14 +149,14 @@ pub enum Action {
     },
     /// W1: find what the dead server's binary log has that is not in `set`.
     FindTail {
-        /// Where the binary log is.
+        /// The locations of the server's logs.
         paths: Box<LogPaths>,
         /// The leader's GTID set.
         set: GtidSet,
     },
     /// W3: quarantine the tail that was found.
     QuarantineTail {
-        /// Where the binary log is.
+        /// The locations of the server's logs.
         paths: Box<LogPaths>,
         /// The reason, for whoever finds the quarantine.
         why: String,
@@ -173,7 +173,7 @@ pub enum Action {
     CheckLastShutdown(Box<LogPaths>),
     /// I4: give a dead server another `server_uuid`.
     ChangeServerUuid {
-        /// Its data directory.
+        /// The server's data directory.
         data_dir: PathBuf,
         /// The new `server_uuid`.
         server_uuid: Uuid,
@@ -269,7 +269,7 @@ pub enum Action {
         /// Each member, with host and port of its server.
         servers: Vec<(NodeId, String, u16)>,
     },
-    /// Find out what the primary does besides taking writes.
+    /// List the primary's scheduled events, external channels and binlog readers.
     ObservePrimaryTasks {
         /// The leader to ask; `None`: this node is the primary.
         leader: Option<NodeId>,
@@ -285,7 +285,7 @@ pub enum Action {
     },
     /// Ask the other members what they have executed.
     PollForPurge(Box<GroupConfig>),
-    /// Purge binlogs that nobody needs.
+    /// Purge binlogs that no member needs.
     Purge {
         /// The GTIDs that may be purged. With `None`, only the server's own expiry is disabled.
         within: Option<GtidSet>,
@@ -317,9 +317,9 @@ pub enum Action {
     RunHook {
         /// The command.
         command: crate::HookCommand,
-        /// Its environment variables.
+        /// The command's environment variables.
         environment: Vec<(&'static str, String)>,
-        /// It is the start command.
+        /// Whether this is the start command.
         up: bool,
         /// The timeout.
         bound: Duration,
@@ -387,7 +387,7 @@ pub enum Query {
         start: String,
         /// The binary log that it wrote last.
         binlog: String,
-        /// Where the logs are.
+        /// The locations of the server's logs.
         paths: Option<Box<LogPaths>>,
     },
 }

@@ -50,14 +50,14 @@ pub enum AddressEvent {
     Restored {
         /// The address.
         address: String,
-        /// Its interface.
+        /// The interface name.
         link: String,
     },
     /// An address that was missing is here now.
     Late {
         /// The address.
         address: String,
-        /// Its interface.
+        /// The interface name.
         link: String,
     },
     /// An address that was added externally on a non-leader was removed.
@@ -75,7 +75,7 @@ pub enum AddressEvent {
 pub struct AddressFound {
     /// The addresses that the agent moves itself.
     pub services: Vec<String>,
-    /// None of them is here.
+    /// This host holds none of the addresses.
     pub away: bool,
     /// The start hook is known to be done.
     pub hooked: bool,

@@ -75,7 +75,7 @@ pub enum SurvivorAnswer {
     Unsupported,
 }
 
-/// A member's database server, as external commands are told of it.
+/// A member's database server, as passed to external commands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberServer {
     /// The endpoint of its agent.
@@ -154,7 +154,7 @@ pub struct ClientActivity {
 pub struct KnownTasks {
     /// The primary.
     pub of: NodeId,
-    /// Its tasks.
+    /// The primary's scheduled events and external channels.
     #[serde(rename = "duties")]
     pub tasks: PrimaryTasks,
 }

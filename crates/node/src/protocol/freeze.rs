@@ -1,4 +1,4 @@
-//! V2, V3, V5: the order in which a running server is frozen for a vote.
+//! The steps that freeze a server for a vote, so that its GTID position no longer changes (V2, V3, V5).
 
 use crate::OperationOutcome;
 use std::time::Duration;

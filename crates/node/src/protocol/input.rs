@@ -48,7 +48,7 @@ pub enum Input {
     Probed {
         /// The start time, used to discard probes of an earlier process.
         began: Instant,
-        /// Its result.
+        /// The probe's result.
         probe: Probe,
         /// A description of the result.
         detail: String,
@@ -65,19 +65,19 @@ pub enum Input {
     NoData(PathBuf),
     /// The process has ended or is about to.
     Exiting {
-        /// Its process ID.
+        /// The PID of mysqld.
         pid: i32,
     },
     /// The process has fully exited.
     Exited {
-        /// Its process ID.
+        /// The PID of mysqld.
         pid: i32,
         /// How it ended, and the errors that it logged last.
         detail: String,
     },
     /// The process could not be killed.
     KillFailed {
-        /// Its process ID.
+        /// The PID of mysqld.
         pid: i32,
         /// The reason.
         why: String,
@@ -86,12 +86,12 @@ pub enum Input {
     LastShutdown {
         /// Identifies the start after that run.
         start: String,
-        /// It ended by a shutdown.
+        /// The server exited through a shutdown.
         has_shut_down: bool,
     },
     /// The server has reported its file paths.
     ServerPaths {
-        /// Their paths.
+        /// The paths of the server's files.
         paths: Box<ServerPaths>,
         /// One directory on each disk that the agent can see.
         disks: Vec<PathBuf>,
@@ -128,7 +128,7 @@ pub enum Input {
     Inspected(Newcomers, JoinMode),
     /// W5: the leader's databases and tables that this server lacks. `None` if either server did not answer.
     MissingData(Option<MissingData>),
-    /// What clients are doing at the primary (T1).
+    /// The client activity on the primary (T1).
     Preflight(Box<Preflight>),
     /// The client ports have drained, or the time for that has passed (T1).
     PortsDrained {
@@ -137,7 +137,7 @@ pub enum Input {
         /// The nodes that did not finish in time.
         late: Vec<NodeId>,
     },
-    /// Where the server keeps its logs (V4).
+    /// The locations of the server's logs (V4).
     Logs(Box<LogPaths>),
     /// F2: a binlog scan has classified local transactions.
     Classified {
@@ -154,13 +154,13 @@ pub enum Input {
     GtidReuse(GtidReuseOutcome),
     /// W1: the result of comparing the tables affected by a rewind with the leader's.
     Compared(Result<Comparison, String>),
-    /// What the other members have executed; those that did not answer are left out.
+    /// The executed GTID sets of the other members that answered.
     PurgeAnswers(BTreeMap<String, PurgeAnswer>),
     /// A round of purging binlogs has ended.
     Purged(Box<Result<Purged, SqlError>>),
     /// L5: the result of persisting the settings for a read-only start.
     StartupPersisted(Result<Vec<ToPersist>, SqlError>),
-    /// Which replicas acknowledge commits (L4).
+    /// The replicas that acknowledge commits (L4).
     SemiSyncReplicas {
         /// The query's start time, used to discard results from an earlier process.
         began: Instant,
@@ -194,7 +194,7 @@ pub enum Input {
     Hook {
         /// The start command.
         up: bool,
-        /// Its output, or how it failed.
+        /// The command's output or error.
         result: Result<String, HookFailure>,
     },
     /// A report from the address worker.

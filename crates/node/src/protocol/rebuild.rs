@@ -50,7 +50,7 @@ pub struct CheckRequest {
     pub cannot_receive: bool,
     /// The cluster is paused.
     pub paused: bool,
-    /// What this node has, and its version.
+    /// This node's data and server version.
     pub recipient: Recipient,
     /// The donor that an operator has named.
     pub from: Option<String>,
@@ -215,7 +215,7 @@ pub enum BackupOutcome {
     },
     /// The backup is complete and verified.
     Done {
-        /// Its size, bytes.
+        /// The backup's size in bytes.
         bytes: u64,
         /// The number of its files.
         files: usize,

@@ -56,7 +56,7 @@ pub enum RewindOutcome {
 pub enum GtidReuseOutcome {
     /// How mysqld ended last.
     Ended {
-        /// It ended by a shutdown.
+        /// The server exited through a shutdown.
         in_order: bool,
     },
     /// The result of changing the `server_uuid`.

@@ -12,7 +12,7 @@ use xenon_plan::{DataDirState, Seen};
 /// The process of the local server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mysqld {
-    /// Its process ID.
+    /// The PID of mysqld.
     pub pid: i32,
     /// Identifies the process even if its ID is reused.
     pub start_id: String,
@@ -35,7 +35,7 @@ pub struct Snapshot {
     pub seen: Seen,
     /// The settings and conditions that risk data loss on this node.
     pub dangers: Vec<xenon_plan::UnsafeSetting>,
-    /// Its cluster has never had a leader.
+    /// The node's cluster has never had a leader.
     pub never_led: bool,
     /// The error of the last observation, if the server rejected the agent's account.
     pub access_denied: Option<String>,
@@ -83,7 +83,7 @@ pub enum ScanScope {
 pub enum ThrottleStep {
     /// Reads the group commit variables.
     Read,
-    /// Saves the change as [`NoteFile::Throttle`](crate::StateFile::Throttle), executes it, and reads the variables.
+    /// Saves the change as [`StateFile::Throttle`](crate::StateFile::Throttle), executes it, and reads the variables.
     Change(Override),
     /// Executes a change back to the operator's values, and reads the variables. This works on a full disk.
     Restore(Override),

@@ -47,7 +47,7 @@ const EXTERNAL_START_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Default)]
 pub(crate) struct Rebuild {
     job: Option<Job>,
-    /// As the leader: who holds the rebuild lock, and until when unless it is renewed.
+    /// As the leader: the holder of the rebuild lock, and the lock's expiry.
     lock_holder: Option<(NodeId, Instant)>,
     /// As the donor: the copy in progress, and when its last report expires.
     served_copy: Option<(GivenCopy, Instant)>,
@@ -83,7 +83,7 @@ pub(crate) enum RebuildEffect {
 /// The rebuild state found on disk when the agent starts.
 #[derive(Debug, Clone)]
 pub struct SavedRebuild {
-    /// Its journal.
+    /// The rebuild's journal.
     pub journal: Journal,
     /// The progress of the directory swap.
     pub on_disk: SwapProgress,

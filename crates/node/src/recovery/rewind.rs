@@ -80,7 +80,7 @@ impl Recovery {
         self.crash.cleared
     }
 
-    /// The server's files are being changed: nobody may read them.
+    /// The server's files are being changed and must not be read.
     pub(crate) fn is_truncating(&self) -> bool {
         self.crash.job == Some(Job::Truncating)
             || self.crash.rewind.as_ref().is_some_and(|rewind| !rewind.cut)

@@ -19,7 +19,7 @@ pub struct MetricCounters {
     pub elections_begun: u64,
     /// Campaigns that this node has won.
     pub elections_won: u64,
-    /// Campaigns that another node has won, or nobody.
+    /// Campaigns that this node did not win.
     pub elections_lost: u64,
     /// Leadership taken up again after a restart (T3).
     pub leaderships_resumed: u64,

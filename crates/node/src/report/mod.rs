@@ -1,4 +1,4 @@
-//! What the node reports: failovers, warnings, samples and counters.
+//! The node's failover reports, warnings, samples and counters.
 
 mod core_log;
 pub(crate) mod follow_up;
@@ -19,7 +19,7 @@ use xenon_election::State;
 
 /// Diagnostic data for operators. No decision depends on it.
 pub(crate) struct Reports {
-    /// What reports need besides the trace under way.
+    /// The context that reports need in addition to the current trace.
     context: TraceContext,
     pub(crate) last_promotion: Option<TimingStatus>,
     /// The server's recent load history.

@@ -25,9 +25,9 @@ pub(crate) struct FailoverTrace {
     pub(super) phases: Vec<(String, f64)>,
     pub(super) evidence: Vec<String>,
     pub(super) votes: Vec<ReportVote>,
-    /// Who told this node to campaign, and why.
+    /// The origin and reason of the request to campaign.
     pub(super) nomination: Option<Nomination>,
-    /// A handover that this leader has begun, and whether it was given up.
+    /// A handover that this leader has begun, and whether it was aborted.
     pub(super) handover: Option<HandedOver>,
     /// The last term in which this node campaigned.
     pub(super) campaigned: Option<u64>,
@@ -43,7 +43,7 @@ pub(crate) struct FailoverTrace {
     pub(super) rescue_failed: String,
 }
 
-/// Who told this node to campaign, and why.
+/// The origin and reason of the request to campaign.
 #[derive(Debug, Clone)]
 pub(crate) struct Nomination {
     pub(super) planned: bool,

@@ -10,7 +10,7 @@ pub const ATTEMPT_INTERVAL: Duration = Duration::from_secs(2);
 /// The delay before the test write that confirms a bad result.
 pub const CONFIRM_INTERVAL: Duration = Duration::from_millis(300);
 
-/// A disk, and what test writes have shown of it.
+/// A disk and the results of its test writes.
 #[derive(Debug)]
 pub(crate) struct WatchedDisk {
     pub(super) target: DiskTarget,

@@ -131,7 +131,7 @@ pub(super) enum ProcessState {
     Running(Mysqld),
 }
 
-/// How far a restart of mysqld has come.
+/// The progress of a mysqld restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Restart {
     /// The restart waits for the running operation.

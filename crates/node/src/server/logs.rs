@@ -16,7 +16,7 @@ pub(crate) struct Logs {
 }
 
 impl Logs {
-    /// Where mysqld keeps its logs, as far as that is known.
+    /// The locations of mysqld's logs, if known.
     pub(super) fn paths(&self) -> Option<&LogPaths> {
         self.paths.as_ref()
     }

@@ -237,7 +237,7 @@ impl Server {
         self.watch.data_dir()
     }
 
-    /// Where mysqld keeps its logs, as far as that is known.
+    /// The locations of mysqld's logs, if known.
     pub(crate) fn log_paths(&self) -> Option<&LogPaths> {
         self.logs.paths()
     }

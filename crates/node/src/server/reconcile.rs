@@ -19,7 +19,7 @@ use xenon_plan::{
 const PROMOTION_STUCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before observing the server after a change to a non-primary role.
 const OBSERVE_AFTER_ROLE_DELAY: Duration = Duration::from_millis(50);
-/// There is a warning when a start of mysqld takes longer.
+/// A start of mysqld that takes longer raises a warning.
 const LONG_START_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Server {

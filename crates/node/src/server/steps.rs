@@ -1,4 +1,4 @@
-//! Results of operations at the server: step by step, and at the end.
+//! Handles the result of each step of a server operation, and of the whole operation.
 
 use super::Server;
 use super::donor::depends_on_copy;
@@ -183,7 +183,7 @@ impl Server {
                     // Known without an observation.
                     (server.read_only, server.super_read_only) = (false, false);
                 }
-                // Its plan wrote the marker before, saw it executed, or needs none yet (T1).
+                // The promotion's plan wrote the marker before, saw it executed, or needs none yet (T1).
                 if let DesiredRole::Primary { term, .. } = self.local.role {
                     return Some(StepEffect::Opened { term });
                 }
@@ -230,7 +230,7 @@ impl Server {
         if promoting
             && (self.local.failures >= PROMOTION_ATTEMPTS_MAX || matches!(step, Step::WriteMarker { .. }))
         {
-            // L2: a failed step is never skipped; somebody else may do better.
+            // L2: a failed step is never skipped; another node may succeed.
             let term = cx.core.record().term;
             let reason = format!("it could not be promoted: {step}: {why}");
             return Some(Event::CannotServe { term, reason });

@@ -63,7 +63,7 @@ enum Due {
     Begin,
     /// There was an election.
     Over,
-    /// Its time has passed.
+    /// The scheduled time has passed.
     Missed,
     /// The agent exited during the switchover.
     Interrupted,

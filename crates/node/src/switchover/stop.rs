@@ -15,7 +15,7 @@ const HANDOVER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The handover timeout after sessions were killed. The remaining time is for fencing the server, which may need a
 /// restart, and for repointing it.
 const AFTER_KILL_TIMEOUT: Duration = Duration::from_secs(4);
-/// Between two attempts, and between two checks of what blocks them.
+/// The interval between handover attempts, and between checks for blockers.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 const HAND_OVER: CoreRequest = (Ask::HandOver { target: None }, ReplyTo::Stop);

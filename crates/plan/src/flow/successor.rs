@@ -34,9 +34,10 @@ pub fn bottleneck<Id: PartialEq>(
 
 /// Selects the replica that the controller follows.
 ///
-/// That is the [`bottleneck`], with one exception. Equally fast replicas drift apart when both work at their limit, and
-/// a failover needs the slower one whenever it alone has received the last transaction. So a runner-up that is close
-/// behind sets the pace, but only while the bottleneck is near its own limit, when waiting for both costs little.
+/// The pacemaker is the [`bottleneck`], with one exception. Equally fast replicas drift apart when both work at their
+/// limit, and a failover needs the slower one whenever it alone has received the last transaction. So a runner-up that
+/// is close behind sets the pace, but only while the bottleneck is near its own limit, when waiting for both costs
+/// little.
 #[derive(Debug, Default)]
 pub struct Pacemaker {
     /// The last time at which the bottleneck was behind during the current period of throttling.

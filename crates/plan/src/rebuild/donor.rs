@@ -31,7 +31,7 @@ pub struct Candidate {
     pub lag_s: Option<u64>,
     /// Transactions received and not applied.
     pub unapplied: u64,
-    /// S3: why it may lack what it has acknowledged.
+    /// S3: the reason why the member may lack transactions that it acknowledged.
     pub possible_loss: Option<String>,
     /// The member's running rebuild, backup or outgoing copy.
     pub busy: Option<String>,
@@ -46,7 +46,7 @@ pub struct Candidate {
 pub struct Recipient {
     /// The endpoint of its agent.
     pub id: String,
-    /// Its last observed received set, without errant transactions; empty if its data is lost.
+    /// The recipient's last observed received set, without errant transactions; empty if its data is lost.
     pub received: GtidSet,
     /// The version of its mysqld; empty when not known.
     pub version: String,

@@ -149,7 +149,7 @@ fn objections(method: CopyMethod, donor: &CopyEndpoint, recipient: &CopyEndpoint
 /// operator names is used, or refused with the reason.
 ///
 /// # Errors
-/// What is lacking on which host, and what to install.
+/// No method is available. The message says what to install on which host.
 pub fn choose_copy_method(
     wanted: Option<CopyMethod>,
     donor: &CopyEndpoint,

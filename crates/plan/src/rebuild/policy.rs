@@ -35,7 +35,7 @@ pub enum RebuildReason {
     },
     /// The node has all GTIDs, but lacks databases or tables of the primary.
     Unlogged {
-        /// Their names.
+        /// The names of the missing databases or tables.
         names: String,
     },
     /// The leader's binary log does not continue from the node's position.

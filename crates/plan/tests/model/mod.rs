@@ -1,5 +1,5 @@
-//! A server and its agent's memory, as far as plans can tell: every step does to it what was seen on MySQL 9.7, and
-//! time goes by between any two steps. What must never happen is checked where it would happen.
+//! A model of a server and its agent's memory. Each step has the effect seen on MySQL 9.7, time passes between steps,
+//! and invariants are asserted where they could break.
 
 use crate::support::{FOR_EVER_MS, MARKERS, OTHER, OWN, semi_sync_source, uuid};
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, Replication, SemiSyncReplica, ServerState};
 use xenon_plan::{Address, DesiredRole, OldSessions, Process, Seen, Step, Variables, is_promoted};
 
-/// Observations after which whatever hangs, shuts down or has to be repaired is so no more.
+/// The number of observations after which a hang, shutdown or repair ends.
 pub(crate) const PATIENCE: u32 = 4;
 
 #[derive(Debug, Clone)]
 pub(crate) struct World {
-    /// What the agent sees and remembers; `server` is what is true while the process runs.
+    /// The agent's view. `server` holds the actual state while the process runs.
     pub(crate) seen: Seen,
     /// The server while its process does not run.
     pub(crate) at_rest: Option<Arc<ServerState>>,
@@ -25,20 +25,20 @@ pub(crate) struct World {
     pub(crate) waiting_marker: Option<u64>,
     /// Transactions that the source has and this server does not.
     pub(crate) at_source: u64,
-    /// So many starts of the applier end at once on the next transaction.
+    /// The number of applier starts that fail on the next transaction.
     pub(crate) applier_fails: u32,
     /// The applier takes longer than one wait.
     pub(crate) applier_is_slow: bool,
     /// Observations until the present hang or shutdown ends.
     pub(crate) looks_left: u32,
-    /// Everything that was ever received: S3 is that nothing of it goes.
+    /// All transactions ever received, none of which may be lost (S3).
     pub(crate) received: GtidSet,
-    /// It was open when it was found, and has not been closed since.
+    /// The server was found writable, and has not been made read-only since.
     pub(crate) found_open: bool,
     pub(crate) rules: Vec<String>,
 }
 
-/// How a step went, for whoever carries a plan out.
+/// The result of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Done,
@@ -69,7 +69,7 @@ impl World {
         self.rules.push(rule.to_owned());
     }
 
-    /// The agent ends and starts again: what it only remembered is gone.
+    /// Restarts the agent, which loses its in-memory state.
     pub(crate) fn crash_agent(&mut self) {
         self.seen.account_checked = false;
         self.seen.variables = None;
@@ -79,7 +79,7 @@ impl World {
         self.seen.retry_due = true;
     }
 
-    /// A new role: as the agent takes one.
+    /// Changes the role as the agent does.
     pub(crate) fn take_role(&mut self, role: &DesiredRole) {
         if matches!(role, DesiredRole::Primary { .. }) {
             self.seen.sessions = OldSessions::Connected;
@@ -109,7 +109,7 @@ impl World {
         self.time_goes_by();
     }
 
-    /// What happens by itself: clients write, the receiver receives, the applier applies, replicas acknowledge.
+    /// Simulates background activity: clients write, the receiver receives, the applier applies, replicas acknowledge.
     pub(crate) fn time_goes_by(&mut self) {
         if matches!(self.seen.health, Verdict::Hung) {
             return;
@@ -144,7 +144,7 @@ impl World {
         }
     }
 
-    /// All that waits is committed.
+    /// Completes all waiting commits.
     fn release(&mut self) {
         let Some(server) = self.seen.server.as_mut().or(self.at_rest.as_mut()).map(Arc::make_mut) else {
             return;
@@ -246,7 +246,7 @@ impl World {
         match step {
             Step::CloseWrites => {
                 if self.waiting_commits > 0 {
-                    // D2: nothing but an acknowledgement releases them. It is open to the agent's account still.
+                    // D2: only an acknowledgement releases the commits. The agent's account can still write.
                     server.read_only = true;
                     self.seen.drain_timed_out = true;
                     return Outcome::Stop;
@@ -389,7 +389,7 @@ impl World {
                     return Outcome::Stop;
                 }
                 if !replication.applier_running {
-                    // With both threads stopped, relay logs go.
+                    // With both threads stopped, the relay logs are deleted.
                     replication.retrieved = GtidSet::new();
                 }
                 replication.source = source.clone();
@@ -402,7 +402,7 @@ impl World {
         Outcome::Done
     }
 
-    /// What must hold after every step.
+    /// Asserts the invariants after a step.
     fn check(&mut self, step: &Step, role: &DesiredRole, outcome: Outcome) {
         let Some(server) = self.seen.server.clone().or(self.at_rest.clone()) else { return };
         if !server.received().contains_set(&self.received) {
@@ -447,7 +447,7 @@ impl World {
     }
 }
 
-/// L4, written down once more, and in other words than the planner's.
+/// Checks the semi-sync settings (L4) independently of the planner.
 pub(crate) fn is_right(server: &ServerState, acknowledgements: u32, only_while_connected: bool) -> bool {
     let Some(source) = server.semi_sync_source else { return acknowledgements == 0 };
     if acknowledgements == 0 {
@@ -479,7 +479,7 @@ fn is_receiving_or_applying(server: &ServerState) -> bool {
         || server.replication.as_ref().is_some_and(|replication| replication.applier_running)
 }
 
-/// Refused while a thread runs; relay logs go.
+/// Deletes the relay logs. Not allowed while a replication thread runs.
 fn reset_source(server: &mut ServerState, source: xenon_plan::observation::SourceAddress) -> Outcome {
     if is_receiving_or_applying(server) {
         return Outcome::Stop;

@@ -1,4 +1,4 @@
-//! States to start from, and short ways to write them and what is planned for them.
+//! Initial states and shorthand for the planner's tests.
 
 #![allow(dead_code)]
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed unwrap is a failed test, in its helpers too")]
@@ -19,7 +19,7 @@ pub(crate) const OWN: &str = "00000000-0000-0000-0000-00000000000a";
 pub(crate) const OTHER: &str = "00000000-0000-0000-0000-00000000000b";
 pub(crate) const MARKERS: &str = "00000000-0000-0000-0000-0000000000ff";
 pub(crate) const TERM: u64 = 5;
-/// What the agent sets; anything of that size is no timeout.
+/// The agent's semi-sync timeout, which is effectively infinite.
 pub(crate) const FOR_EVER_MS: u64 = 1_000_000_000_000_000_000;
 
 pub(crate) fn uuid(text: &str) -> Uuid {
@@ -49,7 +49,7 @@ pub(crate) fn semi_sync_source(enabled: bool) -> SemiSyncSource {
     }
 }
 
-/// As it starts: closed, following nobody, semi-sync loaded and off.
+/// A newly started server: read-only, without a source, and with semi-sync loaded but off.
 pub(crate) fn fresh_server() -> ServerState {
     ServerState {
         server_uuid: uuid(OWN),
@@ -222,7 +222,7 @@ pub(crate) fn steps(role: &DesiredRole, seen: &Seen) -> Vec<Step> {
     plan(role, seen).steps.into_iter().map(|planned| planned.step).collect()
 }
 
-/// The sentence of the step of that name.
+/// Returns the reason of the named step.
 pub(crate) fn why(plan: &Plan, name: &str) -> String {
     let planned = plan.steps.iter().find(|planned| planned.step.name() == name);
     planned.unwrap_or_else(|| panic!("no step {name} in {plan:?}")).why.clone()

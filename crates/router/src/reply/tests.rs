@@ -1,3 +1,5 @@
+//! Tests the parsing of server replies.
+
 use super::*;
 
 const MODERN: CapabilityFlags = CapabilityFlags::CLIENT_DEPRECATE_EOF

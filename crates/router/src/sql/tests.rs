@@ -1,3 +1,5 @@
+//! Tests the analysis of a statement's effects on its session.
+
 use super::*;
 
 fn parse(text: &str) -> Statement {

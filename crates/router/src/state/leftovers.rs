@@ -1,7 +1,8 @@
-//! The values that a statement leaves for later ones: warnings, row counts and generated ids.
+//! Tracks the values that a statement leaves for later ones: warnings, row counts and generated ids.
 //!
-//! Most cannot be copied, and few clients read them. They do not pin a session: only a statement that reads a lost value
-//! fails. If a stored object uses a lost value, any statement may read it, and the session is closed at its move.
+//! The client port cannot copy most of them when it moves a session to another server. Few clients read them, so they
+//! do not prevent the move: only a statement that reads a lost value fails. If a view, trigger or routine uses a lost
+//! value, any statement may read it, so the session is closed instead of moved.
 
 use crate::reply::Summary;
 use crate::sql::Statement;
@@ -9,7 +10,7 @@ use crate::sql::leftover::{DIAGNOSTICS, FOUND_ROWS, ROW_COUNT, WARNINGS};
 
 #[derive(Debug, Default)]
 pub(crate) struct Leftovers {
-    /// The values that the server no longer has.
+    /// The values that the server no longer has, as a mask of [`crate::sql::leftover`] bits.
     pub(super) lost: u8,
     pub(crate) were_just_read: bool,
     has_warnings: bool,

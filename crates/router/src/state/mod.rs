@@ -1,4 +1,5 @@
-//! The port's knowledge of a session's state. This file follows commands and replies; `transfer` talks to servers.
+//! Tracks a session's state from its commands and replies. A *capture* (see `transfer`) reads that state from the
+//! server, so that the session can move to another one. A session that cannot move is *pinned*.
 
 mod leftovers;
 mod prepared;
@@ -42,9 +43,9 @@ enum Uncaptured {
     #[default]
     Nothing,
     Reads,
-    /// They may have changed LAST_INSERT_ID().
+    /// The statements may have changed LAST_INSERT_ID().
     Writes,
-    /// They may have taken locks or changed user variables.
+    /// The statements may have taken locks or changed user variables.
     Anything,
 }
 

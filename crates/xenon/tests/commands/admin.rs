@@ -84,9 +84,10 @@ fn accounts_go_to_the_leader() {
     assert!(!format!("{:?}", stage.agents[0].told()).contains("hush"), "no password is printed");
 }
 
-/// The warning about passwords on the command line is for terminals: a script that finds something on standard error gives up.
+/// The warning about passwords on the command line is for terminals: a script that finds something on standard error
+/// may abort.
 #[test]
-fn the_old_forms_work_and_say_nothing_else() {
+fn legacy_forms_work_without_warnings() {
     let stage = Stage::cluster(1);
     for line in [
         "mysql createuser app % hush YES",
@@ -263,7 +264,7 @@ fn a_check_up_of_all_nodes() {
     let has_hint = |finding: &serde_json::Value| finding["level"] != "error" || finding["cure"] != "";
     assert!(findings.iter().all(has_hint), "{json}");
 
-    // Without the own agent: what is known of its configuration, and that the rest is not known.
+    // Without the local agent, doctor checks the configuration and reports the rest as unknown.
     stage.stop(0);
     let outcome = stage.run(0, "doctor");
     assert_eq!(outcome.code, 1);
@@ -273,7 +274,7 @@ fn a_check_up_of_all_nodes() {
         outcome.out
     );
     assert!(stage.run(0, "doctor --verbose").out.contains("UNKNOWN  reach-mysql: "));
-    // It belongs to a cluster: nobody is to be told to form one.
+    // The node belongs to a cluster, so the hint must not suggest forming one.
     assert!(
         outcome.out.contains("run it on the host of another node") && !outcome.out.contains("cluster add"),
         "{}",

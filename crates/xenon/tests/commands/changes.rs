@@ -115,7 +115,7 @@ fn two_clusters_are_not_joined() {
 }
 
 #[test]
-fn removing_waits_until_nobody_counts_the_node() {
+fn remove_waits_until_no_member_lists_the_node() {
     let stage = Stage::cluster(3);
     let ids = stage.ids();
     for (place, ms) in [(0, 300), (2, 600)] {
@@ -142,7 +142,7 @@ fn removing_waits_until_nobody_counts_the_node() {
     );
 }
 
-/// The leader has removed it when it answers.
+/// The leader removes the last node before it answers.
 fn lets_go_of_the_last(stage: &Stage) -> NodeId {
     let id = stage.ids()[2].clone();
     let gone = id.clone();
@@ -273,7 +273,7 @@ fn timeout_names_the_pending_condition() {
     stage.stop(2);
     forms(&stage);
     let ids = stage.ids();
-    // It runs, and never hears of the cluster.
+    // The agent runs, but never learns of the cluster.
     let outcome = stage.run(0, &format!("cluster add {},{} --output json", ids[1], ids[2]));
     assert_eq!(outcome.code, 1);
     let json = outcome.json();

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use tempfile::TempDir;
 use xenon_api::Request;
 
-/// A laptop: a home, and nothing else.
+/// A host with only a home directory.
 struct Laptop(TempDir);
 
 impl Laptop {
@@ -157,7 +157,7 @@ fn a_node_writes_a_file_that_makes_its_cluster_a_context() {
     assert_eq!(laptop.run(&add).code, 0);
     assert!(laptop.run("status").out.starts_with("cluster shop\nHEALTHY: db1"), "{:?}", laptop.run("status"));
 
-    // A cluster without server.secret: its secret comes from the replication account, and goes along.
+    // A cluster without server.secret: its secret comes from the replication account, and is saved in the context.
     let derived = stage.dir.path().join("derived.json");
     let text =
         json!({"server": {"endpoint": stage.ids()[0]}, "replication": {"user": "r", "passwd": "a password"}});
@@ -187,12 +187,12 @@ fn rejects_invalid_contexts() {
         assert!(outcome.code == 2 && outcome.err.contains(words), "{line}: {outcome:?}");
     }
 
-    // A cluster that is down can be kept all the same.
+    // A context can be saved while its cluster is down.
     stage.stop(0);
     let added = laptop.with(&[], &add, SECRET);
     assert!(added.code == 0 && added.err.contains("no agent answers here yet"), "{added:?}");
 
-    // A damaged file is told of, and takes nothing else along.
+    // A damaged file is reported, and does not affect other contexts.
     std::fs::write(laptop.file("eu"), "{").unwrap();
     let outcome = laptop.run("status");
     assert!(outcome.code == 1 && outcome.err.contains("eu.json is not a valid context"), "{outcome:?}");

@@ -5,7 +5,6 @@ use crate::status::cluster;
 use crate::top::Terminal;
 use xenon_api::{Request, Response, SwitchoverPlan};
 
-/// The daily forms do the same as the long ones.
 #[test]
 fn daily_commands_do_what_the_long_ones_do() {
     let stage = cluster(2);
@@ -51,7 +50,7 @@ fn switchovers(stage: &Stage) -> usize {
     stage.agents[0].told().iter().filter(is_one).count()
 }
 
-/// Clients are interrupted when somebody agrees, or where nobody can be asked.
+/// Interrupting clients needs a confirmation, unless the command is not interactive.
 #[test]
 fn a_person_is_asked_before_clients_are_interrupted() {
     let stage = cluster(2);

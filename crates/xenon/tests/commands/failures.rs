@@ -41,13 +41,13 @@ fn the_agent_is_down() {
         assert!(json["cure"].as_str().unwrap().contains("systemctl start xenon"), "{line}: {json}");
         assert!(outcome.err.starts_with("xenoncli: the agent of this host"), "{line}: {}", outcome.err);
     }
-    // This program still knows what it is.
+    // xenoncli still reports its own version.
     let outcome = stage.run(0, "version");
     assert_eq!((outcome.code, outcome.out.lines().count()), (0, 2), "{outcome:?}");
 }
 
 #[test]
-fn wrong_usage_is_2_and_asks_nobody() {
+fn usage_error_exits_with_2_and_contacts_no_agent() {
     let stage = Stage::cluster(1);
     for line in [
         "",
@@ -105,7 +105,7 @@ fn derived_secret_causes_no_warning_in_scripts() {
     let text = json!({"server": {"endpoint": stage.ids()[0]}, "replication": {"user": "repl", "passwd": "a password"}});
     std::fs::write(&path, text.to_string()).unwrap();
     let outcome = run(program().arg("-c").arg(&path).args(["xenon", "ping"]));
-    // The Kubernetes operator takes whatever stands there for a failure, and its template has no secret.
+    // The Kubernetes operator treats any output on standard error as a failure, and its template has no secret.
     assert!(!outcome.err.contains("warning") && !outcome.err.contains("a password"), "{}", outcome.err);
 }
 

@@ -20,10 +20,10 @@ use xenon_gtid::GtidSet;
 pub(crate) const SECRET: &str = "a secret of thirty-two characters";
 pub(crate) const CLUSTER: &str = "4e11fa47-71ca-11e1-9e33-c80aa9429562";
 
-/// What an agent answers to what is not a plain look; `None` leaves it to the default.
+/// Scripts a fake agent's replies to requests other than plain queries. `None` selects the default reply.
 type Script = Box<dyn FnMut(&Request, &mut NodeStatus) -> Option<Reply> + Send>;
 
-/// An agent that is played.
+/// A fake agent.
 pub(crate) struct Agent {
     pub(crate) id: NodeId,
     state: Arc<Mutex<State>>,
@@ -59,12 +59,12 @@ impl Agent {
         move |change| change(&mut state.lock().unwrap().status)
     }
 
-    /// What it was told to do, looks aside.
+    /// Returns the received requests, except plain queries.
     pub(crate) fn told(&self) -> Vec<Request> {
         self.state().asked.iter().filter(|request| !request.is_read_only()).cloned().collect()
     }
 
-    /// Something has happened there, at some time.
+    /// Adds an event with the given time.
     pub(crate) fn event_at(&self, unix_ms: u64, kind: EventKind, text: &str) {
         let mut state = self.state();
         push_event(&mut state, kind, text);
@@ -73,7 +73,7 @@ impl Agent {
         }
     }
 
-    /// Something happens there.
+    /// Adds an event.
     pub(crate) fn event(&self, kind: EventKind, text: &str) {
         push_event(&mut self.state(), kind, text);
     }
@@ -119,7 +119,7 @@ pub(crate) fn refused(what: &str, hint: &str, ask: Option<&NodeId>) -> Reply {
     })
 }
 
-/// Played agents, and a configuration for each.
+/// Fake agents, and a configuration for each.
 pub(crate) struct Stage {
     pub(crate) agents: Vec<Agent>,
     pub(crate) dir: TempDir,
@@ -131,7 +131,7 @@ impl Stage {
     pub(crate) fn of(count: usize) -> Self {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        // All taken before the first is given back: no two get the same port.
+        // Hold all ports before releasing any, so that they are distinct.
         let taken: Vec<TcpListener> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let addresses: Vec<SocketAddr> =
             taken.iter().map(|listener| listener.local_addr().unwrap()).collect();
@@ -197,13 +197,13 @@ impl Stage {
         }
     }
 
-    /// The agent takes connections and never says a word.
+    /// Makes the agent accept connections but never answer.
     pub(crate) fn hang(&mut self, place: usize) -> TcpListener {
         self.stop(place);
         TcpListener::bind(self.agents[place].id.as_str()).unwrap()
     }
 
-    /// Ends so long after the program has first told somebody to do something. How long it takes to get there says nothing.
+    /// Completes after a delay that starts with xenoncli's first change request, so that startup time does not matter.
     fn after_told(&self, ms: u64) -> impl Future<Output = ()> + Send + 'static {
         let states: Vec<_> = self.agents.iter().map(|agent| agent.state.clone()).collect();
         async move {
@@ -217,7 +217,7 @@ impl Stage {
         }
     }
 
-    /// Something happens some time after the program has told somebody to do something.
+    /// Applies a change some time after xenoncli's first change request.
     pub(crate) fn later(&self, place: usize, ms: u64, change: impl FnOnce(&mut NodeStatus) + Send + 'static) {
         let (state, told) = (self.agents[place].state.clone(), self.after_told(ms));
         self.runtime.spawn(async move {
@@ -235,12 +235,12 @@ impl Stage {
         });
     }
 
-    /// Where a node's agent would keep what it must not forget.
+    /// Returns a node's state directory.
     fn meta(&self, place: usize) -> PathBuf {
         self.dir.path().join(format!("meta{place}"))
     }
 
-    /// Notes who the members are, as a node's agent does.
+    /// Writes the members file, as an agent does.
     pub(crate) fn note_members(&self, place: usize) {
         std::fs::create_dir_all(self.meta(place)).unwrap();
         let text: String = self.ids().iter().map(|id| format!("{id}\n")).collect();
@@ -278,14 +278,14 @@ impl Stage {
     }
 }
 
-/// The program, with nothing of this machine around it.
+/// Returns the xenoncli command, isolated from this machine's environment.
 pub(crate) fn program() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_xenoncli"));
     command.env_clear().timeout(Duration::from_secs(60));
     command
 }
 
-/// What came of it.
+/// The result of a xenoncli run.
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub(crate) code: i32,
@@ -357,7 +357,7 @@ fn fresh(id: &NodeId) -> NodeStatus {
     }
 }
 
-/// It becomes a member, as a replica.
+/// Makes the node a replica in the cluster.
 pub(crate) fn join(status: &mut NodeStatus, members: &[NodeId], leader: &NodeId) {
     status.cluster = Some(CLUSTER.parse().unwrap());
     status.view_id = 5;
@@ -377,7 +377,7 @@ pub(crate) fn join(status: &mut NodeStatus, members: &[NodeId], leader: &NodeId)
         Some(ReplicationStatus { io_running: true, sql_running: true, ..ReplicationStatus::default() });
 }
 
-/// It leads, and its server is open for writes.
+/// Makes the node the leader, with a writable server.
 pub(crate) fn lead(status: &mut NodeStatus) {
     status.state = NodeState::Leader;
     status.leader = Some(status.id.clone());

@@ -21,7 +21,7 @@ fn the_leader_hands_over_and_this_node_serves() {
 #[test]
 fn a_handover_that_is_given_up_says_why() {
     let stage = Stage::cluster(2);
-    // An older story must not be taken for this one.
+    // The events of an earlier handover must be ignored.
     stage.agents[0]
         .event(EventKind::Handover, "handover to X given up: long ago; this node stays the leader");
     stage.event_later(
@@ -43,7 +43,7 @@ fn a_handover_that_is_given_up_says_why() {
 }
 
 #[test]
-fn a_handover_that_was_given_up_during_a_wait_is_no_failure() {
+fn handover_abort_during_wait_is_not_a_failure() {
     let stage = Stage::cluster(2);
     let target = stage.ids()[1].clone();
     let texts = ["handover to Y given up: Y is 1.1 s behind", "handing over to Y", "closing writes for Y"];

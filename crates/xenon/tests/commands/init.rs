@@ -126,7 +126,7 @@ fn wrong_values_are_refused_before_anything_is_written() {
 }
 
 #[test]
-fn on_a_terminal_it_is_a_short_conversation() {
+fn prompts_on_a_terminal() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("xenon.json");
     let mut terminal = Terminal::run(&["init".as_ref(), "-c".as_ref(), path.as_os_str()], 100, 40);

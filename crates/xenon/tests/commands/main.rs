@@ -1,4 +1,4 @@
-//! The program as people run it, against agents that are played by the tests.
+//! Command-line tests of `xenon`, and of `xenoncli` against fake agents.
 
 // Outside of test functions too: a failed unwrap in a test is a failed test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]

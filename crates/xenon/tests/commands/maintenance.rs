@@ -6,7 +6,7 @@ use xenon_api::Request;
 
 const HOUR_MS: u64 = 3600 * 1000;
 
-/// Whether it is so many hours from now.
+/// Returns whether the time is this many hours from now.
 fn is_in(hours: u64, unix_ms: u64) -> bool {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
     let left = u128::from(unix_ms).saturating_sub(now);

@@ -4,7 +4,7 @@ use crate::fixture::{Outcome, Stage, done, lead, program, refused, run};
 use xenon_api::{LeftOrLost, MajorityPlan, Reply, Request, Response};
 use xenon_election::NodeId;
 
-/// Of three nodes only the last one runs, on whose host everything is typed.
+/// Only the last of three nodes runs. All commands run on its host.
 fn last_of_three() -> (Stage, Vec<NodeId>) {
     let mut stage = Stage::cluster(3);
     (0..2).for_each(|place| stage.stop(place));

@@ -116,7 +116,7 @@ fn text_uses_names_and_json_uses_endpoints() {
 }
 
 #[test]
-fn the_go_tools_tables_are_as_without_names() {
+fn legacy_tables_ignore_node_names() {
     let stage = shop(2);
     let all = || {
         ["status", "gtid", "mysql", "raft", "xenon"]
@@ -184,7 +184,7 @@ fn the_script_for_bash_asks_for_names() {
     };
     assert_eq!(complete("switchover "), ["db1", "db2"]);
     assert_eq!(complete("switchover --wait 5 db"), ["db1", "db2"]);
-    // What stands before the colon is a word of its own for bash.
+    // Bash treats the text before a colon as a separate word.
     let port = ids[1].as_str().rsplit(':').next().unwrap();
     assert_eq!(complete(&format!("switchover {}", ids[1])), [port]);
     assert_eq!(complete("events --node=db2"), ["db2"]);

@@ -23,7 +23,7 @@ fn run_cli(stage: &Stage, place: usize, line: &str) -> Outcome {
     run(program().env("TZ", "UTC").arg("-c").arg(config).args(shell_words(line)))
 }
 
-/// Blanks part words, but between quotes.
+/// Splits at spaces outside quotes.
 fn shell_words(line: &str) -> Vec<String> {
     let quoted = line.split('\'').enumerate();
     let mut words = Vec::new();
@@ -45,7 +45,7 @@ fn node(number: u8) -> NodeId {
     NodeId::new(format!("10.0.0.{number}:8801"))
 }
 
-/// A failover with all that can be told of one.
+/// Builds a complete failover report.
 fn report() -> Report {
     let vote = |number, granted, why: &str, received| ReportVote {
         node: node(number),
@@ -221,7 +221,7 @@ fn failover_show_prints_summary_and_details() {
     assert!(none.err.contains("there is no report 1999"), "{}", none.err);
 }
 
-/// What could not be fetched from a dead primary is the first thing to know.
+/// The report leads with the transactions that could not be fetched from the dead primary.
 #[test]
 fn report_shows_failed_rescue() {
     let stage = Stage::cluster(3);
@@ -250,7 +250,7 @@ fn reports_of_all_nodes_newest_first() {
     let json = run_cli(&stage, 0, "failover list --limit 1 -o json").json();
     assert_eq!(json["reports"][0]["id"], "20261128T084312-5-10-0-0-2-8801");
     assert_eq!(json["reports"].as_array().map(Vec::len), Some(1));
-    // A node that is down is named, and the rest is there.
+    // The output names the unreachable node and still covers the others.
     stage.stop(0);
     let outcome = run_cli(&stage, 1, "failover list");
     assert!(outcome.out.ends_with("(1 rows)\n"), "{}", outcome.out);
@@ -331,7 +331,7 @@ fn events_of_all_nodes_by_time() {
     assert_eq!(wrong.code, 2, "{wrong:?}");
     assert_eq!(log("--start-datetime yesterday").code, 2);
     assert_eq!(run_cli(&stage, 0, "cluster events --kind nonsense").code, 2);
-    // A node that is down is named, and the rest is there.
+    // The output names the unreachable node and still covers the others.
     stage.stop(1);
     let outcome = run_cli(&stage, 0, "cluster events");
     assert_eq!(outcome.out, lines[..2].concat());
@@ -365,7 +365,7 @@ fn events_are_followed_while_an_agent_is_down_and_back() {
     assert_eq!(next(), (ids[0].to_string(), "before".to_owned()));
     stage.agents[1].event(EventKind::Agent, "one");
     assert_eq!(next(), (ids[1].to_string(), "one".to_owned()));
-    // What happens while an agent is away is there when it is back, for its numbers go on.
+    // Events from an agent's absence appear when it returns, because its sequence numbers continue.
     stage.stop(1);
     stage.agents[0].event(EventKind::Agent, "two");
     assert_eq!(next(), (ids[0].to_string(), "two".to_owned()));
@@ -424,7 +424,7 @@ fn explain_merges_all_views() {
     assert_eq!(one["nodes"].as_array().map(Vec::len), Some(1));
     assert_eq!(run_cli(&stage, 0, "explain 10.9.9.9:1").code, 1);
     assert_eq!(run_cli(&stage, 0, "explain nonsense").code, 2);
-    // Without the leader's word each node's own is what there is.
+    // Without the leader's answer, each node's own explanation is shown.
     stage.stop(0);
     let outcome = run_cli(&stage, 1, "explain");
     assert!(outcome.err.contains(&format!("cannot get the view of {}", ids[0])), "{}", outcome.err);
@@ -435,7 +435,7 @@ fn explain_merges_all_views() {
     );
 }
 
-/// Scripts for the Go tool go on with the file that it leaves.
+/// Scripts for the Go tool read the file that this command writes.
 #[test]
 fn writes_merged_log_for_go_tool_scripts() {
     let stage = Stage::cluster(1);

@@ -1,4 +1,4 @@
-//! `rolling restart` and `rolling set`: the order in which agents are told, what ends the work, and what it says then.
+//! `rolling restart` and `rolling set`: the order of requests, aborts and their messages.
 
 use crate::fixture::{Stage, done, join, lead, refused};
 use crate::top::Terminal;
@@ -10,7 +10,7 @@ use xenon_api::{
 };
 use xenon_election::NodeId;
 
-/// What all agents were told, in this order: the place of the agent, and the request's name.
+/// The requests to all agents in order, each as the agent's index and the request's name.
 type Told = Arc<Mutex<Vec<String>>>;
 
 /// Three nodes whose servers restart, and whose leader hands over, when they are told.
@@ -137,7 +137,7 @@ fn dry_run_changes_nothing() {
     assert!(told.lock().unwrap().is_empty());
 }
 
-/// It says what is done, what is not, and how to go on; the node is no longer in maintenance.
+/// The error lists the completed and remaining steps, and how to resume. The node's maintenance ends.
 #[test]
 fn a_server_that_does_not_come_up_ends_the_work() {
     let (stage, told) = cluster();
@@ -207,7 +207,7 @@ fn a_value_that_one_server_refuses_is_set_nowhere() {
 }
 
 #[test]
-fn a_person_is_asked_and_may_end_it_at_any_time() {
+fn asks_for_confirmation_and_can_be_interrupted() {
     let (stage, told) = cluster();
     let [first, second, third] = &stage.ids()[..] else { panic!("three nodes") };
     let config = stage.a_config(0);
@@ -233,9 +233,9 @@ fn a_person_is_asked_and_may_end_it_at_any_time() {
     assert_eq!(stage.agents[1].told().last(), Some(&Request::Maintenance { until_unix_ms: None }));
 }
 
-/// Who replicates from whom changes under way: an election between two steps.
+/// An election between two steps changes the replication topology.
 #[test]
-fn another_primary_than_planned_ends_the_work() {
+fn unexpected_primary_aborts_rolling_operation() {
     let (stage, _) = cluster();
     let [first, second, third] = &stage.ids()[..] else { panic!("three nodes") };
     let (ids, leader, new) = (stage.ids(), stage.agents[0].setter(), third.clone());

@@ -20,7 +20,7 @@ fn set(last: u64) -> GtidSet {
     format!("{SERVER}:1-{last},{CLUSTER}:1-5").parse().unwrap()
 }
 
-/// A cluster as it is on a good day; the first node leads.
+/// A healthy cluster whose first node leads.
 pub(crate) fn cluster(count: usize) -> Stage {
     let stage = Stage::cluster(count);
     for (place, agent) in stage.agents.iter().enumerate() {
@@ -45,7 +45,7 @@ fn named(stage: &Stage, text: &str) -> String {
     })
 }
 
-/// What `status` prints there is what the file has, and `--check` ends with this code.
+/// Compares the output of `status` with its snapshot, and checks the exit code of `--check`.
 fn shows(stage: &Stage, file: &str, code: i32) {
     let outcome = stage.run(0, "status");
     assert_eq!((outcome.code, outcome.err.as_str()), (0, ""), "{outcome:?}");
@@ -88,7 +88,7 @@ fn lagging() {
     shows(&stage, "lagging.txt", 5);
 }
 
-/// Its server says that it is 0 s behind.
+/// The replica's server reports a lag of 0 s.
 #[test]
 fn receiving_slowly() {
     let stage = cluster(3);
@@ -146,7 +146,7 @@ fn cannot_connect(status: &mut NodeStatus) {
     replication.last_error = "Error reconnecting to source 'repl@192.0.2.11:3306'".to_owned();
 }
 
-/// No other data would help.
+/// A rebuild would not fix the connection.
 #[test]
 fn a_replica_that_cannot_connect_is_not_to_be_rebuilt() {
     let stage = cluster(3);
@@ -155,7 +155,7 @@ fn a_replica_that_cannot_connect_is_not_to_be_rebuilt() {
     assert!(out.ends_with("if that lasts: xenoncli doctor\n") && !out.contains("rebuild"), "{out}");
 }
 
-/// Ten minutes after it.
+/// The outage ended ten minutes ago.
 #[test]
 fn mentions_a_recent_outage() {
     let stage = cluster(3);
@@ -421,7 +421,7 @@ fn one_node() {
     shows(&cluster(1), "one-node.txt", 0);
 }
 
-/// What the table shows as wrong has a word below it, and no line says what is wrong to do.
+/// Every fault in the table has a finding below it, and no finding gives harmful advice.
 #[test]
 fn every_fault_has_a_finding() {
     let stage = cluster(3);
@@ -465,7 +465,7 @@ fn every_fault_has_a_finding() {
     assert!(out.contains("trytoleader --with-errant") && !out.contains("xenoncli rebuild"), "{out}");
 }
 
-/// What cannot be told is a failure, in the words of the other commands.
+/// An unknown state is a failure, with the same message as in other commands.
 #[test]
 fn nobody_answers() {
     let mut stage = cluster(1);
@@ -504,7 +504,7 @@ fn reports_split_brain_first() {
 }
 
 #[test]
-fn it_is_repeated_in_place_until_a_key_is_pressed() {
+fn watch_redraws_until_a_key_is_pressed() {
     let stage = cluster(3);
     let config = stage.a_config(0);
     let arguments = ["status".as_ref(), "--watch".as_ref(), "-c".as_ref(), config.as_os_str()];

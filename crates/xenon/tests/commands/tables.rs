@@ -54,7 +54,7 @@ fn nodes_that_are_down_or_hang_are_unknown() {
 }
 
 #[test]
-fn without_the_own_agent_there_is_a_row_and_a_failure() {
+fn unreachable_local_agent_prints_row_and_fails() {
     let mut stage = Stage::cluster(2);
     stage.stop(0);
     let outcome = stage.run(0, "cluster status");
@@ -67,7 +67,7 @@ fn without_the_own_agent_there_is_a_row_and_a_failure() {
 
 /// The host whose agent has died is where a person looks first.
 #[test]
-fn without_the_own_agent_the_others_are_asked_when_it_has_noted_them() {
+fn unreachable_local_agent_falls_back_to_members_file() {
     let mut stage = Stage::cluster(3);
     stage.note_members(1);
     stage.stop(1);
@@ -78,7 +78,7 @@ fn without_the_own_agent_the_others_are_asked_when_it_has_noted_them() {
     let down = format!("the agent of this host does not answer at {}", ids[1]);
     assert!(outcome.err.contains(&down) && outcome.err.contains("systemctl start xenon"), "{}", outcome.err);
 
-    // What is asked of the cluster goes through another one; what is asked of this node cannot.
+    // Cluster requests go through another agent, but requests for this node cannot.
     let outcome = stage.run(1, "cluster pause");
     assert_eq!(outcome.code, 0, "{outcome:?}");
     assert!(outcome.err.contains(&down) && outcome.err.contains("; asking "), "{}", outcome.err);
@@ -92,7 +92,7 @@ fn without_the_own_agent_the_others_are_asked_when_it_has_noted_them() {
     assert_eq!(stage.run(1, "cluster pause").code, 1);
 }
 
-/// The first thing that a person must know at night, before which agents are silent.
+/// The missing primary is reported before the unreachable agents.
 #[test]
 fn without_a_primary_the_first_line_says_so_and_why() {
     let mut stage = Stage::cluster(3);
@@ -106,12 +106,12 @@ fn without_a_primary_the_first_line_says_so_and_why() {
     let closed = format!("no primary: {} leads, and its server does not take writes", ids[0]);
     assert_eq!(first(&stage, "cluster status"), closed);
 
-    // It has stepped down, and the others have not heard of that yet.
+    // The leader has stepped down, and the others have not heard of that yet.
     stage.agents[0].set(|status| status.state = NodeState::Follower);
     let none = "no primary: no leader is elected; if it stays so, xenoncli explain says why";
     assert_eq!(first(&stage, "cluster status"), none);
 
-    // They hear a leader that does not answer here: whether its server takes writes is not known.
+    // The followers hear a leader that does not answer here: whether its server takes writes is not known.
     stage.agents.iter().for_each(|agent| agent.set(|status| status.leader = Some("10.9.9.9:8801".into())));
     assert_eq!(first(&stage, "cluster status"), "");
 
@@ -145,7 +145,7 @@ fn long_errors_are_broken_between_words() {
 }
 
 #[test]
-fn an_error_of_replication_is_told_once() {
+fn reports_replication_error_once() {
     let stage = Stage::cluster(2);
     stage.agents[1].set(|status| {
         status.warnings = vec!["the receiver cannot connect: access denied".to_owned()];
@@ -156,7 +156,7 @@ fn an_error_of_replication_is_told_once() {
 }
 
 #[test]
-fn a_pause_is_told_once_of_each_node() {
+fn reports_pause_once_per_node() {
     let stage = Stage::cluster(1);
     stage.agents[0].set(|status| {
         status.unfit = Some("the cluster is paused (end it: xenoncli cluster resume)".to_owned());

@@ -1,4 +1,4 @@
-//! `top` on a terminal: what it shows, keys, another size, and the terminal as it was before, whatever ends it.
+//! `top` on a terminal: its output, keys, resizing, and restoring the terminal on every exit.
 
 use crate::fixture::Stage;
 use rustix::process::{Pid, Signal, kill_process};
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 const BOUND: Duration = Duration::from_secs(20);
 const LEAVES: &str = "\x1b[?25h\x1b[?1049l";
 
-/// A new terminal: the side of the person, and the side of programs.
+/// Opens a pseudoterminal, and returns its master and slave ends.
 fn pty() -> (File, File) {
     let master = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
     grantpt(&master).unwrap();
@@ -28,7 +28,7 @@ fn pty() -> (File, File) {
 
 /// A terminal with the program in its foreground.
 pub(crate) struct Terminal {
-    /// The side of the person.
+    /// The user's end.
     master: File,
     /// The side of the program, held open: its modes can be read when the program has ended.
     slave: File,
@@ -95,7 +95,7 @@ impl Terminal {
         }
     }
 
-    /// It has ended, and how.
+    /// Waits for the program to exit, and returns its status.
     pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().unwrap()
     }
@@ -121,7 +121,7 @@ impl Terminal {
         }
     }
 
-    /// It ends well, and the terminal is as it was.
+    /// Asserts a successful exit and a restored terminal.
     pub(crate) fn ends(mut self) {
         let until = Instant::now() + BOUND;
         let status = loop {
@@ -155,7 +155,7 @@ fn resize(terminal: &File, ws_col: u16, ws_row: u16) {
     tcsetwinsize(terminal, Winsize { ws_row, ws_col, ws_xpixel: 0, ws_ypixel: 0 }).unwrap();
 }
 
-/// Without the sequences that begin with an escape and end with a letter.
+/// Strips ANSI escape sequences.
 fn plain(line: &str) -> String {
     let mut pieces = line.split("\x1b[");
     let mut text = pieces.next().unwrap_or_default().to_owned();
@@ -166,9 +166,9 @@ fn plain(line: &str) -> String {
     text
 }
 
-/// Nothing is looked at again for an hour: what changes does so because of keys and sizes.
+/// The refresh interval is an hour, so only keys and resizing cause changes.
 #[test]
-fn it_fits_the_terminal_and_ends_with_q() {
+fn fits_terminal_and_quits_on_q() {
     let stage = Stage::cluster(3);
     let warning = "the disk of /var/lib/mysql has only 200 MiB left; make room before it is full: PURGE";
     stage.agents[2].set(|status| status.warnings = vec![warning.to_owned()]);
@@ -194,7 +194,7 @@ fn it_fits_the_terminal_and_ends_with_q() {
 }
 
 #[test]
-fn it_shows_a_node_that_is_gone_and_ends_with_an_interrupt() {
+fn shows_unreachable_node_and_exits_on_interrupt() {
     let mut stage = Stage::cluster(3);
     let mut terminal = Terminal::top(&stage, "1", 80, 24);
     terminal.shows("three nodes", |page| page.iter().filter(|line| line.contains("FOLLOWER")).count() == 2);
@@ -231,7 +231,7 @@ fn uses_colour_only_when_enabled() {
             .spawn()
             .unwrap();
         let mut shown = Vec::new();
-        // The end is an error here: nobody holds the other side any more.
+        // Reading ends with an error once the terminal's other end is closed.
         let _ = master.read_to_end(&mut shown);
         assert!(child.wait().unwrap().success());
         let shown = String::from_utf8(shown).unwrap();

@@ -104,7 +104,7 @@ async fn rolling_operation_runs_in_background_and_reports_progress() {
 #[tokio::test]
 async fn refuses_impossible_rolling_operations() {
     let api = api(answer).await;
-    // Nobody could take over while the only server restarts.
+    // No node could take over while the only server restarts.
     for (path, body) in [
         ("restart", "{}"),
         ("restart", r#"{"dry_run":true}"#),

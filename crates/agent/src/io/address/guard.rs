@@ -299,7 +299,7 @@ mod tests {
     fn i5_guard_receives_an_earlier_deadline() {
         let (mut address, mut reader) = guarded();
         let now = Moment::now();
-        // Paused: nobody else can lead.
+        // During a pause, no other node can lead.
         let paused = now.after(Duration::from_secs(60));
         address.hold(paused);
         assert_eq!(told(&mut reader), Some(paused));

@@ -1,4 +1,4 @@
-//! W4: the phases of a rebuild or a restore, one task each; and the donor's side. The node decides when each begins.
+//! Runs each phase of a rebuild or restore as a task, and serves copies as a donor (W4). The node starts the phases.
 
 mod journal;
 mod restore;

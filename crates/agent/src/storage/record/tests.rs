@@ -1,4 +1,6 @@
 //! Tests that the election record survives interrupted saves, damaged slots and format migration.
+//!
+//! The file has two pairs of slots. Saves alternate between the pairs, and write the record to both slots of one.
 
 use super::*;
 use xenon_election::NodeId;
@@ -18,7 +20,7 @@ async fn save_and_reopen(dir: &Path, terms: &[u64]) -> Option<Record> {
     reopen(dir).unwrap()
 }
 
-/// The writing thread lets go of the lock a moment after the store is dropped.
+/// Retries, because the writer thread releases the lock shortly after the store is dropped.
 fn reopen(dir: &Path) -> Result<Option<Record>, StoreError> {
     for _ in 0..1000 {
         match Store::open(dir) {
@@ -29,6 +31,7 @@ fn reopen(dir: &Path) -> Result<Option<Record>, StoreError> {
     panic!("the lock is never let go");
 }
 
+/// Overwrites bytes at offset `at` of a slot.
 fn slot(dir: &Path, slot: u64, at: u64, bytes: &[u8]) {
     let file = OpenOptions::new().write(true).open(dir.join(FILE)).unwrap();
     file.write_all_at(bytes, slot * SLOT_BYTES as u64 + at).unwrap();

@@ -1,4 +1,4 @@
-//! Power is lost at every step of a swap, on a real file system: what was not synced is gone.
+//! Simulates a power loss, which discards unsynced data, at every step of a swap on a real file system.
 
 use super::*;
 use std::fs::File;
@@ -32,7 +32,7 @@ impl Disk {
         run(Command::new("mount").args(["-o", "loop"]).arg(self.image()).arg(self.top()));
     }
 
-    /// EXT4_IOC_SHUTDOWN, without writing the journal: from here on nothing reaches the disk, and what has not yet never does.
+    /// Issues EXT4_IOC_SHUTDOWN without flushing the journal, which discards all pending and later writes.
     fn lose_power(&self) {
         let shut_down =
             "open(F, '<', $ARGV[0]) or die $!; my $how = pack('L', 2); ioctl(F, 0x8004587D, $how) or die $!";

@@ -45,7 +45,7 @@ pub(super) struct Primary {
 #[derive(Debug, Serialize)]
 struct Row {
     node: String,
-    /// Its short name.
+    /// The node's short name.
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
     role: String,

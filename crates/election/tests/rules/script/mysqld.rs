@@ -9,7 +9,7 @@ pub(crate) struct Mysqld {
     pub(crate) received: GtidSet,
     /// The receiver runs and has this source.
     pub(crate) source: Option<NodeId>,
-    /// It acknowledges to its source.
+    /// The replica acknowledges transactions to its source.
     pub(crate) acknowledges: bool,
     pub(crate) writable: bool,
     /// L2 is under way or done in this term, with this W.
@@ -35,7 +35,7 @@ impl Mysqld {
         }
     }
 
-    /// What the plans would do to reach it, all at once.
+    /// Applies a directive at once, in place of the planner's steps.
     pub(crate) fn direct(&mut self, directive: &Directive, markers: Uuid) {
         match directive {
             Directive::Unmanaged | Directive::Hold | Directive::Stopped => {}
@@ -55,7 +55,7 @@ impl Mysqld {
                 self.source = Some(NodeId::from(source_host.as_str()));
                 self.acknowledges = *acknowledge;
             }
-            // D4: nobody is served, and replicas that still hang here go on.
+            // D4: the server serves no clients, but connected replicas keep receiving.
             Directive::Suspend { .. } => self.writable = false,
             Directive::Fence { .. } | Directive::Invalid { .. } | Directive::Removed => self.close(),
         }

@@ -33,7 +33,7 @@ pub(crate) struct World {
 struct Node {
     /// `None` while the agent is down.
     core: Option<Election>,
-    /// What is on its disk.
+    /// The record on the node's disk.
     record: Record,
     disk_full: bool,
     armed: BTreeSet<Timer>,
@@ -137,7 +137,7 @@ impl World {
         self.nodes[id].core.as_ref().unwrap()
     }
 
-    /// M of this node's cluster.
+    /// The marker UUID of this node's cluster.
     fn markers(&self, id: &NodeId) -> Uuid {
         let config = self.nodes[id].core.as_ref().and_then(|core| core.record().config.as_ref());
         config.map_or(Uuid::default(), |config| config.cluster)
@@ -232,7 +232,7 @@ impl World {
         self.replicate();
     }
 
-    /// Every receiver takes what its source has; who waits for acknowledgements goes on.
+    /// Copies each source's transactions to its replicas, and releases acknowledged commits.
     fn replicate(&mut self) {
         for id in self.nodes.keys().cloned().collect::<Vec<_>>() {
             let server = &self.nodes[&id].server;

@@ -1,3 +1,5 @@
+//! Tests the correction of unsafe values in `mysqld-auto.cnf`.
+
 use super::*;
 use std::os::unix::fs::PermissionsExt;
 
@@ -5,7 +7,7 @@ fn variable(value: &str) -> Value {
     json!({ "Value": value, "Metadata": { "Timestamp": 1_797_802_712_972_389_u64, "User": "root", "Host": "localhost" } })
 }
 
-/// What is in the file afterwards, and what was said to be corrected.
+/// Returns the resulting file content and the reported corrections.
 fn corrected(name: &str, text: &str) -> (Value, Vec<String>) {
     let dir = tempfile::tempdir().expect("directory");
     let path = dir.path().join(name);

@@ -1,4 +1,4 @@
-//! `xenon --check FILE` says what a start would say, and does nothing else.
+//! `xenon --check FILE` reports the same problems as a start, without side effects.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap in a helper is a failed test")]
 
@@ -14,7 +14,7 @@ fn xenon(option: &str, file: &Path) -> (Option<i32>, String, String) {
 }
 
 #[test]
-fn a_file_that_keeps_the_agent_from_starting_is_told_of_in_the_same_words() {
+fn check_and_start_report_the_same_file_error() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("xenon.json");
     for text in [

@@ -1,4 +1,4 @@
-//! What `xenon` ends with, and that docs/reference/http-api.md says so.
+//! The exit codes of `xenon`, and their description in docs/reference/http-api.md.
 
 use std::process::Command;
 

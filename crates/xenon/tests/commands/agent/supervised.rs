@@ -43,7 +43,7 @@ impl Agent {
         Agent { child, socket, heard: Vec::new(), _dir: dir }
     }
 
-    /// Listens until `done` with all that was heard.
+    /// Collects notifications until `done` accepts them.
     fn listen(&mut self, what: &str, done: impl Fn(&[String]) -> bool) {
         let began = Instant::now();
         let mut bytes = [0; 4096];
