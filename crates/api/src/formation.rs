@@ -58,8 +58,8 @@ pub struct DataSummary {
     /// The day on which the oldest of their tables was created, like `2024-03-01`; `None` = not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// Their tables and views, as `database.table`; `None` when they could not be read, from an older agent, and when
-    /// there are more than [`DataSummary::TABLES_MAX`].
+    /// The databases' tables and views, as `database.table`; `None` when they could not be read, from an older agent,
+    /// and when there are more than [`DataSummary::TABLES_MAX`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tables: Option<Vec<String>>,
     /// The server has too many tables to list.

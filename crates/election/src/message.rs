@@ -76,7 +76,7 @@ pub enum Reserves {
     /// Not sent: the leader runs an older agent.
     #[default]
     Unsaid,
-    /// Nobody: the others are enough.
+    /// No reserve is needed, because the other voters are enough.
     Rest,
     /// INVALID voters.
     Invalid,

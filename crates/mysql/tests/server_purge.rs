@@ -74,7 +74,7 @@ async fn purged_gtids_do_not_block_purging() {
     let server = with_files(82, "").await;
     let uuid = server.mysql_client.observe(LONG).await.unwrap().server_uuid;
     server.mysql_client.purge_binlogs(Some(&up_to(&server, 2).await), 0, LONG).await.unwrap();
-    // Nobody else has 1 and 2: they are in no file any more.
+    // The set lacks 1 and 2, but they are no longer in any file.
     let without: GtidSet = format!("{uuid}:3-4").parse().unwrap();
     assert_eq!(server.mysql_client.purge_binlogs(Some(&without), 0, LONG).await.unwrap().files, 2);
 }

@@ -504,7 +504,7 @@ async fn server_rewind_after_shutdown_or_torn_write() {
     let start = usize::try_from(tail.start).unwrap();
     let half = (bytes.len() - start) / 2;
     bytes.extend_from_within(start..start + half);
-    // Its positions are those of the place where it stands now.
+    // Adjust the copied event's end position to its new offset.
     let moved = u32::try_from(bytes.len() - half - start).unwrap();
     let at = bytes.len() - half + 13;
     let end = u32::from_le_bytes(bytes[at..at + 4].try_into().unwrap()) + moved;

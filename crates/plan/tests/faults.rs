@@ -110,7 +110,7 @@ fn lost_acknowledgements_are_released_by_a_later_transaction() {
     let plan = plan(&primary(), &seen);
     assert!(why(&plan, "release-commits").contains("a later one releases them"), "{plan:?}");
     assert!(plan.warnings.iter().any(|it| it.code == xenon_plan::Code::AcknowledgementLost), "{plan:?}");
-    // Its own earlier one counts.
+    // An earlier release transaction of this server counts.
     server_of(&mut seen).executed = set("a:1-10,a:1012,m:1-5");
     assert_eq!(steps(&primary(), &seen), [release(2_012)]);
 }
@@ -159,7 +159,7 @@ fn d3_clients_that_have_taken_every_connection_do_not_keep_a_deposed_server_open
     seen.server = None;
     seen.sessions = OldSessions::Gone;
     assert!(names(&follow("new"), &seen).contains(&"kill-mysqld"));
-    // But that it was started read-only, or was a replica all along.
+    // The agent does know if the server was started read-only, or was always a replica.
     seen.kept_closed = true;
     assert!(!names(&follow("new"), &seen).contains(&"kill-mysqld"));
     let mut seen = replica_of("old");

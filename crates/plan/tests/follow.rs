@@ -109,7 +109,7 @@ fn f1_accepts_working_ip_address_for_source_name() {
     let mut seen = replica_of("10.0.0.2");
     seen.source_addresses = vec!["10.0.0.2".to_owned()];
     assert!(plan(&follow("new"), &seen).is_empty(), "names are back, and nobody connects anew for that");
-    // That host has another address now.
+    // The source's host has another address now.
     let replication = replication_of(&mut seen);
     replication.receiver = ReceiverState::Connecting;
     replication.receiver_errno = 2003;

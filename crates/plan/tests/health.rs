@@ -1,4 +1,4 @@
-//! L6: dead, hung, or merely slow, as tables.
+//! Classification of mysqld as dead, hung or slow (L6).
 
 use xenon_plan::health::{Health, Probe, Verdict};
 use {Probe::*, Verdict::*};

@@ -56,7 +56,7 @@ fn t1_the_old_source_is_forgotten_after_the_first_clients() {
     server_of(&mut seen).replication = Some(replication("old"));
     seen.clients_first = true;
     assert_eq!(names(&primary(), &seen), [""; 0]);
-    // Nor does the old one follow at once; but closing is not put off.
+    // The old primary also delays following, but disables writes at once.
     assert!(names(&follow("new"), &seen).contains(&"close-writes"));
     let mut old = replica_of("old");
     old.clients_first = true;

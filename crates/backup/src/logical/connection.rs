@@ -1,7 +1,7 @@
 //! The connections of a logical copy. Unlike a `Link`, they carry arbitrary bytes and stream their results.
 //!
-//! They do not identify themselves as the agent's sessions. A promotion that waits for their locks therefore ends them,
-//! as it ends those of any backup tool.
+//! These connections do not identify themselves as the agent's sessions. A promotion that waits for their locks
+//! therefore ends them, as it ends those of any backup tool.
 
 use std::collections::HashMap;
 use std::future::Future;

@@ -249,7 +249,7 @@ fn reports_conflicting_directories() {
     std::fs::create_dir(place.root().join("data.xenon-old-1")).expect("create");
     assert!(plan(&place.made_copy(), "1").expect_err("taken").contains("already"));
 
-    // Somebody's mysqld, or an operator, makes a data directory in the middle.
+    // Another mysqld, or an operator, creates a data directory during the swap.
     let swap = plan(&place.made_copy(), "2").expect("plan");
     std::fs::rename(place.data(), swap.old()).expect("half-way");
     assert_eq!(swap.state(), SwapState::Between);

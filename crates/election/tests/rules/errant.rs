@@ -130,7 +130,7 @@ fn f2_compares_frozen_position_with_new_leader() {
 
 #[test]
 fn f2_leader_set_at_election_is_final() {
-    // Its receiver had stopped. And its marker may wait for this very node: then it observes no second time.
+    // The leader's receiver had stopped. Its marker may wait for this node, in which case no second observation comes.
     let mut node = Node::start("n1", record(2, None, Some(three())), "n1:1,M:1");
     node.observe("n1:1,M:1");
     let info = LeaderInfo {

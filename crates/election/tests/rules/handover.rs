@@ -194,7 +194,7 @@ fn t1_writes_are_not_closed_for_a_target_that_applies_something_long() {
     node.did(&refused);
     hand_over(&mut node, None);
     node.did(&refused);
-    // It began while the others were pointed at the target.
+    // The lag starts while the other replicas are being pointed at the target.
     hear_of_behind(&mut node, "n1", 0, 0);
     hand_over(&mut node, Some("n2"));
     for _ in 0..20 {
@@ -212,7 +212,7 @@ fn t1_writes_are_not_closed_for_a_target_that_applies_something_long() {
 fn t1_a_target_that_is_behind_for_a_moment_is_waited_for() {
     let mut node = leader_that_hears("n1");
     hand_over(&mut node, Some("n2"));
-    // It observes its server once a second, and reports the same until then.
+    // The target observes its server once a second, and reports the same until then.
     for _ in 0..5 {
         hear_of_behind(&mut node, "n2", 1, 1_000);
         assert!(!node.seen().contains(&"close writes".to_owned()));

@@ -50,7 +50,7 @@ fn v8_leadership_goes_to_the_preferred_node_once_it_has_caught_up() {
 fn v8_a_preferred_node_that_lags_is_waited_for() {
     let mut node = settled();
     wishing(&mut node, "n3", 1, 5, false);
-    // It lacks the marker of this term.
+    // The preferred node lacks the marker of this term.
     let record = node.core.record();
     let (term, config) = (record.term, record.config.clone().unwrap().id);
     let report = Report {

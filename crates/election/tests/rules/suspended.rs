@@ -129,7 +129,7 @@ fn t4_local_resume_lasts_until_leader_serves() {
     let mut node = Node::start("n1", record(1, None, Some(config)), "n2:1");
     node.observe("n2:1").step(Event::Request(Request::Resume));
     assert!(!node.core.is_paused());
-    // It was only late.
+    // The leader's heartbeat was only late.
     node.heartbeat("n2", 1, "n2:1");
     assert!(node.core.is_paused());
     node.fire(Timer::LeaderFresh).fire(Timer::Election).did("arm Election random rank 1");

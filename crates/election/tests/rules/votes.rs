@@ -47,7 +47,7 @@ fn v2_a_voter_stops_its_receiver_while_the_candidate_does() {
         only_freeze: true,
     };
     let mut node = Node::follower("n2:1");
-    // Its leader is heard.
+    // The node still hears its leader.
     node.hear("n3", request(2)).did_exactly(&[]);
     node.fire(Timer::LeaderFresh).hear("n3", request(2));
     node.did_exactly(&["mysqld: hold", "save term 2 vote - config 1.1", "  freeze"]);

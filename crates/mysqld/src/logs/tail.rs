@@ -27,7 +27,8 @@ pub struct BinlogTail {
     pub later_files: Vec<PathBuf>,
     /// The end offset of the last complete transaction in the last file.
     pub complete_until: u64,
-    /// That offset for each file. MariaDB leaves a torn end in place and continues in a new file.
+    /// The end of the last complete transaction in each file. MariaDB leaves a torn end in place and continues in a new
+    /// file.
     pub ends: Vec<u64>,
     /// The GTIDs of the transactions.
     pub gtids: GtidSet,

@@ -1,4 +1,4 @@
-//! T4: confirms pauses and ends timed ones.
+//! Confirms an operator's pause of automatic failover, and ends timed pauses (T4).
 //!
 //! The caller is answered only after a quorum has the pause. Until then, stopping the primary's mysqld would still
 //! cause a failover.

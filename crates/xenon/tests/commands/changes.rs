@@ -132,7 +132,7 @@ fn remove_waits_until_no_member_lists_the_node() {
     assert_eq!(outcome.code, 0, "{outcome:?}");
     assert_eq!(outcome.out, format!("cluster remove is done\n{} is removed from the cluster\n", ids[2]));
     assert_eq!(stage.agents[0].told(), [Request::ClusterRemove { nodes: vec![ids[2].clone()] }]);
-    // And once more, on the node that has left.
+    // Repeat the command on the removed node.
     let again = stage.run(2, &format!("cluster remove {}", ids[2]));
     assert_eq!(
         (again.code, again.out.as_str()),

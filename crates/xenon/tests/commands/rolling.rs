@@ -219,7 +219,7 @@ fn asks_for_confirmation_and_can_be_interrupted() {
     assert_eq!(terminal.code(), Some(1));
     assert!(told.lock().unwrap().is_empty());
 
-    // Its server takes its time.
+    // This node's server is slow to restart.
     stage.agents[1].script(|_, _| None);
     let arguments = [&arguments[..4], &["--yes".as_ref()]].concat();
     let mut terminal = Terminal::run(&arguments, 200, 24);

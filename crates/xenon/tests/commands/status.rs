@@ -117,7 +117,7 @@ fn outage() {
     shows(&stage, "outage.txt", 3);
     assert_eq!(stage.run(0, "status -o json").json()["outage"]["for_ms"], 7_400);
 
-    // Its agent was restarted since.
+    // The node's agent has restarted since the outage began.
     stage.agents[0].set(|status| status.outage = Some(Outage { at_least: true, ..outage }));
     let check = stage.run(0, "status --check").out;
     assert!(check.starts_with("NO PRIMARY is seen from here for at least 7 s: 1 of 3 voters"), "{check}");
