@@ -64,7 +64,7 @@ pub(crate) async fn accept(
                 Ok((stream, addr)) => acceptor.begin(&mut connections, stream, addr, stopping.clone()),
                 Err(error) => {
                     if let Some(suppressed) = acceptor.log.accept.allow() {
-                        tracing::warn!(%error, suppressed, "cannot accept a connection");
+                        tracing::warn!(%error, left_out = suppressed, "cannot accept a connection");
                     }
                     tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
                 }
@@ -216,18 +216,18 @@ impl Acceptor {
             Naming::Endpoint => "compare server.secret on both hosts",
             Naming::Host => "check the CA and certificate files on both hosts",
         };
-        tracing::warn!(%addr, %error, suppressed, "refused a connection: the two sides do not trust each other; {hint}");
+        tracing::warn!(%addr, %error, left_out = suppressed, "refused a connection: the two sides do not trust each other; {hint}");
     }
 
     fn log_garbage(&self, addr: SocketAddr, reason: &str) {
         if let Some(suppressed) = self.log.garbage.allow() {
-            tracing::info!(%addr, reason, suppressed, "dropped a connection that does not use the agents' protocol");
+            tracing::info!(%addr, reason, left_out = suppressed, "dropped a connection that does not use the agents' protocol");
         }
     }
 
     fn log_limit_reached(&self, addr: SocketAddr, reason: &str) {
         if let Some(suppressed) = self.log.full.allow() {
-            tracing::warn!(%addr, reason, suppressed, "closed a connection to stay within the limits");
+            tracing::warn!(%addr, reason, left_out = suppressed, "closed a connection to stay within the limits");
         }
     }
 }

@@ -64,7 +64,7 @@ fn log_refusal(answer: &Outgoing, peer: &Peer, shared: &Shared) {
     } else if answer.status >= 300
         && let Some(suppressed) = shared.refusals.allow()
     {
-        tracing::warn!(peer = %peer.addr(), why = ?why(), suppressed, "refused a message");
+        tracing::warn!(peer = %peer.addr(), why = ?why(), left_out = suppressed, "refused a message");
     }
 }
 

@@ -25,6 +25,9 @@ impl Default for AtomicWrite<'_> {
 }
 
 impl AtomicWrite<'_> {
+    /// The options for state without secrets, which an agent of another user must still be able to read.
+    pub const SHARED: Self = Self { mode: 0o666, like: None, durable: true, overwrite: true };
+
     /// Writes the file. Among concurrent writers, the last one to finish wins.
     pub fn write(self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         // Exclusive creation follows no symlink, which matters when root writes to a directory of mysqld's user.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
-use xenon_host::{remove_if_exists, replace_file};
+use xenon_host::{AtomicWrite, remove_if_exists};
 
 use crate::logs::position::server_uuid_in;
 use crate::{Defaults, MysqldOptions};
@@ -41,7 +41,7 @@ pub fn record_mount(options: &MysqldOptions) -> io::Result<()> {
     if read(&path).as_ref() == Some(&record) {
         return Ok(());
     }
-    replace_file(&path, &serde_json::to_vec(&record)?, None)
+    AtomicWrite::SHARED.write(&path, &serde_json::to_vec(&record)?)
 }
 
 /// Returns the recorded mount point if nothing is mounted there now. Blocking.

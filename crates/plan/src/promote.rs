@@ -73,17 +73,16 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         return;
     }
     if server.dump_thread_stuck {
+        let why =
+            "the replica cannot reconnect, because its previous binlog dump thread hangs (a MariaDB bug)";
         // Disabling semi-sync frees the thread, but also releases waiting commits, which only C5 allows.
-        let step = if wait.only_while_connected && server.is_writable() {
-            Step::StopWaiting
-        } else {
-            Step::KillMysqld
-        };
-        plan.push(
-            step,
-            "the replica cannot reconnect, because its previous binlog dump thread hangs (a MariaDB bug)",
-        );
-        return;
+        if wait.only_while_connected && server.is_writable() {
+            return plan.push(Step::StopWaiting, why);
+        }
+        let Some(obstacle) = seen.restart_obstacle else { return plan.push(Step::KillMysqld, why) };
+        let advice =
+            format!("{why}. Start another replica, or restart mysqld. That is not automatic: {obstacle}");
+        plan.warnings.push(Code::CommitsStalled.warning(advice));
     }
     let marked = has_marker(server, term, markers);
     // T1: everything is applied and nothing more can arrive. Stopping replication is slower than all other steps

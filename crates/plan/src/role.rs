@@ -116,6 +116,8 @@ pub struct Seen {
     pub binlog_reset: BinlogReset,
     /// C6: an operator has allowed this node to resolve conflicts in its data when it leads.
     pub may_repair_data: bool,
+    /// The reason why the agent must not kill a working mysqld to restart it.
+    pub restart_obstacle: Option<&'static str>,
     /// Faults of the server that its answers do not show.
     pub faults: Faults,
 }

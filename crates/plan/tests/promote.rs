@@ -389,3 +389,20 @@ fn f2_removes_blocking_gtids_before_applying() {
     assert_eq!(unfit(&seen), None, "it may lead, for it can mend that");
     assert_eq!(steps(&primary(), &seen), [Step::ForgetOwn { gtids: set("b:9-10") }]);
 }
+
+#[test]
+fn hung_dump_thread_is_freed_without_releasing_commits() {
+    let mut seen = open_primary();
+    server_of(&mut seen).dump_thread_stuck = true;
+    assert_eq!(steps(&primary(), &seen), [Step::KillMysqld]);
+
+    seen.restart_obstacle = Some("the cluster is paused");
+    let warned = plan(&primary(), &seen);
+    assert_eq!((warned.steps.len(), warned.warnings.len()), (0, 1));
+
+    let mut may_degrade = primary();
+    if let DesiredRole::Primary { only_while_connected, .. } = &mut may_degrade {
+        *only_while_connected = true;
+    }
+    assert_eq!(steps(&may_degrade, &seen), [Step::StopWaiting]);
+}

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use xenon_backup::{BackupOrigin, StreamSettings};
-use xenon_host::replace_file;
+use xenon_host::AtomicWrite;
 use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
 
 /// The state file in `raft.meta-datadir`.
@@ -99,7 +99,7 @@ pub(super) async fn remove(context: Arc<Context>, number: u64, to: PathBuf) {
 
 async fn write_note(note: &Path, to: &Path) -> Result<(), String> {
     let (note, to) = (note.to_owned(), to.to_owned());
-    let write = move || replace_file(&note, to.as_os_str().as_encoded_bytes(), None);
+    let write = move || AtomicWrite::SHARED.write(&note, to.as_os_str().as_encoded_bytes());
     match tokio::task::spawn_blocking(write).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(format!("the agent cannot record the backup's location: {error}")),

@@ -62,7 +62,7 @@ impl Disks {
         let inputs = context.inputs.clone();
         let work = move || probe_loop(target, &inbox, &inputs, &of_thread);
         if let Err(error) = std::thread::Builder::new().name("xenon-disk".to_owned()).spawn(work) {
-            return tracing::warn!(%error, dir = %dir.display(), "this disk cannot be monitored");
+            return tracing::warn!(%error, folder = %dir.display(), "this disk cannot be monitored");
         }
         let checks =
             tokio::spawn(watch_device(dir.clone(), counters_of(&dir), probe_start, context)).abort_handle();

@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
-use xenon_host::{AtomicWrite, remove_if_exists, replace_file};
+use xenon_host::{AtomicWrite, remove_if_exists};
 use xenon_node::StateFile;
 
 /// Size of a note that is written in place, bytes.
@@ -129,7 +129,7 @@ fn write(path: &Path, file: StateFile, text: Option<&[u8]>, later: Option<&mut U
             if std::fs::read(path).is_ok_and(|known| known == text) {
                 return Ok(());
             }
-            AtomicWrite { mode: 0o666, durable: false, ..AtomicWrite::default() }.write(path, text)
+            AtomicWrite { durable: false, ..AtomicWrite::SHARED }.write(path, text)
         }
     }
 }
@@ -204,7 +204,7 @@ fn write_in_place(path: &Path, text: &[u8], later: Option<&mut Unsynced>) -> io:
         later.add(path);
         return Ok(());
     }
-    replace_file(path, &bytes, None)
+    AtomicWrite::SHARED.write(path, &bytes)
 }
 
 fn padded(text: &[u8]) -> io::Result<Vec<u8>> {

@@ -210,7 +210,7 @@ impl Scratch {
         let below = dir.to_owned();
         let stale = blocking(move || Ok(find_all_below(&below))).await?;
         for mysqld in &stale {
-            tracing::warn!(pid = mysqld.pid(), dir = %dir.display(), "stopping a leftover mysqld");
+            tracing::warn!(pid = mysqld.pid(), folder = %dir.display(), "stopping a leftover mysqld");
             kill(mysqld).await?;
         }
         Ok(!stale.is_empty())

@@ -57,10 +57,9 @@ pub async fn replica_tail(
             let binlogs = read_index(trusted_binlog(&log_paths)?, &log_paths.data_dir)?;
             tail.extend(&search_binlogs(&binlogs, &skipped, &mut budget)?, &binlogs)?;
             // Errant transactions reuse the primary's numbers, so only the servers of required transactions count.
-            let read_last_file = required.uuids().fold(tail.gtids.clone(), |read_last_file, uuid| {
-                read_last_file.union(&skipped.only_uuid(&uuid))
-            });
-            if !tail.gtids.contains_set(&required) && has_gap(&relay_logs, &summaries, &read_last_file) {
+            let held =
+                required.uuids().fold(tail.gtids.clone(), |held, uuid| held.union(&skipped.only_uuid(&uuid)));
+            if !tail.gtids.contains_set(&required) && has_gap(&relay_logs, &summaries, &held) {
                 return Err(purged());
             }
         }

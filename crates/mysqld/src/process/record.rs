@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use rustix::process::Pid;
-use xenon_host::{read_stat, replace_file};
+use xenon_host::{AtomicWrite, read_stat};
 
 use crate::options::print_defaults::PRINT_DEFAULTS;
 
@@ -25,7 +25,7 @@ impl ProcessRecord {
     /// Writes the record atomically and durably. Blocking.
     pub(super) fn save(&self, path: &Path) -> io::Result<()> {
         let line = format!("{} {} {}\n", self.pid.as_raw_nonzero(), self.start_ticks, self.boot);
-        replace_file(path, line.as_bytes(), None)
+        AtomicWrite::SHARED.write(path, line.as_bytes())
     }
 
     /// `None` when there is none that can be read. Blocking.

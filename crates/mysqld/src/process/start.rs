@@ -127,7 +127,7 @@ async fn ensure_read_only_start(
     };
     for corrected in persisted::correct(&data_dir)? {
         tracing::warn!(
-            dir = %data_dir.display(),
+            folder = %data_dir.display(),
             "{corrected} was persisted (SET PERSIST) and is corrected: a server starts read-only and without replication, and the agent \
              opens the primary"
         );

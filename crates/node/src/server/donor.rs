@@ -110,7 +110,7 @@ impl Server {
         matches!(self.donor, DonorState::Copying { unblocked_at, .. } if cx.now - unblocked_at > BLOCKED_TIMEOUT)
     }
 
-    fn restart_obstacle(&self, cx: &ServerContext) -> Option<&'static str> {
+    pub(super) fn restart_obstacle(&self, cx: &ServerContext) -> Option<&'static str> {
         let is_restarted = self.local.monitor && !cx.config.mysql.monitor_disabled;
         if cx.core.is_paused() || cx.in_maintenance {
             Some("the cluster is paused, or this node is in maintenance")

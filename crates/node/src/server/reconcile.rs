@@ -77,6 +77,7 @@ impl Server {
             harmless_here: self.harmless_here(cx),
             binlog_reset: self.binlog_reset(cx),
             may_repair_data: cx.core.may_repair_data(),
+            restart_obstacle: self.restart_obstacle(cx),
             retry_due: local.threads_retry.is_none_or(|at| at <= now),
             opening: match cx.core.opens_at_once() {
                 false => Opening::AfterMarker,

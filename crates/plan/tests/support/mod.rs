@@ -174,6 +174,7 @@ pub(crate) fn seen(server: ServerState) -> Seen {
         harmless_here: GtidSet::new(),
         binlog_reset: xenon_plan::BinlogReset::Allowed,
         may_repair_data: false,
+        restart_obstacle: None,
         retry_due: true,
         alone: false,
         source_addresses: Vec::new(),

@@ -498,7 +498,8 @@ fn reports_split_brain_first() {
     let stage = cluster(3);
     stage.agents[2].set(|status| status.mysql.writable = true);
     let outcome = stage.run(0, "status");
-    let begin = format!("TWO WRITABLE: clients can write to {} and {}.", stage.ids()[0], stage.ids()[2]);
+    let begin =
+        format!("TWO WRITABLE: split brain: clients can write to {} and {}.", stage.ids()[0], stage.ids()[2]);
     assert!(outcome.out.starts_with(&begin), "{outcome:?}");
     assert_eq!(stage.run(0, "status --check").code, 3);
 }
