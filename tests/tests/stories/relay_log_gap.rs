@@ -20,7 +20,7 @@ async fn lose_primary_beside_a_gap() -> Result<(Story, usize, usize)> {
     story.run_on(replica, "FLUSH LOCAL RELAY LOGS").await?;
     let index = cluster.node(replica)?.data().join("relay.index");
     let files = std::fs::read_to_string(&index)?;
-    let mut newest = files.lines().rev();
+    let mut newest = files.lines().rev().filter_map(|path| path.rsplit('/').next());
     let (empty, failed) = newest.next().zip(newest.next()).context("the relay log has not rotated")?;
     story.run_on(replica, "FLUSH LOCAL RELAY LOGS").await?;
     story.insert_ids(primary, 2..3).await?;

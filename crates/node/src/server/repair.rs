@@ -8,6 +8,12 @@ use xenon_plan::observation::ServerState;
 use xenon_plan::xa::list_xids;
 use xenon_plan::{Seen, lacks_rows, unfit};
 
+/// Every repair permits these changes, because the rest of the relay log may have a conflict that is not known yet.
+const CONFLICT_RULES: &str = "Local changes that conflict with the relay log are overwritten, and all other local changes stay. \
+     An acknowledged change is skipped if it violates a foreign key, or if it still conflicts and the agent cannot restore the \
+     rows of its transaction (encrypted, compressed, too large, partial row images or JSON updates, unknown column types, or \
+     mixed with statements). The events then name the transaction and the saved relay logs";
+
 impl Server {
     /// Describes the effect of a repair. Returns `None` if none is needed, or if the server would remain unfit.
     pub(crate) fn needed_repair(&self, cx: &ServerContext) -> Option<String> {
@@ -19,11 +25,7 @@ impl Server {
                 list_xids(&server.undecided_xa)
             )
         } else if has_conflict || self.own_write_blocks_relay_log() {
-            "local changes that conflict with the relay log are overwritten, and all other local changes stay. \
-             An acknowledged change is skipped if it violates a foreign key, or if it still conflicts and its transaction is \
-             encrypted, compressed, too large or without full row images. The events then name the transaction and the \
-             saved relay logs"
-                .to_owned()
+            "its applier is restarted".to_owned()
         } else if precedes_replicated(&cx.core.record().errant, &server.executed) {
             "its errant rows stay, and replication cannot deliver them".to_owned()
         } else {
@@ -32,7 +34,7 @@ impl Server {
         let other_cause = configured_unfit(cx.config)
             .or_else(|| self.local.duplicate_uuid.unfit())
             .or_else(|| unfit(&Seen { may_repair_data: true, ..self.seen(cx) }));
-        (other_cause.is_none() && lacks_rows(server).is_none()).then_some(effect)
+        (other_cause.is_none() && lacks_rows(server).is_none()).then(|| format!("{effect}. {CONFLICT_RULES}"))
     }
 
     /// Returns whether this node is the leader that carries out a repair.
