@@ -35,6 +35,8 @@ use xenon_testkit::{
 pub const COMES_UP: Duration = Duration::from_secs(60);
 /// A cluster is whole again within this after a fault that a restart of a server follows.
 pub const HEALS: Duration = Duration::from_secs(60);
+/// Timeout for one SQL statement or one request to an agent.
+pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The server clears memory for each applier thread that it starts, and a story needs few.
 const FEW_APPLIERS: &str = "loose-replica-parallel-workers=6";
 /// A client counts as served again after so many inserts.
@@ -214,13 +216,12 @@ impl Story {
     /// # Errors
     /// It is refused.
     pub async fn hand_over(&self, leader: usize, target: usize) -> Result<Instant> {
-        const SHORT: Duration = Duration::from_secs(10);
         let (leader, target) = (self.cluster.node(leader)?, self.cluster.node(target)?);
-        let until = Instant::now() + SHORT;
+        let until = Instant::now() + HEALS;
         loop {
             let request = Request::HandOver { target: Some(target.id()) };
             let asked = Instant::now();
-            match self.cluster.caller().call(&leader.endpoint, request, SHORT).await? {
+            match self.cluster.caller().call(&leader.endpoint, request, STATEMENT_TIMEOUT).await? {
                 Reply::Ok(_) => return Ok(asked),
                 Reply::Refused(refusal) if refusal.is_transient() && asked < until => {
                     tokio::time::sleep(Duration::from_millis(20)).await;

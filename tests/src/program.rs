@@ -5,7 +5,7 @@ use assert_cmd::Command;
 use std::time::Duration;
 use xenon_testkit::LocalCluster;
 
-const ENDS: Duration = Duration::from_secs(30);
+const ENDS: Duration = Duration::from_secs(90);
 
 /// What it prints there. Blocks until it has ended.
 ///

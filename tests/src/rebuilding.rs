@@ -28,7 +28,7 @@ impl Story {
     /// # Errors
     /// It refuses; with the logs.
     pub async fn ask_leader(&self, request: Request) -> Result<()> {
-        let leader = self.cluster.wait_for_leader(Duration::from_secs(10)).await?.value;
+        let leader = self.cluster.wait_for_leader(HEALS).await?.value;
         let endpoint = self.cluster.node(leader)?.endpoint;
         let until = Instant::now() + HEALS;
         loop {

@@ -2,15 +2,10 @@
 
 use crate::{Case, On, Step};
 use anyhow::{Context, Result, bail, ensure};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_api::NodeStatus;
 use xenon_testkit::{Fault, FaultTarget, InjectedFault, Installation, LocalCluster, Options, Sql};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options, xenoncli};
-
-/// A statement of the administrator's ends within this.
-const STATEMENT: Duration = Duration::from_secs(20);
-/// What is to be seen or said is there within this.
-const SEEN: Duration = Duration::from_secs(60);
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, options, xenoncli};
 
 pub(crate) fn run(case: &Case) -> Result<()> {
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(play(case))
@@ -77,17 +72,16 @@ impl Scene {
     async fn play(&mut self, step: Step) -> Result<()> {
         match step {
             Step::Sql(on, statements) => {
-                let run = self
-                    .nodes(on)?
-                    .into_iter()
-                    .map(async |node| self.story.cluster.admin(node).await?.run(statements, STATEMENT).await);
+                let run = self.nodes(on)?.into_iter().map(async |node| {
+                    self.story.cluster.admin(node).await?.run(statements, STATEMENT_TIMEOUT).await
+                });
                 futures_util::future::try_join_all(run).await?;
             }
             Step::Hold(on, statements) => {
                 for node in self.nodes(on)? {
                     let mut sql: Sql = self.story.cluster.admin(node).await?;
                     // It may wait for ever, and may be ended by the agent: the session is what counts.
-                    self.held.push(tokio::spawn(async move { sql.run(statements, 2 * SEEN).await }));
+                    self.held.push(tokio::spawn(async move { sql.run(statements, 2 * HEALS).await }));
                 }
             }
             Step::Kill(on) => {
@@ -101,7 +95,8 @@ impl Scene {
             Step::Switchover => {
                 self.fault = Some(Instant::now());
                 self.former = Some(self.leader);
-                let said = xenoncli(&self.story.cluster, self.leader, &["cluster", "switchover"])?;
+                let said =
+                    xenoncli(&self.story.cluster, self.leader, &["cluster", "switchover", "--wait", "20"])?;
                 println!("{said}");
             }
             Step::Served => {
@@ -120,17 +115,17 @@ impl Scene {
                     let what = format!("node{}: {query} gives {wanted}", node + 1);
                     let gives = async || {
                         let mut sql = self.story.cluster.admin(node).await.ok()?;
-                        let value: String = sql.row(query, STATEMENT).await.ok()?;
+                        let value: String = sql.row(query, STATEMENT_TIMEOUT).await.ok()?;
                         (value == wanted).then_some(())
                     };
-                    self.story.cluster.wait_until(SEEN, &what, gives).await?;
+                    self.story.cluster.wait_until(HEALS, &what, gives).await?;
                 }
             }
             Step::Status(on, text) => self.says(on, &["cluster", "status"], text, true).await?,
             Step::NoStatus(on, text) => self.says(on, &["cluster", "status"], text, false).await?,
             Step::DoctorError(on, text) => {
                 for node in self.nodes(on)? {
-                    self.story.doctor_error(node, text, SEEN).await?;
+                    self.story.doctor_error(node, text, HEALS).await?;
                 }
             }
             Step::Only(_) => bail!("the family is named first"),
@@ -140,7 +135,7 @@ impl Scene {
                     let noted = async || std::fs::read_to_string(&file).ok()?.contains(text).then_some(());
                     self.story
                         .cluster
-                        .wait_until(SEEN, &format!("{} has '{text}'", file.display()), noted)
+                        .wait_until(HEALS, &format!("{} has '{text}'", file.display()), noted)
                         .await?;
                 }
             }
@@ -150,7 +145,7 @@ impl Scene {
                         let status = self.story.cluster.status(node).await.ok()?;
                         (status.possible_loss.is_none() && !status.job?.is_active()).then_some(())
                     };
-                    self.story.cluster.wait_until(2 * SEEN, "it has been rebuilt", is_done).await?;
+                    self.story.cluster.wait_until(2 * HEALS, "it has been rebuilt", is_done).await?;
                 }
             }
             Step::NoRebuild => {
@@ -174,7 +169,7 @@ impl Scene {
                 let said = [output.stdout, output.stderr].concat();
                 (String::from_utf8_lossy(&said).contains(text) == is_said).then_some(())
             };
-            self.story.cluster.wait_until(SEEN, &what, says).await?;
+            self.story.cluster.wait_until(HEALS, &what, says).await?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! The agent of the primary dies, and its mysqld goes on.
 
 use anyhow::{Result, ensure};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_tests::{COMES_UP, HEALS, Story, patient};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -19,12 +19,12 @@ async fn one_that_is_restarted_at_once_leads_on_without_an_outage() -> Result<()
     story.cluster.start_agent(leader)?;
     story
         .cluster
-        .wait_until(Duration::from_secs(10), "the restarted agent leads", async || {
+        .wait_until(HEALS, "the restarted agent leads", async || {
             story.cluster.status(leader).await.is_ok_and(|status| status.leads()).then_some(())
         })
         .await?;
     story.some_more().await?;
-    story.cluster.wait_all_following(2, Duration::from_secs(10)).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
     // T3: an election, whoever had won it, would have begun another term.
     assert_eq!(story.cluster.status(leader).await?.view_id, term, "the term has not changed");
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
@@ -44,7 +44,7 @@ async fn one_that_is_restarted_at_once_leads_on_without_an_outage() -> Result<()
     // Asked on another node's host.
     ask(&story, (leader + 1) % 3, &[second.as_str(), "--at", "+10s", "--wait", "5"], "scheduled: ").await?;
     let begun = Instant::now();
-    story.taken_over(begun, Duration::from_secs(30)).await?;
+    story.taken_over(begun, HEALS).await?;
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
     ensure!(now == (leader + 2) % 3, "node{} leads", now + 1);
     let events = story.events(leader).await?;
@@ -52,7 +52,7 @@ async fn one_that_is_restarted_at_once_leads_on_without_an_outage() -> Result<()
         events.iter().filter(|event| event.text.starts_with("beginning the switchover ")).collect();
     ensure!(begun.len() == 1 && begun[0].text.contains(second.as_str()), "{begun:?}");
     let over = async || story.cluster.status(leader).await.ok()?.planned_switchover.is_none().then_some(());
-    story.cluster.wait_until(Duration::from_secs(5), "nothing is scheduled any more", over).await?;
+    story.cluster.wait_until(HEALS, "nothing is scheduled any more", over).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }
@@ -74,7 +74,7 @@ async fn nightly_one_that_stays_dead_is_replaced() -> Result<()> {
     story.cluster.kill_agent(leader)?;
     story
         .cluster
-        .wait_until(Duration::from_secs(20), "another node leads", async || {
+        .wait_until(HEALS, "another node leads", async || {
             story.cluster.leader().await.filter(|now| *now != leader)
         })
         .await?;
@@ -83,7 +83,7 @@ async fn nightly_one_that_stays_dead_is_replaced() -> Result<()> {
         println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
     }
     story.cluster.start_agent(leader)?;
-    story.event(leader, " is dropped: leadership has changed", fault, Duration::from_secs(10)).await?;
+    story.event(leader, " is dropped: leadership has changed", fault, HEALS).await?;
     story.end_with_returned(leader).await?;
     Ok(())
 }

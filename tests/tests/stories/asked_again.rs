@@ -1,12 +1,10 @@
 //! W5: what a node is to be rebuilt for may be over before its data is given up. So it is asked again, and the data stays.
 
 use anyhow::{Context, Result, ensure};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_api::{JobPhase, JobState, NodeState};
 use xenon_election::Rejoin;
-use xenon_tests::{HEALS, REBUILT, Story};
-
-const STATEMENT: Duration = Duration::from_secs(10);
+use xenon_tests::{HEALS, REBUILT, STATEMENT_TIMEOUT, Story};
 
 /// What an operator does who wants to keep what only this node has: writes the same again on the primary, under its name.
 async fn write_again(story: &Story, node: usize) -> Result<()> {
@@ -19,7 +17,7 @@ async fn write_again(story: &Story, node: usize) -> Result<()> {
         "CREATE TABLE app.by_hand (id INT)",
         "SET gtid_next = 'AUTOMATIC'",
     ] {
-        sql.run(statement, STATEMENT).await?;
+        sql.run(statement, STATEMENT_TIMEOUT).await?;
     }
     Ok(())
 }
@@ -77,7 +75,7 @@ async fn nightly_when_the_copy_is_there() -> Result<()> {
     let mut sql = story.cluster.admin(node).await?;
     sql.run(
         "SET GLOBAL super_read_only = 0; CREATE TABLE app.later (id INT); SET GLOBAL super_read_only = 1",
-        STATEMENT,
+        STATEMENT_TIMEOUT,
     )
     .await?;
     story.job(node, "it is rebuilt", REBUILT, |job| job.state == JobState::Done).await?;
@@ -102,7 +100,7 @@ async fn nightly_what_is_written_at_the_last_moment_is_kept() -> Result<()> {
     let mut sql = story.cluster.admin(node).await?;
     sql.run(
         "SET GLOBAL super_read_only = 0; CREATE TABLE app.late (id INT); SET GLOBAL super_read_only = 1",
-        STATEMENT,
+        STATEMENT_TIMEOUT,
     )
     .await?;
     let at = Instant::now();

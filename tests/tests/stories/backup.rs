@@ -3,13 +3,10 @@
 use anyhow::{Context, Result, anyhow, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 use xenon_api::{JobKind, JobPhase, JobState, Request};
 use xenon_backup::Manifest;
 use xenon_election::Standing;
-use xenon_tests::{HEALS, Story};
-
-const STATEMENT: Duration = Duration::from_secs(10);
+use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story};
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
@@ -51,8 +48,8 @@ fn falsified(backup: &Path, from: &str, to: &str) -> Result<()> {
 /// Begins a new binary log: its name.
 async fn new_log(story: &Story, node: usize) -> Result<String> {
     let mut sql = story.cluster.admin(node).await?;
-    sql.run("FLUSH BINARY LOGS", STATEMENT).await?;
-    let files: Vec<(String, u64, String)> = sql.rows("SHOW BINARY LOGS", STATEMENT).await?;
+    sql.run("FLUSH BINARY LOGS", STATEMENT_TIMEOUT).await?;
+    let files: Vec<(String, u64, String)> = sql.rows("SHOW BINARY LOGS", STATEMENT_TIMEOUT).await?;
     files.last().map(|(name, _, _)| name.clone()).context("a binary log")
 }
 
@@ -116,7 +113,12 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
     std::fs::remove_file(one.join("notes"))?;
     // Nobody can join by replication alone any more.
     for (index, log) in logs.iter().enumerate() {
-        story.cluster.admin(index).await?.run(&format!("PURGE BINARY LOGS TO '{log}'"), STATEMENT).await?;
+        story
+            .cluster
+            .admin(index)
+            .await?
+            .run(&format!("PURGE BINARY LOGS TO '{log}'"), STATEMENT_TIMEOUT)
+            .await?;
     }
 
     // Never over what others follow, or over data, unasked.
@@ -181,9 +183,7 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
     let job = story.cluster.status(fourth).await?.job;
     ensure!(job.is_some_and(|job| job.kind == JobKind::Restore), "it was not rebuilt from another node");
     // It is a node as any other, and can give its data to others.
-    let plugin = "SELECT COUNT(*) FROM information_schema.plugins WHERE plugin_name = 'clone'";
-    let count: u64 = story.cluster.admin(fourth).await?.row(plugin, STATEMENT).await?;
-    ensure!(count == 1, "its server has no CLONE");
+    story.wait_for_count(fourth, "information_schema.plugins WHERE plugin_name = 'clone'", 1).await?;
 
     // Removed, it follows nobody; a restore there ends all the same.
     goes_well(&story, leader, &["cluster", "remove", id.as_str()]).await?;
@@ -215,9 +215,11 @@ async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_
 
     // Enough that a copy takes its time.
     let mut sql = story.cluster.admin(leader).await?;
-    sql.run("CREATE TABLE app.large (id INT AUTO_INCREMENT PRIMARY KEY, b LONGBLOB)", STATEMENT).await?;
+    sql.run("CREATE TABLE app.large (id INT AUTO_INCREMENT PRIMARY KEY, b LONGBLOB)", STATEMENT_TIMEOUT)
+        .await?;
     for _ in 0..8 {
-        sql.run("INSERT INTO app.large (b) VALUES (REPEAT(RANDOM_BYTES(1024), 8192))", STATEMENT).await?;
+        sql.run("INSERT INTO app.large (b) VALUES (REPEAT(RANDOM_BYTES(1024), 8192))", STATEMENT_TIMEOUT)
+            .await?;
     }
     story.cluster.wait_all_following(2, HEALS).await?;
     let large = story.cluster.status(leader).await?.mysql.executed;

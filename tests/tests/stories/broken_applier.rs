@@ -1,13 +1,12 @@
 //! S3, W2, C3: replicas that receive and acknowledge transactions but cannot apply them.
 
 use anyhow::{Context, Result, ensure};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_api::{Request, Response};
 use xenon_election::Standing;
 use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
-use xenon_tests::{COMES_UP, HEALS, Story, options_of};
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, options_of};
 
-const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 const STRAY_ROW: &str = "INSERT INTO app.orders VALUES (2, 'stray')";
 
 /// Runs statements in a session of their own.

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 use xenon_api::NodeState;
 use xenon_testkit::{LocalCluster, Signal};
-use xenon_tests::{COMES_UP, options};
+use xenon_tests::{COMES_UP, HEALS, options};
 
 fn xenoncli(cluster: &LocalCluster, config: &Path, words: &[&str]) -> Assert {
     let mut command = Command::new(&cluster.bins().xenoncli);
@@ -109,7 +109,7 @@ async fn a_cluster_by_hand() -> Result<()> {
     let follower_config = nodes[follower].config();
     xenoncli(&cluster, &follower_config, &["mysql", "shutdown"]).success();
     cluster
-        .wait_until(Duration::from_secs(30), "the follower's mysqld is down", async || {
+        .wait_until(HEALS, "the follower's mysqld is down", async || {
             cluster
                 .status(follower)
                 .await
@@ -126,7 +126,7 @@ async fn a_cluster_by_hand() -> Result<()> {
     xenoncli(&cluster, &follower_config, &["mysql", "shutdown"]).success();
     xenoncli(&cluster, &follower_config, &["mysql", "start"]).success();
     cluster
-        .wait_until(Duration::from_secs(30), "the follower's mysqld is started again", async || {
+        .wait_until(HEALS, "the follower's mysqld is started again", async || {
             cluster.status(follower).await.is_ok_and(|status| status.mysqld.starts > starts).then_some(())
         })
         .await?;

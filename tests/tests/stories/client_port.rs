@@ -10,10 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use xenon_testkit::{Fault, FaultTarget, Flavor, Installation, LocalCluster, Options};
-use xenon_tests::{COMES_UP, HEALS, Story, on_hosts_with, options};
-
-/// An answer through the port, a change of the primary included.
-const ANSWER: Duration = Duration::from_secs(20);
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, on_hosts_with, options};
 
 async fn begin() -> Result<(Story, usize)> {
     let mut options = options(3)?;
@@ -37,16 +34,20 @@ async fn connect(cluster: &LocalCluster, address: &str, encrypted: bool) -> Resu
         .db_name(Some("app"))
         .prefer_socket(false)
         .ssl_opts(encrypted.then_some(tls));
-    Ok(timeout(ANSWER, Conn::new(options)).await??)
+    Ok(timeout(STATEMENT_TIMEOUT, Conn::new(options)).await??)
 }
 
 async fn value<T: mysql_async::prelude::FromValue + Send + 'static>(conn: &mut Conn, sql: &str) -> Result<T> {
-    let row = timeout(ANSWER, conn.query_first(sql)).await.context("no answer").and_then(|row| Ok(row?));
+    let row =
+        timeout(STATEMENT_TIMEOUT, conn.query_first(sql)).await.context("no answer").and_then(|row| Ok(row?));
     row.with_context(|| sql.to_owned())?.with_context(|| format!("{sql}: no row"))
 }
 
 async fn run(conn: &mut Conn, sql: &str) -> Result<()> {
-    let done = timeout(ANSWER, conn.query_drop(sql)).await.context("no answer").and_then(|done| Ok(done?));
+    let done = timeout(STATEMENT_TIMEOUT, conn.query_drop(sql))
+        .await
+        .context("no answer")
+        .and_then(|done| Ok(done?));
     done.with_context(|| sql.to_owned())
 }
 
@@ -70,7 +71,7 @@ impl Steady {
             while !told.load(Ordering::Relaxed) {
                 let (next, begun) = (count.load(Ordering::Relaxed) + 1, Instant::now());
                 let done = match prepared {
-                    true => timeout(ANSWER, conn.exec_drop(&insert, (next, "prepared")))
+                    true => timeout(STATEMENT_TIMEOUT, conn.exec_drop(&insert, (next, "prepared")))
                         .await?
                         .map_err(Into::into),
                     false => run(&mut conn, &format!("INSERT INTO {table} VALUES ({next}, 'text')")).await,
@@ -93,7 +94,7 @@ impl Steady {
         let wanted = self.count() + 10;
         let what = "the client that stays connected is served";
         cluster
-            .wait_until(ANSWER, what, async || {
+            .wait_until(HEALS, what, async || {
                 (self.count() >= wanted || self.task.is_finished()).then_some(())
             })
             .await?;
@@ -181,7 +182,8 @@ async fn a_write_within_a_setting_is_executed_once() -> Result<()> {
     let led = async || cluster.followed_by(2).await.filter(|leader| *leader == target);
     cluster.wait_until(HEALS, "the target leads", led).await?;
     ensure!(value::<Option<u8>>(&mut conn, "SELECT @hidden").await? == Some(8));
-    let rows: u64 = cluster.admin(target).await?.row("SELECT COUNT(*) FROM app.once", ANSWER).await?;
+    let rows: u64 =
+        cluster.admin(target).await?.row("SELECT COUNT(*) FROM app.once", STATEMENT_TIMEOUT).await?;
     ensure!(rows == 1, "{rows} rows");
     drop(conn);
     story.end(2, Vec::new()).await.map(drop)
@@ -306,7 +308,7 @@ async fn readers_are_led_to_a_replica_and_strangers_nowhere() -> Result<()> {
             .ok()
             .filter(|count| *count == 1)
         };
-        cluster.wait_until(ANSWER, "the statement runs", asleep).await?;
+        cluster.wait_until(HEALS, "the statement runs", asleep).await?;
         run(&mut other, &format!("KILL QUERY {id}")).await?;
         // MySQL says so by the value, MariaDB by an error.
         let slept = sleeper.await?;
@@ -323,7 +325,7 @@ async fn readers_are_led_to_a_replica_and_strangers_nowhere() -> Result<()> {
             .user(Some(&wrong.user))
             .pass(Some(&wrong.password))
             .prefer_socket(false);
-        match timeout(ANSWER, Conn::new(options)).await? {
+        match timeout(STATEMENT_TIMEOUT, Conn::new(options)).await? {
             Err(mysql_async::Error::Server(error)) => ensure!(error.code == 1045, "{error}"),
             Err(error) => bail!("{error}"),
             Ok(_) => bail!("a wrong password is let in"),

@@ -8,10 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use xenon_testkit::{Fault, FaultTarget, LocalCluster, Node};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options};
 
-const STATEMENT: Duration = Duration::from_secs(5);
-const TAKEN_OVER: Duration = Duration::from_secs(30);
 /// As systemd's `RestartSec`.
 const RESTARTS_AFTER: Duration = Duration::from_millis(100);
 
@@ -68,10 +66,10 @@ async fn a_crashed_primary_whose_variables_say_otherwise() -> Result<()> {
     // As MySQL Shell does on the primary of a ReplicaSet; and the agent has had no time to look.
     let persist =
         "SET PERSIST super_read_only = OFF, PERSIST read_only = OFF, PERSIST_ONLY relay_log_recovery = ON";
-    story.cluster.admin(leader).await?.run(persist, STATEMENT).await?;
+    story.cluster.admin(leader).await?.run(persist, STATEMENT_TIMEOUT).await?;
     let at = Instant::now();
     story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
-    story.taken_over(at, TAKEN_OVER).await?;
+    story.taken_over(at, HEALS).await?;
     story.end_with_returned(leader).await?;
     Ok(())
 }
@@ -81,13 +79,14 @@ async fn a_crashed_primary_that_a_service_starts_again() -> Result<()> {
     let (story, leader, services) = served(RESTARTS_AFTER).await?;
     let is_kept = async || {
         let count = "SELECT COUNT(*) FROM performance_schema.persisted_variables WHERE VARIABLE_NAME LIKE '%read_only'";
-        let (count,) = story.cluster.admin(leader).await.ok()?.row::<(u8,)>(count, STATEMENT).await.ok()?;
+        let (count,) =
+            story.cluster.admin(leader).await.ok()?.row::<(u8,)>(count, STATEMENT_TIMEOUT).await.ok()?;
         (count == 2).then_some(())
     };
     story.cluster.wait_until(HEALS, "the primary will start read-only", is_kept).await?;
     let at = Instant::now();
     story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
-    story.taken_over(at, TAKEN_OVER).await?;
+    story.taken_over(at, HEALS).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     drop(services);
     story.end(2, Vec::new()).await?;

@@ -55,7 +55,6 @@ fn nightly_none_is_left_and_the_agent_is_restarted() -> Result<()> {
 
 /// More than there are, and than there are after the first places more.
 const CROWD: usize = 50;
-const SEEN: Duration = Duration::from_secs(60);
 
 /// Both replicas are gone for a moment. When they are back, clients have every connection, and their commits wait for the replicas.
 #[tokio::test(flavor = "multi_thread")]
@@ -78,9 +77,9 @@ async fn replicas_that_come_back_get_in() -> Result<()> {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
-    story.event(leader, "replicas find no free connection here", at, SEEN).await?;
+    story.event(leader, "replicas find no free connection here", at, HEALS).await?;
     story.served_again(at, SERVES_AGAIN).await?;
-    story.warning(leader, "clients held all 40 connections", at, SEEN).await?;
+    story.warning(leader, "clients held all 40 connections", at, HEALS).await?;
     // The next agent knows what was usual.
     let killed = story.strike(Fault::Kill(leader, FaultTarget::Agent)).await?;
     let mut story = story;
@@ -93,10 +92,10 @@ async fn replicas_that_come_back_get_in() -> Result<()> {
     crowd.await?;
     let is_back = async || {
         let mut sql = story.cluster.admin(leader).await.ok()?;
-        let limit: u32 = sql.row("SELECT @@GLOBAL.max_connections", SEEN).await.ok()?;
+        let limit: u32 = sql.row("SELECT @@GLOBAL.max_connections", HEALS).await.ok()?;
         (limit == 40).then_some(())
     };
-    story.cluster.wait_until(SEEN, "max_connections is as it was", is_back).await?;
+    story.cluster.wait_until(HEALS, "max_connections is as it was", is_back).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }

@@ -49,7 +49,7 @@ fn replica(way: Direction) -> Result<()> {
         let silent = "the replica hears no leader";
         story
             .cluster
-            .wait_until(Duration::from_secs(20), silent, async || {
+            .wait_until(HEALS, silent, async || {
                 let statuses = story.cluster.statuses().await;
                 let unheard = statuses.get(replica)?.is_none();
                 (unheard && begun.elapsed() > Duration::from_secs(4)).then_some(())

@@ -2,11 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use assert_cmd::Command;
-use std::time::Duration;
 use xenon_testkit::{Flavor, Installation, LocalCluster};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options_of};
 
-const STATEMENT: Duration = Duration::from_secs(30);
 const WITHOUT_GTIDS: &str = " --set-gtid-purged=OFF";
 const SHOP: &str = "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); \
     INSERT INTO shop.orders VALUES (1), (2), (3); CREATE PROCEDURE shop.report() SELECT 1; \
@@ -34,7 +32,7 @@ impl Import {
         let source = LocalCluster::create(options_of(flavor, 1)?)?;
         let cluster = Story::begin_with(options_of(flavor, 3)?, COMES_UP);
         let (_, (story, primary)) = tokio::try_join!(source.serve(COMES_UP), cluster)?;
-        source.admin(0).await?.run(SHOP, STATEMENT).await?;
+        source.admin(0).await?.run(SHOP, STATEMENT_TIMEOUT).await?;
         Ok(Self { story, primary, source })
     }
 
@@ -65,7 +63,7 @@ impl Import {
         for node in 0..3 {
             let has_all = async || {
                 let contents: (u64, u64, u64) =
-                    cluster.admin(node).await.ok()?.row(CONTENTS, STATEMENT).await.ok()?;
+                    cluster.admin(node).await.ok()?.row(CONTENTS, STATEMENT_TIMEOUT).await.ok()?;
                 (contents == (orders, 1, 1)).then_some(())
             };
             cluster.wait_until(REBUILT, &format!("node{} has the imported data", node + 1), has_all).await?;
@@ -89,7 +87,7 @@ async fn mysqldump_files_reach_every_node() -> Result<()> {
 
     // A default dump bypasses the binary log. MySQL 5.7 refuses it on a server that has GTIDs.
     if !import.source.base().is_57() {
-        import.source.admin(0).await?.run("INSERT INTO shop.orders VALUES (4)", STATEMENT).await?;
+        import.source.admin(0).await?.run("INSERT INTO shop.orders VALUES (4)", STATEMENT_TIMEOUT).await?;
         import.run(&dump.replace(WITHOUT_GTIDS, ""))?;
         ensure!(import.wait_on_all_nodes(4).await? == 2, "exactly the two replicas must be rebuilt");
     }

@@ -9,9 +9,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use xenon_testkit::{Fault, FaultTarget, Flavor, Sql};
-use xenon_tests::{COMES_UP, HEALS, Story, options_of};
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, options_of};
 
-const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 const CLIENTS: u64 = 8;
 
 #[derive(Clone, Copy)]

@@ -1,7 +1,7 @@
 //! A follower dies and comes back; clients hardly notice.
 
 use anyhow::Result;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_testkit::{Fault, FaultTarget, Signal};
 use xenon_tests::{HEALS, Story, strike};
 
@@ -26,7 +26,6 @@ async fn nightly_one_and_then_the_other() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_its_agent() -> Result<()> {
-    const SEEN: Duration = Duration::from_secs(15);
     let (story, leader) = Story::begin(3).await?;
     let follower = (leader + 1) % 3;
     let id = story.cluster.node(follower)?.id();
@@ -38,7 +37,7 @@ async fn only_its_agent() -> Result<()> {
             let said = [output.stdout, output.stderr].concat();
             String::from_utf8_lossy(&said).contains(&text).then_some(())
         };
-        story.cluster.wait_until(SEEN, &format!("{words:?} says '{text}'"), said).await.map(drop)
+        story.cluster.wait_until(HEALS, &format!("{words:?} says '{text}'"), said).await.map(drop)
     };
     says(&["cluster", "status"], format!("{id}: agent down, server still replicating")).await?;
     says(&["explain"], "agent down, server still replicating".to_owned()).await?;
@@ -48,7 +47,7 @@ async fn only_its_agent() -> Result<()> {
     // Nothing of the kind is said of a host that is gone.
     strike(mysqld, Signal::KILL)?;
     let gone = async || story.cluster.status(leader).await.ok()?.agents_down.is_empty().then_some(());
-    story.cluster.wait_until(SEEN, "its server is not said to run", gone).await?;
+    story.cluster.wait_until(HEALS, "its server is not said to run", gone).await?;
     story.cluster.start_agent(follower)?;
     story.end(2, Vec::new()).await?;
     Ok(())

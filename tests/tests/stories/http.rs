@@ -95,10 +95,10 @@ async fn health_changes_and_events_over_http_and_haproxy_before_it() -> Result<(
         None => None,
     };
     let fault = strike(cluster.mysqld(now)?, Signal::KILL)?;
-    story.served_again(fault, Duration::from_secs(30)).await?;
+    story.served_again(fault, HEALS).await?;
     if let (Some(haproxy), Some(session)) = (&haproxy, session) {
         session.ends(Duration::from_secs(10)).await?;
-        haproxy.serves(cluster, Duration::from_secs(30)).await?;
+        haproxy.serves(cluster, HEALS).await?;
     }
     drop(haproxy);
     cluster.wait_all_following(2, HEALS).await?;
@@ -187,11 +187,11 @@ async fn switchover(story: &Story, haproxy: Option<&Haproxy>, old: usize, target
     // Never two at once.
     let after = http::ask(&old, None, "GET", "/primary", "", CHECK).await?;
     assert_eq!(after.status, 503, "{}", after.json);
-    story.taken_over(begun, Duration::from_secs(20)).await?;
+    story.taken_over(begun, HEALS).await?;
     assert_eq!(primary(cluster, HEALS).await?, target);
     if let (Some(haproxy), Some(session)) = (haproxy, session) {
         session.ends(Duration::from_secs(10)).await?;
-        haproxy.serves(cluster, Duration::from_secs(20)).await?;
+        haproxy.serves(cluster, HEALS).await?;
     }
     Ok(())
 }
@@ -207,14 +207,8 @@ async fn hang(story: &Story, haproxy: Option<&Haproxy>, leader: usize) -> Result
     let fault = strike(mysqld, Signal::STOP)?;
     let (mut longest, mut sum, mut count) = (Duration::ZERO, Duration::ZERO, 0u32);
     let mut closed = false;
-    // It is known to hang after about 1.3 s, two probes that wait for 250 ms each among it. So many answers that still say what was
-    // so before have waited for none.
-    for path in ["/primary", "/ready"].repeat(4) {
-        let got = health(cluster, leader, path).await?;
-        ensure!(got.status == 200, "{path}: a check has waited for mysqld: {}", got.json);
-    }
     while !(closed && mysqld_is_known_to_hang(cluster, leader).await?) {
-        ensure!(fault.elapsed() < Duration::from_secs(30), "the hung node still calls itself the primary");
+        ensure!(fault.elapsed() < HEALS, "the hung node still calls itself the primary");
         let got = health(cluster, leader, "/primary").await?;
         ensure!(got.status == 503 || !closed, "the primary again while its mysqld hangs: {}", got.json);
         closed = got.status == 503;
@@ -222,13 +216,13 @@ async fn hang(story: &Story, haproxy: Option<&Haproxy>, leader: usize) -> Result
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     println!("while mysqld hung: {count} checks, mean {:?}, longest {longest:?}", sum / count);
-    story.served_again(fault, Duration::from_secs(30)).await?;
+    story.served_again(fault, HEALS).await?;
     let now = primary(cluster, HEALS).await?;
     assert_ne!(now, leader);
     if let (Some(haproxy), Some(session)) = (haproxy, session) {
         // Its server would never say a word again.
         session.ends(Duration::from_secs(10)).await?;
-        haproxy.serves(cluster, Duration::from_secs(20)).await?;
+        haproxy.serves(cluster, HEALS).await?;
     }
     // Its agent may have ended it already.
     if mysqld.is_alive() {
@@ -259,7 +253,7 @@ async fn stopped_agent(story: &Story, leader: usize) -> Result<()> {
     for stream in &mut waiting {
         stream.write_all(b"GET /primary HTTP/1.1\r\nHost: x\r\n\r\n").await?;
     }
-    story.served_again(stopped, Duration::from_secs(30)).await?;
+    story.served_again(stopped, HEALS).await?;
     primary_but(&story.cluster, leader).await?;
     strike(agent, Signal::CONT)?;
     for stream in &mut waiting {

@@ -3,9 +3,7 @@
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_testkit::{Fault, FaultTarget, Sql};
-use xenon_tests::{HEALS, REBUILT, Story};
-
-const SHORT: Duration = Duration::from_secs(15);
+use xenon_tests::{HEALS, REBUILT, STATEMENT_TIMEOUT, Story};
 
 /// Runs the first part of a dump, and returns its session.
 async fn begin_import(story: &Story, leader: usize) -> Result<Sql> {
@@ -13,16 +11,17 @@ async fn begin_import(story: &Story, leader: usize) -> Result<Sql> {
     let mut session = story.cluster.admin(leader).await?;
     let dump = "SET sql_log_bin = 0; SET GLOBAL gtid_purged = '+11111111-2222-3333-4444-555555555555:1-500'; \
                 CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY)";
-    session.run(dump, SHORT).await?;
+    session.run(dump, STATEMENT_TIMEOUT).await?;
     Ok(session)
 }
 
 async fn finish_import(session: &mut Sql) -> Result<()> {
-    session.run("INSERT INTO shop.t VALUES (1), (2), (3); SET sql_log_bin = 1", SHORT).await
+    session.run("INSERT INTO shop.t VALUES (1), (2), (3); SET sql_log_bin = 1", STATEMENT_TIMEOUT).await
 }
 
 async fn ensure_imported(story: &Story, node: usize) -> Result<()> {
-    let rows: u64 = story.cluster.admin(node).await?.row("SELECT COUNT(*) FROM shop.t", SHORT).await?;
+    let rows: u64 =
+        story.cluster.admin(node).await?.row("SELECT COUNT(*) FROM shop.t", STATEMENT_TIMEOUT).await?;
     ensure!(rows == 3, "node{} has {rows} imported rows", node + 1);
     Ok(())
 }
@@ -42,7 +41,7 @@ async fn rebuilds_replicas_when_the_import_has_ended() -> Result<()> {
     let mut session = begin_import(&story, leader).await?;
     let began = Instant::now();
     let is_reported = async || story.cluster.status((leader + 1) % 3).await.ok()?.repair;
-    story.cluster.wait_until(SHORT, "the import is reported", is_reported).await?;
+    story.cluster.wait_until(HEALS, "the import is reported", is_reported).await?;
     println!("reported after {:?}", began.elapsed());
     story.wait_for_output(leader, &["status"], "a dump was imported").await?;
     story.warning((leader + 1) % 3, "may still be importing", began, HEALS).await?;
@@ -56,8 +55,8 @@ async fn rebuilds_replicas_that_cannot_reconnect() -> Result<()> {
     let mut session = begin_import(&story, leader).await?;
     finish_import(&mut session).await?;
     let senders = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
-    for id in session.rows::<u64>(senders, SHORT).await? {
-        session.run(&format!("KILL {id}"), SHORT).await?;
+    for id in session.rows::<u64>(senders, STATEMENT_TIMEOUT).await? {
+        session.run(&format!("KILL {id}"), STATEMENT_TIMEOUT).await?;
     }
     let has_no_replica = async || {
         let (_, _, replicas) = story.cluster.status(leader).await.ok()?.mysql.semi_sync_source?;

@@ -3,12 +3,9 @@
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 use xenon_api::JobState;
 use xenon_testkit::{LocalCluster, Node, Signal};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
-
-const STATEMENT: Duration = Duration::from_secs(5);
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options};
 
 /// A replica whose agent relaxes it, as the Go tool's documents advise.
 async fn relaxed() -> Result<(Story, usize)> {
@@ -19,7 +16,8 @@ async fn relaxed() -> Result<(Story, usize)> {
     let node = (leader + 1) % 3;
     let is_relaxed = async || {
         let mut sql = story.cluster.admin(node).await.ok()?;
-        let (value,) = sql.row::<(u8,)>("SELECT @@innodb_flush_log_at_trx_commit", STATEMENT).await.ok()?;
+        let (value,) =
+            sql.row::<(u8,)>("SELECT @@innodb_flush_log_at_trx_commit", STATEMENT_TIMEOUT).await.ok()?;
         (value == 2).then_some(())
     };
     story.cluster.wait_until(HEALS, "the replica is relaxed", is_relaxed).await?;
@@ -91,7 +89,7 @@ async fn status_names_the_command_when_all_nodes_may_lack_rows() -> Result<()> {
             .cluster
             .admin(node)
             .await?
-            .run("SET GLOBAL innodb_flush_log_at_trx_commit = 2", STATEMENT)
+            .run("SET GLOBAL innodb_flush_log_at_trx_commit = 2", STATEMENT_TIMEOUT)
             .await?;
         let file = story.cluster.node(node)?.meta().join("mysqld.life");
         let noted = async || {
@@ -140,7 +138,7 @@ async fn the_only_one_with_data_leads_on_under_another_server_uuid() -> Result<(
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     let uuid = async || -> Result<String> {
         let mut sql = story.cluster.admin(leader).await?;
-        Ok(sql.row::<(String,)>("SELECT @@server_uuid", STATEMENT).await?.0)
+        Ok(sql.row::<(String,)>("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?.0)
     };
     let was = uuid().await?;
     story.cluster.mysqld(leader)?.signal(Signal::KILL)?;
@@ -168,12 +166,12 @@ async fn nightly_a_replica_with_what_its_primary_has_forgotten_is_rebuilt() -> R
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     let mut sql = story.cluster.admin(leader).await?;
-    let (uuid,) = sql.row::<(String,)>("SELECT @@server_uuid", STATEMENT).await?;
+    let (uuid,) = sql.row::<(String,)>("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?;
     let ahead = format!(
         "STOP REPLICA IO_THREAD; SET GLOBAL super_read_only = 0; SET GTID_NEXT = '{uuid}:1000000'; BEGIN; COMMIT; \
          SET GTID_NEXT = AUTOMATIC; SET GLOBAL super_read_only = 1"
     );
-    story.cluster.admin(node).await?.run(&ahead, STATEMENT).await?;
+    story.cluster.admin(node).await?.run(&ahead, STATEMENT_TIMEOUT).await?;
     story.rebuilt(node, REBUILT).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
@@ -183,7 +181,11 @@ async fn nightly_a_replica_with_what_its_primary_has_forgotten_is_rebuilt() -> R
 #[tokio::test(flavor = "multi_thread")]
 async fn one_that_lost_nothing_is_not() -> Result<()> {
     let (story, node) = relaxed().await?;
+    let starts = story.cluster.status(node).await?.mysqld.starts;
     story.cluster.mysqld(node)?.signal(Signal::KILL)?;
+    story
+        .wait_for_status(node, "mysqld is restarted", |it| it.mysqld.starts > starts && it.mysql.alive)
+        .await?;
     story.some_more().await?;
     story.cluster.wait_all_following(2, HEALS).await?;
 

@@ -10,9 +10,7 @@ use xenon_election::Standing;
 use xenon_testkit::{
     Direction, Executables, Fault, FaultTarget, Flavor, Installation, Options, Reach, Signal,
 };
-use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, on_hosts_with, strike};
-
-const STATEMENT: Duration = Duration::from_secs(10);
+use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, on_hosts_with, strike};
 
 /// The server to test with; `None`, and a word about it, where there is none.
 fn base() -> Result<Option<Installation>> {
@@ -73,7 +71,7 @@ async fn three_serve_hand_over_and_survive_a_killed_primary() -> Result<()> {
     story.some_more().await?;
     kill(&story, second).await?;
     story.some_more().await?;
-    ensure!(story.cluster.wait_for_leader(STATEMENT).await?.value != second, "a replica took over");
+    ensure!(story.cluster.wait_for_leader(HEALS).await?.value != second, "a replica took over");
     end(story).await
 }
 
@@ -191,18 +189,18 @@ async fn nightly_unapplied_rows_outlive_the_replica_and_then_the_primary() -> Re
 async fn nightly_a_row_that_was_acknowledged_a_moment_before_the_crash() -> Result<()> {
     let Some((story, mut leader)) = begin(3).await? else { return Ok(()) };
     let mut sql = story.cluster.admin(leader).await?;
-    sql.run("CREATE TABLE app.last (id INT PRIMARY KEY)", STATEMENT).await?;
+    sql.run("CREATE TABLE app.last (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
     for id in 1..=3_u64 {
         let mysqld = story.cluster.mysqld(leader)?;
         let mut sql = story.cluster.admin(leader).await?;
-        sql.run(&format!("INSERT INTO app.last VALUES ({id})"), STATEMENT).await?;
+        sql.run(&format!("INSERT INTO app.last VALUES ({id})"), STATEMENT_TIMEOUT).await?;
         let killed = strike(mysqld, Signal::KILL)?;
         story.served_again(killed, SERVES_AGAIN).await?;
         let next = story.cluster.wait_all_following(2, REBUILT).await?.value;
         for node in 0..3 {
             let has_all = async || {
                 let mut sql = story.cluster.admin(node).await.ok()?;
-                let rows: u64 = sql.row("SELECT COUNT(*) FROM app.last", STATEMENT).await.ok()?;
+                let rows: u64 = sql.row("SELECT COUNT(*) FROM app.last", STATEMENT_TIMEOUT).await.ok()?;
                 (rows == id).then_some(())
             };
             let what = format!("node{} has the row of before crash {id}", node + 1);
@@ -218,14 +216,14 @@ async fn nightly_a_row_that_was_acknowledged_a_moment_before_the_crash() -> Resu
 async fn nightly_hosts_are_flushed_on_a_replica() -> Result<()> {
     let Some((story, leader)) = begin(3).await? else { return Ok(()) };
     let replica = (leader + 1) % 3;
-    story.cluster.admin(replica).await?.run("FLUSH HOSTS", STATEMENT).await?;
+    story.cluster.admin(replica).await?.run("FLUSH HOSTS", STATEMENT_TIMEOUT).await?;
     let flushed = Instant::now();
     let named = async || {
         let status = story.cluster.status(replica).await.ok()?;
         let says = status.repair.into_iter().chain(status.warnings).next();
         says.or_else(|| (!status.errant.is_empty()).then(|| format!("errant: {}", status.errant)))
     };
-    let said = story.cluster.wait_until(STATEMENT, "the status names it", named).await?.value;
+    let said = story.cluster.wait_until(HEALS, "the status names it", named).await?.value;
     println!("{:.1} s: {said}", flushed.elapsed().as_secs_f64());
     end(story).await
 }
@@ -237,9 +235,10 @@ async fn hosts_are_flushed_on_the_old_primary_just_after_a_switchover() -> Resul
     let second = (first + 1) % 3;
     hand_over(&story, first, second).await?;
     // The old primary's sessions are ended in these moments, this one among them.
-    let flush = async || story.cluster.admin(first).await.ok()?.run("FLUSH HOSTS", STATEMENT).await.ok();
+    let flush =
+        async || story.cluster.admin(first).await.ok()?.run("FLUSH HOSTS", STATEMENT_TIMEOUT).await.ok();
     for _ in 0..5 {
-        story.cluster.wait_until(STATEMENT, "hosts are flushed", flush).await?;
+        story.cluster.wait_until(HEALS, "hosts are flushed", flush).await?;
     }
     // Its applier stops only at the next rows, and goes on when the log has been put right.
     story.some_more().await?;
@@ -257,7 +256,7 @@ async fn hosts_are_flushed_on_the_old_primary_just_after_a_switchover() -> Resul
     let (leader, target) = (story.cluster.node(second)?, Some(story.cluster.node(first)?.id()));
     let back = Request::Switchover { target, dry_run: false, wait_ms: HEALS.as_millis() as u64 };
     let begun = Instant::now();
-    story.cluster.caller().demand(&leader.endpoint, back, HEALS + STATEMENT).await?;
+    story.cluster.caller().demand(&leader.endpoint, back, HEALS + STATEMENT_TIMEOUT).await?;
     story.taken_over(begun, SERVES_AGAIN).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     end(story).await
@@ -279,7 +278,7 @@ async fn nightly_the_target_is_killed_in_the_middle_of_a_switchover() -> Result<
             (now != killed && story.cluster.followed_by(2).await.is_some()).then_some(())
         };
         story.cluster.wait_until(REBUILT, "everybody follows again", again).await?;
-        leader = story.cluster.wait_for_leader(STATEMENT).await?.value;
+        leader = story.cluster.wait_for_leader(HEALS).await?.value;
         story.some_more().await?;
     }
     end(story).await
@@ -307,7 +306,7 @@ fn nightly_a_playground() -> Result<()> {
     Command::new(base.client("mysql"))
         .arg(format!("--defaults-file={login}"))
         .args(["app", "-e", "CREATE TABLE t (a INT PRIMARY KEY); INSERT INTO t VALUES (1)"])
-        .timeout(STATEMENT)
+        .timeout(STATEMENT_TIMEOUT)
         .assert()
         .success();
     playground(&["stop"])?;
@@ -328,7 +327,7 @@ async fn nightly_a_hung_primary() -> Result<()> {
 
 /// W1: commits that nobody has acknowledged are in the binlog of the dead primary. Its server undoes them, and it follows.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crashed_primary_is_rewound() -> Result<()> {
+async fn nightly_a_crashed_primary_is_rewound() -> Result<()> {
     let Some((mut story, leader)) = begin(3).await? else { return Ok(()) };
     let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
     let mut replicas = Vec::new();
@@ -342,12 +341,12 @@ async fn a_crashed_primary_is_rewound() -> Result<()> {
         stopped.push(story.strike(Fault::Stop(*node, FaultTarget::Agent)).await?);
     }
     for replica in &mut replicas {
-        replica.run("STOP SLAVE IO_THREAD", STATEMENT).await?;
+        replica.run("STOP SLAVE IO_THREAD", STATEMENT_TIMEOUT).await?;
     }
     let waits = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = \
                  'Rpl_semi_sync_master_wait_sessions'";
-    let until = Instant::now() + STATEMENT;
-    while primary.row::<(String,)>(waits, STATEMENT).await?.0 == "0" {
+    let until = Instant::now() + STATEMENT_TIMEOUT;
+    while primary.row::<(String,)>(waits, STATEMENT_TIMEOUT).await?.0 == "0" {
         ensure!(Instant::now() < until, "no commit waits");
     }
     let killed = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;

@@ -2,12 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_backup::Manifest;
 use xenon_testkit::{Executables, Fault, Flavor, Installation, Options, Signal};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, Story, strike};
-
-const STATEMENT: Duration = Duration::from_secs(10);
+use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, strike};
 
 async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
     let Some(base) = Installation::from_environment(Flavor::MariaDb)? else {
@@ -64,8 +62,8 @@ async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
     let Some((story, leader)) = begin(3).await? else { return Ok(()) };
     let node = (leader + 1) % 3;
     let mut sql = story.cluster.admin(leader).await?;
-    sql.run("CREATE TABLE app.old (id INT) ENGINE = MyISAM", STATEMENT).await?;
-    sql.run("INSERT INTO app.old VALUES (7)", STATEMENT).await?;
+    sql.run("CREATE TABLE app.old (id INT) ENGINE = MyISAM", STATEMENT_TIMEOUT).await?;
+    sql.run("INSERT INTO app.old VALUES (7)", STATEMENT_TIMEOUT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     let dir = tempfile::tempdir()?;
     let to = std::fs::canonicalize(dir.path())?.join("backup");
@@ -87,7 +85,7 @@ async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
     story.cluster.wait_all_following(3, REBUILT).await?;
     let mut sql = story.cluster.admin(fourth).await?;
     let old: u32 =
-        sql.row("SELECT id FROM app.old", STATEMENT).await.context("the table of another engine")?;
+        sql.row("SELECT id FROM app.old", STATEMENT_TIMEOUT).await.context("the table of another engine")?;
     ensure!(old == 7, "{old}");
     story.end(3, Vec::new()).await.map(drop)
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_api::{Finding, Level};
 use xenon_testkit::{LocalCluster, Names, Network, Options, Signal};
-use xenon_tests::{COMES_UP, Story, configure, on_hosts_with, options, strike};
+use xenon_tests::{COMES_UP, HEALS, Story, configure, on_hosts_with, options, strike};
 
 /// Servers look up names, as they do unless they are told otherwise, and agents reach theirs as `xenoncli init` proposes.
 fn looks_up_names(options: &mut Options) {
@@ -35,7 +35,12 @@ fn addresses_everywhere_and_a_silent_name_server() -> Result<()> {
         let findings: Vec<Finding> = serde_json::from_value(json["findings"].clone())?;
         let slow = |finding: &&Finding| finding.check == "name-lookups" && finding.level == Level::Error;
         ensure!(findings.iter().filter(slow).count() == 3, "not on every node: {findings:#?}");
-        fails_over(&story, leader, Duration::from_secs(6)).await?;
+        let environment = std::fs::read(format!("/proc/{}/environ", story.cluster.mysqld(leader)?.pid))?;
+        ensure!(
+            String::from_utf8_lossy(&environment).contains("RES_OPTIONS="),
+            "lookups have the default timeout"
+        );
+        fails_over(&story, leader, HEALS).await?;
         drop(names);
         story.end_with_returned(leader).await?;
         Ok(())
@@ -53,8 +58,8 @@ fn nightly_replicas_that_log_in_for_long_are_waited_for() -> Result<()> {
         let names = story.cluster.network().context("hosts")?.start_dns()?;
         names.drop_queries(true);
         let begun = Instant::now();
-        let now = fails_over(&story, leader, Duration::from_secs(25)).await?;
-        story.event(now, "put skip_name_resolve=ON into [mysqld]", begun, Duration::from_secs(5)).await?;
+        let now = fails_over(&story, leader, HEALS).await?;
+        story.event(now, "put skip_name_resolve=ON into [mysqld]", begun, HEALS).await?;
         drop(names);
         story.end_with_returned(leader).await?;
         Ok(())
@@ -85,7 +90,7 @@ fn replicas_find_a_source_whose_name_has_no_address() -> Result<()> {
         let used = source((leader + 1) % 3).await?;
         ensure!(used == Names::of(leader), "names are there, and not used: {used}");
         names.drop_queries(true);
-        let now = fails_over(&story, leader, Duration::from_secs(20)).await?;
+        let now = fails_over(&story, leader, HEALS).await?;
         names.drop_queries(false);
         story.some_more().await?;
         let used = source(3 - leader - now).await?;

@@ -3,16 +3,14 @@
 use anyhow::Result;
 use std::time::{Duration, Instant};
 use xenon_testkit::{Fault, FaultTarget, Flavor, Signal};
-use xenon_tests::{COMES_UP, HEALS, Story, options_of, xenoncli};
-
-const STATEMENT: Duration = Duration::from_secs(10);
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, options_of, xenoncli};
 
 /// Of as many acknowledgements as there are outside replicas none may be a voter's: commits wait for so many more.
 async fn commits_wait_for(story: &Story, leader: usize, count: u32) -> Result<()> {
     let waits = async || {
         let mut sql = story.cluster.admin(leader).await.ok()?;
         let query = "SELECT @@global.rpl_semi_sync_source_wait_for_replica_count";
-        (sql.row::<u32>(query, STATEMENT).await.ok()? == count).then_some(())
+        (sql.row::<u32>(query, STATEMENT_TIMEOUT).await.ok()? == count).then_some(())
     };
     let what = format!("commits wait for {count} acknowledgement(s)");
     story.cluster.wait_until(HEALS, &what, waits).await.map(drop)
@@ -31,7 +29,7 @@ async fn follows_from_outside(story: &Story, leader: usize, acknowledges: bool) 
          SOURCE_USER = '{}', SOURCE_PASSWORD = '{}', SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1; START REPLICA",
         primary.address, primary.mysql_port, account.user, account.password
     );
-    story.cluster.admin(outside).await?.run(&follow, STATEMENT).await?;
+    story.cluster.admin(outside).await?.run(&follow, STATEMENT_TIMEOUT).await?;
     Ok(outside)
 }
 
@@ -44,7 +42,7 @@ async fn it_is_named_and_counts_for_nobody() -> Result<()> {
     story.warning(leader, "is not a voter of this cluster", began, HEALS).await?;
     commits_wait_for(&story, leader, 2).await?;
 
-    story.cluster.admin(outside).await?.run("STOP REPLICA; RESET REPLICA ALL", STATEMENT).await?;
+    story.cluster.admin(outside).await?.run("STOP REPLICA; RESET REPLICA ALL", STATEMENT_TIMEOUT).await?;
     commits_wait_for(&story, leader, 1).await?;
     story.cluster.end()
 }

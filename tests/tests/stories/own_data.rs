@@ -2,12 +2,9 @@
 //! of its own.
 
 use anyhow::{Context, Result, ensure};
-use std::time::Duration;
 use xenon_election::Standing;
 use xenon_testkit::{LocalCluster, Options, Sql};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options, xenoncli};
-
-const SHORT: Duration = Duration::from_secs(10);
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options, xenoncli};
 
 /// Servers with their agents, and no cluster yet.
 async fn servers(nodes: usize) -> Result<LocalCluster> {
@@ -34,7 +31,7 @@ async fn connected(cluster: &LocalCluster, index: usize) -> Result<Sql> {
 async fn by_hand(cluster: &LocalCluster, index: usize, statements: &str) -> Result<()> {
     let mut sql = connected(cluster, index).await?;
     let all = format!("SET GLOBAL super_read_only = 0; {statements}; SET GLOBAL super_read_only = 1");
-    sql.run(&all, SHORT).await
+    sql.run(&all, STATEMENT_TIMEOUT).await
 }
 
 const ACCOUNT: &str =
@@ -43,7 +40,8 @@ const SHOP: &str =
     "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); INSERT INTO shop.orders VALUES (7)";
 
 async fn orders(cluster: &LocalCluster, index: usize) -> Result<u64> {
-    let (count,) = cluster.admin(index).await?.row("SELECT COUNT(*) FROM shop.orders", SHORT).await?;
+    let (count,) =
+        cluster.admin(index).await?.row("SELECT COUNT(*) FROM shop.orders", STATEMENT_TIMEOUT).await?;
     Ok(count)
 }
 
@@ -159,8 +157,8 @@ async fn a_server_with_a_database_comes_late() -> Result<()> {
             status.warnings.iter().any(|warning| warning.contains(&command)).then_some(())
         })
         .await?;
-    let explained = xenoncli(&cluster, 0, &["explain"])?;
-    ensure!(explained.contains(&command), "{explained}");
+    let explains = async || xenoncli(&cluster, 0, &["explain"]).ok().filter(|text| text.contains(&command));
+    cluster.wait_until(HEALS, "explain prints the command", explains).await?;
     xenoncli(&cluster, 0, &["cluster", "add", &late, "--keep", &late])?;
     let leader = all_vote(&cluster).await?;
     ensure!(
@@ -182,7 +180,7 @@ async fn replication_that_runs_is_taken_over() -> Result<()> {
         repl.user, repl.password
     );
     by_hand(&cluster, 0, &format!("{account}; {SHOP}")).await?;
-    cluster.admin(0).await?.run("SET GLOBAL read_only = 0", SHORT).await?;
+    cluster.admin(0).await?.run("SET GLOBAL read_only = 0", STATEMENT_TIMEOUT).await?;
     for index in [1, 2] {
         let own = format!("CREATE USER only{index}@'%' IDENTIFIED BY 'a-b-c'");
         let change = format!(
@@ -198,7 +196,8 @@ async fn replication_that_runs_is_taken_over() -> Result<()> {
     let uuids = async || {
         let mut uuids = Vec::new();
         for index in 0..3 {
-            let (uuid,): (String,) = cluster.admin(index).await?.row("SELECT @@server_uuid", SHORT).await?;
+            let (uuid,): (String,) =
+                cluster.admin(index).await?.row("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?;
             uuids.push(uuid);
         }
         anyhow::Ok(uuids)
@@ -213,7 +212,7 @@ async fn replication_that_runs_is_taken_over() -> Result<()> {
         let status = cluster.status(index).await?;
         ensure!(status.errant.is_empty() && status.job.is_none(), "nothing is copied: {status:?}");
         let sql = format!("SELECT COUNT(*) FROM mysql.user WHERE user = 'only{index}'");
-        let (own,): (u64,) = cluster.admin(index).await?.row(&sql, SHORT).await?;
+        let (own,): (u64,) = cluster.admin(index).await?.row(&sql, STATEMENT_TIMEOUT).await?;
         ensure!(own == 1, "node{} keeps its account", index + 1);
     }
     Story::of(cluster).await?.end(2, Vec::new()).await?;
@@ -249,7 +248,7 @@ async fn nightly_a_table_that_no_gtid_tells_of() -> Result<()> {
     let mut sql = cluster.admin(leader).await?;
     let items = "CREATE DATABASE shop; CREATE TABLE shop.items (id INT PRIMARY KEY)";
     let dump = SHOP.split_once("; ").context("a table")?.1;
-    sql.run(&format!("{items}; SET sql_log_bin = 0; {dump}; SET sql_log_bin = 1"), SHORT).await?;
+    sql.run(&format!("{items}; SET sql_log_bin = 0; {dump}; SET sql_log_bin = 1"), STATEMENT_TIMEOUT).await?;
     let member = 1 - leader;
     cluster.kill_agent(member)?;
     cluster.start_agent(member)?;

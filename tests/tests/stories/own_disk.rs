@@ -5,9 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use xenon_testkit::Options;
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
-
-const STATEMENT: Duration = Duration::from_secs(10);
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options};
 
 fn skipped() -> bool {
     let skipped = std::fs::File::options().write(true).open("/dev/loop-control").is_err();
@@ -52,7 +50,7 @@ fn is_tidy(data: &Path) -> Result<()> {
 
 async fn uuid(story: &Story, node: usize) -> Result<String> {
     let mut sql = story.cluster.admin(node).await?;
-    Ok(sql.row::<(String,)>("SELECT @@server_uuid", STATEMENT).await?.0)
+    Ok(sql.row::<(String,)>("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?.0)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -112,7 +110,7 @@ async fn nightly_is_not_mounted() -> Result<()> {
     story.cluster.wait_for_agents(COMES_UP).await?;
     // As it would begin by itself, and by hand.
     let says = "none is mounted there now";
-    story.warning(node, says, at, Duration::from_secs(60)).await?;
+    story.warning(node, says, at, HEALS).await?;
     let refused = story.xenoncli(node, &["mysql", "rebuildme"]).await?;
     ensure!(
         refused.status.code() == Some(1) && String::from_utf8_lossy(&refused.stderr).contains(says),
@@ -121,11 +119,13 @@ async fn nightly_is_not_mounted() -> Result<()> {
     let below: Vec<_> = std::fs::read_dir(&data)?.flatten().map(|entry| entry.file_name()).collect();
     ensure!(below.is_empty(), "nothing is made there: {below:?}");
 
-    // What was there before the disk is another server's.
-    run("cp", &["-a", "-T"], &[&story.cluster.node((node + 1) % 3)?.data(), &data])?;
-    let started = story.xenoncli(node, &["mysql", "start"]).await?;
-    println!("{}", started.status);
-    let lasts = async || story.cluster.status(node).await.ok().filter(|status| status.mysqld.starts > 2);
+    // The mount point holds another server's data. It appears atomically, because the agent keeps trying to start mysqld.
+    let foreign = dir.join("foreign");
+    run("cp", &["-a", "-T"], &[&story.cluster.node((node + 1) % 3)?.data(), &foreign])?;
+    std::fs::rename(&foreign, &data)?;
+    let starts = story.cluster.status(node).await?.mysqld.starts;
+    story.xenoncli(node, &["mysql", "start"]).await?;
+    let lasts = async || story.cluster.status(node).await.ok().filter(|it| it.mysqld.starts > starts + 1);
     let status = story.cluster.wait_until(HEALS, "it is tried again", lasts).await?.value;
     ensure!(!status.mysqld.running, "no server runs on that: {status:?}");
     std::fs::remove_dir_all(&data)?;
@@ -141,7 +141,7 @@ async fn nightly_is_not_mounted() -> Result<()> {
     let at = Instant::now();
     story.cluster.start_agent(node)?;
     story.cluster.wait_for_agents(COMES_UP).await?;
-    story.warning(node, says, at, Duration::from_secs(60)).await?;
+    story.warning(node, says, at, HEALS).await?;
     let built = story.xenoncli(node, &["mysql", "rebuildme", "--force"]).await?;
     ensure!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
     story.cluster.wait_all_following(2, REBUILT).await?;

@@ -2,12 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use xenon_election::Rejoin;
 use xenon_testkit::{LocalCluster, Signal};
-use xenon_tests::{COMES_UP, HEALS, Story, options};
-
-const STATEMENT: Duration = Duration::from_secs(10);
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, options};
 
 async fn begin() -> Result<(Story, usize)> {
     let mut options = options(3)?;
@@ -29,7 +26,8 @@ fn named(dir: &Path, word: &str) -> Vec<PathBuf> {
 async fn dies_with_more_than_the_others(story: &Story, node: usize, table: &str) -> Result<()> {
     story.cluster.kill_agent(node)?;
     let mut sql = story.cluster.admin(node).await?;
-    sql.run(&format!("SET GLOBAL super_read_only = 0; CREATE TABLE app.{table} (id INT)"), STATEMENT).await?;
+    sql.run(&format!("SET GLOBAL super_read_only = 0; CREATE TABLE app.{table} (id INT)"), STATEMENT_TIMEOUT)
+        .await?;
     let mysqld = story.cluster.mysqld(node)?;
     mysqld.signal(Signal::KILL)?;
     ensure!(mysqld.wait_dead(HEALS), "it dies");

@@ -2,13 +2,12 @@
 //! leader; and with any others a cluster gets its primary all the same.
 
 use anyhow::{Result, ensure};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_api::JobState;
 use xenon_election::Rejoin;
 use xenon_testkit::Signal;
-use xenon_tests::{HEALS, REBUILT, SERVES_AGAIN, Story, strike};
+use xenon_tests::{HEALS, REBUILT, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, strike};
 
-const STATEMENT: Duration = Duration::from_secs(10);
 /// What cron, monitoring and configuration management run on all hosts in the same minute.
 const MAINTENANCE: &str = "FLUSH ERROR LOGS; /* nightly */ flush status; FLUSH TABLES; REPAIR TABLE app.none";
 
@@ -18,7 +17,7 @@ fn others(leader: usize) -> [usize; 2] {
 
 async fn run_on(story: &Story, nodes: &[usize], statements: &str) -> Result<()> {
     for node in nodes {
-        story.cluster.admin(*node).await?.run(statements, STATEMENT).await?;
+        story.cluster.admin(*node).await?.run(statements, STATEMENT_TIMEOUT).await?;
     }
     Ok(())
 }
@@ -26,7 +25,8 @@ async fn run_on(story: &Story, nodes: &[usize], statements: &str) -> Result<()> 
 /// Every server has what each of these wrote of its own, and nobody was INVALID or rebuilt for it.
 async fn histories_are_one(story: &Story, wrote: &[usize]) -> Result<()> {
     for node in wrote {
-        let uuid: String = story.cluster.admin(*node).await?.row("SELECT @@server_uuid", STATEMENT).await?;
+        let uuid: String =
+            story.cluster.admin(*node).await?.row("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?;
         let uuid = uuid.parse()?;
         let taken_over = async || {
             let own = story.cluster.status(*node).await.ok()?.mysql.executed.only_uuid(&uuid);
@@ -85,7 +85,7 @@ async fn a_memory_table_on_a_restarted_replica() -> Result<()> {
     run_on(&story, &[leader], table).await?;
     let [replica, _] = others(leader);
     let rows = async |node: usize| -> Result<u64> {
-        story.cluster.admin(node).await?.row("SELECT COUNT(*) FROM app.cache", STATEMENT).await
+        story.cluster.admin(node).await?.row("SELECT COUNT(*) FROM app.cache", STATEMENT_TIMEOUT).await
     };
     let has_row = async || (rows(replica).await.ok()? == 1).then_some(());
     story.cluster.wait_until(HEALS, "the replica has the row", has_row).await?;
@@ -108,7 +108,8 @@ async fn a_real_write_among_them_is_named_alone() -> Result<()> {
     run_on(&story, &[replica], "FLUSH STATUS").await?;
     story.make_invalid(replica).await?;
     run_on(&story, &[replica], "FLUSH STATUS").await?;
-    let uuid: String = story.cluster.admin(replica).await?.row("SELECT @@server_uuid", STATEMENT).await?;
+    let uuid: String =
+        story.cluster.admin(replica).await?.row("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?;
     story
         .wait_for_status(replica, "only the table is errant", |it| {
             it.errant.to_string() == format!("{uuid}:2")
@@ -150,7 +151,7 @@ async fn nightly_one_invalid_node_and_a_commit_in_flight_cost_no_time() -> Resul
     loop {
         let waits = "SELECT VARIABLE_VALUE + 0 FROM performance_schema.global_status \
                      WHERE VARIABLE_NAME = 'Rpl_semi_sync_source_wait_sessions'";
-        if primary.row::<f64>(waits, STATEMENT).await? > 0.0 {
+        if primary.row::<f64>(waits, STATEMENT_TIMEOUT).await? > 0.0 {
             break;
         }
         ensure!(begun.elapsed() < HEALS, "no commit waits");

@@ -5,13 +5,12 @@ use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_testkit::{Executables, Installation, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
 
 /// `nobody`, on every system that has one.
 const USER: u32 = 65_534;
-const SEEN: Duration = Duration::from_secs(60);
 
 /// Server and programs where every user may read them: those of whoever runs this are in his home, perhaps.
 fn for_everybody(dir: &Path, base: &Installation, bins: &Executables) -> Result<(Installation, Executables)> {
@@ -104,11 +103,11 @@ async fn nightly_owns_nothing_above_the_data_dir() -> Result<()> {
     story.cluster.kill_node(node)?;
     std::fs::remove_dir_all(&data)?;
     story.cluster.start_agent(node)?;
-    story.warning(node, "create it, empty, for that user", at, SEEN).await?;
+    story.warning(node, "create it, empty, for that user", at, HEALS).await?;
     std::fs::create_dir(&data)?;
     std::fs::set_permissions(&data, std::fs::Permissions::from_mode(0o700))?;
     std::os::unix::fs::chown(&data, Some(USER), Some(USER))?;
-    story.job(node, "it is built anew", REBUILT, |job| job.by == "policy" && !job.is_active()).await?;
+    story.job(node, "the node is rebuilt", 2 * REBUILT, |job| job.by == "policy" && !job.is_active()).await?;
     story.rebuilt(node, REBUILT).await?;
     all_his(&data)?;
     story.end(2, Vec::new()).await?;

@@ -5,9 +5,8 @@ use std::io::Write;
 use std::time::Duration;
 use xenon_api::Request;
 use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
-use xenon_tests::{COMES_UP, HEALS, options_of, wait_for_report};
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, options_of, wait_for_report};
 
-const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Includes the restart of the agent and its server.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(60);
 const ROWS: u64 = 500;

@@ -4,14 +4,11 @@ use anyhow::Result;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use xenon_api::Request;
 use xenon_testkit::Signal;
-use xenon_tests::{HEALS, Story, strike};
-
-/// How long one call may take.
-const CALL: Duration = Duration::from_secs(5);
+use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, strike};
 
 async fn tell(story: &Story, node: usize, request: Request) -> Result<()> {
     let endpoint = story.cluster.node(node)?.endpoint;
-    story.cluster.caller().demand(&endpoint, request, CALL).await.map(drop)
+    story.cluster.caller().demand(&endpoint, request, STATEMENT_TIMEOUT).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

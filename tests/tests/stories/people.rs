@@ -7,10 +7,8 @@ use std::path::Path;
 use std::process::Output;
 use std::time::{Duration, Instant};
 use xenon_testkit::LocalCluster;
-use xenon_tests::{COMES_UP, options, secrets};
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, options, secrets};
 
-const SOON: Duration = Duration::from_secs(10);
-const ASK: Duration = Duration::from_secs(5);
 /// Nothing else in the cluster is spelled so.
 const PASSWORD: &str = "Hush-4711-hush-it";
 const OTHER_PASSWORD: &str = "Hush-4712-hush-it";
@@ -47,7 +45,7 @@ fn refused(cluster: &LocalCluster, node: usize, words: &[&str], says: &str) -> R
 
 async fn has_account(cluster: &LocalCluster, node: usize, user: &str) -> Result<bool> {
     let sql = format!("SELECT COUNT(*) FROM mysql.user WHERE User = '{user}'");
-    Ok(cluster.admin(node).await?.row::<u64>(&sql, ASK).await? > 0)
+    Ok(cluster.admin(node).await?.row::<u64>(&sql, STATEMENT_TIMEOUT).await? > 0)
 }
 
 async fn everywhere(cluster: &LocalCluster, user: &str, there: bool) -> Result<()> {
@@ -60,7 +58,7 @@ async fn everywhere(cluster: &LocalCluster, user: &str, there: bool) -> Result<(
         }
         Some(())
     };
-    cluster.wait_until(SOON, &what, seen).await.map(drop)
+    cluster.wait_until(HEALS, &what, seen).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,10 +77,11 @@ async fn accounts_variables_stacks_and_a_check_up() -> Result<()> {
         let status = cluster.status(node).await?;
         assert!(status.errant.is_empty(), "node{}: {}", node + 1, status.errant);
     }
-    let executed: String = cluster.admin(leader).await?.row("SELECT @@global.gtid_executed", ASK).await?;
+    let executed: String =
+        cluster.admin(leader).await?.row("SELECT @@global.gtid_executed", STATEMENT_TIMEOUT).await?;
     for node in [replica, third] {
         let sql = format!("SELECT GTID_SUBTRACT(@@global.gtid_executed, '{executed}')");
-        let own: String = cluster.admin(node).await?.row(&sql, ASK).await?;
+        let own: String = cluster.admin(node).await?.row(&sql, STATEMENT_TIMEOUT).await?;
         assert_eq!(own, "", "node{} has what the leader lacks", node + 1);
     }
     nowhere(&cluster)?;
@@ -105,14 +104,14 @@ async fn accounts(cluster: &LocalCluster, leader: usize, replica: usize) -> Resu
     let name = "o\\'brien";
     everywhere(cluster, name, true).await?;
     let made = "SELECT COUNT(*) FROM mysql.user WHERE User = 'o\\'brien' AND plugin <> '' AND ssl_type = ''";
-    assert_eq!(cluster.admin(replica).await?.row::<u64>(made, ASK).await?, 1);
+    assert_eq!(cluster.admin(replica).await?.row::<u64>(made, STATEMENT_TIMEOUT).await?, 1);
 
     let words =
         ["mysql", "createuserwithgrants", "--user=shop", "--host=127.%", "--database=my_shop", "--table=*"];
     let words = [&words[..], &["--privs=SELECT,INSERT", "--ssl=YES", "--passwd-stdin"]].concat();
     done(cluster, replica, &words, &input)?;
     let grants: Vec<String> =
-        cluster.admin(leader).await?.rows("SHOW GRANTS FOR 'shop'@'127.%'", ASK).await?;
+        cluster.admin(leader).await?.rows("SHOW GRANTS FOR 'shop'@'127.%'", STATEMENT_TIMEOUT).await?;
     assert!(grants.iter().any(|grant| grant.contains("SELECT, INSERT ON `my\\_shop`.*")), "{grants:?}");
     done(
         cluster,
@@ -157,7 +156,7 @@ async fn accounts(cluster: &LocalCluster, leader: usize, replica: usize) -> Resu
     let install = ["SET SESSION sql_log_bin = 0", "INSTALL COMPONENT 'file://component_validate_password'"];
     let mut admin = cluster.admin(leader).await?;
     for sql in install {
-        admin.run(sql, ASK).await?;
+        admin.run(sql, STATEMENT_TIMEOUT).await?;
     }
     let output = xenoncli(cluster, replica, &["mysql", "createuser", "weak", "%", stdin], "abc\n")?;
     let said = String::from_utf8_lossy(&output.stderr);
@@ -165,7 +164,7 @@ async fn accounts(cluster: &LocalCluster, leader: usize, replica: usize) -> Resu
         output.status.code() == Some(1) && said.contains("1819") && said.contains("stronger password"),
         "{said}"
     );
-    admin.run("UNINSTALL COMPONENT 'file://component_validate_password'", ASK).await?;
+    admin.run("UNINSTALL COMPONENT 'file://component_validate_password'", STATEMENT_TIMEOUT).await?;
 
     done(
         cluster,
@@ -182,8 +181,12 @@ async fn accounts(cluster: &LocalCluster, leader: usize, replica: usize) -> Resu
 async fn variables(cluster: &LocalCluster, leader: usize, replica: usize) -> Result<()> {
     done(cluster, replica, &["mysql", "sysvar", "SET GLOBAL max_connections = 444"], "")?;
     let sql = "SELECT @@global.max_connections";
-    assert_eq!(cluster.admin(replica).await?.row::<u64>(sql, ASK).await?, 444);
-    assert_ne!(cluster.admin(leader).await?.row::<u64>(sql, ASK).await?, 444, "on that node alone");
+    assert_eq!(cluster.admin(replica).await?.row::<u64>(sql, STATEMENT_TIMEOUT).await?, 444);
+    assert_ne!(
+        cluster.admin(leader).await?.row::<u64>(sql, STATEMENT_TIMEOUT).await?,
+        444,
+        "on that node alone"
+    );
     refused(
         cluster,
         replica,
@@ -236,7 +239,7 @@ async fn frames(cluster: &LocalCluster, node: usize, words: &[&str]) -> Result<(
         let asked = Instant::now();
         tokio::select! {
             output = &mut looking => break output?,
-            answer = admin.row::<u8>("SELECT 1", 2 * ASK) => answer?,
+            answer = admin.row::<u8>("SELECT 1", 2 * STATEMENT_TIMEOUT) => answer?,
         };
         answers += 1;
         longest = longest.max(asked.elapsed());

@@ -4,12 +4,11 @@
 use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_election::Rejoin;
 use xenon_testkit::{Fault, FaultTarget, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
 
-const SEEN: Duration = Duration::from_secs(30);
 const TORN: usize = 1000;
 
 fn skipped() -> bool {
@@ -29,10 +28,7 @@ async fn stands_at(story: &Story, node: usize, phase: &str) -> Result<()> {
     story.pause_at(node, phase)?;
     let begun = story.xenoncli(node, &["mysql", "rebuildme", "--detach"]).await?;
     ensure!(begun.status.success(), "begun");
-    let stands = |job: &xenon_api::JobStatus| {
-        job.phase.word() == phase && job.lines.last().is_some_and(|line| line.contains("a test makes"))
-    };
-    story.job(node, &format!("it stands at {phase}"), SEEN, stands).await.map(drop)
+    story.stands_at(node, phase).await.map(drop)
 }
 
 async fn goes_on(story: &Story, node: usize) -> Result<()> {
@@ -73,9 +69,9 @@ async fn a_torn_relay_log_is_fetched_anew() -> Result<()> {
     // Its applier is behind, and its agent does not help it.
     story.strike(Fault::Stop(node, FaultTarget::Agent)).await?;
     let mut sql = story.cluster.admin(node).await?;
-    sql.run("STOP REPLICA SQL_THREAD", SEEN).await?;
+    sql.run("STOP REPLICA SQL_THREAD", HEALS).await?;
     story.some_more().await?;
-    sql.run("FLUSH LOCAL RELAY LOGS", SEEN).await?;
+    sql.run("FLUSH LOCAL RELAY LOGS", HEALS).await?;
     story.some_more().await?;
     story.cluster.kill_node(node)?;
     let entries = std::fs::read_dir(story.cluster.node(node)?.data())?.flatten().map(|entry| entry.path());
@@ -89,7 +85,7 @@ async fn a_torn_relay_log_is_fetched_anew() -> Result<()> {
     log.write_all_at(&[0; TORN], length.checked_sub(TORN.try_into()?).context("longer than that")?)?;
     let at = Instant::now();
     story.cluster.start_agent(node)?;
-    story.event(node, "the relay logs are thrown away", at, SEEN).await?;
+    story.event(node, "the relay logs are thrown away", at, HEALS).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     story.trusted_again(node, HEALS).await?;
     story.end(2, Vec::new()).await?;

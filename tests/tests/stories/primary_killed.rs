@@ -1,7 +1,6 @@
 //! `kill -9` of the primary's mysqld.
 
 use anyhow::Result;
-use std::time::Duration;
 use xenon_testkit::Signal;
 use xenon_tests::{HEALS, Story, strike};
 
@@ -32,7 +31,7 @@ async fn nightly_with_five_nodes_too() -> Result<()> {
 async fn with_two_nodes_too() -> Result<()> {
     let (story, leader) = Story::begin(2).await?;
     let fault = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    story.served_again(fault, Duration::from_secs(40)).await?;
+    story.served_again(fault, HEALS).await?;
     story.end_with_returned(leader).await?;
     Ok(())
 }

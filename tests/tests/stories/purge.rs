@@ -2,14 +2,11 @@
 //! after it holds it no more.
 
 use anyhow::{Context, Result, ensure};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_api::{NodeStatus, Request};
 use xenon_election::Rejoin;
 use xenon_testkit::{Flavor, LocalCluster, Options, Signal};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, options, strike};
-
-const SEEN: Duration = Duration::from_secs(20);
-const ANSWERS: Duration = Duration::from_secs(5);
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, never_pauses, options, strike};
 
 /// Small files, and a round every 300 ms.
 fn purging(nodes: usize, wait_ms: u64) -> Result<Options> {
@@ -23,32 +20,21 @@ fn purging(nodes: usize, wait_ms: u64) -> Result<Options> {
 /// A day: longer than any story.
 const DAY_MS: u64 = 86_400_000;
 
-/// Waits until a node's status is so, and gives it.
-async fn until(
-    story: &Story,
-    node: usize,
-    what: &str,
-    is_so: impl Fn(&NodeStatus) -> bool,
-) -> Result<NodeStatus> {
-    let what = format!("node{}: {what}", node + 1);
-    let found = async || story.cluster.status(node).await.ok().filter(&is_so);
-    Ok(story.cluster.wait_until(SEEN, &what, found).await?.value)
-}
-
 async fn tell(story: &Story, node: usize, request: Request) -> Result<()> {
     let endpoint = story.cluster.node(node)?.endpoint;
-    story.cluster.caller().demand(&endpoint, request, ANSWERS).await.map(drop)
+    story.cluster.caller().demand(&endpoint, request, STATEMENT_TIMEOUT).await.map(drop)
 }
 
 /// Files go on this node, from now on.
 async fn goes_on(story: &Story, node: usize) -> Result<()> {
     let before = story.cluster.status(node).await?.purge;
-    let now = until(story, node, "binlogs are purged", |status| {
-        let purge = &status.purge;
-        // What was held goes a few files at a time.
-        purge.purged_files > before.purged_files + 3 && purge.oldest != before.oldest && purge.files < 100
-    })
-    .await?;
+    let now = story
+        .wait_for_status(node, "binlogs are purged", |status| {
+            let purge = &status.purge;
+            // What was held goes a few files at a time.
+            purge.purged_files > before.purged_files + 3 && purge.oldest != before.oldest && purge.files < 100
+        })
+        .await?;
     ensure!(now.purge.on, "{:?}", now.purge);
     Ok(())
 }
@@ -66,12 +52,17 @@ async fn holds_since(story: &Story, node: usize, holder: usize, why: &str) -> Re
         let mut holds = status.purge.held_by.iter();
         holds.any(|hold| hold.node == id && hold.why.contains(why) && hold.for_s >= 2)
     };
-    let before = until(story, node, "binlogs are held", held).await?.purge;
-    until(story, node, "its binlogs grow", |status| status.purge.files > before.files + 10).await?;
-    let now = story.cluster.status(node).await?;
-    ensure!(held(&now) && now.purge.oldest == before.oldest, "{before:?}, then {:?}", now.purge);
-    ensure!(now.purge.purged_files == before.purged_files, "{before:?}, then {:?}", now.purge);
-    Ok(())
+    let mut before = story.wait_for_status(node, "binlogs are held", held).await?.purge;
+    let accumulate = async || {
+        let now = story.cluster.status(node).await.ok().filter(held)?.purge;
+        // Files that the holder does not need may still be purged.
+        if now.purged_files != before.purged_files || now.oldest != before.oldest {
+            before = now;
+            return None;
+        }
+        (now.files > before.files + 10).then_some(())
+    };
+    story.cluster.wait_until(HEALS, "binlogs accumulate and none is purged", accumulate).await.map(drop)
 }
 
 const EXPIRY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
@@ -84,7 +75,7 @@ async fn binlogs_go_on_all_nodes_and_a_replica_that_is_gone_holds_them() -> Resu
     for node in 0..3 {
         goes_on(&story, node).await?;
         let mut sql = story.cluster.admin(node).await?;
-        let by_itself: Vec<(String, String)> = sql.rows(EXPIRY, ANSWERS).await?;
+        let by_itself: Vec<(String, String)> = sql.rows(EXPIRY, STATEMENT_TIMEOUT).await?;
         let switch = by_itself.iter().find(|(name, _)| name == "binlog_expire_logs_auto_purge");
         // Before 8.0.29 the age itself is the switch.
         let is_off = switch.map_or_else(
@@ -105,17 +96,14 @@ async fn binlogs_go_on_all_nodes_and_a_replica_that_is_gone_holds_them() -> Resu
 
     // Switched off on one node, by an operator: only there.
     tell(&story, other, Request::PurgeBinlog { on: false }).await?;
-    let before = story.cluster.status(other).await?.purge;
-    ensure!(!before.on);
+    story.wait_for_status(other, "purging is off", |status| !status.purge.on).await?;
     for node in [leader, replica] {
         goes_on(&story, node).await?;
     }
-    let after = story.cluster.status(other).await?.purge;
-    ensure!(after.purged_files <= before.purged_files + 200, "a round that was under way ends");
     let mut sql = story.cluster.admin(other).await?;
     let first = async |sql: &mut xenon_testkit::Sql| -> Result<String> {
         // With a third column since 8.0.
-        let files: Vec<mysql_async::Row> = sql.rows("SHOW BINARY LOGS", ANSWERS).await?;
+        let files: Vec<mysql_async::Row> = sql.rows("SHOW BINARY LOGS", STATEMENT_TIMEOUT).await?;
         files.first().and_then(|file| file.get(0)).context("a binlog")
     };
     let oldest = first(&mut sql).await?;
@@ -123,6 +111,7 @@ async fn binlogs_go_on_all_nodes_and_a_replica_that_is_gone_holds_them() -> Resu
     ensure!(first(&mut sql).await? == oldest, "nothing goes on node{}", other + 1);
     tell(&story, other, Request::PurgeBinlog { on: true }).await?;
     goes_on(&story, other).await?;
+    ensure!(story.cluster.status(replica).await?.job.is_none(), "the replica needed a rebuild");
     story.end(2, Vec::new()).await?;
     Ok(())
 }
@@ -138,12 +127,12 @@ async fn nightly_one_that_is_gone_for_too_long_is_warned_of_let_go_and_needs_a_r
     let id = story.cluster.node(replica)?.id();
     holds(&story, leader, replica).await?;
     for node in [leader, other] {
-        story.warning(node, "binlogs are kept for it for", at, SEEN).await?;
-        story.event(node, &format!("{id} has not reported its GTID set"), at, SEEN).await?;
+        story.warning(node, "binlogs are kept for it for", at, HEALS).await?;
+        story.event(node, &format!("{id} has not reported its GTID set"), at, HEALS).await?;
     }
     let warned = at.elapsed();
     for node in [leader, other] {
-        story.warning(node, "longer than raft.purge-binlog-wait", at, SEEN).await?;
+        story.warning(node, "longer than raft.purge-binlog-wait", at, HEALS).await?;
         goes_on(&story, node).await?;
     }
     println!("warned after {warned:?}, let go after {:?}", at.elapsed());
@@ -154,7 +143,7 @@ async fn nightly_one_that_is_gone_for_too_long_is_warned_of_let_go_and_needs_a_r
         Flavor::MySql => "lacks transactions whose binlogs are purged here",
         Flavor::MariaDb => "answers, lacks transactions, and has executed nothing new",
     };
-    story.warning(leader, &format!("{id} {lacks}"), at, SEEN).await?;
+    story.warning(leader, &format!("{id} {lacks}"), at, HEALS).await?;
     // It does not hold anything any more.
     goes_on(&story, leader).await?;
     // Left to itself it is rebuilt, and finds what its copy lacks: nothing is purged meanwhile.

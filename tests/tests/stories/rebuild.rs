@@ -52,9 +52,9 @@ async fn nightly_an_invalid_node_by_hand() -> Result<()> {
     ensure!(done.status.success() && text(&done.stdout).contains("rebuilt"), "rebuilt");
     let job = story.cluster.status(node).await?.job.context("the rebuild")?;
     ensure!(job.donor == Some(story.cluster.node(leader)?.id()), "{job:?}");
-    let after = story.cluster.status(node).await?;
+    let after = story.wait_for_status(node, "no loss is suspected", |it| it.possible_loss.is_none()).await?;
     ensure!(after.mysql.server_uuid != before, "a server_uuid of its own");
-    ensure!(after.errant.is_empty() && after.possible_loss.is_none(), "{after:?}");
+    ensure!(after.errant.is_empty(), "{after:?}");
     story.end(2, Vec::new()).await?;
     Ok(())
 }

@@ -1,12 +1,9 @@
 //! Damaged replicas and their leader never wait for each other, and a rebuild that is blocked says why.
 
 use anyhow::{Result, ensure};
-use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, JobState};
 use xenon_testkit::{Flavor, Installation, LocalCluster};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, configure, options_of, xenoncli};
-
-const SHORT: Duration = Duration::from_secs(15);
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, configure, options_of, xenoncli};
 
 async fn begin(flavor: Flavor) -> Result<(Story, usize, [usize; 2])> {
     let (story, leader) = Story::begin_with(options_of(flavor, 3)?, COMES_UP).await?;
@@ -15,7 +12,7 @@ async fn begin(flavor: Flavor) -> Result<(Story, usize, [usize; 2])> {
 }
 
 async fn run(cluster: &LocalCluster, node: usize, sql: &str) -> Result<()> {
-    cluster.admin(node).await?.run(sql, SHORT).await
+    cluster.admin(node).await?.run(sql, STATEMENT_TIMEOUT).await
 }
 
 async fn blocked(cluster: &LocalCluster, node: usize, cause: BlockCause) -> Result<BlockedRepair> {
@@ -115,7 +112,7 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
         "XA END 'a'",
         "XA PREPARE 'a'",
     ] {
-        session.run(sql, SHORT).await?;
+        session.run(sql, STATEMENT_TIMEOUT).await?;
     }
     story.some_more().await?;
     story.cluster.kill_node(empty)?;
@@ -127,7 +124,8 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
     story.cluster.kill_node(lost)?;
     story.rebuilt(empty, REBUILT).await?;
     ensure!(story.cluster.status(leader).await?.mysqld.starts == 2, "expected one restart of the primary");
-    let branches: Vec<mysql_async::Row> = story.cluster.admin(empty).await?.rows("XA RECOVER", SHORT).await?;
+    let branches: Vec<mysql_async::Row> =
+        story.cluster.admin(empty).await?.rows("XA RECOVER", STATEMENT_TIMEOUT).await?;
     ensure!(branches.is_empty(), "the undecided branch was copied");
     story.end(1, vec![lost]).await.map(drop)
 }

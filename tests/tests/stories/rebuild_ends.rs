@@ -7,9 +7,8 @@ use std::time::{Duration, Instant};
 use xenon_api::{JobPhase, JobState, JobStatus};
 use xenon_election::Rejoin;
 use xenon_testkit::{Damage, Fault, Sql, Volume};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, options};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, never_pauses, options};
 
-const STATEMENT: Duration = Duration::from_secs(10);
 /// It is given up after a minute.
 const GIVEN_UP: Duration = Duration::from_secs(100);
 
@@ -30,7 +29,7 @@ async fn given_up(story: &Story, node: usize, why: &str) -> Result<()> {
 
 async fn run(sql: &mut Sql, statements: &[&str]) -> Result<()> {
     for statement in statements {
-        sql.run(statement, STATEMENT).await?;
+        sql.run(statement, STATEMENT_TIMEOUT).await?;
     }
     Ok(())
 }

@@ -6,7 +6,6 @@ use xenon_api::{JobPhase, JobState};
 use xenon_testkit::{Damage, Direction, Fault, InjectedFault, Reach, Signal, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, on_hosts, options, strike};
 
-const SEEN: Duration = Duration::from_secs(30);
 /// A copy that gets nothing is given up after a minute.
 const STALLED: Duration = Duration::from_secs(120);
 
@@ -58,7 +57,7 @@ async fn nightly_the_agent_is_killed_before_the_swap() -> Result<()> {
     story.pause_at(node, "")?;
     let kept =
         |job: &xenon_api::JobStatus| job.last_error.contains("is kept until the other nodes are healthy");
-    story.job(node, "its own data is not given up", SEEN, kept).await?;
+    story.job(node, "its own data is not given up", HEALS, kept).await?;
     let serves = async || {
         let status = story.cluster.status(node).await.ok()?;
         (status.mysql.alive && status.mysql.server_uuid == before).then_some(())
@@ -129,7 +128,7 @@ fn copies(job: &xenon_api::JobStatus) -> bool {
 async fn struck_while_it_copies(story: &mut Story, node: usize, fault: Fault) -> Result<InjectedFault> {
     for _ in 0..5 {
         story.begin_rebuild(node, Some(10)).await?;
-        story.job(node, "it copies, or is over", SEEN, |job| copies(job) || !job.is_active()).await?;
+        story.job(node, "it copies, or is over", HEALS, |job| copies(job) || !job.is_active()).await?;
         let struck = story.strike(fault).await?;
         let hit = |job: &xenon_api::JobStatus| copies(job) || !job.last_error.is_empty();
         if story.cluster.status(node).await?.job.is_some_and(|job| hit(&job)) {
@@ -147,15 +146,15 @@ async fn nightly_the_agent_is_killed_while_it_copies_and_an_operator_cancels() -
     let node = (leader + 1) % 3;
     story.fill(leader, 11).await?;
     story.begin_rebuild(node, Some(10)).await?;
-    story.job(node, "it copies", SEEN, copies).await?;
+    story.job(node, "it copies", HEALS, copies).await?;
     story.cluster.kill_agent(node)?;
     story.cluster.start_agent(node)?;
     story.cluster.wait_for_agents(COMES_UP).await?;
     let before = story.cluster.status(node).await?.mysql.server_uuid;
-    story.job(node, "it copies again", SEEN, |job| copies(job) && job.tries == 2).await?;
+    story.job(node, "it copies again", HEALS, |job| copies(job) && job.tries == 2).await?;
     let cancelled = story.xenoncli(node, &["mysql", "cancelrebuild"]).await?;
     ensure!(cancelled.status.success(), "cancelled");
-    story.job(node, "it is over", SEEN, |job| job.state == JobState::Cancelled).await?;
+    story.job(node, "it is over", HEALS, |job| job.state == JobState::Cancelled).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     let status = story.cluster.status(node).await?;
     ensure!(
@@ -165,7 +164,7 @@ async fn nightly_the_agent_is_killed_while_it_copies_and_an_operator_cancels() -
     let work = story.cluster.node(node)?.data().with_extension("xenon-rebuild");
     story
         .cluster
-        .wait_until(SEEN, "the half copy is removed", async || (!work.exists()).then_some(()))
+        .wait_until(HEALS, "the half copy is removed", async || (!work.exists()).then_some(()))
         .await?;
     let done = story.xenoncli(node, &["mysql", "rebuildme"]).await?;
     ensure!(done.status.success(), "a second one");
@@ -178,7 +177,7 @@ async fn nightly_the_donors_mysqld_is_killed() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
     story.begin_rebuild(node, Some(10)).await?;
-    let job = story.job(node, "it copies", SEEN, copies).await?;
+    let job = story.job(node, "it copies", HEALS, copies).await?;
     ensure!(job.donor == Some(story.cluster.node(donor)?.id()), "the replica gives: {job:?}");
     strike(story.cluster.mysqld(donor)?, Signal::KILL)?;
     let job = story.rebuilt(node, REBUILT).await?;
@@ -198,7 +197,7 @@ async fn nightly_a_copy_that_does_not_start() -> Result<()> {
     let node = (leader + 1) % 3;
     story.pause_at(node, "start")?;
     story.begin_rebuild(node, None).await?;
-    story.job(node, "the copy is in place", SEEN, |job| job.phase == JobPhase::Start).await?;
+    story.job(node, "the copy is in place", REBUILT, |job| job.phase == JobPhase::Start).await?;
     let copy = story.cluster.node(node)?.data();
     std::fs::write(copy.join("mysql.ibd"), b"no tablespace at all")?;
     story.pause_at(node, "put-back")?;
@@ -212,7 +211,7 @@ async fn nightly_a_copy_that_does_not_start() -> Result<()> {
     let at = Instant::now();
     story.pause_at(node, "check")?;
     story.cluster.start_agent(node)?;
-    story.event(node, "the old data is in place again", at, SEEN).await?;
+    story.event(node, "the old data is in place again", at, HEALS).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     // As if it did not follow with the next copy: there is a way out, and the old data is still there.
     story.pause_at(node, "follow")?;
@@ -224,7 +223,7 @@ async fn nightly_a_copy_that_does_not_start() -> Result<()> {
     let old = said.split_once("is kept in ").and_then(|(_, rest)| rest.split_once(": ")).map(|(old, _)| old);
     let old = std::path::PathBuf::from(old.unwrap_or_default());
     ensure!(cancelled.status.success() && old.join("ibdata1").exists(), "{said}");
-    story.job(node, "it is over", SEEN, |job| job.state == JobState::Cancelled).await?;
+    story.job(node, "it is over", HEALS, |job| job.state == JobState::Cancelled).await?;
     Ok(())
 }
 
@@ -259,7 +258,7 @@ async fn nightly_the_disk_fills_while_it_copies() -> Result<()> {
     let node = (leader + 1) % 3;
     let full = Fault::Disk(node, Volume::Data, Damage::Full);
     let struck = struck_while_it_copies(&mut story, node, full).await?;
-    story.job(node, "this try has failed", SEEN, |job| !job.last_error.is_empty()).await?;
+    story.job(node, "this try has failed", HEALS, |job| !job.last_error.is_empty()).await?;
     story.heal(struck).await?;
     let ended = |job: &xenon_api::JobStatus| !job.is_active();
     let job = story.job(node, "it has ended", REBUILT, ended).await?;

@@ -8,9 +8,7 @@ use std::time::{Duration, Instant};
 use xenon_api::{CopyMethod, JobPhase, JobState, JobStatus, RebuildOptions, Request};
 use xenon_election::Rejoin;
 use xenon_testkit::{Damage, Direction, Fault, Options, Reach, Volume};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, on_hosts_with, options};
-
-const STATEMENT: Duration = Duration::from_secs(10);
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, on_hosts_with, options};
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
@@ -126,7 +124,8 @@ async fn a_node_is_rebuilt_by_a_tools_stream() -> Result<()> {
 
     // Where CLONE would leave something out, and nobody says how to copy, it is the tool.
     let mut sql = story.cluster.admin(leader).await?;
-    sql.run("CREATE TABLE app.old_engine (id INT PRIMARY KEY) ENGINE = MyISAM", STATEMENT).await?;
+    sql.run("CREATE TABLE app.old_engine (id INT PRIMARY KEY) ENGINE = MyISAM", STATEMENT_TIMEOUT).await?;
+    story.wait_for_count(donor, "app.old_engine", 0).await?;
     let stream = ["mysql", "rebuildme"];
     let chosen = async || {
         let dry = story.xenoncli(node, &["mysql", "rebuildme", "--dry-run"]).await.ok()?;
@@ -153,9 +152,9 @@ async fn a_node_is_rebuilt_by_a_tools_stream() -> Result<()> {
     story.cluster.wait_until(HEALS, "it hears the leader", knows).await?;
     let done = story.xenoncli(node, &stream).await?;
     ensure!(done.status.success() && text(&done.stdout).contains("rebuilt"), "rebuilt");
-    let after = story.cluster.status(node).await?;
+    let after = story.wait_for_status(node, "no loss is suspected", |it| it.possible_loss.is_none()).await?;
     ensure!(uuid(&story, node).await? != before, "a server_uuid of its own");
-    ensure!(after.errant.is_empty() && after.possible_loss.is_none(), "{after:?}");
+    ensure!(after.errant.is_empty(), "{after:?}");
     let job = after.job.context("the job")?;
     ensure!(job.lines.iter().any(|line| line.contains("a stream of xtrabackup ")), "{job:#?}");
     ensure!(job.bytes_done > 10 << 20, "bytes were counted: {job:#?}");
@@ -164,16 +163,15 @@ async fn a_node_is_rebuilt_by_a_tools_stream() -> Result<()> {
     ensure!(calls.contains("login=600") && !calls.contains(password.as_str()), "{calls}");
     // What it has came with the copy, not from a binary log.
     let mut sql = story.cluster.admin(node).await?;
-    let (purged,): (String,) = sql.row("SELECT REPLACE(@@global.gtid_purged, '\\n', '')", STATEMENT).await?;
+    let (purged,): (String,) =
+        sql.row("SELECT REPLACE(@@global.gtid_purged, '\\n', '')", STATEMENT_TIMEOUT).await?;
     ensure!(purged.contains(':'), "gtid_purged is set: {purged}");
     for name in ["xtrabackup_info", "xtrabackup_binlog_info", "backup-my.cnf"] {
         ensure!(!here.data().join(name).exists(), "{name} is no part of a data directory");
     }
-    ensure!(
-        !there.meta().join("stream-give").exists(),
-        "nothing is left at the donor, nor the password's file"
-    );
-    ensure!(tools.running() == 0, "no program is left");
+    let is_clean = async || (!there.meta().join("stream-give").exists()).then_some(());
+    story.cluster.wait_until(HEALS, "the donor removes its files, including the password", is_clean).await?;
+    tools.all_gone(HEALS).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }

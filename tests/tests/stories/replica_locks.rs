@@ -1,12 +1,9 @@
 //! A lock on a MariaDB replica that was not elected must not keep the new primary from opening.
 
 use anyhow::{Result, ensure};
-use std::time::Duration;
 use xenon_api::Request;
 use xenon_testkit::{Fault, FaultTarget, Flavor};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options_of};
-
-const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, options_of};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_lock_on_the_only_acknowledging_replica_is_ended_in_a_failover() -> Result<()> {

@@ -3,17 +3,15 @@
 use anyhow::Result;
 use std::time::{Duration, Instant};
 use xenon_testkit::{Fault, FaultTarget, LocalCluster};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options, xenoncli};
-
-const STATEMENT: Duration = Duration::from_secs(5);
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, options, xenoncli};
 
 /// On each server for itself, as before there was a cluster.
 async fn on_each(cluster: &LocalCluster, sql: &str) -> Result<()> {
     for node in 0..cluster.nodes().len() {
         let mut dba = cluster.admin(node).await?;
-        dba.run("SET sql_log_bin = 0; SET GLOBAL super_read_only = 0", STATEMENT).await?;
-        dba.run(sql, STATEMENT).await?;
-        dba.run("SET GLOBAL super_read_only = 1", STATEMENT).await?;
+        dba.run("SET sql_log_bin = 0; SET GLOBAL super_read_only = 0", STATEMENT_TIMEOUT).await?;
+        dba.run(sql, STATEMENT_TIMEOUT).await?;
+        dba.run("SET GLOBAL super_read_only = 1", STATEMENT_TIMEOUT).await?;
     }
     Ok(())
 }
@@ -23,7 +21,7 @@ async fn on_each(cluster: &LocalCluster, sql: &str) -> Result<()> {
 async fn it_has_expired_everywhere_when_the_primary_dies() -> Result<()> {
     let (mut story, leader) = Story::begin(3).await?;
     let mut dba = story.cluster.admin(leader).await?;
-    dba.run("ALTER USER repl PASSWORD EXPIRE", STATEMENT).await?;
+    dba.run("ALTER USER repl PASSWORD EXPIRE", STATEMENT_TIMEOUT).await?;
     story.some_more().await?;
     let killed = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     story.taken_over(killed.at, SERVES_AGAIN).await?;
@@ -37,7 +35,7 @@ async fn it_is_locked_and_a_switchover_says_so_or_goes_well() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let mut dba = story.cluster.admin(leader).await?;
     story.cluster.wait_for_successor(HEALS).await?;
-    dba.run("ALTER USER repl ACCOUNT LOCK", STATEMENT).await?;
+    dba.run("ALTER USER repl ACCOUNT LOCK", STATEMENT_TIMEOUT).await?;
     story.some_more().await?;
     let blocker = "the replication account cannot log in there";
     story.wait_for_output(leader, &["cluster", "switchover", "--dry-run"], blocker).await?;
@@ -55,9 +53,9 @@ async fn a_required_certificate_is_reported_until_the_advice_is_followed() -> Re
     let (story, leader) = Story::begin(3).await?;
     let advice = "ALTER USER 'repl'@'%' REQUIRE NONE";
     let mut dba = story.cluster.admin(leader).await?;
-    dba.run("ALTER USER repl REQUIRE X509", STATEMENT).await?;
+    dba.run("ALTER USER repl REQUIRE X509", STATEMENT_TIMEOUT).await?;
     story.warning(leader, advice, Instant::now(), HEALS).await?;
-    dba.run(advice, STATEMENT).await?;
+    dba.run(advice, STATEMENT_TIMEOUT).await?;
     let is_gone = async || {
         let warnings = story.cluster.status(leader).await.ok()?.warnings;
         warnings.iter().all(|warning| !warning.contains(advice)).then_some(())

@@ -1,12 +1,11 @@
 //! The morning after: what a failover and a switchover leave for their operator, on every node and over restarts.
 
 use anyhow::{Context, Result, ensure};
-use std::time::Duration;
 use xenon_api::{EventKind, Explanation, Report, ReportHead, ReportKind, ReportOutcome};
 use xenon_testkit::Signal;
-use xenon_tests::{COMES_UP, HEALS, Story, http, options, strike, wait_for_report, xenoncli};
-
-const SHORT: Duration = Duration::from_secs(10);
+use xenon_tests::{
+    COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, http, options, patient, strike, wait_for_report, xenoncli,
+};
 
 fn last(story: &Story, node: usize) -> Result<Report> {
     Ok(serde_json::from_str(&xenoncli(&story.cluster, node, &["failover", "show", "-o", "json"])?)?)
@@ -14,7 +13,7 @@ fn last(story: &Story, node: usize) -> Result<Report> {
 
 /// What a node's metrics say of its last promotion.
 async fn last_promotion(story: &Story, node: usize) -> Result<Vec<String>> {
-    let got = http::ask(&story.cluster.node(node)?, None, "GET", "/metrics", "", SHORT).await?;
+    let got = http::ask(&story.cluster.node(node)?, None, "GET", "/metrics", "", STATEMENT_TIMEOUT).await?;
     let lines = got.text.lines().filter(|line| line.starts_with("xenon_last_promotion"));
     Ok(lines.map(str::to_owned).collect())
 }
@@ -26,7 +25,7 @@ fn sums_up(report: &Report) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_told_of_a_failover_and_a_switchover() -> Result<()> {
-    let mut options = options(3)?;
+    let mut options = patient(3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     let (target, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -36,7 +35,7 @@ async fn what_is_told_of_a_failover_and_a_switchover() -> Result<()> {
     xenoncli(&story.cluster, third, &["cluster", "switchover", names[target].as_str(), "--wait", "20"])?;
     let what = "the switchover is told of";
     let told = async || last(&story, leader).ok().filter(|report| report.head.kind == ReportKind::Switchover);
-    let report = story.cluster.wait_until(SHORT, what, told).await?.value;
+    let report = story.cluster.wait_until(HEALS, what, told).await?.value;
     ensure!(
         report.head.node == names[target] && report.head.old_primary.as_ref() == Some(&names[leader]),
         "{report:?}"
@@ -62,7 +61,7 @@ async fn what_is_told_of_a_failover_and_a_switchover() -> Result<()> {
     // The new primary dies with a client writing.
     let fault = strike(story.cluster.mysqld(target)?, Signal::KILL)?;
     story.taken_over(fault, HEALS).await?;
-    let now = story.cluster.wait_for_leader(SHORT).await?.value;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     let what = "the old primary is back in the report";
     let whole = async || {
         let report = last(&story, target).ok()?;
@@ -113,7 +112,7 @@ async fn what_is_told_of_a_failover_and_a_switchover() -> Result<()> {
         let events = story.events(now).await.ok()?;
         (events.len() > before.len()).then_some(events)
     };
-    let after = story.cluster.wait_until(SHORT, what, back).await?.value;
+    let after = story.cluster.wait_until(HEALS, what, back).await?.value;
     let known: Vec<_> = before.iter().map(|event| (event.seq, &event.text)).collect();
     let kept: Vec<_> = after.iter().map(|event| (event.seq, &event.text)).take(known.len()).collect();
     // The last lines before a SIGKILL may be lost.
@@ -149,7 +148,7 @@ async fn an_outage_without_an_election_has_a_clock_and_a_report() -> Result<()> 
     }
     let clock =
         async || story.cluster.status(leader).await.ok()?.outage.filter(|outage| outage.for_ms > 1_500);
-    let outage = story.cluster.wait_until(SHORT, "the clock runs", clock).await?.value;
+    let outage = story.cluster.wait_until(HEALS, "the clock runs", clock).await?.value;
     ensure!(!outage.at_least && outage.old_primary.as_ref() == Some(&name), "{outage:?}");
     let status = xenoncli(&story.cluster, leader, &["status"])?;
     ensure!(status.starts_with("NO PRIMARY is seen from here for "), "{status}");

@@ -4,21 +4,19 @@ use anyhow::{Context, Result, bail};
 use std::time::{Duration, Instant};
 use xenon_api::{NodeState, Reply, Request, Response};
 use xenon_testkit::{Fault, FaultTarget, LocalCluster, Sql};
-use xenon_tests::{COMES_UP, FourPositions, HEALS, options, patient, wait_for_report, xenoncli};
+use xenon_tests::{
+    COMES_UP, FourPositions, HEALS, STATEMENT_TIMEOUT, options, patient, wait_for_report, xenoncli,
+};
 
-/// How long one call or statement may take.
-const CALL: Duration = Duration::from_secs(10);
 /// A large transaction is written within this.
 const LARGE: Duration = Duration::from_secs(60);
-/// The other one leads within this, a restart of its own agent and server included.
-const LEADS: Duration = Duration::from_secs(60);
 
 /// The events of a node whose text contains these words.
 async fn events(cluster: &LocalCluster, node: usize, words: &str) -> Result<Vec<String>> {
     let (mut after, mut found) = (0, Vec::new());
     loop {
         let request = Request::Events { after, wait_ms: 0 };
-        let reply = cluster.caller().call(&cluster.node(node)?.endpoint, request, CALL).await?;
+        let reply = cluster.caller().call(&cluster.node(node)?.endpoint, request, STATEMENT_TIMEOUT).await?;
         let Reply::Ok(Response::Events(page)) = reply else { bail!("no events") };
         let Some(last) = page.events.last() else { return Ok(found) };
         after = last.seq;
@@ -29,7 +27,7 @@ async fn events(cluster: &LocalCluster, node: usize, words: &str) -> Result<Vec<
 async fn leads(cluster: &LocalCluster, node: usize) -> Result<()> {
     let what = format!("node{} leads", node + 1);
     cluster
-        .wait_until(LEADS, &what, async || (cluster.leader().await == Some(node)).then_some(()))
+        .wait_until(HEALS, &what, async || (cluster.leader().await == Some(node)).then_some(()))
         .await
         .map(drop)
 }
@@ -44,7 +42,7 @@ async fn alone_and_dead(
     for statement in
         ["CREATE TABLE app.t (id INT PRIMARY KEY, v LONGBLOB)", "INSERT INTO app.t (id) VALUES (1)"]
     {
-        sql.run(statement, CALL).await?;
+        sql.run(statement, STATEMENT_TIMEOUT).await?;
     }
     let replica = cluster.strike(Fault::Kill(1 - leader, FaultTarget::Both)).await?;
     // Waits until nobody is waited for (C5).
@@ -52,7 +50,7 @@ async fn alone_and_dead(
     write(&mut sql).await?;
     // It is dead for good: nobody starts it.
     let endpoint = cluster.node(leader)?.endpoint;
-    cluster.caller().demand(&endpoint, Request::Monitor { on: false }, CALL).await?;
+    cluster.caller().demand(&endpoint, Request::Monitor { on: false }, STATEMENT_TIMEOUT).await?;
     cluster.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     Ok((cluster, leader, replica))
 }
@@ -60,7 +58,7 @@ async fn alone_and_dead(
 /// The dead one is started again, follows, and both have the same.
 async fn whole_again(cluster: &LocalCluster, dead: usize) -> Result<()> {
     let endpoint = cluster.node(dead)?.endpoint;
-    cluster.caller().demand(&endpoint, Request::MysqlStart, CALL).await?;
+    cluster.caller().demand(&endpoint, Request::MysqlStart, STATEMENT_TIMEOUT).await?;
     cluster.wait_all_following(1, HEALS).await?;
     let what = "both servers have the same";
     cluster
@@ -126,22 +124,26 @@ async fn what_the_primary_of_two_had_alone_is_fetched_from_its_disk() -> Result<
     println!("leads {:.0} ms after it came back", begun.elapsed().as_secs_f64() * 1e3);
 
     let mut sql = cluster.admin(now).await?;
-    let t = sql.row::<(u64, u64)>("SELECT COUNT(*), SUM(LENGTH(v)) FROM app.t", CALL).await?;
+    let t = sql.row::<(u64, u64)>("SELECT COUNT(*), SUM(LENGTH(v)) FROM app.t", STATEMENT_TIMEOUT).await?;
     assert_eq!(t, (4, 12_000_000));
-    let u = sql.row::<(u64, u64)>("SELECT COUNT(*), SUM(note = 'told') FROM app.u", CALL).await?;
+    let u =
+        sql.row::<(u64, u64)>("SELECT COUNT(*), SUM(note = 'told') FROM app.u", STATEMENT_TIMEOUT).await?;
     assert_eq!(u, (4, 4), "the half of a distributed transaction is not visible");
-    let half = sql.rows::<(i64, i64, i64, String)>("XA RECOVER", CALL).await?;
+    let half = sql.rows::<(i64, i64, i64, String)>("XA RECOVER", STATEMENT_TIMEOUT).await?;
     assert_eq!(half.len(), 1, "but there: {half:?}");
-    let user = sql.row::<(u64,)>("SELECT COUNT(*) FROM mysql.user WHERE user = 'someone'", CALL).await?;
+    let user = sql
+        .row::<(u64,)>("SELECT COUNT(*) FROM mysql.user WHERE user = 'someone'", STATEMENT_TIMEOUT)
+        .await?;
     assert_eq!(user.0, 1);
     let channels = "SELECT COUNT(*) FROM performance_schema.replication_connection_configuration \
                     WHERE channel_name = 'xenon_rescue'";
     if cluster.base().flavor == xenon_testkit::Flavor::MySql {
-        assert_eq!(sql.row::<(u64,)>(channels, CALL).await?.0, 0, "nothing is left over");
+        assert_eq!(sql.row::<(u64,)>(channels, STATEMENT_TIMEOUT).await?.0, 0, "nothing is left over");
     }
-    sql.run("XA ROLLBACK 'half'", CALL).await?;
+    sql.run("XA ROLLBACK 'half'", STATEMENT_TIMEOUT).await?;
 
-    let timing = cluster.status(now).await?.last_promotion.context("a promotion")?;
+    let promotion = async || cluster.status(now).await.ok()?.last_promotion;
+    let timing = cluster.wait_until(HEALS, "the promotion is recorded", promotion).await?.value;
     println!("{:?}", timing.phases);
     assert!(timing.phases.iter().any(|(name, _)| name.starts_with("rescued ")), "{:?}", timing.phases);
     let report = wait_for_report(&cluster, now, |it| !it.rescued.is_empty()).await?;
@@ -158,18 +160,18 @@ async fn nightly_by_a_candidate_whose_commits_wait_for_replicas() -> Result<()> 
     // One more heartbeat would make a replica of the other one, and switch the waiting off.
     let has_stepped_down =
         async || (cluster.status(dead).await.ok()?.state != NodeState::Leader).then_some(());
-    cluster.wait_until(LEADS, "the dead one leads no more", has_stepped_down).await?;
+    cluster.wait_until(HEALS, "the dead one leads no more", has_stepped_down).await?;
     let silent = cluster.strike(Fault::Stop(dead, FaultTarget::Agent)).await?;
     cluster.heal(replica).await?;
     let answers = async || cluster.admin(now).await.ok();
-    let mut sql = cluster.wait_until(LEADS, "its server answers", answers).await?.value;
+    let mut sql = cluster.wait_until(HEALS, "its server answers", answers).await?.value;
     let waits =
         "SET GLOBAL rpl_semi_sync_source_timeout = 1000000000, GLOBAL rpl_semi_sync_source_enabled = 1";
-    sql.run(waits, CALL).await?;
+    sql.run(waits, STATEMENT_TIMEOUT).await?;
     cluster.heal(silent).await?;
     leads(&cluster, now).await?;
     let mut sql = cluster.admin(now).await?;
-    assert_eq!(sql.row::<(u64,)>("SELECT COUNT(*) FROM app.t", CALL).await?.0, 2);
+    assert_eq!(sql.row::<(u64,)>("SELECT COUNT(*) FROM app.t", STATEMENT_TIMEOUT).await?.0, 2);
     assert_eq!(events(&cluster, now, "all of them are executed here").await?.len(), 1);
     cluster.end()
 }
@@ -189,7 +191,7 @@ async fn nightly_a_rescue_that_hangs_ends_and_begins_anew() -> Result<()> {
 
 async fn ended_halfway(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
     let (cluster, dead, replica) = alone_and_dead(async |sql| {
-        sql.run("CREATE TABLE app.u (id INT PRIMARY KEY)", CALL).await?;
+        sql.run("CREATE TABLE app.u (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
         for id in 10..22 {
             let statement = format!("INSERT INTO app.t VALUES ({id}, REPEAT('z', 16000000))");
             sql.run(&statement, LARGE).await?;
@@ -201,7 +203,7 @@ async fn ended_halfway(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
     cluster.heal(replica).await?;
     let what = "what it lacks is being fetched";
     cluster
-        .wait_until(LEADS, what, async || {
+        .wait_until(HEALS, what, async || {
             let begun = events(&cluster, dead, "asks for the end of this node's binary log").await.ok()?;
             (!begun.is_empty()).then_some(())
         })
@@ -209,7 +211,7 @@ async fn ended_halfway(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
     let agent = cluster.strike(fault(dead)).await?;
     let what = "it is told that it was cut off";
     cluster
-        .wait_until(LEADS, what, async || {
+        .wait_until(HEALS, what, async || {
             let told = events(&cluster, now, "was not rescued").await.ok()?;
             (!told.is_empty()).then_some(told)
         })
@@ -218,10 +220,10 @@ async fn ended_halfway(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
     assert_ne!(cluster.status(now).await?.state, NodeState::Leader);
     cluster.heal(agent).await?;
     // The agent that is back starts its server, unless the fetching is faster: either way nothing is lost.
-    let leader = cluster.wait_for_leader(LEADS).await?.value;
+    let leader = cluster.wait_for_leader(HEALS).await?.value;
     println!("node{} leads, of which node{} was the primary", leader + 1, dead + 1);
     let mut sql = cluster.admin(leader).await?;
-    let t = sql.row::<(u64, u64)>("SELECT COUNT(*), SUM(LENGTH(v)) FROM app.t", CALL).await?;
+    let t = sql.row::<(u64, u64)>("SELECT COUNT(*), SUM(LENGTH(v)) FROM app.t", STATEMENT_TIMEOUT).await?;
     assert_eq!(t, (14, 192_000_000));
     whole_again(&cluster, dead).await?;
     cluster.end()
@@ -231,7 +233,7 @@ async fn ended_halfway(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_too_much_to_be_fetched_is_told() -> Result<()> {
     let (cluster, dead, replica) = alone_and_dead(async |sql| {
-        sql.run("CREATE TABLE app.u (id INT PRIMARY KEY)", CALL).await?;
+        sql.run("CREATE TABLE app.u (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
         for id in 10..27 {
             let statement = format!("INSERT INTO app.t VALUES ({id}, REPEAT('z', 16000000))");
             sql.run(&statement, LARGE).await?;
@@ -243,7 +245,7 @@ async fn nightly_too_much_to_be_fetched_is_told() -> Result<()> {
     cluster.heal(replica).await?;
     let what = "it is told that it is too much";
     let told = cluster
-        .wait_until(LEADS, what, async || {
+        .wait_until(HEALS, what, async || {
             let told = events(&cluster, now, "are taken at most: start mysqld here").await.ok()?;
             (!told.is_empty()).then_some(told)
         })
@@ -259,7 +261,8 @@ async fn nightly_too_much_to_be_fetched_is_told() -> Result<()> {
 async fn nightly_a_damaged_tail_is_refused_and_told() -> Result<()> {
     let (cluster, dead, replica) = alone_and_dead(async |sql| {
         for id in 3..30 {
-            sql.run(&format!("INSERT INTO app.t VALUES ({id}, 'the damaged one')"), CALL).await?;
+            sql.run(&format!("INSERT INTO app.t VALUES ({id}, 'the damaged one')"), STATEMENT_TIMEOUT)
+                .await?;
         }
         Ok(())
     })
@@ -278,7 +281,7 @@ async fn nightly_a_damaged_tail_is_refused_and_told() -> Result<()> {
     cluster.heal(replica).await?;
     let what = "it is told that the position of the dead one cannot be read";
     let told = cluster
-        .wait_until(LEADS, what, async || {
+        .wait_until(HEALS, what, async || {
             let told = events(&cluster, now, "GTID set cannot be read").await.ok()?;
             (!told.is_empty()).then_some(told)
         })

@@ -2,12 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use std::path::PathBuf;
-use std::time::Duration;
 use xenon_api::NodeState;
-use xenon_tests::{COMES_UP, Story, last_report, never_rewinds, options};
-
-const BOUND: Duration = Duration::from_secs(30);
-const STATEMENT: Duration = Duration::from_secs(5);
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, last_report, never_rewinds, options};
 
 /// The directories of a node's quarantine, in order.
 fn quarantine(story: &Story, node: usize) -> Result<Vec<PathBuf>> {
@@ -26,7 +22,7 @@ async fn by_itself_and_within_seconds() -> Result<()> {
     let mut sql = story.cluster.admin(leader).await?;
     sql.run(
         "CREATE TABLE app.t (id INT PRIMARY KEY, v TEXT); INSERT INTO app.t VALUES (1, 'kept')",
-        STATEMENT,
+        STATEMENT_TIMEOUT,
     )
     .await?;
     let died = story
@@ -35,10 +31,10 @@ async fn by_itself_and_within_seconds() -> Result<()> {
             &[&["INSERT INTO app.t VALUES (2, 'tail')"], &["INSERT INTO app.t VALUES (3, 'tail')"]],
         )
         .await?;
-    story.served_again(died.at, BOUND).await?;
-    story.rewound(leader, &died, BOUND).await?;
+    story.served_again(died.at, HEALS).await?;
+    story.rewound(leader, &died, HEALS).await?;
     let rows: Vec<(u32,)> =
-        story.cluster.admin(leader).await?.rows("SELECT id FROM app.t", STATEMENT).await?;
+        story.cluster.admin(leader).await?.rows("SELECT id FROM app.t", STATEMENT_TIMEOUT).await?;
     ensure!(rows == [(1,)], "{rows:?}");
     let dirs = quarantine(&story, leader)?;
     let dir = dirs.first().context("something is kept")?;
@@ -51,7 +47,7 @@ async fn by_itself_and_within_seconds() -> Result<()> {
         "{summary}"
     );
     in_the_report(&story, leader, &summary).await?;
-    story.event(leader, "had touched are the same on", died.at, BOUND).await?;
+    story.event(leader, "had touched are the same on", died.at, HEALS).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }
@@ -62,28 +58,28 @@ async fn nightly_and_a_table_that_differs_is_told() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let mut sql = story.cluster.admin(leader).await?;
     let table = "CREATE TABLE app.t (id INT PRIMARY KEY, v TEXT); INSERT INTO app.t VALUES (1, 'kept')";
-    sql.run(table, STATEMENT).await?;
+    sql.run(table, STATEMENT_TIMEOUT).await?;
     let died = story.die_with_tail(leader, &[&["INSERT INTO app.t VALUES (2, 'tail')"]]).await?;
-    story.served_again(died.at, BOUND).await?;
-    let now = story.cluster.wait_for_leader(BOUND).await?.value;
+    story.served_again(died.at, HEALS).await?;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     let mut sql = story.cluster.admin(now).await?;
-    sql.run("SET sql_log_bin = 0; UPDATE app.t SET v = 'other'", STATEMENT).await?;
-    story.rewound(leader, &died, BOUND).await?;
-    story.event(leader, "has different rows than the leader in app.t", died.at, BOUND).await?;
-    sql.run("UPDATE app.t SET v = 'kept'", STATEMENT).await?;
+    sql.run("SET sql_log_bin = 0; UPDATE app.t SET v = 'other'", STATEMENT_TIMEOUT).await?;
+    story.rewound(leader, &died, HEALS).await?;
+    story.event(leader, "has different rows than the leader in app.t", died.at, HEALS).await?;
+    sql.run("UPDATE app.t SET v = 'kept'", STATEMENT_TIMEOUT).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
 /// The new primary has told of the failover before it could know what is set aside: its report is amended.
 async fn in_the_report(story: &Story, old: usize, summary: &serde_json::Value) -> Result<()> {
-    let now = story.cluster.wait_for_leader(BOUND).await?.value;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
     let old = story.cluster.node(old)?.id();
     let told = async || {
         let report = last_report(&story.cluster, now).await.ok()?;
         (!report.quarantined.is_empty()).then_some(report)
     };
-    let report = story.cluster.wait_until(BOUND, "the report tells what is quarantined", told).await?.value;
+    let report = story.cluster.wait_until(HEALS, "the report tells what is quarantined", told).await?.value;
     ensure!(report.head.old_primary.as_ref() == Some(&old), "{:?}", report.head);
     ensure!(report.quarantined.to_string() == summary["gtids"], "{}: {summary}", report.quarantined);
     let says = |list: &[String]| {
@@ -129,18 +125,18 @@ async fn rewound_tails(tails: &[&[&[&str]]]) -> Result<()> {
     let mut sql = story.cluster.admin(leader).await?;
     sql.run(
         "CREATE TABLE app.t (id INT PRIMARY KEY, v LONGTEXT); INSERT INTO app.t VALUES (1, 'kept')",
-        STATEMENT,
+        STATEMENT_TIMEOUT,
     )
     .await?;
     for tail in tails {
         let died = story.die_with_tail(leader, tail).await?;
-        story.served_again(died.at, BOUND).await?;
-        story.rewound(leader, &died, BOUND).await?;
-        story.trusted_again(leader, BOUND).await?;
+        story.served_again(died.at, HEALS).await?;
+        story.rewound(leader, &died, HEALS).await?;
+        story.trusted_again(leader, HEALS).await?;
         let prepared: Vec<(u32, u32, u32, String)> =
-            story.cluster.admin(leader).await?.rows("XA RECOVER", STATEMENT).await?;
+            story.cluster.admin(leader).await?.rows("XA RECOVER", STATEMENT_TIMEOUT).await?;
         ensure!(prepared.is_empty(), "{prepared:?}");
-        leader = story.cluster.wait_all_following(2, BOUND).await?.value;
+        leader = story.cluster.wait_all_following(2, HEALS).await?.value;
         story.some_more().await?;
     }
     story.end(2, Vec::new()).await?;
@@ -153,19 +149,19 @@ async fn nightly_or_not_and_says_why() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let mut sql = story.cluster.admin(leader).await?;
     story.rejoin(xenon_election::Rejoin::Ask).await?;
-    sql.run("CREATE TABLE app.m (id INT PRIMARY KEY) ENGINE = MyISAM", STATEMENT).await?;
+    sql.run("CREATE TABLE app.m (id INT PRIMARY KEY) ENGINE = MyISAM", STATEMENT_TIMEOUT).await?;
     let died = story.die_with_tail(leader, &[&["INSERT INTO app.m VALUES (2)"]]).await?;
-    story.served_again(died.at, BOUND).await?;
+    story.served_again(died.at, HEALS).await?;
     story
-        .event(leader, "tables without transactions) is not undone by crash recovery", died.at, BOUND)
+        .event(leader, "tables without transactions) is not undone by crash recovery", died.at, HEALS)
         .await?;
-    story.warning(leader, "is not rewound", died.at, BOUND).await?;
+    story.warning(leader, "is not rewound", died.at, HEALS).await?;
     let invalid = async || {
         let status = story.cluster.status(leader).await.ok()?;
         (status.state == NodeState::Invalid && status.errant.count() >= 1).then_some(())
     };
-    story.cluster.wait_until(BOUND, "it is INVALID", invalid).await?;
-    story.warning(leader, "is not rewound", died.at, BOUND).await?;
+    story.cluster.wait_until(HEALS, "it is INVALID", invalid).await?;
+    story.warning(leader, "is not rewound", died.at, HEALS).await?;
     story.end(1, vec![leader]).await?;
     Ok(())
 }
@@ -176,23 +172,24 @@ async fn nightly_or_not_and_says_why() -> Result<()> {
 async fn nightly_not_when_commits_once_waited_for_nobody() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let mut sql = story.cluster.admin(leader).await?;
-    sql.run("CREATE TABLE app.t (id INT PRIMARY KEY, v TEXT)", STATEMENT).await?;
-    sql.run("SET GLOBAL rpl_semi_sync_source_enabled = 0", STATEMENT).await?;
+    sql.run("CREATE TABLE app.t (id INT PRIMARY KEY, v TEXT)", STATEMENT_TIMEOUT).await?;
+    sql.run("SET GLOBAL rpl_semi_sync_source_enabled = 0", STATEMENT_TIMEOUT).await?;
     let on = async || {
         let status = story.cluster.status(leader).await.ok()?;
         let mut sql = story.cluster.admin(leader).await.ok()?;
-        let (on,): (u8,) = sql.row("SELECT @@GLOBAL.rpl_semi_sync_source_enabled", STATEMENT).await.ok()?;
+        let (on,): (u8,) =
+            sql.row("SELECT @@GLOBAL.rpl_semi_sync_source_enabled", STATEMENT_TIMEOUT).await.ok()?;
         (on == 1 && status.mysql.writable).then_some(())
     };
-    story.cluster.wait_until(BOUND, "the agent switches it on again", on).await?;
+    story.cluster.wait_until(HEALS, "the agent switches it on again", on).await?;
     let died = story.die_with_tail(leader, &[&["INSERT INTO app.t VALUES (2, 'tail')"]]).await?;
-    story.served_again(died.at, BOUND).await?;
-    story.event(leader, "semi-sync was seen off", died.at, BOUND).await?;
+    story.served_again(died.at, HEALS).await?;
+    story.event(leader, "semi-sync was seen off", died.at, HEALS).await?;
     let invalid = async || {
         let status = story.cluster.status(leader).await.ok()?;
         (status.state == NodeState::Invalid && status.errant.count() >= 1).then_some(())
     };
-    story.cluster.wait_until(BOUND, "it is INVALID", invalid).await?;
+    story.cluster.wait_until(HEALS, "it is INVALID", invalid).await?;
     story.end(1, vec![leader]).await?;
     Ok(())
 }
@@ -225,17 +222,17 @@ async fn encrypted() -> Result<Option<(Story, usize, tempfile::TempDir)>> {
     let leader = cluster.serve(COMES_UP).await?;
     let story = Story::of(cluster).await?;
     let mut sql = story.cluster.admin(leader).await?;
-    let logs: Vec<(String, u64, String)> = sql.rows("SHOW BINARY LOGS", STATEMENT).await?;
+    let logs: Vec<(String, u64, String)> = sql.rows("SHOW BINARY LOGS", STATEMENT_TIMEOUT).await?;
     ensure!(!logs.is_empty() && logs.iter().all(|(_, _, encrypted)| encrypted == "Yes"), "{logs:?}");
-    sql.run("CREATE TABLE app.t (id INT PRIMARY KEY)", STATEMENT).await?;
+    sql.run("CREATE TABLE app.t (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
     let died = story.die_with_tail(leader, &[&["INSERT INTO app.t VALUES (2)"]]).await?;
-    story.served_again(died.at, BOUND).await?;
-    story.warning(leader, "is not rewound", died.at, BOUND).await?;
-    story.event(leader, "encrypted", died.at, BOUND).await?;
+    story.served_again(died.at, HEALS).await?;
+    story.warning(leader, "is not rewound", died.at, HEALS).await?;
+    story.event(leader, "encrypted", died.at, HEALS).await?;
     let invalid = async || {
         let status = story.cluster.status(leader).await.ok()?;
         (status.state == NodeState::Invalid && status.errant.count() >= 1).then_some(())
     };
-    story.cluster.wait_until(BOUND, "it is INVALID", invalid).await?;
+    story.cluster.wait_until(HEALS, "it is INVALID", invalid).await?;
     Ok(Some((story, leader, dir)))
 }

@@ -5,9 +5,8 @@ use serde_json::{Value, json};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use xenon_tests::http::{self, Got};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options};
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, options};
 
-const SHORT: Duration = Duration::from_secs(5);
 /// An agent asks all nodes before it answers.
 const ANSWERS: Duration = Duration::from_secs(35);
 /// Three servers restart in turn within this.
@@ -39,7 +38,7 @@ async fn a_variable_for_all_restarts_all_servers_and_moves_clients_once() -> Res
     for (node, mysqld) in before.iter().enumerate() {
         ensure!(story.cluster.mysqld(node)? != *mysqld, "node{} was not restarted", node + 1);
         let sql = "SELECT @@max_connections, @@innodb_read_io_threads";
-        let values = story.cluster.admin(node).await?.row::<(u32, u32)>(sql, SHORT).await?;
+        let values = story.cluster.admin(node).await?.row::<(u32, u32)>(sql, STATEMENT_TIMEOUT).await?;
         ensure!(values == (444, 5), "node{}: {values:?}", node + 1);
         story.wait_for_status(node, "maintenance has ended", |it| it.maintenance.is_empty()).await?;
     }
@@ -93,7 +92,8 @@ async fn over_http_it_is_begun_watched_stopped_and_done() -> Result<()> {
     let done = work(&story, asked, (set, json!({"settings": ["max_connections=444"]})), has_ended).await?;
     ensure!(done["ended"]["ok"] == true && done["ended"]["left"] == json!([]), "{done}");
     for (node, mysqld) in before.iter().enumerate() {
-        let (value,) = cluster.admin(node).await?.row::<(u32,)>("SELECT @@max_connections", SHORT).await?;
+        let (value,) =
+            cluster.admin(node).await?.row::<(u32,)>("SELECT @@max_connections", STATEMENT_TIMEOUT).await?;
         ensure!(value == 444 && cluster.mysqld(node)? == *mysqld, "node{}: {value}", node + 1);
     }
 
@@ -153,10 +153,10 @@ async fn a_server_that_is_shut_down_in_maintenance_stays_down_until_its_end() ->
     let answers = async || story.cluster.status(node).await.ok();
     story.cluster.wait_until(HEALS, "its agent answers", answers).await?;
     // Any other one would be started at once.
-    tokio::time::sleep(SHORT).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
     let status = story.cluster.status(node).await?;
     ensure!(!status.mysqld.running && status.own_maintenance().is_some(), "{status:?}");
-    let said = xenoncli(&story, other, &["status"]).await?;
+    let said = story.wait_for_output(other, &["status"], "MAINTENANCE:").await?;
     ensure!(said.starts_with("MAINTENANCE: ") && said.contains("  maintenance until "), "{said}");
 
     // It ends by itself.

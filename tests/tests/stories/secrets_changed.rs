@@ -2,12 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_testkit::Sql;
-use xenon_tests::{HEALS, Story, make_private, xenoncli};
-
-const STATEMENT: Duration = Duration::from_secs(5);
-const STOPS: Duration = Duration::from_secs(20);
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, make_private, patient, xenoncli};
 
 /// In the configuration file of each node.
 fn write_keys(story: &Story, keys: &[(&str, &str, &str)]) -> Result<()> {
@@ -25,9 +22,9 @@ fn write_keys(story: &Story, keys: &[(&str, &str, &str)]) -> Result<()> {
 
 /// One after the other, the leader's first: as a service manager does it.
 async fn restart_agents(story: &Story) -> Result<()> {
-    let leader = story.cluster.leader().await.context("a leader")?;
+    let leader = story.cluster.wait_for_leader(HEALS).await?.value;
     for node in (0..3).map(|further| (leader + further) % 3) {
-        story.cluster.stop_agent(node, STOPS)?;
+        story.cluster.stop_agent(node, HEALS)?;
         story.cluster.start_agent(node)?;
         story.cluster.wait_all_following(2, HEALS).await?;
         story.some_more().await?;
@@ -36,7 +33,7 @@ async fn restart_agents(story: &Story) -> Result<()> {
 }
 
 async fn on_the_primary(story: &Story) -> Result<Sql> {
-    story.cluster.admin(story.cluster.leader().await.context("a leader")?).await
+    story.cluster.admin(story.cluster.wait_for_leader(HEALS).await?.value).await
 }
 
 fn told(story: &Story, what: &str, since: Instant) {
@@ -46,25 +43,25 @@ fn told(story: &Story, what: &str, since: Instant) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn while_the_cluster_serves() -> Result<()> {
-    let (story, _) = Story::begin(3).await?;
+    let (story, _) = Story::begin_with(patient(3)?, COMES_UP).await?;
     let accounts = story.cluster.accounts();
 
     // There and back, so that whoever looks at the end comes in.
     for password in ["another-one-than-before", accounts.admin.password.as_str()] {
         let at = Instant::now();
         let change = format!("ALTER USER USER() IDENTIFIED BY '{password}' RETAIN CURRENT PASSWORD");
-        on_the_primary(&story).await?.run(&change, STATEMENT).await?;
+        on_the_primary(&story).await?.run(&change, STATEMENT_TIMEOUT).await?;
         write_keys(&story, &[("mysql", "passwd", password)])?;
         restart_agents(&story).await?;
         told(&story, "the agents' own account", at);
     }
-    on_the_primary(&story).await?.run("ALTER USER USER() DISCARD OLD PASSWORD", STATEMENT).await?;
+    on_the_primary(&story).await?.run("ALTER USER USER() DISCARD OLD PASSWORD", STATEMENT_TIMEOUT).await?;
     story.some_more().await?;
 
     let at = Instant::now();
     let create = "CREATE USER 'followers'@'%' IDENTIFIED BY 'a-new-secret-of-theirs'; \
                   GRANT REPLICATION SLAVE ON *.* TO 'followers'@'%'";
-    on_the_primary(&story).await?.run(create, STATEMENT).await?;
+    on_the_primary(&story).await?.run(create, STATEMENT_TIMEOUT).await?;
     let keys = [("replication", "user", "followers"), ("replication", "passwd", "a-new-secret-of-theirs")];
     write_keys(&story, &keys)?;
     restart_agents(&story).await?;
@@ -73,18 +70,18 @@ async fn while_the_cluster_serves() -> Result<()> {
         for node in (0..3).filter(|node| *node != leader) {
             let user = "SELECT USER FROM performance_schema.replication_connection_configuration";
             let mut sql = story.cluster.admin(node).await.ok()?;
-            let (user,): (String,) = sql.row(user, STATEMENT).await.ok()?;
+            let (user,): (String,) = sql.row(user, STATEMENT_TIMEOUT).await.ok()?;
             (user == "followers").then_some(())?;
         }
         Some(())
     };
     story.cluster.wait_until(HEALS, "all replicas log in as the new one", followed).await?;
     let drop = format!("DROP USER '{}'@'%'", accounts.replication.user);
-    on_the_primary(&story).await?.run(&drop, STATEMENT).await?;
+    on_the_primary(&story).await?.run(&drop, STATEMENT_TIMEOUT).await?;
     story.some_more().await?;
     told(&story, "the replication account", at);
 
-    let leader = story.cluster.leader().await;
+    let leader = story.cluster.wait_for_leader(HEALS).await?.value;
     for secret in ["a-new-secret-of-the-whole-cluster", accounts.secret.as_str()] {
         let at = Instant::now();
         xenoncli(&story.cluster, 0, &["cluster", "pause"])?;
@@ -98,7 +95,7 @@ async fn while_the_cluster_serves() -> Result<()> {
         told(&story, "the cluster's secret", at);
         story.some_more().await?;
     }
-    ensure!(Some(story.cluster.wait_all_following(2, HEALS).await?.value) == leader, "nobody took over");
+    ensure!(story.cluster.wait_all_following(2, HEALS).await?.value == leader, "nobody took over");
     story.end(2, Vec::new()).await?;
     Ok(())
 }

@@ -113,13 +113,7 @@ fn nightly_the_guard_is_killed_and_then_the_agent() -> Result<()> {
             })
             .await?
             .value;
-        ensure!(
-            story
-                .events(leader)
-                .await?
-                .iter()
-                .any(|event| event.text.contains("guard of the service address ended"))
-        );
+        story.event(leader, "guard of the service address ended", Instant::now(), HEALS).await?;
         // Both at once: what is left is the kernel, and an address that has its end with it.
         story.old_primary_has_no_agent();
         another.signal(xenon_testkit::Signal::STOP)?;
@@ -175,11 +169,7 @@ fn nightly_what_is_left_over_is_removed_at_the_start() -> Result<()> {
         crate::service::ip(hosts, other, &format!("address add {V4}/24 dev eth0\n"))?;
         story.cluster.start_agent(other)?;
         watched.wait_gone(&story, other).await?;
-        let said = story.events(other).await?;
-        ensure!(
-            said.iter().any(|event| event.text.contains("an earlier agent had left it here")),
-            "{said:#?}"
-        );
+        story.event(other, "an earlier agent had left it here", Instant::now(), HEALS).await?;
         story.end(2, Vec::new()).await?;
         Ok(())
     })
@@ -309,8 +299,7 @@ fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Resul
     on_service_hosts_with(3, without, async |story, first, network| {
         let keepalived = Keepalived::start(&story, &network)?;
         let lacks = "lacks CAP_NET_ADMIN and CAP_NET_RAW";
-        let said = story.events(first).await?;
-        ensure!(said.iter().any(|event| event.text.contains(lacks)), "{said:#?}");
+        story.event(first, lacks, Instant::now(), HEALS).await?;
         let endpoint = story.cluster.node(first)?.endpoint;
         let request = Request::Doctor { peers: Vec::new() };
         let answer = story.cluster.caller().demand(&endpoint, request, SOON).await?;

@@ -1,11 +1,9 @@
 //! Something that cleans directories removes the file of the primary's socket, and its agent has to come in anew.
 
 use anyhow::{Result, ensure};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_testkit::{LocalCluster, Options};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, configure, options, patient};
-
-const SEEN: Duration = Duration::from_secs(20);
 
 async fn by_socket(options: Options) -> Result<(Story, usize)> {
     let cluster = LocalCluster::create(options)?;
@@ -24,7 +22,7 @@ async fn the_agent_takes_host_and_port_and_leads_on() -> Result<()> {
     story.cluster.kill_agent(leader)?;
     story.cluster.start_agent(leader)?;
     let leads = async || story.cluster.status(leader).await.ok().filter(|status| status.leads());
-    let status = story.cluster.wait_until(SEEN, "the restarted agent leads", leads).await?.value;
+    let status = story.cluster.wait_until(HEALS, "the restarted agent leads", leads).await?.value;
     // T3: an election would have begun another term.
     ensure!(status.view_id == term, "it was elected anew, in term {}", status.view_id);
     story.some_more().await?;
@@ -48,9 +46,9 @@ async fn an_old_primary_that_no_way_leads_to_is_ended() -> Result<()> {
     story.served_again(at, SERVES_AGAIN).await?;
     story.cluster.start_agent(leader)?;
     story
-        .event(leader, "this agent cannot connect to it, so it cannot be closed any other way", at, SEEN)
+        .event(leader, "this agent cannot connect to it, so it cannot be closed any other way", at, HEALS)
         .await?;
-    ensure!(mysqld.wait_dead(Duration::from_secs(10)), "it might have been open");
+    ensure!(mysqld.wait_dead(HEALS), "it might have been open");
     story.cluster.wait_all_following(2, HEALS).await?;
     story.end_with_returned(leader).await?;
     Ok(())

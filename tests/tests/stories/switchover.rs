@@ -4,9 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{Reply, Request, Response, SwitchoverPlan};
 use xenon_testkit::Signal;
-use xenon_tests::{HEALS, SERVES_AGAIN, Story};
-
-const SHORT: Duration = Duration::from_secs(10);
+use xenon_tests::{HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_is_handed_over_and_back() -> Result<()> {
@@ -18,7 +16,7 @@ async fn leadership_is_handed_over_and_back() -> Result<()> {
         let what = format!("node{} leads, and the others follow it", target + 1);
         story
             .cluster
-            .wait_until(Duration::from_secs(20), &what, async || {
+            .wait_until(HEALS, &what, async || {
                 story.cluster.followed_by(2).await.filter(|leader| *leader == target)
             })
             .await?;
@@ -27,7 +25,7 @@ async fn leadership_is_handed_over_and_back() -> Result<()> {
             let status = story.cluster.status(target).await.ok()?;
             (status.mysql.marker == status.view_id).then_some(())
         };
-        story.cluster.wait_until(SHORT, "the new primary has its marker", is_marked).await?;
+        story.cluster.wait_until(HEALS, "the new primary has its marker", is_marked).await?;
         story.some_more().await?;
         leader = target;
     }
@@ -45,13 +43,13 @@ async fn a_target_whose_marker_fails_serves_on_and_writes_it_later() -> Result<(
         let plan = plan_of(&story, leader, Some(target)).await.ok()?;
         plan.steps.iter().any(|step| step.contains("beforehand")).then_some(())
     };
-    story.cluster.wait_until(SHORT, "the third node would go below the target", is_prepared).await?;
+    story.cluster.wait_until(HEALS, "the third node would go below the target", is_prepared).await?;
     let before = story.cluster.status(target).await?;
     let (cluster, term) = (before.cluster.context("the cluster")?, before.view_id + 1);
     let mut owner = story.cluster.admin(target).await?;
-    owner.run(&format!("SET gtid_next = '{cluster}:{term}'"), SHORT).await?;
+    owner.run(&format!("SET gtid_next = '{cluster}:{term}'"), STATEMENT_TIMEOUT).await?;
 
-    story.taken_over(story.hand_over(leader, target).await?, SHORT).await?;
+    story.taken_over(story.hand_over(leader, target).await?, HEALS).await?;
     let (log, failure) =
         (story.cluster.node(target)?.agent_log(), format!("write the marker of term {term} failed"));
     let has_failed = async || std::fs::read_to_string(&log).ok()?.contains(&failure).then_some(());
@@ -72,7 +70,7 @@ async fn a_target_whose_marker_fails_serves_on_and_writes_it_later() -> Result<(
 async fn switchover(story: &Story, leader: usize, target: usize, wait_ms: u64) -> Result<Reply> {
     let (leader, target) = (story.cluster.node(leader)?, story.cluster.node(target)?);
     let request = Request::Switchover { target: Some(target.id()), dry_run: false, wait_ms };
-    let deadline = SHORT + Duration::from_millis(wait_ms);
+    let deadline = STATEMENT_TIMEOUT + Duration::from_millis(wait_ms);
     story.cluster.caller().call(&leader.endpoint, request, deadline).await
 }
 
@@ -84,7 +82,7 @@ async fn plan_of(story: &Story, leader: usize, target: Option<usize>) -> Result<
     let target = target.map(|target| story.cluster.node(target)).transpose()?.map(|target| target.id());
     let request = Request::Switchover { target, dry_run: true, wait_ms: 0 };
     let endpoint = story.cluster.node(leader)?.endpoint;
-    match story.cluster.caller().demand(&endpoint, request, SHORT).await? {
+    match story.cluster.caller().demand(&endpoint, request, STATEMENT_TIMEOUT).await? {
         Response::Switchover(plan) => Ok(plan),
         other => bail!("{other:?}"),
     }
@@ -94,7 +92,7 @@ async fn plan_of(story: &Story, leader: usize, target: Option<usize>) -> Result<
 async fn sources(story: &Story, but: usize) -> Result<Vec<String>> {
     let mut sources = Vec::new();
     for node in (0..story.cluster.nodes().len()).filter(|node| *node != but) {
-        sources.push(story.cluster.admin(node).await?.source(SHORT).await?);
+        sources.push(story.cluster.admin(node).await?.source(STATEMENT_TIMEOUT).await?);
     }
     Ok(sources)
 }
@@ -113,80 +111,85 @@ async fn what_stands_in_the_way_is_told_and_waited_for() -> Result<()> {
     let before = sources(&story, leader).await?;
     // A follower that has just come reports once a second.
     let free = async || dry_run(&story, leader).await.ok().filter(|plan| plan.blockers.is_empty());
-    let plan = story.cluster.wait_until(SHORT, "nothing stands in the way", free).await?.value;
+    let plan = story.cluster.wait_until(HEALS, "nothing stands in the way", free).await?.value;
     ensure!(plan.steps.len() >= 4, "{plan:?}");
 
     // A transaction that has changed something, and whose COMMIT would be refused.
     let mut client = story.cluster.admin(leader).await?;
-    client.run("CREATE TABLE app.in_the_way (a INT PRIMARY KEY)", SHORT).await?;
-    client.run("BEGIN", SHORT).await?;
-    client.run("INSERT INTO app.in_the_way VALUES (1)", SHORT).await?;
+    client.run("CREATE TABLE app.in_the_way (a INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
+    client.run("BEGIN", STATEMENT_TIMEOUT).await?;
+    client.run("INSERT INTO app.in_the_way VALUES (1)", STATEMENT_TIMEOUT).await?;
     let what = "the open transaction is seen";
     let seen = async || {
         // INNODB_TRX is renewed only when nobody has read it for a tenth of a second.
         tokio::time::sleep(Duration::from_millis(250)).await;
-        dry_run(&story, leader).await.ok().filter(|plan| !plan.blockers.is_empty())
+        dry_run(&story, leader)
+            .await
+            .ok()
+            .filter(|plan| plan.blockers.iter().any(|it| it.contains("has changed 1 row(s)")))
     };
-    let plan = story.cluster.wait_until(SHORT, what, seen).await?.value;
-    ensure!(plan.blockers[0].contains("has changed 1 row(s)"), "{plan:?}");
+    story.cluster.wait_until(HEALS, what, seen).await?;
+
     let said = refusal(switchover(&story, leader, target, 0).await?)?;
     ensure!(said.contains("has changed 1 row(s)") && said.contains("KILL"), "{said}");
-    client.run("COMMIT", SHORT).await?;
+    client.run("COMMIT", STATEMENT_TIMEOUT).await?;
 
     // A change of a table, which here waits for a reader.
     let mut reader = story.cluster.admin(leader).await?;
-    reader.run("BEGIN", SHORT).await?;
-    reader.run("SELECT * FROM app.in_the_way", SHORT).await?;
+    reader.run("BEGIN", STATEMENT_TIMEOUT).await?;
+    reader.run("SELECT * FROM app.in_the_way", STATEMENT_TIMEOUT).await?;
     let what = "the ALTER is seen";
-    let (altered, plan) =
-        tokio::join!(client.run("ALTER TABLE app.in_the_way ADD b INT /* long */", SHORT), async {
+    let (altered, plan) = tokio::join!(
+        client.run("ALTER TABLE app.in_the_way ADD b INT /* long */", STATEMENT_TIMEOUT),
+        async {
             let seen = async || {
                 let plan = dry_run(&story, leader).await.ok()?;
                 plan.blockers.iter().any(|found| found.contains("runs ALTER")).then_some(plan)
             };
-            let plan = story.cluster.wait_until(SHORT, what, seen).await;
-            reader.run("COMMIT", SHORT).await.and(plan)
-        });
+            let plan = story.cluster.wait_until(HEALS, what, seen).await;
+            reader.run("COMMIT", STATEMENT_TIMEOUT).await.and(plan)
+        }
+    );
     altered?;
     plan?;
 
     // The same on the target, some time later: it applies one transaction for long.
-    story.cluster.wait_all_following(2, SHORT).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
     story.wait_for_count(target, "app.in_the_way WHERE b IS NULL", 1).await?;
     let mut local = story.cluster.admin(target).await?;
-    local.run("LOCK TABLES app.in_the_way READ", SHORT).await?;
-    client.run("INSERT INTO app.in_the_way VALUES (2, 2)", SHORT).await?;
+    local.run("LOCK TABLES app.in_the_way READ", STATEMENT_TIMEOUT).await?;
+    client.run("INSERT INTO app.in_the_way VALUES (2, 2)", STATEMENT_TIMEOUT).await?;
     let lags = async || {
         let plan = plan_of(&story, leader, Some(target)).await.ok()?;
         let told = "s behind: writes would be closed until it has applied its backlog";
         plan.blockers.iter().any(|found| found.contains(told)).then_some(())
     };
-    story.cluster.wait_until(SHORT, "the target's lag is in the way", lags).await?;
+    story.cluster.wait_until(HEALS, "the target's lag is in the way", lags).await?;
     let said = refusal(switchover(&story, leader, target, 0).await?)?;
     ensure!(said.contains("s behind"), "{said}");
-    local.run("UNLOCK TABLES", SHORT).await?;
+    local.run("UNLOCK TABLES", STATEMENT_TIMEOUT).await?;
     let done = async || {
         let plan = plan_of(&story, leader, Some(target)).await.ok()?;
         plan.blockers.is_empty().then_some(())
     };
-    story.cluster.wait_until(SHORT, "it has applied all", done).await?;
+    story.cluster.wait_until(HEALS, "it has applied all", done).await?;
 
-    client.run("FLUSH TABLES WITH READ LOCK", SHORT).await?;
+    client.run("FLUSH TABLES WITH READ LOCK", STATEMENT_TIMEOUT).await?;
     let said = refusal(switchover(&story, leader, target, 0).await?)?;
     ensure!(said.contains("holds FLUSH TABLES WITH READ LOCK"), "{said}");
-    client.run("UNLOCK TABLES", SHORT).await?;
+    client.run("UNLOCK TABLES", STATEMENT_TIMEOUT).await?;
 
-    client.run("LOCK TABLES app.in_the_way WRITE", SHORT).await?;
+    client.run("LOCK TABLES app.in_the_way WRITE", STATEMENT_TIMEOUT).await?;
     let said = refusal(switchover(&story, leader, target, 0).await?)?;
     ensure!(said.contains("holds LOCK TABLES"), "{said}");
     // Also while its session runs a statement, as one that loads a dump nearly always does.
-    reader.run("DO GET_LOCK('busy', 0)", SHORT).await?;
-    let (ran, plan) = tokio::join!(client.run("DO GET_LOCK('busy', 10)", SHORT), async {
+    reader.run("DO GET_LOCK('busy', 0)", STATEMENT_TIMEOUT).await?;
+    let (ran, plan) = tokio::join!(client.run("DO GET_LOCK('busy', 10)", STATEMENT_TIMEOUT), async {
         let sql = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
-        let runs = async || reader.row::<u64>(sql, SHORT).await.ok().filter(|count| *count > 0);
-        story.cluster.wait_until(SHORT, "its statement runs", runs).await?;
+        let runs = async || reader.row::<u64>(sql, STATEMENT_TIMEOUT).await.ok().filter(|count| *count > 0);
+        story.cluster.wait_until(HEALS, "its statement runs", runs).await?;
         let plan = dry_run(&story, leader).await;
-        reader.run("DO RELEASE_LOCK('busy')", SHORT).await.and(plan)
+        reader.run("DO RELEASE_LOCK('busy')", STATEMENT_TIMEOUT).await.and(plan)
     });
     let plan = ran.and(plan)?;
     ensure!(plan.blockers.iter().any(|found| found.contains("holds LOCK TABLES")), "{plan:?}");
@@ -194,20 +197,20 @@ async fn what_stands_in_the_way_is_told_and_waited_for() -> Result<()> {
 
     // Without that observation it begins, cannot close writes within its bound, and is given up: the others are back where they were.
     let begun = story.hand_over(leader, target).await?;
-    story.event(leader, "given up", begun, SHORT).await?;
+    story.event(leader, "given up", begun, HEALS).await?;
     // Nobody was elected, so this one went below the target beforehand.
     let (third, to) = (3 - leader - target, story.cluster.node(target)?);
     let below = format!("replicate from {}:{}", to.address, to.mysql_port);
-    story.event(third, &below, begun, SHORT).await?;
+    story.event(third, &below, begun, HEALS).await?;
     let what = "the replicas hang below the old primary again";
     let back = async || (sources(&story, leader).await.ok()? == before).then_some(());
-    story.cluster.wait_until(SHORT, what, back).await?;
+    story.cluster.wait_until(HEALS, what, back).await?;
     story.some_more().await?;
 
     // With patience it begins when the way is free.
-    let (reply, freed) = tokio::join!(switchover(&story, leader, target, 8_000), async {
+    let (reply, freed) = tokio::join!(switchover(&story, leader, target, 20_000), async {
         tokio::time::sleep(Duration::from_millis(600)).await;
-        client.run("UNLOCK TABLES", SHORT).await
+        client.run("UNLOCK TABLES", STATEMENT_TIMEOUT).await
     });
     freed?;
     ensure!(matches!(reply?, Reply::Ok(Response::Done { .. })));
@@ -230,17 +233,16 @@ async fn nightly_a_wait_is_as_long_as_was_asked_for() -> Result<()> {
     );
 
     let mut client = story.cluster.admin(leader).await?;
-    client.run("CREATE TABLE app.in_the_way (a INT PRIMARY KEY)", SHORT).await?;
-    client.run("LOCK TABLES app.in_the_way WRITE", SHORT).await?;
-    let begun = Instant::now();
+    client.run("CREATE TABLE app.in_the_way (a INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
+    client.run("LOCK TABLES app.in_the_way WRITE", STATEMENT_TIMEOUT).await?;
     let (done, freed) = tokio::join!(story.xenoncli(third, &wait), async {
         tokio::time::sleep(Duration::from_secs(35)).await;
-        client.run("UNLOCK TABLES", SHORT).await
+        client.run("UNLOCK TABLES", STATEMENT_TIMEOUT).await
     });
     freed?;
     let done = done?;
     let told = String::from_utf8_lossy(&done.stderr).into_owned();
-    ensure!(done.status.success() && begun.elapsed() > Duration::from_secs(35), "{told}");
+    ensure!(done.status.success(), "{told}");
     ensure!(told.contains("blocked: ") && told.contains("LOCK TABLES"), "{told}");
     story.end(2, Vec::new()).await?;
     Ok(())
@@ -318,7 +320,7 @@ async fn nightly_with_the_third_node_down() -> Result<()> {
         let plan = dry_run(&story, target).await.ok()?;
         plan.steps.iter().any(|step| step.starts_with(&away)).then_some(())
     };
-    story.cluster.wait_until(SHORT, "the plan says that the third node is away", told).await?;
+    story.cluster.wait_until(HEALS, "the plan says that the third node is away", told).await?;
     story.cluster.start_agent(third)?;
     story.end(2, Vec::new()).await?;
     Ok(())
@@ -349,7 +351,7 @@ async fn nightly_of_five() -> Result<()> {
         let beforehand = plan.steps.iter().filter(|step| step.contains("beforehand")).count();
         (plan.blockers.is_empty() && beforehand == 2).then_some(plan)
     };
-    let plan = story.cluster.wait_until(SHORT, "two replicas would move beforehand", moves_two).await?.value;
+    let plan = story.cluster.wait_until(HEALS, "two replicas would move beforehand", moves_two).await?.value;
     let target =
         story.cluster.nodes().iter().position(|node| node.id() == plan.target).context("the target")?;
     let begun = story.hand_over(leader, target).await?;

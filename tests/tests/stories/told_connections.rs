@@ -6,10 +6,8 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 use xenon_api::Request;
 use xenon_testkit::{LocalCluster, Sql};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options};
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, options};
 
-const SEEN: Duration = Duration::from_secs(30);
-const STATEMENT: Duration = Duration::from_secs(5);
 /// The sessions of a killed client are gone within this.
 const FREED: Duration = Duration::from_secs(3);
 /// More than these are not tried.
@@ -49,7 +47,7 @@ async fn nightly_an_agent_whose_sessions_were_ended_comes_in_by_the_administrati
             sql.rows(
                 "SELECT DISTINCT processlist_id FROM performance_schema.session_connect_attrs \
                  WHERE attr_name = 'program_name' AND attr_value = 'xenon'",
-                STATEMENT,
+                STATEMENT_TIMEOUT,
             )
             .await?
         }
@@ -59,7 +57,7 @@ async fn nightly_an_agent_whose_sessions_were_ended_comes_in_by_the_administrati
     for id in own {
         if let Some(sql) = killer.last_mut() {
             // One that has ended meanwhile is what is wanted.
-            let _ = sql.run(&format!("KILL {id}"), STATEMENT).await;
+            let _ = sql.run(&format!("KILL {id}"), STATEMENT_TIMEOUT).await;
         }
         // Whoever is quicker gets the place.
         if let Ok(sql) = cluster.admin(leader).await {
@@ -72,7 +70,7 @@ async fn nightly_an_agent_whose_sessions_were_ended_comes_in_by_the_administrati
         (at.elapsed() > Duration::from_secs(8) && status.mysql.alive && status.warnings.is_empty())
             .then_some(())
     };
-    cluster.wait_until(SEEN, "the agent looks at its server all the same", looks).await?;
+    cluster.wait_until(HEALS, "the agent looks at its server all the same", looks).await?;
     let status = cluster.status(leader).await?;
     ensure!(status.leads() && status.view_id == term, "nobody was deposed: {status:?}");
     // It can do more than look: leadership is handed over, and what clients hold is taken from them.
@@ -104,10 +102,10 @@ async fn nightly_an_old_primary_into_which_nobody_can_look_is_ended() -> Result<
     story.served_again(at, SERVES_AGAIN).await?;
     story.cluster.start_agent(leader)?;
     // No trouble of its status for longer than a moment: it is over when the server is.
-    story.event(leader, "no free connection", at, SEEN).await?;
+    story.event(leader, "no free connection", at, HEALS).await?;
     // Whether the agent can still look at it, by a connection that was free for a moment, or not.
-    story.event(leader, "cannot be closed", at, SEEN).await?;
-    ensure!(mysqld.wait_dead(Duration::from_secs(10)), "it might have been open");
+    story.event(leader, "cannot be closed", at, HEALS).await?;
+    ensure!(mysqld.wait_dead(HEALS), "it might have been open");
     drop(held);
     story.end_with_returned(leader).await?;
     Ok(())

@@ -1,20 +1,17 @@
 //! L6: a data directory that is moved or deleted under the running server is seen, told, and hands over.
 
 use anyhow::Result;
-use std::time::Duration;
 use xenon_testkit::{Fault, Signal};
 use xenon_tests::{HEALS, REBUILT, SERVES_AGAIN, Story};
-
-const SEEN: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_moved_under_the_primary() -> Result<()> {
     let (mut story, leader) = Story::begin(3).await?;
     let struck = story.strike(Fault::DataMoved(leader)).await?;
     let at = struck.at;
-    story.event(leader, "was moved to", at, SEEN).await?;
+    story.event(leader, "was moved to", at, HEALS).await?;
     story.taken_over(at, SERVES_AGAIN).await?;
-    story.unfit(leader, "was moved to", at, SEEN).await?;
+    story.unfit(leader, "was moved to", at, HEALS).await?;
     story.heal(struck).await?;
     story.steps_down(leader, HEALS).await?;
     story.end_with_returned(leader).await?;
@@ -29,14 +26,14 @@ async fn deleted_under_a_replica_which_then_acknowledges_nothing() -> Result<()>
     let replica = (leader + 1) % 3;
     let struck = story.strike(Fault::DataDeleted(replica)).await?;
     let at = struck.at;
-    story.event(replica, "was deleted", at, SEEN).await?;
-    story.unfit(replica, "was deleted", at, SEEN).await?;
+    story.event(replica, "was deleted", at, HEALS).await?;
+    story.unfit(replica, "was deleted", at, HEALS).await?;
     let what = "a voter whose data is lost acknowledges nothing";
     let acknowledges = async || {
         let status = story.cluster.status(replica).await.ok()?;
         (!status.mysql.alive || status.mysql.semi_sync_replica == Some(false)).then_some(())
     };
-    story.cluster.wait_until(SEEN, what, acknowledges).await?;
+    story.cluster.wait_until(HEALS, what, acknowledges).await?;
     story.heal(struck).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     story.cluster.end()
@@ -61,7 +58,7 @@ async fn nightly_deleted_under_a_server_that_is_starting() -> Result<()> {
         .value
         .signal(Signal::STOP)?;
     let at = story.strike(Fault::DataDeleted(replica)).await?.at;
-    story.event(replica, "was deleted", at, SEEN).await?;
+    story.event(replica, "was deleted", at, HEALS).await?;
     story.job(replica, "it is being rebuilt", HEALS, |_| true).await?;
     story.rebuilt(replica, REBUILT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;

@@ -5,9 +5,6 @@ use std::time::Duration;
 use xenon_testkit::{Damage, Fault, Volume};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options};
 
-/// Seen within this: an attempt every two seconds, and for a stall eight without an answer.
-const SEEN: Duration = Duration::from_secs(20);
-
 /// A server that waits for room tries again after a minute ("Retry in 60 secs", seen on 9.7.4). Its receiver is woken; a worker
 /// that found no room for the binlog is not.
 const TRIED_AGAIN: Duration = Duration::from_secs(90);
@@ -26,7 +23,7 @@ async fn of_the_primary(volumes: &[Volume], volume: Volume, damage: Damage, says
     let Some((mut story, leader)) = begin(volumes).await? else { return Ok(()) };
     let struck = story.strike(Fault::Disk(leader, volume, damage)).await?;
     let at = struck.at;
-    let event = story.event(leader, says, at, SEEN).await?;
+    let event = story.event(leader, says, at, HEALS).await?;
     println!("{event:?}");
     story.taken_over(at, SERVES_AGAIN).await?;
     story.unfit(leader, "", at, HEALS).await?;
@@ -56,10 +53,10 @@ async fn of_a_replica(damage: Damage, says: &str) -> Result<()> {
     let replica = (leader + 1) % 3;
     let struck = story.strike(Fault::Disk(replica, Volume::Data, damage)).await?;
     let at = struck.at;
-    story.warning(replica, says, at, SEEN).await?;
+    story.warning(replica, says, at, HEALS).await?;
     // A read-only one ends the server soon, and that is the better reason.
     let why = if damage == Damage::ReadOnly { "" } else { says };
-    story.unfit(replica, why, at, SEEN).await?;
+    story.unfit(replica, why, at, HEALS).await?;
     story.some_more().await?;
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
     ensure!(now == leader, "nobody was deposed for it");

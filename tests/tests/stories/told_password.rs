@@ -2,26 +2,23 @@
 //! for as long as it leads, and is not left open when it does so no more.
 
 use anyhow::{Result, ensure};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_testkit::{Account, LocalCluster, Sql};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, http, options};
-
-const SEEN: Duration = Duration::from_secs(20);
-const STATEMENT: Duration = Duration::from_secs(5);
+use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, http, options};
 
 /// On this server only.
 async fn change_password(sql: &mut Sql, to: &str) -> Result<()> {
-    sql.run("SET sql_log_bin = 0", STATEMENT).await?;
-    sql.run(&format!("ALTER USER USER() IDENTIFIED BY '{to}'"), STATEMENT).await
+    sql.run("SET sql_log_bin = 0", STATEMENT_TIMEOUT).await?;
+    sql.run(&format!("ALTER USER USER() IDENTIFIED BY '{to}'"), STATEMENT_TIMEOUT).await
 }
 
 /// As after a timeout, or a network that was gone: the agent has to come in anew.
 async fn end_agents_sessions(sql: &mut Sql) -> Result<()> {
     let own = "SELECT DISTINCT processlist_id FROM performance_schema.session_connect_attrs \
                WHERE attr_name = 'program_name' AND attr_value = 'xenon'";
-    for id in sql.rows::<u64>(own, STATEMENT).await? {
+    for id in sql.rows::<u64>(own, STATEMENT_TIMEOUT).await? {
         // One that has ended meanwhile is what is wanted.
-        let _ = sql.run(&format!("KILL {id}"), STATEMENT).await;
+        let _ = sql.run(&format!("KILL {id}"), STATEMENT_TIMEOUT).await;
     }
     Ok(())
 }
@@ -43,9 +40,9 @@ async fn nightly_a_primary_that_lets_its_agent_in_no_more_goes_on_serving() -> R
     let term = story.cluster.status(leader).await?.view_id;
     let at = Instant::now();
     let account = lock_agent_out(&story.cluster, leader).await?;
-    story.warning(leader, "does not let this agent in", at, SEEN).await?;
+    story.warning(leader, "does not let this agent in", at, HEALS).await?;
     story.some_more().await?;
-    let got = http::ask(&story.cluster.node(leader)?, None, "GET", "/primary", "", STATEMENT).await?;
+    let got = http::ask(&story.cluster.node(leader)?, None, "GET", "/primary", "", STATEMENT_TIMEOUT).await?;
     ensure!(got.status == 200, "it serves, and load balancers are told otherwise: {got:?}");
     for node in 0..3 {
         let status = story.cluster.status(node).await?;
@@ -55,7 +52,7 @@ async fn nightly_a_primary_that_lets_its_agent_in_no_more_goes_on_serving() -> R
     let mut dba = Sql::connect(&story.cluster.node(leader)?, &account).await?;
     change_password(&mut dba, &story.cluster.accounts().admin.password).await?;
     let over = async || story.cluster.status(leader).await.ok()?.warnings.is_empty().then_some(());
-    story.cluster.wait_until(SEEN, "the agent is let in again", over).await?;
+    story.cluster.wait_until(HEALS, "the agent is let in again", over).await?;
     if let Some(gap) = story.longest_gap(at) {
         println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
     }
@@ -75,16 +72,16 @@ async fn nightly_an_old_primary_that_lets_its_agent_in_no_more_is_ended() -> Res
     story.served_again(at, SERVES_AGAIN).await?;
     story.cluster.start_agent(leader)?;
     story
-        .event(leader, "it denies this agent access, so it cannot be closed any other way", at, SEEN)
+        .event(leader, "it denies this agent access, so it cannot be closed any other way", at, HEALS)
         .await?;
-    ensure!(mysqld.wait_dead(Duration::from_secs(10)), "it might have been open");
+    ensure!(mysqld.wait_dead(HEALS), "it might have been open");
     story.warning(leader, "does not let this agent in", at, HEALS).await?;
     // Started again it is read-only, and stays.
     let mysqld = story.cluster.mysqld(leader)?;
     let mut dba = Sql::connect(&story.cluster.node(leader)?, &account).await?;
-    let (closed,) = dba.row::<(u8,)>("SELECT @@super_read_only", STATEMENT).await?;
+    let (closed,) = dba.row::<(u8,)>("SELECT @@super_read_only", STATEMENT_TIMEOUT).await?;
     ensure!(closed == 1, "it was started open");
-    dba.run("SET GLOBAL super_read_only = 0", STATEMENT).await?;
+    dba.run("SET GLOBAL super_read_only = 0", STATEMENT_TIMEOUT).await?;
     change_password(&mut dba, &story.cluster.accounts().admin.password).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     ensure!(story.cluster.mysqld(leader)? == mysqld, "it was ended again");

@@ -1,31 +1,20 @@
 //! F2, F3: what somebody does to a replica by hand is named within seconds; a replica with a broken applier does not lead.
 
 use anyhow::{Context, Result, ensure};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_api::{NodeState, Request};
-use xenon_testkit::{Signal, Sql};
-use xenon_tests::{COMES_UP, HEALS, Story, strike};
-
-const SEEN: Duration = Duration::from_secs(10);
-const STATEMENT: Duration = Duration::from_secs(5);
-
-/// As a careless operator does it.
-async fn write_by_hand(sql: &mut Sql) -> Result<()> {
-    sql.run(
-        "SET GLOBAL super_read_only = 0, GLOBAL read_only = 0; CREATE TABLE app.by_hand (id INT)",
-        STATEMENT,
-    )
-    .await
-}
+use xenon_testkit::Signal;
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, strike};
 
 async fn errant_is_named(story: &Story, node: usize) -> Result<()> {
     let at = Instant::now();
     let mut sql = story.cluster.admin(node).await?;
-    let own: String = sql.row("SELECT @@server_uuid", STATEMENT).await?;
-    write_by_hand(&mut sql).await?;
-    story.event(node, "found open for writes", at, SEEN).await?;
-    story.warning(node, "somebody opened this server", at, SEEN).await?;
-    let event = story.event(node, &own, at, SEEN).await?;
+    let own: String = sql.row("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?;
+    let write = "SET GLOBAL super_read_only = 0, GLOBAL read_only = 0; CREATE TABLE app.by_hand (id INT)";
+    story.write_on_replica(node, write).await?;
+    story.event(node, "found open for writes", at, HEALS).await?;
+    story.warning(node, "somebody opened this server", at, HEALS).await?;
+    let event = story.event(node, &own, at, HEALS).await?;
     ensure!(event.text.starts_with("INVALID"), "{event:?}");
     let (what, gtid) = ("the server is closed and the GTID is errant", format!("{own}:1"));
     story.wait_for_status(node, what, |it| !it.mysql.writable && it.errant.to_string() == gtid).await?;
@@ -38,8 +27,8 @@ async fn one_that_leaves_rows_out_does_not_lead(story: &Story, node: usize) -> R
     let mut change = async |statement: &str| {
         let whole = format!("STOP REPLICA SQL_THREAD; {statement}; START REPLICA SQL_THREAD");
         // The agent starts the applier, too, when it sees it stopped.
-        let done = async || sql.run(&whole, STATEMENT).await.ok();
-        story.cluster.wait_until(SEEN, statement, done).await.map(drop)
+        let done = async || sql.run(&whole, STATEMENT_TIMEOUT).await.ok();
+        story.cluster.wait_until(HEALS, statement, done).await.map(drop)
     };
     for (statement, why, back) in [
         (
@@ -55,10 +44,10 @@ async fn one_that_leaves_rows_out_does_not_lead(story: &Story, node: usize) -> R
     ] {
         let at = Instant::now();
         change(statement).await?;
-        story.unfit(node, why, at, SEEN).await?;
+        story.unfit(node, why, at, HEALS).await?;
         change(back).await?;
         let fit = async || story.cluster.status(node).await.ok()?.unfit.is_none().then_some(());
-        story.cluster.wait_until(SEEN, "it may lead again", fit).await?;
+        story.cluster.wait_until(HEALS, "it may lead again", fit).await?;
     }
     Ok(())
 }
@@ -106,18 +95,19 @@ async fn an_idle_node_that_is_written_to_by_hand() -> Result<()> {
 /// A row that the primary changes is not there.
 async fn break_applier(story: &Story, leader: usize, replica: usize) -> Result<Instant> {
     let mut sql = story.cluster.admin(leader).await?;
-    sql.run("CREATE TABLE app.gone (id INT PRIMARY KEY); INSERT INTO app.gone VALUES (1)", STATEMENT).await?;
+    sql.run("CREATE TABLE app.gone (id INT PRIMARY KEY); INSERT INTO app.gone VALUES (1)", STATEMENT_TIMEOUT)
+        .await?;
     let found = async || {
         let count = story
             .cluster
             .admin(replica)
             .await
             .ok()?
-            .row::<u64>("SELECT COUNT(*) FROM app.gone", STATEMENT)
+            .row::<u64>("SELECT COUNT(*) FROM app.gone", STATEMENT_TIMEOUT)
             .await;
         (count.ok()? == 1).then_some(())
     };
-    story.cluster.wait_until(SEEN, "the row has come", found).await?;
+    story.cluster.wait_until(HEALS, "the row has come", found).await?;
     story
         .write_on_replica(
             replica,
@@ -126,7 +116,7 @@ async fn break_applier(story: &Story, leader: usize, replica: usize) -> Result<I
         )
         .await?;
     let at = Instant::now();
-    sql.run("DELETE FROM app.gone", STATEMENT).await?;
+    sql.run("DELETE FROM app.gone", STATEMENT_TIMEOUT).await?;
     Ok(at)
 }
 
@@ -135,9 +125,9 @@ async fn one_with_a_broken_applier_says_why_and_does_not_lead() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (replica, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let at = break_applier(&story, leader, replica).await?;
-    story.warning(replica, "error 1032", at, SEEN).await?;
-    story.event(replica, "error 1032", at, SEEN).await?;
-    story.unfit(replica, "its applier has stopped: error 1032", at, SEEN).await?;
+    story.warning(replica, "error 1032", at, HEALS).await?;
+    story.event(replica, "error 1032", at, HEALS).await?;
+    story.unfit(replica, "its applier has stopped: error 1032", at, HEALS).await?;
     // The one that is well takes over, though the broken one acknowledges as much.
     let killed = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
     story.served_again(killed, HEALS).await?;

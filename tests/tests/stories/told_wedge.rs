@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use nix::sys::{ptrace, wait};
 use nix::unistd::Pid;
 use std::sync::mpsc::{Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_testkit::{Flavor, LocalCluster, Process, Signal};
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options, options_of};
 
@@ -94,7 +94,7 @@ async fn nightly_hands_over_and_the_wedged_one_harms_nobody() -> Result<()> {
     let thread =
         threads(story.cluster.mysqld(leader)?, "comm", "ib_log_flush").pop().context("no log flusher")?;
     let Some(held) = suspend(thread) else { return Ok(()) };
-    story.event(leader, "no commit has ended", at, Duration::from_secs(30)).await?;
+    story.event(leader, "no commit has ended", at, HEALS).await?;
     story.taken_over(at, SERVES_AGAIN).await?;
     drop(held);
     story.steps_down(leader, HEALS).await?;

@@ -5,10 +5,7 @@ use std::time::{Duration, Instant};
 use xenon_api::{NodeState, Request};
 use xenon_election::Standing;
 use xenon_testkit::{Fault, FaultTarget, LocalCluster};
-use xenon_tests::{COMES_UP, HEALS, Story, options};
-
-/// How long one call may take.
-const CALL: Duration = Duration::from_secs(5);
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, options};
 
 async fn degraded(story: &Story, leader: usize) -> Option<String> {
     let status = story.cluster.status(leader).await.ok()?;
@@ -32,7 +29,8 @@ async fn a_replica(how: Fault, leader: usize, mut story: Story) -> Result<()> {
     story
         .cluster
         .wait_until(HEALS, "commits wait for the replica again", async || {
-            degraded(&story, leader).await.is_none().then_some(())
+            let warnings = story.cluster.status(leader).await.ok()?.warnings;
+            warnings.iter().all(|warning| !warning.starts_with("DEGRADED")).then_some(())
         })
         .await?;
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
@@ -60,16 +58,16 @@ async fn a_primary_that_dies_for_good_votes_by_its_files() -> Result<()> {
     let leader = cluster.serve(COMES_UP).await?;
     let mut sql = cluster.admin(leader).await?;
     for statement in ["CREATE TABLE app.t (id INT PRIMARY KEY)", "INSERT INTO app.t VALUES (1), (2), (3)"] {
-        sql.run(statement, CALL).await?;
+        sql.run(statement, STATEMENT_TIMEOUT).await?;
     }
     // Nobody writes, so its files end with what the replica has.
     let endpoint = cluster.node(leader)?.endpoint;
-    cluster.caller().demand(&endpoint, Request::Monitor { on: false }, CALL).await?;
+    cluster.caller().demand(&endpoint, Request::Monitor { on: false }, STATEMENT_TIMEOUT).await?;
     let struck = cluster.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
     let took = struck.at;
     let what = "the other one leads, with the vote of a node whose server is dead";
     let now = cluster
-        .wait_until(Duration::from_secs(30), what, async || {
+        .wait_until(HEALS, what, async || {
             cluster
                 .wait_for_leader(Duration::ZERO)
                 .await
@@ -81,7 +79,7 @@ async fn a_primary_that_dies_for_good_votes_by_its_files() -> Result<()> {
         .value;
     println!("led again after {:.1} ms", took.elapsed().as_secs_f64() * 1e3);
     let mut sql = cluster.admin(now).await?;
-    let count = sql.row::<(u64,)>("SELECT COUNT(*) FROM app.t", CALL).await?;
+    let count = sql.row::<(u64,)>("SELECT COUNT(*) FROM app.t", STATEMENT_TIMEOUT).await?;
     assert_eq!(count.0, 3);
     cluster.end()
 }

@@ -3,16 +3,9 @@
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use xenon_testkit::{LocalCluster, Node, Sql};
-use xenon_tests::{Story, options};
-
-/// A server is up within this.
-const UP: Duration = Duration::from_secs(60);
-/// One statement.
-const SHORT: Duration = Duration::from_secs(10);
-/// The others take over within this.
-const ADOPTED: Duration = Duration::from_secs(30);
+use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, options};
 
 /// As people write them: comments, tabs, words and keys of old, no secret, a relative directory; what makes the server writable
 /// stands among the variables.
@@ -89,7 +82,7 @@ fn start_mysqld(cluster: &LocalCluster, node: &Node) -> Result<Child> {
 
 async fn connected(cluster: &LocalCluster, index: usize) -> Result<Sql> {
     let what = format!("the server of node{} is up", index + 1);
-    Ok(cluster.wait_until(UP, &what, async || cluster.admin(index).await.ok()).await?.value)
+    Ok(cluster.wait_until(HEALS, &what, async || cluster.admin(index).await.ok()).await?.value)
 }
 
 /// What the Go tool leaves behind: the first server open, with semi-sync; the others read-only below it.
@@ -101,39 +94,44 @@ async fn as_the_go_tool_leaves_it(cluster: &LocalCluster) -> Result<()> {
     for index in 0..nodes.len() {
         let mut sql = connected(cluster, index).await?;
         // An account of each server's own, as people made them before there was any replication.
-        sql.run("SET GLOBAL super_read_only = 0", SHORT).await?;
-        sql.run(&format!("CREATE USER own{index}@'%' IDENTIFIED BY 'a-b-c'"), SHORT).await?;
-        sql.run(&format!("GRANT SELECT ON *.* TO own{index}@'%'"), SHORT).await?;
+        sql.run("SET GLOBAL super_read_only = 0", STATEMENT_TIMEOUT).await?;
+        sql.run(&format!("CREATE USER own{index}@'%' IDENTIFIED BY 'a-b-c'"), STATEMENT_TIMEOUT).await?;
+        sql.run(&format!("GRANT SELECT ON *.* TO own{index}@'%'"), STATEMENT_TIMEOUT).await?;
         // The account is on each server, and in no binlog.
-        sql.run("SET sql_log_bin = 0", SHORT).await?;
-        sql.run("SET GLOBAL super_read_only = 0", SHORT).await?;
+        sql.run("SET sql_log_bin = 0", STATEMENT_TIMEOUT).await?;
+        sql.run("SET GLOBAL super_read_only = 0", STATEMENT_TIMEOUT).await?;
         let create = format!("CREATE USER '{}'@'%' IDENTIFIED BY '{}'", repl.user, repl.password);
-        sql.run(&create, SHORT).await?;
-        sql.run(&format!("GRANT REPLICATION SLAVE ON *.* TO '{}'@'%'", repl.user), SHORT).await?;
+        sql.run(&create, STATEMENT_TIMEOUT).await?;
+        sql.run(&format!("GRANT REPLICATION SLAVE ON *.* TO '{}'@'%'", repl.user), STATEMENT_TIMEOUT).await?;
         if index == 0 {
-            sql.run("SET sql_log_bin = 1", SHORT).await?;
-            sql.run("SET GLOBAL read_only = 0, GLOBAL rpl_semi_sync_source_enabled = 1", SHORT).await?;
+            sql.run("SET sql_log_bin = 1", STATEMENT_TIMEOUT).await?;
+            sql.run("SET GLOBAL read_only = 0, GLOBAL rpl_semi_sync_source_enabled = 1", STATEMENT_TIMEOUT)
+                .await?;
             continue;
         }
-        sql.run("SET GLOBAL super_read_only = 1, GLOBAL rpl_semi_sync_replica_enabled = 1", SHORT).await?;
+        sql.run(
+            "SET GLOBAL super_read_only = 1, GLOBAL rpl_semi_sync_replica_enabled = 1",
+            STATEMENT_TIMEOUT,
+        )
+        .await?;
         let change = format!(
             "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{}', SOURCE_PORT = {}, SOURCE_USER = '{}', SOURCE_PASSWORD = '{}', \
              SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1",
             source.address, source.mysql_port, repl.user, repl.password
         );
-        sql.run(&change, SHORT).await?;
-        sql.run("START REPLICA", SHORT).await?;
+        sql.run(&change, STATEMENT_TIMEOUT).await?;
+        sql.run("START REPLICA", STATEMENT_TIMEOUT).await?;
     }
     let mut sql = cluster.admin(0).await?;
-    sql.run("CREATE DATABASE IF NOT EXISTS app", SHORT).await?;
-    sql.run("CREATE TABLE app.kept (a INT PRIMARY KEY)", SHORT).await?;
-    sql.run("INSERT INTO app.kept VALUES (1), (2), (3)", SHORT).await
+    sql.run("CREATE DATABASE IF NOT EXISTS app", STATEMENT_TIMEOUT).await?;
+    sql.run("CREATE TABLE app.kept (a INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
+    sql.run("INSERT INTO app.kept VALUES (1), (2), (3)", STATEMENT_TIMEOUT).await
 }
 
 /// The server's name for itself, and how many rows it has.
 async fn facts(cluster: &LocalCluster, index: usize) -> Result<(String, u64)> {
     let sql = "SELECT @@server_uuid, (SELECT COUNT(*) FROM app.kept)";
-    cluster.admin(index).await?.row(sql, SHORT).await
+    cluster.admin(index).await?.row(sql, STATEMENT_TIMEOUT).await
 }
 
 fn written(path: &Path, text: &str) -> Result<()> {
@@ -172,7 +170,7 @@ async fn files_and_servers_of_the_go_tool_become_one_cluster() -> Result<()> {
         }
         all.iter().all(|(_, rows)| *rows == 3).then_some(all)
     };
-    let before = cluster.wait_until(SHORT, "the replicas have it", replicated).await?.value;
+    let before = cluster.wait_until(HEALS, "the replicas have it", replicated).await?.value;
     let processes = (0..3).map(|index| cluster.mysqld(index)).collect::<Result<Vec<_>>>()?;
 
     // The primary's agent first. It cannot know that nobody else leads, so it closes its server; the others make it a majority.
@@ -180,13 +178,13 @@ async fn files_and_servers_of_the_go_tool_become_one_cluster() -> Result<()> {
     cluster.start_agent(0)?;
     let closed = async || {
         let mut sql = cluster.admin(0).await.ok()?;
-        let (closed,) = sql.row::<(u8,)>("SELECT @@super_read_only", SHORT).await.ok()?;
+        let (closed,) = sql.row::<(u8,)>("SELECT @@super_read_only", STATEMENT_TIMEOUT).await.ok()?;
         (closed == 1).then_some(())
     };
-    cluster.wait_until(UP, "it closes its server until it knows who leads", closed).await?;
+    cluster.wait_until(HEALS, "it closes its server until it knows who leads", closed).await?;
     cluster.start_agent(1)?;
     cluster.start_agent(2)?;
-    let leader = cluster.wait_all_following(2, ADOPTED).await?.value;
+    let leader = cluster.wait_all_following(2, HEALS).await?.value;
     println!("one cluster after {:.1} s", begun.elapsed().as_secs_f64());
 
     let statuses = cluster.statuses().await;
@@ -206,7 +204,7 @@ async fn files_and_servers_of_the_go_tool_become_one_cluster() -> Result<()> {
     ensure!(leader == 0, "the primary stays it\n{}", cluster.diagnostics().await);
     let hooks = nodes[leader].dir.join("hooks");
     let started = async || std::fs::read_to_string(&hooks).ok()?.trim_end().ends_with("start").then_some(());
-    cluster.wait_until(UP, "the leader's start command has run last", started).await?;
+    cluster.wait_until(HEALS, "the leader's start command has run last", started).await?;
 
     // And it is a cluster like any other.
     Story::of(cluster).await?.end(2, Vec::new()).await?;

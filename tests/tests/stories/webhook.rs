@@ -4,13 +4,11 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use xenon_testkit::Signal;
 use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, patient, secrets, strike, xenoncli};
 
-const ARRIVES: Duration = Duration::from_secs(20);
 /// Whoever knows it may write to the chat.
 const PATH: &str = "hush-7351-hush-that-path";
 
@@ -64,7 +62,7 @@ impl Receiver {
     async fn told(&self, story: &Story, count: usize) -> Result<Vec<(String, String)>> {
         let what = format!("{count} messages about a new primary");
         let all = async || Some(self.primaries()).filter(|all| all.len() >= count);
-        Ok(story.cluster.wait_until(ARRIVES, &what, all).await?.value)
+        Ok(story.cluster.wait_until(HEALS, &what, all).await?.value)
     }
 }
 
@@ -82,7 +80,7 @@ async fn a_switchover_and_a_failover_are_told_of_once_by_the_new_primary() -> Re
         let told = receiver.primaries();
         (told.last()?.0 == names[leader]).then_some(told.len())
     };
-    let before = story.cluster.wait_until(ARRIVES, what, first).await?.value;
+    let before = story.cluster.wait_until(HEALS, what, first).await?.value;
 
     let target = (leader + 1) % 3;
     xenoncli(&story.cluster, leader, &["cluster", "switchover", &names[target], "--wait", "20"])?;

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use xenon_testkit::{LocalCluster, Node, Sql};
-
-const STATEMENT: Duration = Duration::from_secs(20);
+use xenon_tests::{HEALS, STATEMENT_TIMEOUT};
 
 pub(crate) struct Haproxy {
     child: Child,
@@ -19,9 +18,6 @@ pub(crate) struct Haproxy {
 
 /// A client's session that was there before something happened.
 pub(crate) struct Session(Sql);
-
-/// HAProxy knows of a new primary within this: two checks of half a second, and a busy machine.
-const SETTLES: Duration = Duration::from_secs(10);
 
 impl Haproxy {
     /// `None` when it is not installed.
@@ -44,7 +40,7 @@ impl Haproxy {
         let at =
             |port| anyhow::Ok(Node { address: Ipv4Addr::LOCALHOST, mysql_port: port, ..cluster.node(0)? });
         let haproxy = Haproxy { child, front: at(writes)?, reads: at(reads)? };
-        haproxy.serves(cluster, Duration::from_secs(20)).await?;
+        haproxy.serves(cluster, HEALS).await?;
         haproxy.gives_replicas(cluster).await?;
         Ok(Some(haproxy))
     }
@@ -56,8 +52,8 @@ impl Haproxy {
             .wait_until(bound, "a client through HAProxy is served", async || {
                 let mut sql = Sql::connect(&self.front, &cluster.accounts().app).await.ok()?;
                 let table = "CREATE TABLE IF NOT EXISTS app.through (id BIGINT AUTO_INCREMENT PRIMARY KEY)";
-                sql.run(table, STATEMENT).await.ok()?;
-                sql.run("INSERT INTO app.through () VALUES ()", STATEMENT).await.ok()
+                sql.run(table, STATEMENT_TIMEOUT).await.ok()?;
+                sql.run("INSERT INTO app.through () VALUES ()", STATEMENT_TIMEOUT).await.ok()
             })
             .await;
         println!("through HAProxy: served after {:.1} ms", begun.elapsed().as_secs_f64() * 1e3);
@@ -67,10 +63,10 @@ impl Haproxy {
     /// Clients that read come to both replicas, and to the primary not any more once its first check is over.
     async fn gives_replicas(&self, cluster: &LocalCluster) -> Result<()> {
         let mut last: Vec<String> = Vec::new();
-        let both = cluster.wait_until(SETTLES, "clients that read come to both replicas alone", async || {
+        let both = cluster.wait_until(HEALS, "clients that read come to both replicas alone", async || {
             let mut sql = Sql::connect(&self.reads, &cluster.accounts().app).await.ok()?;
             let at = "SELECT CONCAT(@@global.super_read_only, @@server_uuid)";
-            let server: String = sql.row(at, STATEMENT).await.ok()?;
+            let server: String = sql.row(at, STATEMENT_TIMEOUT).await.ok()?;
             if !server.starts_with('1') {
                 last.clear();
                 return None;
@@ -85,9 +81,9 @@ impl Haproxy {
     /// One that writes. Until its next check of an old primary HAProxy sends every other client there, which is turned away:
     /// a handover takes less time than there is between two checks.
     pub(crate) async fn session(&self, cluster: &LocalCluster) -> Result<Session> {
-        let session = cluster.wait_until(SETTLES, "a session through HAProxy writes", async || {
+        let session = cluster.wait_until(HEALS, "a session through HAProxy writes", async || {
             let mut sql = Sql::connect(&self.front, &cluster.accounts().app).await.ok()?;
-            sql.run("INSERT INTO app.through () VALUES ()", STATEMENT).await.ok()?;
+            sql.run("INSERT INTO app.through () VALUES ()", STATEMENT_TIMEOUT).await.ok()?;
             Some(Session(sql))
         });
         Ok(session.await?.value)

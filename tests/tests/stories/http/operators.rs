@@ -3,14 +3,12 @@
 use super::{DO, get, post};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use std::time::Duration;
 use xenon_api::{JobKind, JobState, NodeState};
 use xenon_tests::http::{self, Got};
-use xenon_tests::{HEALS, Story};
+use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story};
 
 /// Of an account that is made here; looked for in every file and answer at the end.
 pub(super) const PASSWORD: &str = "Of-an-account-over-HTTP-4714";
-const STATEMENT: Duration = Duration::from_secs(10);
 
 /// `asked` is neither the leader nor the node that all this is about.
 pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node: usize) -> Result<()> {
@@ -42,13 +40,14 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
     let gone = delete("/api/v1/accounts/shop/127.%25").await?;
     ensure!(gone.status == 200 && !has_it().await?, "{}", gone.json);
     // As old installations have it; its host is written in small letters by the server.
-    cluster.admin(leader).await?.run("CREATE USER ''@'Nowhere.example'", STATEMENT).await?;
+    cluster.admin(leader).await?.run("CREATE USER ''@'Nowhere.example'", STATEMENT_TIMEOUT).await?;
     let anonymous = delete("/api/v1/accounts/%22%22/Nowhere.example").await?;
     ensure!(anonymous.status == 200, "{}", anonymous.json);
 
     // One server.
     goes_well(&of_node("variables"), json!({"statement": "SET GLOBAL max_connect_errors = 4714"})).await?;
-    let value: u64 = cluster.admin(node).await?.row("SELECT @@GLOBAL.max_connect_errors", STATEMENT).await?;
+    let value: u64 =
+        cluster.admin(node).await?.row("SELECT @@GLOBAL.max_connect_errors", STATEMENT_TIMEOUT).await?;
     ensure!(value == 4714, "{value}");
     // Searched for in the event log at the end.
     let refused = json!({"statement": format!("SET GLOBAL sql_mode = '{PASSWORD}'")});
@@ -62,7 +61,7 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
     ensure!(stacks.json["threads"].as_array().is_some_and(|all| all.len() > 5), "{}", stacks.json);
     for on in [false, true] {
         goes_well(&of_node("purge"), json!({"on": on})).await?;
-        ensure!(cluster.status(node).await?.purge.on == on);
+        story.wait_for_status(node, "purging is switched", |it| it.purge.on == on).await?;
     }
 
     // A backup of it, put back while it takes no part.
@@ -77,7 +76,7 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
     };
     ended(JobKind::Backup).await?;
     goes_well(&of_node("elections"), json!({"on": false})).await?;
-    ensure!(cluster.status(node).await?.state == NodeState::Stopped);
+    story.wait_for_status(node, "the node is disabled", |it| it.state == NodeState::Stopped).await?;
     goes_well(&of_node("restore"), json!({"from": backup, "force": true})).await?;
     ended(JobKind::Restore).await?;
     let late = delete(&of_node("restore")).await?;

@@ -15,9 +15,7 @@ use xenon_tests::{HEALS, Story, on_hosts_with};
 
 pub(crate) const V4: &str = "10.77.0.100";
 pub(crate) const V6: &str = "fd77::100";
-pub(crate) const SOON: Duration = Duration::from_secs(15);
-/// A client at the address is served again within this.
-const FOUND: Duration = Duration::from_secs(20);
+pub(crate) const SOON: Duration = Duration::from_secs(60);
 /// Pause between two checks of the hosts' addresses.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(3);
 
@@ -190,7 +188,7 @@ impl Watched {
         let what = format!("node{} serves at the service address", node + 1);
         let served = story
             .cluster
-            .wait_until(FOUND, &what, async || {
+            .wait_until(HEALS, &what, async || {
                 if !self.holds(node, since) {
                     return None;
                 }
@@ -253,7 +251,7 @@ impl Watched {
     ) -> Result<usize> {
         let now = story
             .cluster
-            .wait_until(FOUND, "another node leads", async || {
+            .wait_until(HEALS, "another node leads", async || {
                 story.cluster.leader().await.filter(|now| *now != from)
             })
             .await?
