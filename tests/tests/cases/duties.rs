@@ -10,8 +10,7 @@ const EVENTS: &str = "CREATE TABLE app.ticks (id INT AUTO_INCREMENT PRIMARY KEY)
      CREATE EVENT app.`off``ed` ON SCHEDULE EVERY 1 SECOND DISABLE DO INSERT INTO app.ticks VALUES (-1)";
 const STATES: &str = "SELECT GROUP_CONCAT(CONCAT(EVENT_NAME, ' ', STATUS LIKE '%SIDE_DISABLED') ORDER BY EVENT_NAME) \
      FROM information_schema.EVENTS WHERE EVENT_SCHEMA = 'app'";
-const TICKS: &str =
-    "SELECT IF(COUNT(*) > 0, 'yes', 'no') FROM app.ticks WHERE id > (SELECT MAX(id) FROM app.former)";
+const TICKS: &str = "SELECT IF(COUNT(*) > 0, 'yes', 'no') FROM app.ticks WHERE id > (SELECT COALESCE(MAX(id), 0) FROM app.former)";
 const CHANNEL: &str = "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_AUTO_POSITION = 1 \
      FOR CHANNEL 'legacy'";
 const APPLIES: &str = "SELECT CAST(SERVICE_STATE AS CHAR) FROM performance_schema.replication_applier_status WHERE CHANNEL_NAME = 'legacy'";
@@ -26,7 +25,7 @@ cases! {
             Noted(On::Replicas, "tick"),
             Kill(On::Primary),
             Served,
-            Sql(On::Primary, "CREATE TABLE app.former (id INT); INSERT INTO app.former SELECT MAX(id) FROM app.ticks"),
+            Sql(On::Primary, "CREATE TABLE app.former (id INT); INSERT INTO app.former SELECT COALESCE(MAX(id), 0) FROM app.ticks"),
             Gives(On::Primary, STATES, "off`ed 1,tick 0"),
             Gives(On::Primary, TICKS, "yes"),
             Gives(On::Replicas, "SELECT IF(STATUS = 'ENABLED', 'runs', 'rests') FROM information_schema.EVENTS WHERE EVENT_NAME = 'tick'", "rests"),
