@@ -1,22 +1,22 @@
-//! Stories whose nodes are on hosts of their own.
+//! Runs tests with each node in its own network namespace.
 
 use crate::{COMES_UP, Story, options};
 use anyhow::{Context, Result};
 use std::sync::Arc;
 use xenon_testkit::{Network, Options};
 
-/// Tells a story of so many nodes on hosts of their own. Where no hosts can be made the story is skipped, and says why.
+/// Runs a test with one network namespace per node. Reports a skip if namespaces are unavailable.
 ///
 /// # Errors
-/// What the story fails with.
+/// The test fails.
 pub fn on_hosts(nodes: usize, story: impl AsyncFnOnce(Story, usize) -> Result<()> + Send) -> Result<()> {
     on_hosts_with(nodes, |_| {}, story)
 }
 
-/// As [`on_hosts`], with something else about the cluster.
+/// Like [`on_hosts`], with modified cluster options.
 ///
 /// # Errors
-/// What the story fails with.
+/// The test fails.
 pub fn on_hosts_with(
     nodes: usize,
     change: impl FnOnce(&mut Options) + Send,

@@ -1,6 +1,6 @@
 //! A plain HTTP client, for the agents' API.
 
-use crate::described::{self, Answer};
+use crate::openapi::{self, Answer};
 use anyhow::{Context, Result, anyhow};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -8,23 +8,23 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use xenon_testkit::{Account, Node};
 
-/// An answer.
+/// An HTTP response.
 #[derive(Debug)]
-pub struct Got {
-    /// Its status.
+pub struct HttpResponse {
+    /// The status code.
     pub status: u16,
-    /// Its body; `null` when it is no JSON.
+    /// The parsed body, or `null` if it is not JSON.
     pub json: serde_json::Value,
-    /// It as it came, when it is no JSON.
+    /// The raw body, if it is not JSON.
     pub text: String,
-    /// How long it took.
+    /// The response time.
     pub took: Duration,
 }
 
-/// Asks a node's agent over HTTP; as `login` when one is given.
+/// Sends an HTTP request to a node's agent, authenticated if `login` is given.
 ///
 /// # Errors
-/// It does not answer within the bound, or not as `docs/reference/openapi.json` says.
+/// The request times out, or the response violates `docs/reference/openapi.json`.
 pub async fn ask(
     node: &Node,
     login: Option<&Account>,
@@ -32,7 +32,7 @@ pub async fn ask(
     path: &str,
     body: &str,
     bound: Duration,
-) -> Result<Got> {
+) -> Result<HttpResponse> {
     let begun = Instant::now();
     let text = timeout(bound, exchange(node, login, method, path, body))
         .await
@@ -44,9 +44,9 @@ pub async fn ask(
     let kind =
         head.lines().find(is_kind).and_then(|line| line.split_once(':')).map_or("", |(_, kind)| kind.trim());
     let json: Option<serde_json::Value> = serde_json::from_str(body).ok();
-    described::check(method, path, &Answer { status, kind, json: json.as_ref() })?;
+    openapi::check(method, path, &Answer { status, kind, json: json.as_ref() })?;
     let text = if json.is_some() { String::new() } else { body.to_owned() };
-    Ok(Got { status, json: json.unwrap_or_default(), text, took })
+    Ok(HttpResponse { status, json: json.unwrap_or_default(), text, took })
 }
 
 async fn exchange(
@@ -77,20 +77,20 @@ fn head(node: &Node, login: Option<&Account>, method: &str, path: &str, body: &s
     )
 }
 
-/// Begins to read a node's events, and gives the connection.
+/// Opens a node's event stream.
 ///
 /// # Errors
-/// It cannot be reached.
+/// The agent is unreachable.
 pub async fn events(node: &Node, login: &Account) -> Result<TcpStream> {
     let mut stream = TcpStream::connect(node.http()).await?;
     stream.write_all(head(node, Some(login), "GET", "/api/v1/events/stream", "").as_bytes()).await?;
     Ok(stream)
 }
 
-/// Reads on until a text has come.
+/// Reads from the stream until `wanted` appears.
 ///
 /// # Errors
-/// It does not come within the bound.
+/// The wait times out.
 pub async fn read_until(stream: &mut TcpStream, wanted: &str, bound: Duration) -> Result<String> {
     let mut text = String::new();
     let read = async {

@@ -1,26 +1,26 @@
-//! What the stories on real servers share: a cluster that serves, a client that writes, and the end of every story.
+//! The harness of the end-to-end tests: a running cluster, writing clients, and the final consistency check.
 
-mod configured;
-mod described;
+mod cli;
+mod four_positions;
 mod hosts;
 pub mod http;
-mod positions;
-mod program;
-mod rebuilding;
+mod node_config;
+mod openapi;
+mod rebuild;
 mod reports;
 mod rows;
 pub mod secrets;
-mod tails;
-mod told;
+mod status;
+mod unreplicated;
 pub mod workload;
 
-pub use configured::configure;
+pub use cli::xenoncli;
+pub use four_positions::FourPositions;
 pub use hosts::{on_hosts, on_hosts_with};
-pub use positions::FourPositions;
-pub use program::xenoncli;
-pub use rebuilding::{REBUILT, never_pauses};
+pub use node_config::configure;
+pub use rebuild::{REBUILT, skip_without_pause_support};
 pub use reports::{last_report, wait_for_report};
-pub use tails::{Died, End};
+pub use unreplicated::{Crash, End};
 
 use anyhow::{Context, Result, anyhow, bail};
 use std::path::Path;
@@ -31,18 +31,18 @@ use xenon_testkit::{
     Installation, LocalCluster, Options, Process, Signal, Sql, WriterWatch, check,
 };
 
-/// A cluster comes up within this.
+/// Timeout for starting and forming a cluster.
 pub const COMES_UP: Duration = Duration::from_secs(60);
-/// A cluster is whole again within this after a fault that a restart of a server follows.
+/// Default timeout for any awaited condition. It allows for a server restart on a busy machine.
 pub const HEALS: Duration = Duration::from_secs(60);
 /// Timeout for one SQL statement or one request to an agent.
 pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The server clears memory for each applier thread that it starts, and a story needs few.
 const FEW_APPLIERS: &str = "loose-replica-parallel-workers=6";
-/// A client counts as served again after so many inserts.
+/// The number of acknowledged inserts that counts as progress.
 const SERVED: u64 = 20;
 
-/// A cluster that serves, clients that insert into it, and a watch for second writers.
+/// A running cluster with inserting clients and a split-brain monitor.
 pub struct Story {
     /// The cluster.
     pub cluster: LocalCluster,
@@ -53,28 +53,28 @@ pub struct Story {
 }
 
 impl Story {
-    /// Forms a cluster of so many nodes and begins to insert. Gives the index of the leader's node, too.
+    /// Forms a cluster and starts a client. Also returns the leader's index.
     ///
     /// # Errors
-    /// The cluster does not come up; with the logs.
+    /// The cluster does not start.
     pub async fn begin(nodes: usize) -> Result<(Self, usize)> {
         Self::begin_with(options(nodes)?, COMES_UP).await
     }
 
-    /// As [`Story::begin`], with a cluster of another kind, which comes up within a bound of its own.
+    /// Like [`Story::begin`], with custom options and startup timeout.
     ///
     /// # Errors
-    /// The cluster does not come up; with the logs.
+    /// The cluster does not start.
     pub async fn begin_with(options: Options, bound: Duration) -> Result<(Self, usize)> {
         let cluster = LocalCluster::create(options)?;
         let leader = cluster.serve(bound).await?;
         Ok((Self::of(cluster).await?, leader))
     }
 
-    /// A story of a cluster that serves already.
+    /// Starts a client and the monitor on a running cluster.
     ///
     /// # Errors
-    /// No client is served.
+    /// The client cannot write.
     pub async fn of(cluster: LocalCluster) -> Result<Self> {
         let story = Self {
             clients: vec![Inserter::start(&cluster, InserterOptions::default()).await?],
@@ -83,14 +83,14 @@ impl Story {
             delays: Vec::new(),
             without_agent: false,
         };
-        story.some_more().await?;
+        story.wait_for_writes().await?;
         Ok(story)
     }
 
-    /// More clients, which insert less often than the first one.
+    /// Adds clients, which insert less often than the first one.
     ///
     /// # Errors
-    /// One cannot insert.
+    /// A client cannot write.
     pub async fn add_clients(&mut self, count: usize) -> Result<()> {
         for _ in 0..count {
             self.clients.push(Inserter::start(&self.cluster, InserterOptions::one_of_many()).await?);
@@ -103,31 +103,31 @@ impl Story {
         self.clients.first().context("a client")
     }
 
-    /// Does something bad to a node.
+    /// Injects a fault.
     ///
     /// # Errors
-    /// It cannot be done.
+    /// The fault cannot be injected.
     pub async fn strike(&self, fault: Fault) -> Result<InjectedFault> {
         self.cluster.strike(fault).await
     }
 
-    /// Takes it back.
+    /// Removes a fault.
     ///
     /// # Errors
-    /// It cannot be taken back.
+    /// The fault cannot be removed.
     pub async fn heal(&mut self, struck: InjectedFault) -> Result<()> {
-        // Before it is taken back: an answer may be there at once.
+        // Record the end first, because a delayed response may arrive as soon as the fault is removed.
         if struck.fault.delays_answers() {
             self.delays.push(Delay { node: struck.fault.node(), from: struck.there, until: Instant::now() });
         }
         self.cluster.heal(struck).await
     }
 
-    /// Waits until clients can write nothing to a node any more, and its agent says that it does not lead.
+    /// Waits until a node is not the leader and rejects client writes.
     ///
     /// # Errors
-    /// They still can after the bound; with the logs.
-    pub async fn steps_down(&self, node: usize, bound: Duration) -> Result<()> {
+    /// The wait times out.
+    pub async fn wait_for_step_down(&self, node: usize, bound: Duration) -> Result<()> {
         let what = format!("node{} does not lead, and takes no client's writes", node + 1);
         self.cluster
             .wait_until(bound, &what, async || {
@@ -138,10 +138,10 @@ impl Story {
             .map(drop)
     }
 
-    /// A client is turned away, or finds the server read-only.
+    /// Returns whether the server rejects clients or is read-only.
     async fn is_closed(&self, node: usize) -> bool {
         let Ok(at) = self.cluster.node(node) else { return false };
-        // Whoever is let in as an application counts; an agent's own view may be older.
+        // Check as an application, because the agent's view may be stale.
         match Sql::connect(&at, &self.cluster.accounts().app).await {
             Ok(mut sql) => match sql.row::<(u8,)>("SELECT @@read_only", Duration::from_secs(1)).await {
                 Ok((read_only,)) => read_only == 1,
@@ -152,11 +152,11 @@ impl Story {
         }
     }
 
-    /// Waits until the client is served again after a fault.
+    /// Waits until a write succeeds after a fault, and returns the length of the outage.
     ///
     /// # Errors
-    /// It is not within the bound; with the logs.
-    pub async fn served_again(&self, fault: Instant, bound: Duration) -> Result<Duration> {
+    /// The wait times out.
+    pub async fn wait_for_recovery(&self, fault: Instant, bound: Duration) -> Result<Duration> {
         let gap = self
             .cluster
             .wait_until(bound, "the client is served again", async || {
@@ -168,10 +168,10 @@ impl Story {
         Ok(gap)
     }
 
-    /// Waits until another node serves the client, and gives the gap that it saw.
+    /// Waits until a write succeeds on another node, and returns the length of the outage.
     ///
     /// # Errors
-    /// None does within the bound; with the logs.
+    /// The wait times out.
     pub async fn taken_over(&self, begun: Instant, bound: Duration) -> Result<Duration> {
         let what = "another node serves the client";
         let gap = self
@@ -183,12 +183,12 @@ impl Story {
         Ok(gap)
     }
 
-    /// The longest time between two OKs since a moment.
+    /// Returns the longest interval between two successful writes since `from`.
     pub fn longest_gap(&self, from: Instant) -> Option<Duration> {
         self.client().ok()?.seen(|history| history.longest_gap(from)).map(|(gap, _)| gap)
     }
 
-    /// The nodes that served the client since a moment, one after the other.
+    /// Returns the nodes that accepted writes since `from`, in order.
     pub fn served_by(&self, from: Instant) -> Vec<usize> {
         let since = |history: &xenon_testkit::History| -> Vec<usize> {
             let acknowledged = history.acknowledged().filter(|attempt| attempt.end > from);
@@ -199,22 +199,21 @@ impl Story {
         nodes
     }
 
-    /// Waits for more inserts, so that whatever follows has data of the present primary.
+    /// Waits until the current primary has acknowledged more inserts.
     ///
     /// # Errors
-    /// The client is not served.
-    pub async fn some_more(&self) -> Result<()> {
-        match self.client()?.wait_acknowledged(SERVED, SERVES_AGAIN).await {
+    /// The wait times out.
+    pub async fn wait_for_writes(&self) -> Result<()> {
+        match self.client()?.wait_acknowledged(SERVED, OUTAGE_TIMEOUT).await {
             Ok(()) => Ok(()),
             Err(error) => Err(anyhow!("{error}\n{}", self.cluster.diagnostics().await)),
         }
     }
 
-    /// Hands leadership over. Asks as `xenoncli` does: again, while the answer is "not right now" (the target may be a few
-    /// transactions behind). Gives when it was asked last.
+    /// Requests a handover, and retries transient refusals as `xenoncli` does. Returns the time of the last request.
     ///
     /// # Errors
-    /// It is refused.
+    /// The leader refuses.
     pub async fn hand_over(&self, leader: usize, target: usize) -> Result<Instant> {
         let (leader, target) = (self.cluster.node(leader)?, self.cluster.node(target)?);
         let until = Instant::now() + HEALS;
@@ -231,28 +230,27 @@ impl Story {
         }
     }
 
-    /// From here on an old primary may be left without an agent: its server stays open because nobody closes it, but
-    /// nobody acknowledges its commits either. That no client was told OK by it is checked all the same.
-    pub fn old_primary_has_no_agent(&mut self) {
+    /// Tolerates a writable old primary, which no agent can fence. The final check still verifies that it acknowledged
+    /// no commit.
+    pub fn allow_unfenced_old_primary(&mut self) {
         self.without_agent = true;
     }
 
-    /// The end of a story: so many nodes replicate from the leader, nothing acknowledged is lost, nobody else wrote.
-    /// `without` names nodes whose data is not looked at.
+    /// Waits for `followers` replicas, then checks for lost commits and split brain. Skips the data of the nodes in
+    /// `without`.
     ///
     /// # Errors
-    /// What is not so; with the logs.
+    /// A check fails. The error includes the logs.
     pub async fn end(self, followers: usize, without: Vec<usize>) -> Result<Checked> {
         self.cluster.wait_all_following(followers, HEALS).await?;
         self.compare(without).await
     }
 
-    /// As [`Story::end`], when the server of one node has crashed as a primary: it follows again (W1), whether its binlog
-    /// ended with transactions that nobody acknowledged or not. Where it had to start before a leader was there, or there
-    /// was no room for what is dropped, it may be INVALID instead, and says why it was not rewound.
+    /// Like [`Story::end`], after a primary crash (W1). The old primary must replicate again, or be INVALID and report
+    /// why it was not rewound, for example because it started before a leader existed.
     ///
     /// # Errors
-    /// What is not so; with the logs.
+    /// A check fails. The error includes the logs.
     pub async fn end_with_returned(self, returned: usize) -> Result<Checked> {
         let what = "the crashed primary follows again, or is INVALID and says why it was not rewound";
         let all = self.cluster.nodes().len() - 1;
@@ -271,7 +269,7 @@ impl Story {
         let Some(why) = refused else { return self.end_with_following(returned).await };
         println!("node{} is INVALID: {why}", returned + 1);
         let status = self.cluster.status(returned).await?;
-        // Those that were under way at the crash: a client has no more than one open on one server.
+        // Each client had at most one transaction in flight at the crash.
         if status.errant.count() > self.clients.len().try_into()? {
             bail!("node{} has {} too much: more than were under way", returned + 1, status.errant);
         }
@@ -279,11 +277,11 @@ impl Story {
         self.compare(vec![returned]).await
     }
 
-    /// As [`Story::end_with_returned`], where nothing excuses it from following again; but on MySQL 5.7, which does not show
-    /// what its recovery has undone.
+    /// Like [`Story::end_with_returned`], but the old primary must replicate again. MySQL 5.7 is exempt, because it
+    /// cannot be rewound.
     ///
     /// # Errors
-    /// What is not so; with the logs.
+    /// A check fails. The error includes the logs.
     pub async fn end_with_rewound(self, returned: usize) -> Result<Checked> {
         match self.cluster.base().is_57() {
             true => self.end_with_returned(returned).await,
@@ -305,7 +303,7 @@ impl Story {
     }
 
     async fn compare(self, without: Vec<usize>) -> Result<Checked> {
-        self.some_more().await?;
+        self.wait_for_writes().await?;
         let Self { cluster, clients, watch, delays, without_agent } = self;
         let histories = clients.into_iter().map(Inserter::finish).collect::<Result<Vec<_>>>()?;
         let mut sightings = watch.finish()?;
@@ -315,8 +313,7 @@ impl Story {
             }
             sightings.clear();
         }
-        // A thread of the server that found its disk full looks again after a minute only, whatever has been freed meanwhile
-        // (seen on 9.7.4): its node has everything in its relay log, and has yet to apply it.
+        // After a full disk, an applier thread retries only once a minute (seen on 9.7.4).
         let bound = Duration::from_secs(90);
         let what = Check { histories: histories.iter().collect(), sightings, delays, without, bound };
         let checked = check(&cluster, what).await?;
@@ -326,15 +323,15 @@ impl Story {
         if let Some((gap, _)) = begun.and_then(|(history, begun)| history.longest_gap(begun)) {
             println!("longest gap of the whole story: {:.1} ms", gap.as_secs_f64() * 1e3);
         }
-        none_closed_again(&cluster)?;
+        check_no_second_outage(&cluster)?;
         cluster.end()?;
         Ok(checked)
     }
 }
 
-/// No new primary was opened, and then closed again since it was not known that its marker was written: clients would see a
-/// second gap, too short to be noticed.
-fn none_closed_again(cluster: &LocalCluster) -> Result<()> {
+/// Checks that no new primary was closed again for a missing term marker. That second outage is too short for clients
+/// to detect.
+fn check_no_second_outage(cluster: &LocalCluster) -> Result<()> {
     for node in cluster.nodes() {
         let log = std::fs::read(node.agent_log()).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
@@ -345,11 +342,11 @@ fn none_closed_again(cluster: &LocalCluster) -> Result<()> {
     Ok(())
 }
 
-/// Says that a story of a rewind is passed over, when the server is of MySQL 5.7: a crashed primary is rebuilt there.
+/// Returns true and reports a skip on MySQL 5.7, where a crashed primary is rebuilt instead of rewound.
 ///
 /// # Errors
-/// As [`options`].
-pub fn never_rewinds() -> Result<bool> {
+/// See [`options`].
+pub fn skip_without_rewind_support() -> Result<bool> {
     let is_57 = options(1)?.base.is_57();
     if is_57 {
         xenon_skip::unsupported(
@@ -359,21 +356,21 @@ pub fn never_rewinds() -> Result<bool> {
     Ok(is_57)
 }
 
-/// As [`options`], of agents that wait for three seconds before they elect: where some of them stand still, or one is restarted, and nobody is to
-/// be elected meanwhile.
+/// Like [`options`], with an election timeout of three seconds, so that restarting or suspending an agent causes no
+/// election.
 ///
 /// # Errors
-/// As there.
-pub fn patient(nodes: usize) -> Result<Options> {
+/// See [`options`].
+pub fn slow_election_options(nodes: usize) -> Result<Options> {
     let mut options = options(nodes)?;
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3_000.into()));
     Ok(options)
 }
 
-/// What a story's cluster is made with: servers of MySQL, or with `XENON_SERVER=mariadb` of MariaDB.
+/// Returns the default cluster options: MySQL, or MariaDB with `XENON_SERVER=mariadb`.
 ///
 /// # Errors
-/// There is no server, or our programs are not built.
+/// The server is not installed, or the executables are not built.
 pub fn options(nodes: usize) -> Result<Options> {
     match std::env::var("XENON_SERVER").as_deref() {
         Ok("mariadb") => options_of(Flavor::MariaDb, nodes),
@@ -382,10 +379,10 @@ pub fn options(nodes: usize) -> Result<Options> {
     }
 }
 
-/// As [`options`], with servers of this family.
+/// Like [`options`], for the given server flavor.
 ///
 /// # Errors
-/// As there.
+/// See [`options`].
 pub fn options_of(flavor: Flavor, nodes: usize) -> Result<Options> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's directory")?;
     let mut options =
@@ -413,24 +410,23 @@ pub fn options_of_release(version: &str, nodes: usize) -> Result<Option<Options>
     Ok(Some(Options::new(nodes, base, Executables::find()?)))
 }
 
-/// Sends a signal to a process, and says when.
+/// Sends a signal to a process, and returns the time.
 ///
 /// # Errors
-/// It is gone.
+/// The process has exited.
 pub fn strike(process: Process, signal: Signal) -> Result<Instant> {
     let at = Instant::now();
     process.signal(signal).with_context(|| format!("process {}", process.pid))?;
     Ok(at)
 }
 
-/// How long clients may wait in a story before something is wrong. No claim of speed, for that is the bench's: only that it
-/// was the agents that helped, and on a busy machine, too.
-pub const SERVES_AGAIN: Duration = Duration::from_secs(30);
+/// Timeout for writes to resume after a fault. It allows for a busy machine; the benchmarks measure the actual time.
+pub const OUTAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Makes a file readable by its owner only.
 ///
 /// # Errors
-/// It is not ours.
+/// The permissions cannot be changed.
 pub fn make_private(path: &Path) -> Result<()> {
     use std::os::unix::fs::PermissionsExt;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))

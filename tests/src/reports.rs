@@ -1,4 +1,4 @@
-//! What nodes tell of failovers.
+//! Reads failover reports.
 
 use anyhow::{Context, Result, bail};
 use std::time::Duration;
@@ -20,10 +20,10 @@ pub async fn wait_for_report(
     Ok(cluster.wait_until(crate::HEALS, "the node has the expected report", found).await?.value)
 }
 
-/// A node's newest report.
+/// Returns a node's newest report.
 ///
 /// # Errors
-/// It has none, or does not answer.
+/// The node has no report, or does not respond.
 pub async fn last_report(cluster: &LocalCluster, node: usize) -> Result<Report> {
     let endpoint = &cluster.node(node)?.endpoint;
     let Reply::Ok(Response::Reports { reports }) =

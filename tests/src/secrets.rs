@@ -1,4 +1,4 @@
-//! No secret of a cluster stands where it does not belong: in its files, or in what any user sees of processes.
+//! Searches a cluster's files and processes for leaked secrets.
 
 use anyhow::{Result, bail, ensure};
 use std::path::Path;
@@ -7,7 +7,7 @@ use xenon_testkit::{LocalCluster, STATE_FILE};
 /// Larger files are not looked at.
 const FILE_MAX: u64 = 32 << 20;
 
-/// A text that nobody may find, and whose it is.
+/// The owner and the value of a secret.
 pub type Secret = (String, String);
 
 /// The passwords and the secret that every cluster has.
@@ -20,17 +20,16 @@ pub fn of(cluster: &LocalCluster) -> Vec<Secret> {
     secrets
 }
 
-/// Whose secret a text holds.
+/// Returns the owner of the first secret that occurs in the text.
 pub fn found_in<'a>(text: &str, secrets: &'a [Secret]) -> Option<&'a str> {
     secrets.iter().find(|(_, secret)| text.contains(secret)).map(|(whose, _)| whose.as_str())
 }
 
-/// Looks through all files of a cluster (logs, binary logs, the agents' events, reports and records) and through arguments and
-/// environment of every process of this host: agents, servers, hooks.
+/// Searches the cluster's files, and the arguments and environment of all processes.
 ///
 /// # Errors
-/// One of the secrets is there; or there was next to nothing to look at.
-pub fn nowhere(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> {
+/// A secret is found, or implausibly few files or processes were searched.
+pub fn check_no_leaks(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> {
     ensure!(secrets.iter().all(|(_, secret)| secret.len() > 15), "a secret that stands everywhere");
     let mut kept: Vec<_> = vec![cluster.dir().join(STATE_FILE)];
     for node in cluster.nodes() {
@@ -50,10 +49,10 @@ pub fn nowhere(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> {
                 // Most of a fresh server's files is zeros.
                 let text =
                     text.chunks(1024).filter(|block| **block != [0; 1024]).collect::<Vec<_>>().concat();
-                // The library's own search of texts: one by windows takes a minute in a debug build.
+                // Use string search, because comparing byte windows takes a minute in a debug build.
                 let text = String::from_utf8_lossy(&text);
                 if let Some(whose) = found_in(&text, secrets)
-                    && !(whose == cluster.accounts().replication.user && is_of_innodb(&path))
+                    && !(whose == cluster.accounts().replication.user && is_innodb_file(&path))
                 {
                     bail!("the secret of {whose} stands in {}", path.display());
                 }
@@ -78,7 +77,7 @@ pub fn nowhere(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> {
 
 /// A replica keeps the password that it logs in with in a table, mysql.slave_master_info: that is how MySQL does it. On 8.4 it was
 /// seen in the temporary tablespace, too.
-fn is_of_innodb(path: &Path) -> bool {
+fn is_innodb_file(path: &Path) -> bool {
     let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let has = |part: &str| path.components().any(|component| component.as_os_str() == part);
     name == "mysql.ibd"

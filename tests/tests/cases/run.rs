@@ -5,7 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::time::Instant;
 use xenon_api::NodeStatus;
 use xenon_testkit::{Fault, FaultTarget, InjectedFault, Installation, LocalCluster, Options, Sql};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, options, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, options, xenoncli};
 
 pub(crate) fn run(case: &Case) -> Result<()> {
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(play(case))
@@ -102,13 +102,13 @@ impl Scene {
             Step::Served => {
                 match self.fault {
                     Some(at) if self.former == Some(self.leader) => {
-                        self.story.served_again(at, SERVES_AGAIN).await?;
+                        self.story.wait_for_recovery(at, OUTAGE_TIMEOUT).await?;
                         // That may have been the last answer of the dying server.
-                        self.story.some_more().await?;
+                        self.story.wait_for_writes().await?;
                     }
-                    _ => self.story.some_more().await?,
+                    _ => self.story.wait_for_writes().await?,
                 }
-                self.leader = self.story.cluster.wait_for_leader(SERVES_AGAIN).await?.value;
+                self.leader = self.story.cluster.wait_for_leader(OUTAGE_TIMEOUT).await?.value;
             }
             Step::Gives(on, query, wanted) => {
                 for node in self.nodes(on)? {
@@ -179,7 +179,7 @@ impl Scene {
         for struck in std::mem::take(&mut self.struck) {
             self.story.heal(struck).await?;
         }
-        self.story.some_more().await?;
+        self.story.wait_for_writes().await?;
         let followers = self.story.cluster.nodes().len() - 1;
         // A node that had to be rebuilt follows again, too.
         self.story.cluster.wait_all_following(followers, 2 * HEALS).await?;

@@ -1,17 +1,17 @@
-//! The agent of the primary dies, and its mysqld goes on.
+//! The primary's agent is killed while its mysqld keeps running.
 
 use anyhow::{Result, ensure};
 use std::time::Instant;
-use xenon_tests::{COMES_UP, HEALS, Story, patient};
+use xenon_tests::{COMES_UP, HEALS, Story, slow_election_options};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_is_restarted_at_once_leads_on_without_an_outage() -> Result<()> {
-    let (story, leader) = Story::begin_with(patient(3)?, COMES_UP).await?;
+async fn quick_restart_keeps_leadership_and_scheduled_switchover() -> Result<()> {
+    let (story, leader) = Story::begin_with(slow_election_options(3)?, COMES_UP).await?;
     let mysqld = story.cluster.mysqld(leader)?;
     let term = story.cluster.status(leader).await?.view_id;
     let (first, second) =
         (story.cluster.node((leader + 1) % 3)?.id(), story.cluster.node((leader + 2) % 3)?.id());
-    ask(&story, leader, &["--at", "+1h"], "scheduled: ").await?;
+    expect_switchover_output(&story, leader, &["--at", "+1h"], "scheduled: ").await?;
     let planned = story.cluster.status(leader).await?.planned_switchover;
     ensure!(planned.is_some(), "nothing is scheduled");
     let fault = Instant::now();
@@ -23,7 +23,7 @@ async fn one_that_is_restarted_at_once_leads_on_without_an_outage() -> Result<()
             story.cluster.status(leader).await.is_ok_and(|status| status.leads()).then_some(())
         })
         .await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     // T3: an election, whoever had won it, would have begun another term.
     assert_eq!(story.cluster.status(leader).await?.view_id, term, "the term has not changed");
@@ -36,13 +36,24 @@ async fn one_that_is_restarted_at_once_leads_on_without_an_outage() -> Result<()
 
     // The appointment is kept over the restart; there is one at a time; and what was cancelled is not done.
     ensure!(story.cluster.status(leader).await?.planned_switchover == planned, "{planned:?} is forgotten");
-    ask(&story, leader, &["--at", "+2h"], "a switchover is already scheduled: the switchover scheduled for ")
-        .await?;
-    ask(&story, leader, &["--cancel"], "cancelled: ").await?;
-    ask(&story, leader, &[first.as_str(), "--at", "+8s"], "scheduled: ").await?;
-    ask(&story, leader, &["--cancel"], "cancelled: ").await?;
+    expect_switchover_output(
+        &story,
+        leader,
+        &["--at", "+2h"],
+        "a switchover is already scheduled: the switchover scheduled for ",
+    )
+    .await?;
+    expect_switchover_output(&story, leader, &["--cancel"], "cancelled: ").await?;
+    expect_switchover_output(&story, leader, &[first.as_str(), "--at", "+8s"], "scheduled: ").await?;
+    expect_switchover_output(&story, leader, &["--cancel"], "cancelled: ").await?;
     // Asked on another node's host.
-    ask(&story, (leader + 1) % 3, &[second.as_str(), "--at", "+10s", "--wait", "5"], "scheduled: ").await?;
+    expect_switchover_output(
+        &story,
+        (leader + 1) % 3,
+        &[second.as_str(), "--at", "+10s", "--wait", "5"],
+        "scheduled: ",
+    )
+    .await?;
     let begun = Instant::now();
     story.taken_over(begun, HEALS).await?;
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
@@ -58,7 +69,7 @@ async fn one_that_is_restarted_at_once_leads_on_without_an_outage() -> Result<()
 }
 
 /// `xenoncli cluster switchover` on a node's host, which says this.
-async fn ask(story: &Story, node: usize, words: &[&str], says: &str) -> Result<()> {
+async fn expect_switchover_output(story: &Story, node: usize, words: &[&str], says: &str) -> Result<()> {
     let output = story.xenoncli(node, &[&["cluster", "switchover"], words].concat()).await?;
     let said = [output.stdout, output.stderr].concat();
     ensure!(String::from_utf8_lossy(&said).contains(says), "{words:?} does not say '{says}'");
@@ -66,10 +77,10 @@ async fn ask(story: &Story, node: usize, words: &[&str], says: &str) -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_one_that_stays_dead_is_replaced() -> Result<()> {
+async fn nightly_dead_agent_causes_failover() -> Result<()> {
     let (mut story, leader) = Story::begin(3).await?;
-    story.old_primary_has_no_agent();
-    ask(&story, leader, &["--at", "+1h"], "scheduled: ").await?;
+    story.allow_unfenced_old_primary();
+    expect_switchover_output(&story, leader, &["--at", "+1h"], "scheduled: ").await?;
     let fault = Instant::now();
     story.cluster.kill_agent(leader)?;
     story
@@ -78,7 +89,7 @@ async fn nightly_one_that_stays_dead_is_replaced() -> Result<()> {
             story.cluster.leader().await.filter(|now| *now != leader)
         })
         .await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     if let Some(gap) = story.longest_gap(fault) {
         println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
     }

@@ -10,7 +10,7 @@ use xenon_tests::{COMES_UP, Story, options};
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/schemathesis");
 
 #[test]
-fn nightly_generated_requests_are_answered_as_described() -> Result<()> {
+fn nightly_responses_match_openapi_document() -> Result<()> {
     let bins = Executables::find()?;
     let dir = bins.xenoncli.parent().unwrap_or(Path::new("."));
     let status = Command::new(SCRIPT).arg("25").env("XENON_BIN_DIR", dir).status()?;
@@ -20,7 +20,7 @@ fn nightly_generated_requests_are_answered_as_described() -> Result<()> {
 
 /// With a token that may only read: of whatever is asked, nothing moves a cluster that serves.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_generated_requests_of_a_reader_move_no_cluster() -> Result<()> {
+async fn nightly_read_only_token_changes_nothing() -> Result<()> {
     const TOKEN: &str = "fuzz-0123456789abcdef";
     let dir = tempfile::tempdir()?;
     let tokens = dir.path().join("tokens");

@@ -1,4 +1,4 @@
-//! Backups and restores: proved copies, a fresh node that joins with one, and all that is told or undone on the way.
+//! Backup and restore with CLONE: verification, refusals, cancellation and crashes.
 
 use anyhow::{Context, Result, anyhow, ensure};
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ async fn refused(story: &Story, node: usize, words: &[&str], says: &str) -> Resu
     Ok(())
 }
 
-async fn goes_well(story: &Story, node: usize, words: &[&str]) -> Result<String> {
+async fn run_cli(story: &Story, node: usize, words: &[&str]) -> Result<String> {
     let output = story.xenoncli(node, words).await?;
     if !output.status.success() {
         return Err(anyhow!("{words:?}\n{}", story.cluster.diagnostics().await));
@@ -28,14 +28,14 @@ async fn goes_well(story: &Story, node: usize, words: &[&str]) -> Result<String>
     Ok(text(&output.stdout))
 }
 
-fn copied(from: &Path, to: &Path) -> Result<()> {
+fn copy_dir(from: &Path, to: &Path) -> Result<()> {
     let done = Command::new("cp").arg("-a").arg(from).arg(to).status()?;
     ensure!(done.success(), "cp -a");
     Ok(())
 }
 
-/// The manifest says something else, and its checksum fits.
-fn falsified(backup: &Path, from: &str, to: &str) -> Result<()> {
+/// Edits the manifest and updates its checksum.
+fn edit_manifest(backup: &Path, from: &str, to: &str) -> Result<()> {
     let path = backup.join("manifest.json");
     let before = std::fs::read_to_string(&path)?;
     ensure!(before.contains(from), "{from} is in the manifest");
@@ -46,7 +46,7 @@ fn falsified(backup: &Path, from: &str, to: &str) -> Result<()> {
 }
 
 /// Begins a new binary log: its name.
-async fn new_log(story: &Story, node: usize) -> Result<String> {
+async fn rotate_binlog(story: &Story, node: usize) -> Result<String> {
     let mut sql = story.cluster.admin(node).await?;
     sql.run("FLUSH BINARY LOGS", STATEMENT_TIMEOUT).await?;
     let files: Vec<(String, u64, String)> = sql.rows("SHOW BINARY LOGS", STATEMENT_TIMEOUT).await?;
@@ -54,7 +54,7 @@ async fn new_log(story: &Story, node: usize) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
+async fn restored_node_joins_cluster() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     let dir = tempfile::tempdir()?;
@@ -63,7 +63,7 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
     let to = |dir: &Path| format!("--to={}", dir.display());
     let from = |dir: &Path| format!("--from={}", dir.display());
 
-    // Told before it starts.
+    // Invalid destinations are refused before the backup starts.
     let inside = story.cluster.node(node)?.data().join("b");
     for (words, says) in [
         (to(&backups.join("no/such")), "make it first"),
@@ -73,11 +73,11 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
         refused(&story, node, &["mysql", "backup", &words], says).await?;
     }
     refused(&story, node, &["mysql", "cancelbackup"], "no backup").await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
 
     let mut logs = Vec::new();
     for index in 0..3 {
-        logs.push(new_log(&story, index).await?);
+        logs.push(rotate_binlog(&story, index).await?);
     }
     let before = story.cluster.status(leader).await?.mysql.executed;
     story
@@ -87,7 +87,7 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
             status.mysql.executed.contains_set(&before).then_some(())
         })
         .await?;
-    let said = goes_well(&story, node, &["mysql", "backup", &to(&one)]).await?;
+    let said = run_cli(&story, node, &["mysql", "backup", &to(&one)]).await?;
     ensure!(said.contains("verified"), "{said}");
     let manifest: Manifest = serde_json::from_slice(&std::fs::read(one.join("manifest.json"))?)?;
     ensure!(manifest.gtid_executed.contains_set(&before), "what was there before is in it");
@@ -101,9 +101,9 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
     let checked =
         Command::new("sha256sum").args(["-c", "manifest.json.sha256"]).current_dir(&one).status()?;
     ensure!(checked.success(), "sha256sum reads it, too");
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     // As a nightly job does: the new one takes the old one's place, and leaves nothing behind.
-    goes_well(&story, node, &["mysql", "backup", &to(&one)]).await?;
+    run_cli(&story, node, &["mysql", "backup", &to(&one)]).await?;
     let newer: Manifest = serde_json::from_slice(&std::fs::read(one.join("manifest.json"))?)?;
     ensure!(newer.started_unix_ms > manifest.ended_unix_ms, "{newer:?}");
     let manifest = newer;
@@ -121,7 +121,7 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
             .await?;
     }
 
-    // Never over what others follow, or over data, unasked.
+    // A restore is refused on the leader, and over existing data without --force.
     refused(&story, leader, &["mysql", "restore", &from(&one)], "this node leads").await?;
     refused(&story, node, &["mysql", "restore", &from(&one)], "data of its own").await?;
     let fourth = story.cluster.add_node()?;
@@ -136,7 +136,7 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
     let fresh = story.cluster.status(fourth).await?.mysql.server_uuid;
     refused(&story, fourth, &["mysql", "restore", &from(&backups)], "not a complete Xenon backup").await?;
     // One bit of a table's file.
-    copied(&one, &two)?;
+    copy_dir(&one, &two)?;
     let table = manifest.files.iter().find(|file| file.path.starts_with("app/")).context("a table")?;
     let path = two.join("data").join(&table.path);
     let mut bytes = std::fs::read(&path)?;
@@ -146,14 +146,14 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
     refused(&story, fourth, &["mysql", "restore", &from(&two)], "SHA-256").await?;
     std::fs::remove_file(&path)?;
     refused(&story, fourth, &["mysql", "restore", &from(&two)], "missing").await?;
-    // Of a server that this one cannot read.
-    falsified(&two, &manifest.server_version, "9.99.1")?;
-    copied(&one.join("data").join(&table.path), &path)?;
+    // The backup claims an incompatible server version.
+    edit_manifest(&two, &manifest.server_version, "9.99.1")?;
+    copy_dir(&one.join("data").join(&table.path), &path)?;
     refused(&story, fourth, &["mysql", "restore", &from(&two)], "9.99.1").await?;
     let untouched = story.cluster.status(fourth).await?;
     ensure!(untouched.mysql.server_uuid == fresh && untouched.mysql.alive, "its own data is untouched");
 
-    let said = goes_well(&story, fourth, &["mysql", "restore", &from(&one)]).await?;
+    let said = run_cli(&story, fourth, &["mysql", "restore", &from(&one)]).await?;
     ensure!(said.contains("restored from the backup"), "{said}");
     let restored = story
         .cluster
@@ -178,24 +178,24 @@ async fn a_fresh_node_is_restored_and_joins() -> Result<()> {
             status.members.iter().any(|member| member.id == id && votes(member.standing)).then_some(())
         })
         .await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.wait_all_following(3, HEALS).await?;
     let job = story.cluster.status(fourth).await?.job;
     ensure!(job.is_some_and(|job| job.kind == JobKind::Restore), "it was not rebuilt from another node");
-    // It is a node as any other, and can give its data to others.
+    // The restored node can be a donor.
     story.wait_for_count(fourth, "information_schema.plugins WHERE plugin_name = 'clone'", 1).await?;
 
     // Removed, it follows nobody; a restore there ends all the same.
-    goes_well(&story, leader, &["cluster", "remove", id.as_str()]).await?;
-    let said = goes_well(&story, fourth, &["mysql", "restore", &from(&one), "--force"]).await?;
+    run_cli(&story, leader, &["cluster", "remove", id.as_str()]).await?;
+    let said = run_cli(&story, fourth, &["mysql", "restore", &from(&one), "--force"]).await?;
     ensure!(said.contains("restored from the backup"), "{said}");
-    goes_well(&story, leader, &["cluster", "add", id.as_str()]).await?;
+    run_cli(&story, leader, &["cluster", "add", id.as_str()]).await?;
     story.end(3, Vec::new()).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_force() -> Result<()> {
+async fn nightly_aborted_backup_is_removed_and_restore_needs_force() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (node, third) = ((leader + 1) % 3, (leader + 2) % 3);
     let dir = tempfile::tempdir()?;
@@ -231,14 +231,14 @@ async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_
         .await?;
 
     // Of a CLONE the recipient's server tells how far it is, and the donor shows what it gives.
-    goes_well(&story, third, &["mysql", "rebuildme", "--throttle=5", "--detach"]).await?;
-    let reckoned = |job: &xenon_api::JobStatus| {
+    run_cli(&story, third, &["mysql", "rebuildme", "--throttle=5", "--detach"]).await?;
+    let has_estimate = |job: &xenon_api::JobStatus| {
         job.phase == JobPhase::Copy
             && (1..100).contains(&job.percent)
             && job.bytes_per_s > 0
             && job.eta_s.is_some()
     };
-    let job = story.job(third, "the copy's end is reckoned", HEALS, reckoned).await?;
+    let job = story.job(third, "the copy's end is reckoned", HEALS, has_estimate).await?;
     ensure!(job.bytes_done < job.bytes_total && job.bytes_total > 64 << 20, "{job:?}");
     let recipient = story.cluster.node(third)?.id();
     story
@@ -248,26 +248,26 @@ async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_
             (gives.to == recipient && gives.bytes_done > 0 && gives.bytes_total > 64 << 20).then_some(())
         })
         .await?;
-    let said = goes_well(&story, node, &["mysql", "status"]).await?;
+    let said = run_cli(&story, node, &["mysql", "status"]).await?;
     ensure!(said.contains("serves a copy of its data to"), "{said}");
-    goes_well(&story, third, &["mysql", "cancelrebuild"]).await?;
+    run_cli(&story, third, &["mysql", "cancelrebuild"]).await?;
     let over = async || story.cluster.status(node).await.ok()?.gives.is_none().then_some(());
     story.cluster.wait_until(HEALS, "the donor gives no more", over).await?;
 
     // One job at a time; cancelled in the middle.
     let slowly = ["mysql", "backup", &to(&slow), "--throttle=1", "--detach"];
-    goes_well(&story, node, &slowly).await?;
+    run_cli(&story, node, &slowly).await?;
     copies().await?;
     ensure!(story.cluster.status(node).await?.backup.state == "BACKUPING");
     refused(&story, node, &["mysql", "backup", &to(&good)], "is running here").await?;
     refused(&story, node, &["mysql", "rebuildme"], "is running here").await?;
     refused(&story, node, &["mysql", "restore", "--from=/x"], "is running here").await?;
-    goes_well(&story, node, &["mysql", "cancelbackup"]).await?;
+    run_cli(&story, node, &["mysql", "cancelbackup"]).await?;
     story.job(node, "cancelled", HEALS, |job| job.state == JobState::Cancelled).await?;
     ensure!(left()?.is_empty(), "{:?}", left()?);
 
     // The agent is killed in the middle: the next one cleans up, and the node votes and follows all the while.
-    goes_well(&story, node, &slowly).await?;
+    run_cli(&story, node, &slowly).await?;
     copies().await?;
     ensure!(left()? == [backups.join("slow.incomplete")], "never by its own name before it is whole");
     story.cluster.kill_agent(node)?;
@@ -278,8 +278,8 @@ async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_
     story.cluster.wait_all_following(2, HEALS).await?;
 
     // A backup of the primary, put over a replica that has data: only by force, and that data is kept.
-    goes_well(&story, leader, &["mysql", "backup", &to(&good)]).await?;
-    story.some_more().await?;
+    run_cli(&story, leader, &["mysql", "backup", &to(&good)]).await?;
+    story.wait_for_writes().await?;
     let before = story.cluster.status(third).await?.mysql.server_uuid;
     let from = format!("--from={}", good.display());
     // While another node is away, its acknowledgements are the only ones.
@@ -288,7 +288,7 @@ async fn nightly_what_ends_a_backup_leaves_nothing_and_data_is_replaced_only_by_
         .await?;
     story.cluster.start_agent(node)?;
     story.cluster.wait_all_following(2, HEALS).await?;
-    let said = goes_well(&story, third, &["mysql", "restore", &from, "--force"]).await?;
+    let said = run_cli(&story, third, &["mysql", "restore", &from, "--force"]).await?;
     ensure!(said.contains("is kept in"), "{said}");
     ensure!(story.cluster.status(third).await?.mysql.server_uuid != before);
     let dir = story.cluster.node(third)?.data();
@@ -325,7 +325,7 @@ impl Drop for SmallDisk {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_backup_whose_disk_fills_or_whose_server_dies() -> Result<()> {
+async fn nightly_backup_fails_cleanly_on_full_disk_or_crash() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
@@ -337,7 +337,7 @@ async fn nightly_a_backup_whose_disk_fills_or_whose_server_dies() -> Result<()> 
     let disk = SmallDisk::mount(std::fs::canonicalize(dir.path())?.join("disk"), 2048)?;
     let (to, filler) = (format!("--to={}", disk.0.join("one").display()), disk.0.join("filler"));
     let begin = async || {
-        goes_well(&story, node, &["mysql", "backup", &to, "--throttle=5", "--detach"]).await?;
+        run_cli(&story, node, &["mysql", "backup", &to, "--throttle=5", "--detach"]).await?;
         let copies =
             |job: &xenon_api::JobStatus| job.is_active() && job.phase == JobPhase::Copy && job.bytes_done > 0;
         story.job(node, "the backup copies", HEALS, copies).await
@@ -358,7 +358,7 @@ async fn nightly_a_backup_whose_disk_fills_or_whose_server_dies() -> Result<()> 
     println!("{}", job.last_error);
     ensure!(job.last_error.contains("No space left"), "{job:#?}");
     nothing_left()?;
-    // What is open is not free.
+    // An open file keeps its disk space.
     drop(file);
     std::fs::remove_file(&filler)?;
 
@@ -367,23 +367,23 @@ async fn nightly_a_backup_whose_disk_fills_or_whose_server_dies() -> Result<()> 
     let job = story.job(node, "it has failed", HEALS, |job| job.state == JobState::Failed).await?;
     println!("{}", job.last_error);
     nothing_left()?;
-    // The server is back, and neither stood in anybody's way.
+    // A backup succeeds after both failures.
     story.cluster.wait_all_following(2, HEALS).await?;
-    goes_well(&story, node, &["mysql", "backup", &to]).await?;
+    run_cli(&story, node, &["mysql", "backup", &to]).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
-/// It goes on or begins anew, and ends with exactly what the backup has.
+/// The restore resumes or restarts, and yields exactly the backup's GTID set.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_agent_is_killed_at_every_phase_of_a_restore() -> Result<()> {
-    if xenon_tests::never_pauses() {
+async fn nightly_restore_survives_agent_crash_in_every_phase() -> Result<()> {
+    if xenon_tests::skip_without_pause_support() {
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;
     let dir = tempfile::tempdir()?;
     let backup = std::fs::canonicalize(dir.path())?.join("one");
-    goes_well(&story, leader, &["mysql", "backup", &format!("--to={}", backup.display())]).await?;
+    run_cli(&story, leader, &["mysql", "backup", &format!("--to={}", backup.display())]).await?;
     let manifest: Manifest = serde_json::from_slice(&std::fs::read(backup.join("manifest.json"))?)?;
     let fourth = story.cluster.add_node()?;
     story.cluster.start_agent(fourth)?;
@@ -393,8 +393,8 @@ async fn nightly_the_agent_is_killed_at_every_phase_of_a_restore() -> Result<()>
     let from = format!("--from={}", backup.display());
     for phase in ["copy", "verify", "stop", "swap", "start", "follow", "clean"] {
         story.pause_at(fourth, phase)?;
-        goes_well(&story, fourth, &["mysql", "restore", &from, "--force", "--detach"]).await?;
-        story.stands_at(fourth, phase).await?;
+        run_cli(&story, fourth, &["mysql", "restore", &from, "--force", "--detach"]).await?;
+        story.wait_for_pause(fourth, phase).await?;
         story.cluster.kill_agent(fourth)?;
         story.pause_at(fourth, "")?;
         story.cluster.start_agent(fourth)?;

@@ -59,7 +59,7 @@ async fn commit_and_lose_primary(story: &Story, primary: usize, behind: usize) -
          INSERT INTO app.orders VALUES (3, REPEAT('a', 100000)), (4, REPEAT('b', 100000)); \
          FLUSH BINARY LOGS; INSERT INTO app.orders VALUES (5, '')";
     run(cluster, primary, orders).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let lost = story.strike(Fault::Kill(primary, FaultTarget::Both)).await?;
     cluster.start_agent(behind)?;
     Ok(lost.at)
@@ -71,7 +71,7 @@ async fn expect_failover(story: &Story, healthy: usize, broken: usize, lost: Ins
     ensure!(story.cluster.wait_for_leader(HEALS).await?.value == healthy, "the broken replica leads");
     wait_for_orders(&story.cluster, healthy, 6).await?;
     story.event(healthy, "all of them are executed here", lost, HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let events = story.events(broken).await?;
     ensure!(!events.iter().any(|event| event.text.contains("transaction(s) are gone")), "{events:#?}");
     Ok(())
@@ -85,7 +85,7 @@ async fn fails_over_past_a_stopped_applier(flavor: Flavor) -> Result<()> {
     story.event(broken, "the relay logs are thrown away", lost, HEALS).await?;
     story.event(broken, "it has caught up with the leader", lost, HEALS).await?;
     story.unfit(broken, "1062", lost, HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
 
     run_unlogged(&story.cluster, flavor, broken, "DELETE FROM app.orders WHERE note = 'stray'").await?;
     wait_for_orders(&story.cluster, broken, 6).await?;

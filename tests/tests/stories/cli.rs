@@ -26,7 +26,7 @@ fn json(assert: &Assert) -> Value {
 
 /// Formed, looked at, switched over and shrunk by nothing but the command line.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_by_hand() -> Result<()> {
+async fn forms_switches_and_shrinks_cluster() -> Result<()> {
     let cluster = LocalCluster::create(options(3)?)?;
     let nodes = cluster.nodes();
     let config = nodes[0].config();
@@ -185,7 +185,7 @@ async fn status_primary_and_their_exit_codes() -> Result<()> {
 
 /// A node that is down, or hangs, is not waited for; a wrong secret is told as such.
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_do_not_answer_and_wrong_secrets() -> Result<()> {
+async fn reports_unreachable_nodes_and_wrong_secret() -> Result<()> {
     let cluster = LocalCluster::create(options(3)?)?;
     cluster.serve(COMES_UP).await?;
     let nodes = cluster.nodes();

@@ -1,5 +1,4 @@
-//! The client port: a client that stays connected sees no error while the primary changes, and gets a clear one where its
-//! work was lost.
+//! Sessions on the client port survive a change of primary, and get an error if their transaction was lost.
 
 use anyhow::{Context, Result, bail, ensure};
 use mysql_async::prelude::Queryable;
@@ -52,15 +51,15 @@ async fn run(conn: &mut Conn, sql: &str) -> Result<()> {
 }
 
 /// A client that inserts by one connection until it is told to end, or sees an error.
-struct Steady {
+struct PersistentWriter {
     ends: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
     task: JoinHandle<Result<Duration>>,
 }
 
-impl Steady {
+impl PersistentWriter {
     /// `prepared`: by a statement that is prepared once.
-    fn start(mut conn: Conn, table: &'static str, prepared: bool) -> Steady {
+    fn start(mut conn: Conn, table: &'static str, prepared: bool) -> PersistentWriter {
         let (ends, acknowledged) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (told, count) = (Arc::clone(&ends), Arc::clone(&acknowledged));
         let task = tokio::spawn(async move {
@@ -82,15 +81,15 @@ impl Steady {
             }
             Ok(longest)
         });
-        Steady { ends, acknowledged, task }
+        PersistentWriter { ends, acknowledged, task }
     }
 
     fn count(&self) -> u64 {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// So many more rows are acknowledged.
-    async fn goes_on(&self, cluster: &LocalCluster) -> Result<()> {
+    /// Waits until ten more rows are acknowledged.
+    async fn wait_for_progress(&self, cluster: &LocalCluster) -> Result<()> {
         let wanted = self.count() + 10;
         let what = "the client that stays connected is served";
         cluster
@@ -102,7 +101,7 @@ impl Steady {
         Ok(())
     }
 
-    /// The longest that it has waited for an answer.
+    /// Stops the client. Returns its row count and longest response time.
     async fn end(self) -> Result<(u64, Duration)> {
         self.ends.store(true, Ordering::Relaxed);
         let longest = self.task.await??;
@@ -111,12 +110,12 @@ impl Steady {
 }
 
 /// Clients with and without TLS, with text and with a prepared statement, through different nodes.
-async fn switch_over_and_over((story, mut leader): (Story, usize), count: usize) -> Result<()> {
+async fn repeat_switchovers((story, mut leader): (Story, usize), count: usize) -> Result<()> {
     let cluster = &story.cluster;
     let mut clients = Vec::new();
     for (node, table, encrypted, prepared) in [(0, "by_text", true, false), (1, "by_number", false, true)] {
         let conn = connect(cluster, &cluster.node(node)?.clients(), encrypted).await?;
-        clients.push((table, Steady::start(conn, table, prepared)));
+        clients.push((table, PersistentWriter::start(conn, table, prepared)));
     }
     for turn in 0..count {
         let target = (leader + 1) % 3;
@@ -133,7 +132,7 @@ async fn switch_over_and_over((story, mut leader): (Story, usize), count: usize)
             .await?;
         for (table, client) in &clients {
             let name = format!("{table} after switchover {}", turn + 1);
-            client.goes_on(cluster).await.context(name)?;
+            client.wait_for_progress(cluster).await.context(name)?;
         }
         leader = target;
     }
@@ -153,18 +152,18 @@ async fn switch_over_and_over((story, mut leader): (Story, usize), count: usize)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_stays_connected_sees_no_error_in_switchovers() -> Result<()> {
-    switch_over_and_over(begin().await?, 6).await
+async fn sessions_survive_switchovers() -> Result<()> {
+    repeat_switchovers(begin().await?, 6).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_client_that_stays_connected_sees_no_error_in_a_hundred_switchovers() -> Result<()> {
-    switch_over_and_over(begin().await?, 100).await
+async fn nightly_sessions_survive_hundred_switchovers() -> Result<()> {
+    repeat_switchovers(begin().await?, 100).await
 }
 
-/// What looks like a setting, and writes: it is not said again at the next primary.
+/// A SET statement that also writes must not be replayed on the next primary.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_within_a_setting_is_executed_once() -> Result<()> {
+async fn write_inside_set_statement_is_not_replayed() -> Result<()> {
     let (story, leader) = begin().await?;
     let cluster = &story.cluster;
     let mut conn = connect(cluster, &cluster.node(0)?.clients(), false).await?;
@@ -199,15 +198,15 @@ fn mariadb() -> Result<Option<Installation>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_clients_of_mariadb_stay_connected_in_switchovers() -> Result<()> {
+async fn nightly_sessions_survive_switchovers_on_mariadb() -> Result<()> {
     let Some(base) = mariadb()? else { return Ok(()) };
     let options = Options { base, has_client_ports: true, ..options(3)? };
-    switch_over_and_over(Story::begin_with(options, COMES_UP).await?, 20).await
+    repeat_switchovers(Story::begin_with(options, COMES_UP).await?, 20).await
 }
 
-/// MariaDB takes the PROXY protocol, and then knows where a client is, whichever node leads it.
+/// MariaDB learns the client's address from the PROXY protocol, through any node's port.
 #[test]
-fn a_server_learns_where_its_client_is() -> Result<()> {
+fn proxy_protocol_passes_client_address() -> Result<()> {
     let Some(base) = mariadb()? else { return Ok(()) };
     let change = |options: &mut Options| {
         (options.base, options.has_client_ports) = (base, true);
@@ -236,7 +235,7 @@ fn code(outcome: Result<()>) -> Result<u16> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sessions_go_on_after_the_primary_is_killed() -> Result<()> {
+async fn sessions_survive_primary_crash() -> Result<()> {
     let (story, leader) = begin().await?;
     let cluster = &story.cluster;
     let port = cluster.node((leader + 1) % 3)?.clients();
@@ -274,7 +273,7 @@ async fn sessions_go_on_after_the_primary_is_killed() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn readers_are_led_to_a_replica_and_strangers_nowhere() -> Result<()> {
+async fn routes_reads_and_kills_and_rejects_wrong_password() -> Result<()> {
     let (story, leader) = begin().await?;
     let cluster = &story.cluster;
     for node in 0..3 {
@@ -294,7 +293,7 @@ async fn readers_are_led_to_a_replica_and_strangers_nowhere() -> Result<()> {
             value::<u8>(&mut writer, "SELECT @@read_only").await? == 0
                 && port == cluster.node(leader)?.mysql_port
         );
-        // A client that gives up a statement names its session as this port has greeted it.
+        // KILL QUERY uses the connection id from the port's greeting.
         let id = writer.id();
         let sleeper = tokio::spawn(async move { value::<u8>(&mut writer, "SELECT SLEEP(30)").await });
         // Behind a load balancer the cancellation arrives at another agent.

@@ -1,5 +1,5 @@
-//! The dashboard in a real browser (headless Chromium): before real agents and servers, and before a stand-in for an agent
-//! that gets into states which real ones reach once a year. The pages' own tests are in `tests/dashboard`.
+//! Runs the scripts in `tests/dashboard` in headless Chromium, against a real cluster and against a mock agent that
+//! simulates rare states.
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
@@ -52,7 +52,7 @@ async fn run(browser: &Path, script: &str, long: bool, input: &Value) -> Result<
     Ok(())
 }
 
-async fn before_real_servers(long: bool) -> Result<()> {
+async fn run_against_cluster(long: bool) -> Result<()> {
     let Some(browser) = browser() else { return Ok(()) };
     let mut options = options(3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
@@ -75,14 +75,14 @@ async fn before_real_servers(long: bool) -> Result<()> {
     if let Err(error) = run(&browser, "cluster.test.mjs", long, &input).await {
         bail!("{error:#}\n{}", story.cluster.diagnostics().await);
     }
-    told_alike(&story).await?;
+    compare_failover_reports(&story).await?;
     // Whatever was pressed, nothing that a client was told OK for is lost.
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
 /// What the page said of the failover is what the API, the command line and the new primary's log say of it.
-async fn told_alike(story: &Story) -> Result<()> {
+async fn compare_failover_reports(story: &Story) -> Result<()> {
     let nodes = story.cluster.nodes();
     let seen: Value = serde_json::from_slice(&std::fs::read(story.cluster.node(0)?.dir.join("seen.json"))?)?;
     let output = story.xenoncli(0, &["failover", "list", "-o", "json"]).await?;
@@ -116,24 +116,24 @@ async fn told_alike(story: &Story) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failover_is_seen_and_a_switchover_made_in_the_browser() -> Result<()> {
-    before_real_servers(false).await
+async fn shows_failover_and_performs_switchover() -> Result<()> {
+    run_against_cluster(false).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_everything_is_done_in_the_browser() -> Result<()> {
-    before_real_servers(true).await
+async fn nightly_performs_all_operations() -> Result<()> {
+    run_against_cluster(true).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_before_a_stand_in() -> Result<()> {
+async fn renders_mock_states() -> Result<()> {
     let Some(browser) = browser() else { return Ok(()) };
     run(&browser, "units.test.mjs", false, &Value::Null).await?;
     run(&browser, "page.test.mjs", false, &Value::Null).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_page_before_a_stand_in_whole() -> Result<()> {
+async fn nightly_renders_all_mock_states() -> Result<()> {
     let Some(browser) = browser() else { return Ok(()) };
     run(&browser, "page.test.mjs", true, &Value::Null).await
 }

@@ -1,9 +1,9 @@
-//! Disks that are full, stalled or read-only: under the data, under the binlog, under the agent's record.
+//! The cluster survives full, stalled and read-only disks for the data, the binary log and the election record.
 
 use anyhow::Result;
 use std::time::Duration;
 use xenon_testkit::{Damage, Fault, FaultTarget, Options, Volume};
-use xenon_tests::{HEALS, SERVES_AGAIN, Story, on_hosts_with};
+use xenon_tests::{HEALS, OUTAGE_TIMEOUT, Story, on_hosts_with};
 
 fn on_disks(
     volumes: &'static [Volume],
@@ -18,47 +18,47 @@ fn primary_replaced(volume: Volume, damage: Damage) -> Result<()> {
         if volume == Volume::Data { &[Volume::Data] } else { &[Volume::Data, Volume::Binlog] };
     on_disks(volumes, async move |mut story, leader| {
         let struck = story.strike(Fault::Disk(leader, volume, damage)).await?;
-        story.taken_over(struck.at, SERVES_AGAIN).await?;
-        story.some_more().await?;
+        story.taken_over(struck.at, OUTAGE_TIMEOUT).await?;
+        story.wait_for_writes().await?;
         story.heal(struck).await?;
-        story.steps_down(leader, HEALS).await?;
+        story.wait_for_step_down(leader, HEALS).await?;
         story.end_with_returned(leader).await?;
         Ok(())
     })
 }
 
 #[test]
-fn nightly_full_under_the_data_of_the_primary() -> Result<()> {
+fn nightly_full_data_disk_on_primary() -> Result<()> {
     primary_replaced(Volume::Data, Damage::Full)
 }
 
 #[test]
-fn nightly_full_under_the_binlog_of_the_primary() -> Result<()> {
+fn nightly_full_binlog_disk_on_primary() -> Result<()> {
     primary_replaced(Volume::Binlog, Damage::Full)
 }
 
 #[test]
-fn nightly_stalled_under_the_data_of_the_primary() -> Result<()> {
+fn nightly_stalled_data_disk_on_primary() -> Result<()> {
     primary_replaced(Volume::Data, Damage::Stalled)
 }
 
 #[test]
-fn nightly_read_only_under_the_data_of_the_primary() -> Result<()> {
+fn nightly_read_only_data_disk_on_primary() -> Result<()> {
     primary_replaced(Volume::Data, Damage::ReadOnly)
 }
 
-/// The agent cannot save anything. As long as it needs not, clients notice nothing; it takes part again when it can.
+/// The agent cannot save its election record. Clients are unaffected, and the node votes again after the repair.
 fn record(damage: Damage, primary: bool) -> Result<()> {
     on_disks(&[Volume::Record], async move |mut story, leader| {
         let node = if primary { leader } else { (leader + 1) % 3 };
         let struck = story.strike(Fault::Disk(node, Volume::Record, damage)).await?;
-        story.some_more().await?;
-        // The next term wants a record: of this node, too, if it can.
+        story.wait_for_writes().await?;
+        // An election makes the node write its record.
         let killed = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
-        story.served_again(killed.at, SERVES_AGAIN).await?;
+        story.wait_for_recovery(killed.at, OUTAGE_TIMEOUT).await?;
         story.heal(killed).await?;
-        story.cluster.wait_for_leader(SERVES_AGAIN).await?;
-        story.some_more().await?;
+        story.cluster.wait_for_leader(OUTAGE_TIMEOUT).await?;
+        story.wait_for_writes().await?;
         story.heal(struck).await?;
         story.end_with_returned(leader).await?;
         Ok(())
@@ -66,17 +66,17 @@ fn record(damage: Damage, primary: bool) -> Result<()> {
 }
 
 #[test]
-fn nightly_full_under_the_record_of_the_primary() -> Result<()> {
+fn nightly_full_record_disk_on_primary() -> Result<()> {
     record(Damage::Full, true)
 }
 
 #[test]
-fn nightly_full_under_the_record_of_a_replica() -> Result<()> {
+fn nightly_full_record_disk_on_replica() -> Result<()> {
     record(Damage::Full, false)
 }
 
 #[test]
-fn nightly_read_only_under_the_record_of_a_replica() -> Result<()> {
+fn nightly_read_only_record_disk_on_replica() -> Result<()> {
     record(Damage::ReadOnly, false)
 }
 
@@ -92,7 +92,7 @@ fn replica(damage: Damage) -> Result<()> {
                 (begun.elapsed() > Duration::from_secs(5)).then_some(())
             })
             .await?;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
         story.heal(struck).await?;
         if let Some(gap) = story.longest_gap(begun) {
             println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
@@ -103,11 +103,11 @@ fn replica(damage: Damage) -> Result<()> {
 }
 
 #[test]
-fn nightly_full_under_the_data_of_a_replica() -> Result<()> {
+fn nightly_full_data_disk_on_replica() -> Result<()> {
     replica(Damage::Full)
 }
 
 #[test]
-fn nightly_stalled_under_the_data_of_a_replica() -> Result<()> {
+fn nightly_stalled_data_disk_on_replica() -> Result<()> {
     replica(Damage::Stalled)
 }

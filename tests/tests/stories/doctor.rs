@@ -42,7 +42,7 @@ async fn accepts_the_recommended_file_of_mariadb() -> Result<()> {
 }
 
 /// The exit code, and what is not well on the ways between nodes.
-async fn ways(story: &Story, node: usize) -> Result<(Option<i32>, Vec<Finding>)> {
+async fn connectivity_findings(story: &Story, node: usize) -> Result<(Option<i32>, Vec<Finding>)> {
     let output = story.xenoncli(node, &["doctor", "-o", "json"]).await?;
     let json: serde_json::Value = serde_json::from_slice(&output.stdout)?;
     let mut findings: Vec<Finding> = serde_json::from_value(json["findings"].clone())?;
@@ -54,7 +54,7 @@ async fn ways(story: &Story, node: usize) -> Result<(Option<i32>, Vec<Finding>)>
 }
 
 #[test]
-fn nightly_who_cannot_reach_whom() -> Result<()> {
+fn nightly_reports_blocked_connections() -> Result<()> {
     on_hosts(3, async |story, leader| {
         let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
         let nodes = story.cluster.nodes();
@@ -65,7 +65,7 @@ fn nightly_who_cannot_reach_whom() -> Result<()> {
             FirewallRule { from: one, to: other, port: agent },
             FirewallRule { from: other, to: one, port: nodes[one].mysql_port },
         ])?;
-        let (code, found) = ways(&story, leader).await?;
+        let (code, found) = connectivity_findings(&story, leader).await?;
         ensure!(code == Some(1), "{code:?}: {found:#?}");
         let told: Vec<_> = found
             .iter()
@@ -103,7 +103,9 @@ fn nightly_who_cannot_reach_whom() -> Result<()> {
         );
 
         network.wall(&[])?;
-        let well = async || ways(&story, leader).await.ok().filter(|(_, found)| found.is_empty()).map(drop);
+        let well = async || {
+            connectivity_findings(&story, leader).await.ok().filter(|(_, found)| found.is_empty()).map(drop)
+        };
         story.cluster.wait_until(HEALS, "every way is open again", well).await?;
         story.end(2, Vec::new()).await?;
         Ok(())

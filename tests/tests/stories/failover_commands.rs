@@ -8,13 +8,13 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use xenon_api::{Code, Report, ReportKind};
 use xenon_testkit::Signal;
-use xenon_tests::{COMES_UP, HEALS, Story, patient, secrets, strike, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, Story, secrets, slow_election_options, strike, xenoncli};
 
 /// The port of a mock SSH server on the old primary's loopback address.
 const SSH_PORT: u16 = 8822;
 
 async fn begin(keys: &[(&str, &str, Value)]) -> Result<(Story, usize)> {
-    let mut options = patient(3)?;
+    let mut options = slow_election_options(3)?;
     options.agent_keys.extend(
         keys.iter().map(|(section, key, value)| (section.to_string(), key.to_string(), value.clone())),
     );
@@ -83,7 +83,7 @@ async fn mha_scripts_move_the_address_fence_and_report() -> Result<()> {
     });
     // The address script reports a failure, so the shutdown script decides.
     std::fs::write(directory.path().join(format!("fail-{}", nodes[old].address)), "")?;
-    story.served_again(lose_host(&story, old)?, HEALS).await?;
+    story.wait_for_recovery(lose_host(&story, old)?, HEALS).await?;
     held_by(cluster.wait_for_leader(HEALS).await?.value).await?;
     let target = format!("host={0} ip={0} port={1} ", nodes[old].address, nodes[old].mysql_port);
     line_with(&story, &calls, &["shutdown command=stopssh", &target, "ssh_user=root"]).await?;
@@ -144,7 +144,7 @@ async fn failed_fencing_survives_a_restart_and_blocks_until_it_is_skipped() -> R
     }
     let skipped = Instant::now();
     println!("{}", xenoncli(cluster, follower, &["cluster", "skip-fencing"])?);
-    story.served_again(skipped, HEALS).await?;
+    story.wait_for_recovery(skipped, HEALS).await?;
     story.end(1, vec![old]).await?;
     Ok(())
 }

@@ -154,7 +154,7 @@ async fn an_unfinished_xa_transaction_aborts_the_switchover() -> Result<()> {
     let reason = "1 XA transaction(s) are open or prepared";
     let is_aborted = async || std::fs::read_to_string(node.agent_log()).ok()?.contains(reason).then_some(());
     story.cluster.wait_until(HEALS, reason, is_aborted).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     ensure!(story.cluster.wait_for_leader(HEALS).await?.value == primary, "the primary has changed");
 
     client.run("XA COMMIT '1'", STATEMENT_TIMEOUT).await?;

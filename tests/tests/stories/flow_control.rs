@@ -105,7 +105,7 @@ async fn throttle_and_switch_over(flavor: Flavor) -> Result<(LocalCluster, usize
 /// One transaction waits for the row lock of another, whose next statement arrives while writes are being closed.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_switchover_does_not_deadlock_with_row_locks() -> Result<()> {
-    let cluster = LocalCluster::create(xenon_tests::patient(3)?)?;
+    let cluster = LocalCluster::create(xenon_tests::slow_election_options(3)?)?;
     let leader = cluster.serve(COMES_UP).await?;
     let (mut owner, mut waiter) =
         (cluster.admin(leader).await?, Sql::connect(&cluster.node(leader)?, &cluster.accounts().app).await?);

@@ -1,4 +1,4 @@
-//! A follower dies and comes back; clients hardly notice.
+//! A replica's mysqld, agent or host fails and returns without interrupting writes.
 
 use anyhow::Result;
 use std::time::Instant;
@@ -6,14 +6,14 @@ use xenon_testkit::{Fault, FaultTarget, Signal};
 use xenon_tests::{HEALS, Story, strike};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_one_and_then_the_other() -> Result<()> {
+async fn nightly_survives_crash_of_each_replica() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let begun = Instant::now();
     for follower in (0..3).filter(|index| *index != leader) {
         strike(story.cluster.mysqld(follower)?, Signal::KILL)?;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
         story.cluster.wait_all_following(2, HEALS).await?;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
     }
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_eq!(now, leader, "the primary has not changed");
@@ -25,7 +25,7 @@ async fn nightly_one_and_then_the_other() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_its_agent() -> Result<()> {
+async fn reports_dead_agent_with_running_mysqld() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let follower = (leader + 1) % 3;
     let id = story.cluster.node(follower)?.id();
@@ -54,13 +54,13 @@ async fn only_its_agent() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_whole_follower_host() -> Result<()> {
+async fn survives_loss_of_replica_host() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let follower = (leader + 1) % 3;
     let mysqld = story.cluster.mysqld(follower)?;
     story.cluster.kill_agent(follower)?;
     strike(mysqld, Signal::KILL)?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.start_agent(follower)?;
     story.end(2, Vec::new()).await?;
     Ok(())

@@ -70,7 +70,7 @@ async fn acknowledged_rows_win(flavor: Flavor, before: &str, after: &str) -> Res
     }
     cluster.admin(primary).await?.run(ACKNOWLEDGED, HEALS).await?;
     let expected = contents(cluster, primary).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.strike(Fault::Kill(primary, FaultTarget::Both)).await?;
 
     run_printed_command(&story, replicas[0], "overwritten").await?;
@@ -197,10 +197,10 @@ async fn mariadb_with_an_undecided_xa_branch() -> Result<()> {
          XA START 'x'; INSERT INTO app.xa VALUES (1); XA END 'x'; XA PREPARE 'x'";
     let mut session = story.cluster.admin(node).await?;
     session.run(branch, HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.strike(Fault::Kill(node, FaultTarget::Mysqld)).await?;
     run_printed_command(&story, node, "'x'").await?;
-    story.served_again(Instant::now(), HEALS).await?;
+    story.wait_for_recovery(Instant::now(), HEALS).await?;
     let ids: Vec<u32> = story.cluster.admin(node).await?.rows("SELECT id FROM app.xa", HEALS).await?;
     ensure!(ids == [1], "the branch was not committed");
     story.end(0, Vec::new()).await.map(drop)

@@ -115,17 +115,17 @@ fn nightly_two_nodes_of_5_7_20() -> Result<()> {
         for signal in [Signal::TERM, Signal::KILL] {
             println!("drill: the primary's server gets {signal:?}");
             end_server(&story, settle(&story, 1).await?, signal).await?;
-            story.served_again(Instant::now(), HEALS).await?;
+            story.wait_for_recovery(Instant::now(), HEALS).await?;
         }
 
         println!("drill: the replica is shut down");
         end_server(&story, 1 - settle(&story, 1).await?, Signal::TERM).await?;
-        story.served_again(Instant::now(), HEALS).await?;
+        story.wait_for_recovery(Instant::now(), HEALS).await?;
 
         println!("drill: the replica's data directory is moved away");
         let replica = 1 - settle(&story, 1).await?;
         fs::remove_dir_all(move_data_away(&story, replica).await?)?;
-        story.served_again(Instant::now(), HEALS).await?;
+        story.wait_for_recovery(Instant::now(), HEALS).await?;
         rebuild(&story, replica).await?;
 
         // The primary of two may have committed alone, so writes resume only when its directory is back.

@@ -5,7 +5,7 @@ use std::process::{Output, Stdio};
 use std::time::Instant;
 use tokio::process::Command;
 use xenon_testkit::{LocalCluster, Signal, Sql};
-use xenon_tests::{COMES_UP, HEALS, Story, patient, strike};
+use xenon_tests::{COMES_UP, HEALS, Story, slow_election_options, strike};
 
 /// Waits until another mysqld than process `old` answers its agent.
 async fn restarted(cluster: &LocalCluster, node: usize, old: i32) -> Result<()> {
@@ -74,7 +74,7 @@ async fn a_stopped_server_stays_down_and_mysqld_safe_is_reported() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stopping_hosts_restarts_no_server_and_acknowledges_no_waiting_commit() -> Result<()> {
-    let (story, first) = Story::quiet_on(LocalCluster::create(patient(3)?)?).await?;
+    let (story, first) = Story::quiet_on(LocalCluster::create(slow_election_options(3)?)?).await?;
     let cluster = &story.cluster;
     cluster.admin(first).await?.run("CREATE TABLE app.shutdown_test (id INT PRIMARY KEY)", HEALS).await?;
     let first = cluster.wait_all_following(2, HEALS).await?.value;

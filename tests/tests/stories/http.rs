@@ -1,4 +1,4 @@
-//! The HTTP API of real agents: health checks, a real HAProxy that goes by them, changes asked of whichever node, events.
+//! The HTTP API of real agents: health checks, HAProxy, forwarded requests and events.
 
 mod haproxy;
 mod hostile;
@@ -12,24 +12,25 @@ use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use xenon_testkit::{LocalCluster, Signal};
-use xenon_tests::http::{self, Got};
+use xenon_tests::http::{self, HttpResponse};
 use xenon_tests::{COMES_UP, HEALS, Story, options, strike};
 
 /// A change may wait for the leader.
-const DO: Duration = Duration::from_secs(35);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 /// Deadline of a health check. The agents answer within milliseconds; the rest is for a busy machine.
 const CHECK: Duration = Duration::from_secs(10);
 
-async fn health(cluster: &LocalCluster, node: usize, path: &str) -> Result<Got> {
+async fn health(cluster: &LocalCluster, node: usize, path: &str) -> Result<HttpResponse> {
     http::ask(&cluster.node(node)?, None, "GET", path, "", CHECK).await
 }
 
-async fn get(cluster: &LocalCluster, node: usize, path: &str) -> Result<Got> {
-    http::ask(&cluster.node(node)?, Some(&cluster.accounts().admin), "GET", path, "", DO).await
+async fn get(cluster: &LocalCluster, node: usize, path: &str) -> Result<HttpResponse> {
+    http::ask(&cluster.node(node)?, Some(&cluster.accounts().admin), "GET", path, "", REQUEST_TIMEOUT).await
 }
 
-async fn post(cluster: &LocalCluster, node: usize, path: &str, body: &str) -> Result<Got> {
-    http::ask(&cluster.node(node)?, Some(&cluster.accounts().admin), "POST", path, body, DO).await
+async fn post(cluster: &LocalCluster, node: usize, path: &str, body: &str) -> Result<HttpResponse> {
+    http::ask(&cluster.node(node)?, Some(&cluster.accounts().admin), "POST", path, body, REQUEST_TIMEOUT)
+        .await
 }
 
 /// Waits until one node alone says that it is the primary, and gives its index.
@@ -50,7 +51,7 @@ async fn primary(cluster: &LocalCluster, bound: Duration) -> Result<usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn health_changes_and_events_over_http_and_haproxy_before_it() -> Result<()> {
+async fn serves_api_and_haproxy_checks_through_failovers() -> Result<()> {
     let mut options = options(3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     // What a hook is given is among what is searched for secrets.
@@ -80,9 +81,9 @@ async fn health_changes_and_events_over_http_and_haproxy_before_it() -> Result<(
         assert!(cluster.status(node).await?.warnings.iter().all(|warning| !warning.contains("HTTP")));
     }
 
-    looks_and_changes(cluster, leader, follower, third).await?;
-    operators::do_the_rest(&story, leader, follower, third).await?;
-    hostile::moves_nobody(&story, leader).await?;
+    check_forwarding(cluster, leader, follower, third).await?;
+    operators::check_operations(&story, leader, follower, third).await?;
+    hostile::check_rejections(&story, leader).await?;
     let haproxy = Haproxy::start(cluster).await?;
     metrics::of_a_quiet_cluster(cluster, leader).await?;
     switchover(&story, haproxy.as_ref(), leader, follower).await?;
@@ -95,7 +96,7 @@ async fn health_changes_and_events_over_http_and_haproxy_before_it() -> Result<(
         None => None,
     };
     let fault = strike(cluster.mysqld(now)?, Signal::KILL)?;
-    story.served_again(fault, HEALS).await?;
+    story.wait_for_recovery(fault, HEALS).await?;
     if let (Some(haproxy), Some(session)) = (&haproxy, session) {
         session.ends(Duration::from_secs(10)).await?;
         haproxy.serves(cluster, HEALS).await?;
@@ -104,22 +105,23 @@ async fn health_changes_and_events_over_http_and_haproxy_before_it() -> Result<(
     cluster.wait_all_following(2, HEALS).await?;
     let now = primary(cluster, HEALS).await?;
     metrics::of_a_failover(cluster, now).await?;
-    story.old_primary_has_no_agent();
-    secrets::nowhere(&story.cluster).await?;
+    story.allow_unfenced_old_primary();
+    secrets::check_no_leaks(&story.cluster).await?;
     stopped_agent(&story, now).await?;
     story.end_with_rewound(now).await?;
     Ok(())
 }
 
-/// Whichever node is asked, the right one does it.
-async fn looks_and_changes(
+/// Checks that every node forwards requests to the responsible node.
+async fn check_forwarding(
     cluster: &LocalCluster,
     leader: usize,
     follower: usize,
     third: usize,
 ) -> Result<()> {
     let names: Vec<String> = cluster.nodes().into_iter().map(|node| node.endpoint).collect();
-    let nobody = http::ask(&cluster.node(follower)?, None, "POST", "/api/v1/pause", "", DO).await?;
+    let nobody =
+        http::ask(&cluster.node(follower)?, None, "POST", "/api/v1/pause", "", REQUEST_TIMEOUT).await?;
     assert_eq!(nobody.status, 401);
     let whole = get(cluster, follower, "/api/v1/cluster").await?;
     let nodes = whole.json["nodes"].as_array().context("nodes")?;
@@ -138,12 +140,13 @@ async fn looks_and_changes(
         paused.json
     );
     // Told at the leader, with who asked whom.
-    let told = http::read_until(&mut events, "cluster pause, asked by root (http 127.", DO).await?;
+    let told =
+        http::read_until(&mut events, "cluster pause, asked by root (http 127.", REQUEST_TIMEOUT).await?;
     assert!(told.contains("\nid: ") && told.contains("text/event-stream"), "{told}");
     assert_eq!(primary(cluster, HEALS).await?, leader, "a pause closes nothing");
     let resumed = post(cluster, third, "/api/v1/resume", "{}").await?;
     assert_eq!(resumed.status, 200, "{}", resumed.json);
-    http::read_until(&mut events, "cluster resume", DO).await?;
+    http::read_until(&mut events, "cluster resume", REQUEST_TIMEOUT).await?;
 
     let status = get(cluster, follower, &format!("/api/v1/nodes/{}/status", names[third])).await?;
     assert_eq!(status.json["id"], names[third].as_str());
@@ -196,7 +199,7 @@ async fn switchover(story: &Story, haproxy: Option<&Haproxy>, old: usize, target
     Ok(())
 }
 
-/// The primary's mysqld hangs: health checks are answered all the same, and truly. Gives the new primary.
+/// Suspends the primary's mysqld, and checks that health checks still respond correctly. Returns the new primary.
 async fn hang(story: &Story, haproxy: Option<&Haproxy>, leader: usize) -> Result<usize> {
     let cluster = &story.cluster;
     let session = match haproxy {
@@ -216,7 +219,7 @@ async fn hang(story: &Story, haproxy: Option<&Haproxy>, leader: usize) -> Result
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     println!("while mysqld hung: {count} checks, mean {:?}, longest {longest:?}", sum / count);
-    story.served_again(fault, HEALS).await?;
+    story.wait_for_recovery(fault, HEALS).await?;
     let now = primary(cluster, HEALS).await?;
     assert_ne!(now, leader);
     if let (Some(haproxy), Some(session)) = (haproxy, session) {
@@ -228,13 +231,12 @@ async fn hang(story: &Story, haproxy: Option<&Haproxy>, leader: usize) -> Result
     if mysqld.is_alive() {
         strike(mysqld, Signal::CONT)?;
     }
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     cluster.wait_all_following(2, HEALS).await?;
     Ok(now)
 }
 
-/// The primary's agent is stopped for longer than its lease. The first thing that it says afterwards, to a check that has
-/// waited for it, is not what it knew before.
+/// Suspends the primary's agent beyond its lease. Health checks queued meanwhile must not get a stale response.
 async fn stopped_agent(story: &Story, leader: usize) -> Result<()> {
     let node = story.cluster.node(leader)?;
     let agent = node.agent().context("its agent runs")?;
@@ -253,8 +255,8 @@ async fn stopped_agent(story: &Story, leader: usize) -> Result<()> {
     for stream in &mut waiting {
         stream.write_all(b"GET /primary HTTP/1.1\r\nHost: x\r\n\r\n").await?;
     }
-    story.served_again(stopped, HEALS).await?;
-    primary_but(&story.cluster, leader).await?;
+    story.wait_for_recovery(stopped, HEALS).await?;
+    wait_for_other_primary(&story.cluster, leader).await?;
     strike(agent, Signal::CONT)?;
     for stream in &mut waiting {
         let told = http::read_until(stream, "\"why\"", Duration::from_secs(10)).await?;
@@ -275,7 +277,7 @@ fn every_thread_is_stopped(pid: i32) -> Result<bool> {
 }
 
 /// Waits until another node says that it is the primary.
-async fn primary_but(cluster: &LocalCluster, old: usize) -> Result<()> {
+async fn wait_for_other_primary(cluster: &LocalCluster, old: usize) -> Result<()> {
     let what = "another node says that it is the primary";
     let look = async || {
         for node in (0..cluster.nodes().len()).filter(|node| *node != old) {

@@ -31,7 +31,7 @@ async fn end_with_rebuilt_replicas(story: Story, leader: usize) -> Result<()> {
         story.rebuilt(replica, REBUILT).await?;
         ensure_imported(&story, replica).await?;
     }
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.end(2, Vec::new()).await.map(drop)
 }
 
@@ -75,7 +75,7 @@ async fn keeps_the_only_copy_after_a_failover() -> Result<()> {
     let (mut story, leader) = Story::begin(3).await?;
     finish_import(&mut begin_import(&story, leader).await?).await?;
     let killed = story.strike(Fault::Kill(leader, FaultTarget::Both)).await?;
-    story.served_again(Instant::now(), HEALS).await?;
+    story.wait_for_recovery(Instant::now(), HEALS).await?;
     story.heal(killed).await?;
     story.warning(leader, "only copy", Instant::now(), HEALS).await?;
     // Any other INVALID node is rebuilt after ten seconds.

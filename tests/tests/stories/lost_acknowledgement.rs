@@ -6,21 +6,21 @@ use std::time::{Duration, Instant};
 use xenon_tests::{HEALS, Story};
 
 /// The client itself tries again after twenty seconds, and that commit would release the other.
-const BEFORE_THE_CLIENT: Duration = Duration::from_secs(15);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// As an operator may do it, for a moment: the replicas receive, and acknowledge nothing.
-const WITHOUT: &str =
+const DISABLE_ACKS: &str =
     "STOP REPLICA IO_THREAD; SET GLOBAL rpl_semi_sync_replica_enabled = 0; START REPLICA IO_THREAD";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn is_released_by_a_transaction_of_the_agent() -> Result<()> {
+async fn agent_releases_waiting_commit() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let begun = Instant::now();
     for follower in (0..3).filter(|index| *index != leader) {
         let mut sql = story.cluster.admin(follower).await?;
-        sql.run(WITHOUT, Duration::from_secs(10)).await?;
+        sql.run(DISABLE_ACKS, Duration::from_secs(10)).await?;
     }
-    story.served_again(begun + Duration::from_millis(300), BEFORE_THE_CLIENT).await?;
+    story.wait_for_recovery(begun + Duration::from_millis(300), RELEASE_TIMEOUT).await?;
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_eq!(now, leader, "nobody was deposed for it");
     story.end(2, Vec::new()).await?;

@@ -1,4 +1,5 @@
-//! S3: a server that did not sync every commit, and what the end of its last run has taken from it. Its GTID set tells nothing of that.
+//! S3: a server that does not sync every commit can lose rows in a power failure, although its GTID set looks
+//! complete.
 
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
@@ -8,7 +9,7 @@ use xenon_testkit::{LocalCluster, Node, Signal};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options};
 
 /// A replica whose agent relaxes it, as the Go tool's documents advise.
-async fn relaxed() -> Result<(Story, usize)> {
+async fn start_with_relaxed_durability() -> Result<(Story, usize)> {
     let mut options = options(3)?;
     let value = "innodb_flush_log_at_trx_commit=2".into();
     options.agent_keys.push(("mysql".to_owned(), "slave-sysvars".to_owned(), value));
@@ -30,8 +31,7 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The disk of a host that loses power: all that there was a moment ago, and of what came since only the logs that are synced with
-/// every transaction.
+/// Simulates a power failure: an older snapshot of the data directory, with the current binary and relay logs.
 async fn lose_power(story: &Story, node: usize) -> Result<()> {
     let at = story.cluster.node(node)?;
     let (data, disk) = (at.data(), at.dir.join("disk"));
@@ -40,7 +40,7 @@ async fn lose_power(story: &Story, node: usize) -> Result<()> {
     mysqld.signal(Signal::STOP)?;
     copy(&data, &disk)?;
     mysqld.signal(Signal::CONT)?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     mysqld.signal(Signal::STOP)?;
     for entry in std::fs::read_dir(&data)?.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -51,11 +51,11 @@ async fn lose_power(story: &Story, node: usize) -> Result<()> {
     story.cluster.kill_node(node)?;
     std::fs::remove_dir_all(&data)?;
     std::fs::rename(&disk, &data)?;
-    another_boot(&at)
+    simulate_reboot(&at)
 }
 
 /// As if the host had been started anew since the agent wrote its notes.
-fn another_boot(node: &Node) -> Result<()> {
+fn simulate_reboot(node: &Node) -> Result<()> {
     let file = node.meta().join("mysqld.life");
     let text = std::fs::read_to_string(&file)?;
     let note = text.lines().find(|line| line.starts_with('{')).context("a note")?;
@@ -64,7 +64,7 @@ fn another_boot(node: &Node) -> Result<()> {
     std::fs::write(&file, note.to_string()).context("the note")
 }
 
-async fn comes_back(cluster: &LocalCluster, node: usize) -> Result<()> {
+async fn restart_and_wait(cluster: &LocalCluster, node: usize) -> Result<()> {
     cluster.start_agent(node)?;
     cluster.wait_for_agents(COMES_UP).await?;
     cluster.wait_all_following(2, HEALS).await.map(drop)
@@ -72,7 +72,7 @@ async fn comes_back(cluster: &LocalCluster, node: usize) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_lost_power_is_rebuilt() -> Result<()> {
-    let (story, node) = relaxed().await?;
+    let (story, node) = start_with_relaxed_durability().await?;
     lose_power(&story, node).await?;
     story.cluster.start_agent(node)?;
     story.rebuilt(node, REBUILT).await?;
@@ -100,7 +100,7 @@ async fn status_names_the_command_when_all_nodes_may_lack_rows() -> Result<()> {
     (0..3).try_for_each(|node| story.cluster.kill_agent(node))?;
     for node in 0..3 {
         story.cluster.kill_node(node)?;
-        another_boot(&story.cluster.node(node)?)?;
+        simulate_reboot(&story.cluster.node(node)?)?;
     }
     story.cluster.start_agents()?;
 
@@ -117,7 +117,7 @@ async fn status_names_the_command_when_all_nodes_may_lack_rows() -> Result<()> {
     let arguments: Vec<&str> = command[1..].iter().map(String::as_str).collect();
     let output = story.xenoncli(0, &arguments).await?;
     ensure!(output.status.success(), "{command:?}: {output:?}");
-    story.some_more().await?;
+    story.wait_for_writes().await?;
 
     let leader = story.cluster.wait_for_leader(HEALS).await?.value;
     for node in [(leader + 1) % 3, (leader + 2) % 3] {
@@ -130,9 +130,9 @@ async fn status_names_the_command_when_all_nodes_may_lack_rows() -> Result<()> {
     Ok(())
 }
 
-/// I4: it gives out no GTID that it may have given to others before.
+/// I4: the server never reuses a GTID that it may have lost.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_only_one_with_data_leads_on_under_another_server_uuid() -> Result<()> {
+async fn single_node_continues_with_new_server_uuid() -> Result<()> {
     let mut options = options(1)?;
     options.agent_keys.push(("mysql".to_owned(), "master-sysvars".to_owned(), "sync_binlog=0".into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
@@ -142,7 +142,7 @@ async fn the_only_one_with_data_leads_on_under_another_server_uuid() -> Result<(
     };
     let was = uuid().await?;
     story.cluster.mysqld(leader)?.signal(Signal::KILL)?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     ensure!(uuid().await? == was, "the host still had all of it");
 
     let file = story.cluster.node(leader)?.meta().join("mysqld.life");
@@ -151,18 +151,18 @@ async fn the_only_one_with_data_leads_on_under_another_server_uuid() -> Result<(
     };
     story.cluster.wait_until(HEALS, "it is noted that the binary log is not synced", noted).await?;
     story.cluster.kill_node(leader)?;
-    another_boot(&story.cluster.node(leader)?)?;
+    simulate_reboot(&story.cluster.node(leader)?)?;
     story.cluster.start_agent(leader)?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     ensure!(uuid().await? != was, "it may have forgotten what it gave out");
     story.wait_for_status(leader, "no loss is suspected", |it| it.possible_loss.is_none()).await?;
     story.end(0, Vec::new()).await?;
     Ok(())
 }
 
-/// As a learner finds it whose primary lost the end of its binary log, and leads on for want of another.
+/// Simulates a primary that lost the end of its binary log and remained the leader.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_replica_with_what_its_primary_has_forgotten_is_rebuilt() -> Result<()> {
+async fn nightly_rebuilds_replica_that_is_ahead_of_primary() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     let mut sql = story.cluster.admin(leader).await?;
@@ -179,14 +179,14 @@ async fn nightly_a_replica_with_what_its_primary_has_forgotten_is_rebuilt() -> R
 
 /// A crash of mysqld alone, and an orderly restart of the host.
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_lost_nothing_is_not() -> Result<()> {
-    let (story, node) = relaxed().await?;
+async fn process_crash_and_clean_reboot_need_no_rebuild() -> Result<()> {
+    let (story, node) = start_with_relaxed_durability().await?;
     let starts = story.cluster.status(node).await?.mysqld.starts;
     story.cluster.mysqld(node)?.signal(Signal::KILL)?;
     story
         .wait_for_status(node, "mysqld is restarted", |it| it.mysqld.starts > starts && it.mysql.alive)
         .await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.wait_all_following(2, HEALS).await?;
 
     story.cluster.kill_agent(node)?;
@@ -194,8 +194,8 @@ async fn one_that_lost_nothing_is_not() -> Result<()> {
     mysqld.signal(Signal::TERM)?;
     let gone = async || story.cluster.mysqld(node).is_err().then_some(());
     story.cluster.wait_until(HEALS, "mysqld has shut down", gone).await?;
-    another_boot(&story.cluster.node(node)?)?;
-    comes_back(&story.cluster, node).await?;
+    simulate_reboot(&story.cluster.node(node)?)?;
+    restart_and_wait(&story.cluster, node).await?;
     story.trusted_again(node, HEALS).await?;
     let status = story.cluster.status(node).await?;
     ensure!(status.job.is_none() && status.possible_loss.is_none(), "{status:#?}");

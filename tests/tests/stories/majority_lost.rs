@@ -1,4 +1,4 @@
-//! C6: a majority of the nodes is gone for good, disks and all, and an operator goes on with what is left.
+//! C6: an operator recovers from the permanent loss of a majority of nodes.
 
 use anyhow::{Context, Result, ensure};
 use std::time::Duration;
@@ -15,7 +15,7 @@ async fn lose(story: &Story, node: usize) -> Result<()> {
 }
 
 /// While the others may still be heard it is refused.
-async fn go_on(cluster: &LocalCluster, left: usize) -> Result<String> {
+async fn force_majority(cluster: &LocalCluster, left: usize) -> Result<String> {
     let name = cluster.node(left)?.endpoint;
     let is_alone = async || {
         let status = cluster.status(left).await.ok()?;
@@ -33,10 +33,10 @@ async fn the_last_of_three_serves_and_two_new_nodes_join() -> Result<()> {
     let (first, left) = ((leader + 1) % 3, (leader + 2) % 3);
     lose(&story, first).await?;
     // From here on the last one acknowledges whatever a client is told OK for.
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     lose(&story, leader).await?;
-    go_on(&story.cluster, left).await?;
-    story.some_more().await?;
+    force_majority(&story.cluster, left).await?;
+    story.wait_for_writes().await?;
 
     let report =
         wait_for_report(&story.cluster, left, |it| it.head.outcome == ReportOutcome::Promoted).await?;
@@ -69,12 +69,12 @@ async fn the_last_of_three_serves_and_two_new_nodes_join() -> Result<()> {
 
 /// Its last commits wait for the replicas that are gone.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_primary_that_has_lost_both_replicas_goes_on() -> Result<()> {
+async fn primary_continues_without_both_replicas() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (one, two) = ((leader + 1) % 3, (leader + 2) % 3);
     lose(&story, one).await?;
     lose(&story, two).await?;
-    go_on(&story.cluster, leader).await?;
+    force_majority(&story.cluster, leader).await?;
     story.end(0, vec![one, two]).await?;
     Ok(())
 }
@@ -83,14 +83,14 @@ async fn a_primary_that_has_lost_both_replicas_goes_on() -> Result<()> {
 async fn the_replica_of_a_lost_primary_takes_over() -> Result<()> {
     let (story, leader) = Story::begin(2).await?;
     lose(&story, leader).await?;
-    go_on(&story.cluster, 1 - leader).await?;
+    force_majority(&story.cluster, 1 - leader).await?;
     story.end(0, vec![leader]).await?;
     Ok(())
 }
 
 /// The first `cluster add` named a node that will never run.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_that_was_formed_with_a_wrong_name_goes_on_without_it() -> Result<()> {
+async fn removes_mistyped_founding_member() -> Result<()> {
     let cluster = LocalCluster::create(options(2)?)?;
     let wrong = cluster.node(1)?.endpoint;
     cluster.start_agent(0)?;
@@ -99,7 +99,7 @@ async fn a_cluster_that_was_formed_with_a_wrong_name_goes_on_without_it() -> Res
     ensure!(said.contains("xenoncli cluster force-majority"), "{said}");
     let refused = xenoncli(&cluster, 0, &["cluster", "remove", &wrong]).expect_err("nobody leads");
     ensure!(format!("{refused:#}").contains("xenoncli cluster force-majority"), "{refused:#}");
-    let said = go_on(&cluster, 0).await?;
+    let said = force_majority(&cluster, 0).await?;
     ensure!(said.contains(&format!("removed: {wrong}")), "{said}");
     let mut sql = cluster.admin(0).await?;
     sql.run("CREATE DATABASE d", Duration::from_secs(5)).await?;

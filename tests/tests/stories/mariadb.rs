@@ -1,5 +1,5 @@
-//! Clusters of MariaDB servers. What is different there: relay logs that do not survive a change of source, commits that wait
-//! for one replica only, a primary that has no second lock, and one that is rebuilt after a crash if its binlog has too much.
+//! MariaDB clusters. Unlike MySQL, MariaDB drops relay logs when the source changes, waits for only one
+//! acknowledgement, and has no `super_read_only`.
 
 use anyhow::{Context, Result, ensure};
 use assert_cmd::Command;
@@ -10,7 +10,9 @@ use xenon_election::Standing;
 use xenon_testkit::{
     Direction, Executables, Fault, FaultTarget, Flavor, Installation, Options, Reach, Signal,
 };
-use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, on_hosts_with, strike};
+use xenon_tests::{
+    COMES_UP, HEALS, OUTAGE_TIMEOUT, REBUILT, STATEMENT_TIMEOUT, Story, on_hosts_with, strike,
+};
 
 /// The server to test with; `None`, and a word about it, where there is none.
 fn base() -> Result<Option<Installation>> {
@@ -42,17 +44,17 @@ async fn end(story: Story) -> Result<()> {
 /// Hands leadership to another node, and gives the time for which the client could not write.
 async fn hand_over(story: &Story, leader: usize, target: usize) -> Result<Duration> {
     let begun = story.hand_over(leader, target).await?;
-    story.taken_over(begun, SERVES_AGAIN).await
+    story.taken_over(begun, OUTAGE_TIMEOUT).await
 }
 
 /// The same by the death of the primary's server.
 async fn kill(story: &Story, leader: usize) -> Result<Duration> {
     let killed = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    story.served_again(killed, SERVES_AGAIN).await
+    story.wait_for_recovery(killed, OUTAGE_TIMEOUT).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_serve_hand_over_and_survive_a_killed_primary() -> Result<()> {
+async fn survives_switchover_and_primary_crash() -> Result<()> {
     let Some((story, first)) = begin(3).await? else { return Ok(()) };
     let mut servers = Vec::new();
     for status in story.cluster.statuses().await.into_iter().flatten() {
@@ -68,20 +70,20 @@ async fn three_serve_hand_over_and_survive_a_killed_primary() -> Result<()> {
     let second = (first + 1) % 3;
     hand_over(&story, first, second).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     kill(&story, second).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     ensure!(story.cluster.wait_for_leader(HEALS).await?.value != second, "a replica took over");
     end(story).await
 }
 
 /// S3: the same `server_id` on a new data directory. With its vote the third node would be elected, and lack rows.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_data_dir_that_was_initialised_again_elects_nobody() -> Result<()> {
+async fn reinitialized_node_does_not_complete_quorum() -> Result<()> {
     let Some((story, leader)) = begin(3).await? else { return Ok(()) };
     let (only, away) = ((leader + 1) % 3, (leader + 2) % 3);
     story.cluster.kill_node(away)?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.kill_node(leader)?;
     story.cluster.kill_node(only)?;
     let emptied = story.cluster.node(only)?;
@@ -104,12 +106,12 @@ async fn nightly_ten_switchovers_and_ten_killed_primaries() -> Result<()> {
     for _ in 0..10 {
         planned.push(hand_over(&story, leader, (leader + 1) % 3).await?);
         leader = story.cluster.wait_all_following(2, HEALS).await?.value;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
         killed.push(kill(&story, leader).await?);
         // The sixth death within ten minutes is a crash loop, and its server is started rarely: unless somebody asks.
         story.xenoncli(leader, &["mysql", "start"]).await?;
         leader = story.cluster.wait_all_following(2, REBUILT).await?.value;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
     }
     for (what, mut gaps) in [("switchover", planned), ("kill -9", killed)] {
         gaps.sort();
@@ -121,27 +123,27 @@ async fn nightly_ten_switchovers_and_ten_killed_primaries() -> Result<()> {
 
 /// No packet of the primary's host arrives any more, and later it is back.
 #[test]
-fn nightly_a_lost_host() -> Result<()> {
+fn nightly_survives_host_loss() -> Result<()> {
     on_hosts(async |mut story, leader| {
         let lost = story.strike(Fault::Cut(leader, Direction::Both, Reach::Everybody)).await?;
-        story.taken_over(lost.at, SERVES_AGAIN).await?;
-        story.some_more().await?;
+        story.taken_over(lost.at, OUTAGE_TIMEOUT).await?;
+        story.wait_for_writes().await?;
         story.heal(lost).await?;
-        story.steps_down(leader, HEALS).await?;
+        story.wait_for_step_down(leader, HEALS).await?;
         end(story).await
     })
 }
 
 /// Its commits wait for acknowledgements that do not arrive, and the sessions are ended: none of them may hear OK.
 #[test]
-fn nightly_clients_whose_commits_wait_are_told_nothing() -> Result<()> {
+fn nightly_deposed_primary_acknowledges_no_waiting_commit() -> Result<()> {
     on_hosts(async |mut story, leader| {
         story.add_clients(14).await?;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
         let struck = story.strike(Fault::Cut(leader, Direction::Incoming, Reach::Nodes)).await?;
-        story.taken_over(struck.at, SERVES_AGAIN).await?;
-        story.steps_down(leader, HEALS).await?;
-        story.some_more().await?;
+        story.taken_over(struck.at, OUTAGE_TIMEOUT).await?;
+        story.wait_for_step_down(leader, HEALS).await?;
+        story.wait_for_writes().await?;
         story.heal(struck).await?;
         end(story).await
     })
@@ -158,7 +160,7 @@ async fn nightly_five_members_of_which_three_vote() -> Result<()> {
     };
     story.cluster.wait_until(HEALS, "three of five vote", three_vote).await?;
     kill(&story, leader).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.wait_all_following(4, REBUILT).await?;
     story.cluster.wait_until(HEALS, "three of five vote", three_vote).await?;
     end(story).await
@@ -172,21 +174,21 @@ async fn nightly_unapplied_rows_outlive_the_replica_and_then_the_primary() -> Re
     let held = story.strike(Fault::Behind(only)).await?;
     story.cluster.kill_node(away)?;
     // Acknowledged by one replica, which applies nothing.
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     strike(story.cluster.mysqld(only)?, Signal::KILL)?;
     drop(held);
     let lost = Instant::now();
     story.cluster.kill_node(leader)?;
     story.cluster.start_agent(away)?;
     story.taken_over(lost, REBUILT).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.start_agent(leader)?;
     end(story).await
 }
 
 /// The server itself may cut such a row off its binlog when it starts again as a replica, and then has to get it back.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_row_that_was_acknowledged_a_moment_before_the_crash() -> Result<()> {
+async fn nightly_keeps_row_acknowledged_just_before_crash() -> Result<()> {
     let Some((story, mut leader)) = begin(3).await? else { return Ok(()) };
     let mut sql = story.cluster.admin(leader).await?;
     sql.run("CREATE TABLE app.last (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
@@ -195,7 +197,7 @@ async fn nightly_a_row_that_was_acknowledged_a_moment_before_the_crash() -> Resu
         let mut sql = story.cluster.admin(leader).await?;
         sql.run(&format!("INSERT INTO app.last VALUES ({id})"), STATEMENT_TIMEOUT).await?;
         let killed = strike(mysqld, Signal::KILL)?;
-        story.served_again(killed, SERVES_AGAIN).await?;
+        story.wait_for_recovery(killed, OUTAGE_TIMEOUT).await?;
         let next = story.cluster.wait_all_following(2, REBUILT).await?.value;
         for node in 0..3 {
             let has_all = async || {
@@ -241,9 +243,9 @@ async fn hosts_are_flushed_on_the_old_primary_just_after_a_switchover() -> Resul
         story.cluster.wait_until(HEALS, "hosts are flushed", flush).await?;
     }
     // Its applier stops only at the next rows, and goes on when the log has been put right.
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let written = story.cluster.status(second).await?.mysql.executed;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let is_right = async || {
         let status = story.cluster.status(first).await.ok()?;
         let leader = story.cluster.status(second).await.ok()?.mysql.executed;
@@ -257,7 +259,7 @@ async fn hosts_are_flushed_on_the_old_primary_just_after_a_switchover() -> Resul
     let back = Request::Switchover { target, dry_run: false, wait_ms: HEALS.as_millis() as u64 };
     let begun = Instant::now();
     story.cluster.caller().demand(&leader.endpoint, back, HEALS + STATEMENT_TIMEOUT).await?;
-    story.taken_over(begun, SERVES_AGAIN).await?;
+    story.taken_over(begun, OUTAGE_TIMEOUT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     end(story).await
 }
@@ -272,21 +274,21 @@ async fn nightly_the_target_is_killed_in_the_middle_of_a_switchover() -> Result<
         tokio::time::sleep(Duration::from_millis(after_ms)).await;
         let killed = story.cluster.mysqld(target).context("the target's server")?;
         killed.signal(Signal::KILL)?;
-        story.served_again(begun, SERVES_AGAIN).await?;
+        story.wait_for_recovery(begun, OUTAGE_TIMEOUT).await?;
         let again = async || {
             let now = story.cluster.mysqld(target).ok()?;
             (now != killed && story.cluster.followed_by(2).await.is_some()).then_some(())
         };
         story.cluster.wait_until(REBUILT, "everybody follows again", again).await?;
         leader = story.cluster.wait_for_leader(HEALS).await?.value;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
     }
     end(story).await
 }
 
 /// `xenoncli playground --server mariadb`: the login works as it is given, and nothing is left afterwards.
 #[test]
-fn nightly_a_playground() -> Result<()> {
+fn nightly_playground_starts_and_stops() -> Result<()> {
     let Some(base) = base()? else { return Ok(()) };
     let parent = tempfile::tempdir()?;
     let dir = parent.path().join("play");
@@ -316,11 +318,11 @@ fn nightly_a_playground() -> Result<()> {
 
 /// It goes on with what it had when its own side of the connections is heard again.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_hung_primary() -> Result<()> {
+async fn nightly_replaces_hung_primary() -> Result<()> {
     let Some((mut story, leader)) = begin(3).await? else { return Ok(()) };
     let hung = story.strike(Fault::Stop(leader, FaultTarget::Mysqld)).await?;
-    story.taken_over(hung.at, SERVES_AGAIN).await?;
-    story.some_more().await?;
+    story.taken_over(hung.at, OUTAGE_TIMEOUT).await?;
+    story.wait_for_writes().await?;
     story.heal(hung).await?;
     end(story).await
 }
@@ -353,7 +355,7 @@ async fn nightly_a_crashed_primary_is_rewound() -> Result<()> {
     for struck in stopped {
         story.heal(struck).await?;
     }
-    story.served_again(killed, HEALS).await?;
+    story.wait_for_recovery(killed, HEALS).await?;
     story.event(leader, "rewound:", killed, HEALS).await?;
     end(story).await
 }

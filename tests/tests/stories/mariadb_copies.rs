@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Instant;
 use xenon_backup::Manifest;
 use xenon_testkit::{Executables, Fault, Flavor, Installation, Options, Signal};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, strike};
+use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, REBUILT, STATEMENT_TIMEOUT, Story, strike};
 
 async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
     let Some(base) = Installation::from_environment(Flavor::MariaDb)? else {
@@ -32,26 +32,26 @@ async fn rebuilt_nodes_follow_and_lead() -> Result<()> {
     let job = story.rebuilt(node, REBUILT).await?;
     println!("rebuilt in {:.1} s: {:#?}", began.elapsed().as_secs_f64(), job.lines);
     ensure!(job.by == "policy" && job.lines.iter().any(|line| line.contains("mariabackup")), "{job:?}");
-    story.some_more().await?;
+    story.wait_for_writes().await?;
 
     let begun = story.hand_over(leader, node).await?;
-    story.taken_over(begun, SERVES_AGAIN).await?;
+    story.taken_over(begun, OUTAGE_TIMEOUT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let dry = said(&story, leader, &["mysql", "rebuildme", "--dry-run"]).await?;
     ensure!(dry.contains("by a stream of mariabackup"), "{dry}");
     said(&story, leader, &["mysql", "rebuildme"]).await?;
     story.cluster.wait_all_following(2, REBUILT).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     // Replicas go on with it from any place.
     let killed = strike(story.cluster.mysqld(node)?, Signal::KILL)?;
-    story.served_again(killed, SERVES_AGAIN).await?;
+    story.wait_for_recovery(killed, OUTAGE_TIMEOUT).await?;
     let now = story.cluster.wait_all_following(2, REBUILT).await?.value;
     if now == third {
         let begun = story.hand_over(third, leader).await?;
-        story.taken_over(begun, SERVES_AGAIN).await?;
+        story.taken_over(begun, OUTAGE_TIMEOUT).await?;
     }
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.wait_all_following(2, REBUILT).await?;
     story.end(2, Vec::new()).await.map(drop)
 }
@@ -73,7 +73,7 @@ async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
     println!("{:.1} s: {text}", begun.elapsed().as_secs_f64());
     let manifest: Manifest = serde_json::from_slice(&std::fs::read(to.join("manifest.json"))?)?;
     ensure!(manifest.server == Flavor::MariaDb && manifest.method == "mariabackup", "{manifest:?}");
-    story.some_more().await?;
+    story.wait_for_writes().await?;
 
     let fourth = story.cluster.add_node()?;
     story.cluster.start_agent(fourth)?;

@@ -1,5 +1,4 @@
-//! A fourth node comes in while clients write, another one is made the primary, and one goes: asked for over HTTP in the Go
-//! tool's words.
+//! Adds a node, switches over and removes a node under writes, through the Go tool's HTTP routes.
 
 use anyhow::{Result, anyhow, bail};
 use std::time::{Duration, Instant};
@@ -26,7 +25,7 @@ async fn a_fourth_node_is_added_and_one_removed() -> Result<()> {
         other => bail!("{other:?}"),
     }
     let add = format!(r#"{{"address":"{id}"}}"#);
-    old(&story, leader, "POST /v1/cluster/add", &add).await?;
+    call_legacy_api(&story, leader, "POST /v1/cluster/add", &add).await?;
     story
         .cluster
         .wait_until(HEALS, "the fourth node votes, and all know", async || {
@@ -35,20 +34,21 @@ async fn a_fourth_node_is_added_and_one_removed() -> Result<()> {
         })
         .await?;
     story.cluster.wait_all_following(3, HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     // Repeating it is harmless.
-    old(&story, leader, "POST /v1/cluster/add", &add).await?;
+    call_legacy_api(&story, leader, "POST /v1/cluster/add", &add).await?;
 
     // Not to the fourth: the story's client knows the first three alone.
     let (next, gone) = ((leader + 1) % 3, (leader + 2) % 3);
-    old(&story, next, "POST /v1/raft/trytoleader", "").await?;
+    call_legacy_api(&story, next, "POST /v1/raft/trytoleader", "").await?;
     let leads = async || (story.cluster.leader().await == Some(next)).then_some(());
     story.cluster.wait_until(HEALS, "the node leads that was told to", leads).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
 
     let gone_id = story.cluster.node(gone)?.id();
     // Asked of a node that does not lead.
-    old(&story, leader, "POST /v1/cluster/remove", &format!(r#"{{"address":"{gone_id}"}}"#)).await?;
+    call_legacy_api(&story, leader, "POST /v1/cluster/remove", &format!(r#"{{"address":"{gone_id}"}}"#))
+        .await?;
     story
         .cluster
         .wait_until(HEALS, "the removed node is a member for nobody who stays", async || {
@@ -58,15 +58,15 @@ async fn a_fourth_node_is_added_and_one_removed() -> Result<()> {
             stay.into_iter().all(|(_, status)| status.as_ref().is_some_and(|s| !knows(s))).then_some(())
         })
         .await?;
-    old(&story, gone, "PUT /v1/raft/disablechecksemisync", "").await?;
-    old(&story, gone, "PUT /v1/raft/disable", "").await?;
+    call_legacy_api(&story, gone, "PUT /v1/raft/disablechecksemisync", "").await?;
+    call_legacy_api(&story, gone, "PUT /v1/raft/disable", "").await?;
     let stopped = async || (story.cluster.status(gone).await.ok()?.state == NodeState::Stopped).then_some(());
     story.cluster.wait_until(HEALS, "the disabled node takes no part", stopped).await?;
     // Its host is switched off.
     let mysqld = story.cluster.mysqld(gone)?;
     story.cluster.kill_agent(gone)?;
     strike(mysqld, Signal::KILL)?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.end(2, vec![gone]).await?;
     Ok(())
 }
@@ -76,7 +76,7 @@ fn votes(status: &NodeStatus, id: &NodeId) -> bool {
 }
 
 /// As scripts do: again, while the answer is "not right now".
-async fn old(story: &Story, node: usize, what: &str, body: &str) -> Result<()> {
+async fn call_legacy_api(story: &Story, node: usize, what: &str, body: &str) -> Result<()> {
     let (method, path) = what.split_once(' ').ok_or_else(|| anyhow!("{what}: no path"))?;
     let (node, admin) = (story.cluster.node(node)?, story.cluster.accounts().admin);
     let until = Instant::now() + HEALS;

@@ -42,7 +42,7 @@ async fn lead_from(story: &Story, target: usize, connection_type: &str) -> Resul
         (types == [connection_type; 2]).then_some(())
     };
     cluster.wait_until(HEALS, &format!("both replicas use {connection_type}"), is_connected).await?;
-    story.some_more().await
+    story.wait_for_writes().await
 }
 
 async fn connect_with_tls(cluster: &LocalCluster, address: &str) -> Result<Conn> {
@@ -84,7 +84,7 @@ async fn serves_with_tls_11_and_without_tls() -> Result<()> {
     client.run("XA START 'a'; INSERT INTO app.xa VALUES (1); XA END 'a'", HEALS).await?;
     story.hand_over(encrypted, plain).await?;
     story.event(encrypted, "1 XA transaction(s) are open", Instant::now(), HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     client.run("XA COMMIT 'a' ONE PHASE", HEALS).await?;
 
     // Both candidates have a client whose lock stops the applier.

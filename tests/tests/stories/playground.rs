@@ -1,4 +1,4 @@
-//! `xenoncli playground`: started, looked at, broken, ended, and killed.
+//! `xenoncli playground` starts a cluster, and cleans up however it is stopped.
 
 use anyhow::{Context, Result, anyhow};
 use assert_cmd::Command;
@@ -20,9 +20,9 @@ fn playground(options: &Options, dir: &Path, words: &[&str]) -> Command {
 }
 
 /// Ends a playground in the background when its test fails, too.
-struct Ends<'a>(&'a Options, &'a Path);
+struct StopGuard<'a>(&'a Options, &'a Path);
 
-impl Drop for Ends<'_> {
+impl Drop for StopGuard<'_> {
     fn drop(&mut self) {
         // Nothing is left to end when the test has done it.
         let _ = playground(self.0, self.1, &["stop"]).output();
@@ -53,7 +53,7 @@ fn processes(status: &Value) -> Vec<Process> {
 }
 
 #[test]
-fn in_the_background() -> Result<()> {
+fn starts_and_stops_in_background() -> Result<()> {
     let options = options(3)?;
     let parent = tempfile::tempdir()?;
     // Where it is looked for without --dir, too.
@@ -62,7 +62,7 @@ fn in_the_background() -> Result<()> {
     // Nothing to end is no failure.
     playground(&options, &dir, &["stop"]).assert().success();
 
-    let _ends = Ends(&options, &dir);
+    let _ends = StopGuard(&options, &dir);
     // A server that starts removes such files from its tmpdir. With an empty cache, one starts to make the data, too.
     let of_another_server = parent.path().join("#sql-temptable-1-1-1.MAD");
     std::fs::write(&of_another_server, "")?;
@@ -131,7 +131,7 @@ fn no_secret_in_arguments(dir: &Path, processes: &[Process]) -> Result<()> {
 }
 
 #[test]
-fn in_the_foreground_until_an_interrupt() -> Result<()> {
+fn cleans_up_after_sigint() -> Result<()> {
     let (events, left) = foreground(Signal::INT)?;
     assert!(events.contains("mysqld"), "the death of a server is shown:\n{events}");
     assert!(!left, "the data is left");
@@ -139,7 +139,7 @@ fn in_the_foreground_until_an_interrupt() -> Result<()> {
 }
 
 #[test]
-fn killed_it_still_leaves_nothing() -> Result<()> {
+fn cleans_up_after_sigkill() -> Result<()> {
     let (_, left) = foreground(Signal::KILL)?;
     assert!(!left, "the data is left");
     Ok(())

@@ -1,5 +1,5 @@
-//! W4: power is lost while one data directory takes the place of another. What was not synced is gone; the node has a whole data
-//! directory all the same, the old or the new, and goes on by itself.
+//! W4, S3: power failures during replication and rebuilds. The node keeps a complete data directory and recovers
+//! automatically.
 
 use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::FileExt;
@@ -24,24 +24,24 @@ fn skipped() -> bool {
 }
 
 /// Begins a rebuild by hand that stands still before a phase.
-async fn stands_at(story: &Story, node: usize, phase: &str) -> Result<()> {
+async fn wait_for_pause(story: &Story, node: usize, phase: &str) -> Result<()> {
     story.pause_at(node, phase)?;
     let begun = story.xenoncli(node, &["mysql", "rebuildme", "--detach"]).await?;
     ensure!(begun.status.success(), "begun");
-    story.stands_at(node, phase).await.map(drop)
+    story.wait_for_pause(node, phase).await.map(drop)
 }
 
-async fn goes_on(story: &Story, node: usize) -> Result<()> {
+async fn resume_rebuild(story: &Story, node: usize) -> Result<()> {
     story.pause_at(node, "")?;
     story.cluster.start_agent(node)?;
     story.cluster.wait_for_agents(COMES_UP).await?;
     story.rebuilt(node, REBUILT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
-    story.some_more().await
+    story.wait_for_writes().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_about_the_swap() -> Result<()> {
+async fn nightly_rebuild_resumes_around_swap() -> Result<()> {
     if skipped() {
         return Ok(());
     }
@@ -52,9 +52,9 @@ async fn nightly_about_the_swap() -> Result<()> {
     story.cluster.sync_disks()?;
     let node = (leader + 1) % 3;
     for phase in ["stop", "swap", "start", "follow", "clean"] {
-        stands_at(&story, node, phase).await?;
+        wait_for_pause(&story, node, phase).await?;
         story.cluster.lose_power(node)?;
-        goes_on(&story, node).await?;
+        resume_rebuild(&story, node).await?;
     }
     story.end(2, Vec::new()).await?;
     Ok(())
@@ -63,16 +63,16 @@ async fn nightly_about_the_swap() -> Result<()> {
 /// S3: what a replica acknowledges is not synced by default. Its server cuts the torn end off its last relay log when it starts (seen on
 /// 9.7.4), and never gets over one in a file before.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_torn_relay_log_is_fetched_anew() -> Result<()> {
+async fn torn_relay_log_is_fetched_again() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     // Its applier is behind, and its agent does not help it.
     story.strike(Fault::Stop(node, FaultTarget::Agent)).await?;
     let mut sql = story.cluster.admin(node).await?;
     sql.run("STOP REPLICA SQL_THREAD", HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     sql.run("FLUSH LOCAL RELAY LOGS", HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.kill_node(node)?;
     let entries = std::fs::read_dir(story.cluster.node(node)?.data())?.flatten().map(|entry| entry.path());
     let mut logs: Vec<PathBuf> =
@@ -93,7 +93,7 @@ async fn a_torn_relay_log_is_fetched_anew() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_on_each_replica_in_turn() -> Result<()> {
+async fn nightly_each_replica_recovers() -> Result<()> {
     if skipped() {
         return Ok(());
     }
@@ -104,7 +104,7 @@ async fn nightly_on_each_replica_in_turn() -> Result<()> {
     for turn in 0..4 {
         let node = (leader + 1 + turn % 2) % 3;
         story.cluster.lose_power(node)?;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
         story.cluster.start_agent(node)?;
         story.cluster.wait_for_agents(COMES_UP).await?;
         story.cluster.wait_all_following(2, HEALS).await?;
@@ -126,7 +126,7 @@ fn planned(journal: &serde_json::Value, what: &str) -> Result<PathBuf> {
 
 /// After each of its renamings; that they are durable one by one is tested with the swap itself.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_within_the_swap() -> Result<()> {
+async fn nightly_rebuild_resumes_within_swap() -> Result<()> {
     if skipped() {
         return Ok(());
     }
@@ -134,7 +134,7 @@ async fn nightly_within_the_swap() -> Result<()> {
     story.rejoin(Rejoin::Ask).await?;
     let node = (leader + 1) % 3;
     for renamed in 1..=2 {
-        stands_at(&story, node, "swap").await?;
+        wait_for_pause(&story, node, "swap").await?;
         story.cluster.kill_node(node)?;
         let journal = std::fs::read(story.cluster.node(node)?.meta().join("rebuild.json"))?;
         let journal = serde_json::from_slice(&journal)?;
@@ -144,7 +144,7 @@ async fn nightly_within_the_swap() -> Result<()> {
         for (from, to) in steps.iter().take(renamed) {
             std::fs::rename(from, to)?;
         }
-        goes_on(&story, node).await?;
+        resume_rebuild(&story, node).await?;
         ensure!(!old.exists(), "the old data is removed at the end");
     }
     story.end(2, Vec::new()).await?;

@@ -7,7 +7,7 @@ use xenon_testkit::Signal;
 use xenon_tests::{HEALS, Story, strike};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_by_mysqladmin() -> Result<()> {
+async fn nightly_fails_over_after_mysqladmin_shutdown() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = story.cluster.node(leader)?;
     let fault = Instant::now();
@@ -16,19 +16,19 @@ async fn nightly_by_mysqladmin() -> Result<()> {
         .arg("shutdown")
         .status()?;
     assert!(status.success(), "mysqladmin shutdown: {status}");
-    ends(story, leader, fault).await
+    expect_failover(story, leader, fault).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn by_sigterm() -> Result<()> {
+async fn fails_over_after_sigterm() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let fault = strike(story.cluster.mysqld(leader)?, Signal::TERM)?;
-    ends(story, leader, fault).await
+    expect_failover(story, leader, fault).await
 }
 
-async fn ends(story: Story, leader: usize, fault: Instant) -> Result<()> {
+async fn expect_failover(story: Story, leader: usize, fault: Instant) -> Result<()> {
     story.taken_over(fault, HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
     assert_ne!(now, leader, "a replica took over");
     story.end_with_returned(leader).await?;

@@ -1,12 +1,13 @@
-//! Binlog purge: what nobody can need goes on every node, a member that is gone holds it for a while, and is told before and
-//! after it holds it no more.
+//! Every node purges the binary logs that no member needs. Logs are retained for an absent member for a limited time.
 
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
 use xenon_api::{NodeStatus, Request};
 use xenon_election::Rejoin;
 use xenon_testkit::{Flavor, LocalCluster, Options, Signal};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, never_pauses, options, strike};
+use xenon_tests::{
+    COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options, skip_without_pause_support, strike,
+};
 
 /// Small files, and a round every 300 ms.
 fn purging(nodes: usize, wait_ms: u64) -> Result<Options> {
@@ -20,13 +21,13 @@ fn purging(nodes: usize, wait_ms: u64) -> Result<Options> {
 /// A day: longer than any story.
 const DAY_MS: u64 = 86_400_000;
 
-async fn tell(story: &Story, node: usize, request: Request) -> Result<()> {
+async fn send_request(story: &Story, node: usize, request: Request) -> Result<()> {
     let endpoint = story.cluster.node(node)?.endpoint;
     story.cluster.caller().demand(&endpoint, request, STATEMENT_TIMEOUT).await.map(drop)
 }
 
-/// Files go on this node, from now on.
-async fn goes_on(story: &Story, node: usize) -> Result<()> {
+/// Waits until the node has purged more files.
+async fn wait_for_purge(story: &Story, node: usize) -> Result<()> {
     let before = story.cluster.status(node).await?.purge;
     let now = story
         .wait_for_status(node, "binlogs are purged", |status| {
@@ -39,15 +40,15 @@ async fn goes_on(story: &Story, node: usize) -> Result<()> {
     Ok(())
 }
 
-/// Files are kept on this node for that one, which is gone, however many there are.
+/// Checks that the node retains binary logs for the absent `holder`.
 async fn holds(story: &Story, node: usize, holder: usize) -> Result<()> {
-    holds_since(story, node, holder, "it is gone").await
+    expect_retention(story, node, holder, "it is gone").await
 }
 
-/// The same, for the reason that is told in these words.
-async fn holds_since(story: &Story, node: usize, holder: usize, why: &str) -> Result<()> {
+/// Checks that the node retains binary logs for `holder`, with this reason.
+async fn expect_retention(story: &Story, node: usize, holder: usize, why: &str) -> Result<()> {
     let id = story.cluster.node(holder)?.id();
-    // For some rounds: what was seen of the others last is taken in only in the next one.
+    // Wait for several purge rounds, because each uses the positions from the round before.
     let held = |status: &NodeStatus| {
         let mut holds = status.purge.held_by.iter();
         holds.any(|hold| hold.node == id && hold.why.contains(why) && hold.for_s >= 2)
@@ -69,11 +70,11 @@ const EXPIRY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
      ('binlog_expire_logs_auto_purge', 'binlog_expire_logs_seconds', 'expire_logs_days')";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn binlogs_go_on_all_nodes_and_a_replica_that_is_gone_holds_them() -> Result<()> {
+async fn purges_all_nodes_but_retains_logs_for_absent_replica() -> Result<()> {
     let (story, leader) = Story::begin_with(purging(3, DAY_MS)?, COMES_UP).await?;
     let (replica, other) = ((leader + 1) % 3, (leader + 2) % 3);
     for node in 0..3 {
-        goes_on(&story, node).await?;
+        wait_for_purge(&story, node).await?;
         let mut sql = story.cluster.admin(node).await?;
         let by_itself: Vec<(String, String)> = sql.rows(EXPIRY, STATEMENT_TIMEOUT).await?;
         let switch = by_itself.iter().find(|(name, _)| name == "binlog_expire_logs_auto_purge");
@@ -85,20 +86,20 @@ async fn binlogs_go_on_all_nodes_and_a_replica_that_is_gone_holds_them() -> Resu
         ensure!(is_off, "the server of node{} does not purge by itself", node + 1);
     }
 
-    tell(&story, replica, Request::MysqlShutdown).await?;
+    send_request(&story, replica, Request::MysqlShutdown).await?;
     for node in [leader, other] {
         holds(&story, node, replica).await?;
     }
-    tell(&story, replica, Request::MysqlStart).await?;
+    send_request(&story, replica, Request::MysqlStart).await?;
     for node in 0..3 {
-        goes_on(&story, node).await?;
+        wait_for_purge(&story, node).await?;
     }
 
     // Switched off on one node, by an operator: only there.
-    tell(&story, other, Request::PurgeBinlog { on: false }).await?;
+    send_request(&story, other, Request::PurgeBinlog { on: false }).await?;
     story.wait_for_status(other, "purging is off", |status| !status.purge.on).await?;
     for node in [leader, replica] {
-        goes_on(&story, node).await?;
+        wait_for_purge(&story, node).await?;
     }
     let mut sql = story.cluster.admin(other).await?;
     let first = async |sql: &mut xenon_testkit::Sql| -> Result<String> {
@@ -107,23 +108,23 @@ async fn binlogs_go_on_all_nodes_and_a_replica_that_is_gone_holds_them() -> Resu
         files.first().and_then(|file| file.get(0)).context("a binlog")
     };
     let oldest = first(&mut sql).await?;
-    goes_on(&story, leader).await?;
+    wait_for_purge(&story, leader).await?;
     ensure!(first(&mut sql).await? == oldest, "nothing goes on node{}", other + 1);
-    tell(&story, other, Request::PurgeBinlog { on: true }).await?;
-    goes_on(&story, other).await?;
+    send_request(&story, other, Request::PurgeBinlog { on: true }).await?;
+    wait_for_purge(&story, other).await?;
     ensure!(story.cluster.status(replica).await?.job.is_none(), "the replica needed a rebuild");
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_one_that_is_gone_for_too_long_is_warned_of_let_go_and_needs_a_rebuild() -> Result<()> {
+async fn nightly_expired_retention_warns_and_requires_rebuild() -> Result<()> {
     let (story, leader) = Story::begin_with(purging(3, 6_000)?, COMES_UP).await?;
     let (replica, other) = ((leader + 1) % 3, (leader + 2) % 3);
     story.rejoin(Rejoin::Ask).await?;
-    goes_on(&story, leader).await?;
+    wait_for_purge(&story, leader).await?;
     let at = Instant::now();
-    tell(&story, replica, Request::MysqlShutdown).await?;
+    send_request(&story, replica, Request::MysqlShutdown).await?;
     let id = story.cluster.node(replica)?.id();
     holds(&story, leader, replica).await?;
     for node in [leader, other] {
@@ -133,10 +134,10 @@ async fn nightly_one_that_is_gone_for_too_long_is_warned_of_let_go_and_needs_a_r
     let warned = at.elapsed();
     for node in [leader, other] {
         story.warning(node, "longer than raft.purge-binlog-wait", at, HEALS).await?;
-        goes_on(&story, node).await?;
+        wait_for_purge(&story, node).await?;
     }
     println!("warned after {warned:?}, let go after {:?}", at.elapsed());
-    tell(&story, replica, Request::MysqlStart).await?;
+    send_request(&story, replica, Request::MysqlStart).await?;
     story.warning(replica, "this node needs a rebuild", at, HEALS).await?;
     // A MariaDB server does not say what it has purged.
     let lacks = match story.cluster.base().flavor {
@@ -145,44 +146,44 @@ async fn nightly_one_that_is_gone_for_too_long_is_warned_of_let_go_and_needs_a_r
     };
     story.warning(leader, &format!("{id} {lacks}"), at, HEALS).await?;
     // It does not hold anything any more.
-    goes_on(&story, leader).await?;
+    wait_for_purge(&story, leader).await?;
     // Left to itself it is rebuilt, and finds what its copy lacks: nothing is purged meanwhile.
     story.rejoin(Rejoin::Auto).await?;
     story.rebuilt(replica, REBUILT).await?;
-    goes_on(&story, leader).await?;
-    goes_on(&story, replica).await?;
+    wait_for_purge(&story, leader).await?;
+    wait_for_purge(&story, replica).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
 /// A copy is as old as its beginning: what was committed since then must still be there when the node follows.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_rebuild_holds_what_its_copy_lacks() -> Result<()> {
-    if never_pauses() {
+async fn nightly_retains_logs_during_rebuild() -> Result<()> {
+    if skip_without_pause_support() {
         return Ok(());
     }
     let (story, leader) = Story::begin_with(purging(3, DAY_MS)?, COMES_UP).await?;
     let (rebuilt, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    goes_on(&story, leader).await?;
+    wait_for_purge(&story, leader).await?;
     story.pause_at(rebuilt, "verify")?;
     story.begin_rebuild(rebuilt, None).await?;
-    story.stands_at(rebuilt, "verify").await?;
-    // Its old server still runs and follows: without the rebuild's word everything would go.
+    story.wait_for_pause(rebuilt, "verify").await?;
+    // The old server still replicates, so only the rebuild retains the logs.
     for node in [leader, other] {
-        holds_since(&story, node, rebuilt, "it is being rebuilt").await?;
+        expect_retention(&story, node, rebuilt, "it is being rebuilt").await?;
     }
     story.pause_at(rebuilt, "")?;
     let job = story.rebuilt(rebuilt, REBUILT).await?;
     ensure!(job.tries == 1, "it has found all that its copy lacked: {job:?}");
     for node in 0..3 {
-        goes_on(&story, node).await?;
+        wait_for_purge(&story, node).await?;
     }
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_an_idle_node_holds_too_and_a_new_leader_goes_on() -> Result<()> {
+async fn nightly_retains_logs_for_idle_node_across_failover() -> Result<()> {
     let cluster = LocalCluster::create(purging(3, DAY_MS)?)?;
     let leader = cluster.serve(COMES_UP).await?;
     // Nobody has written yet, so that no binlog is gone that a fresh node needs.
@@ -195,18 +196,18 @@ async fn nightly_an_idle_node_holds_too_and_a_new_leader_goes_on() -> Result<()>
     cluster.wait_all_following(3, HEALS).await?;
     let story = Story::of(cluster).await?;
     for node in 0..4 {
-        goes_on(&story, node).await?;
+        wait_for_purge(&story, node).await?;
     }
 
-    tell(&story, idle, Request::MysqlShutdown).await?;
+    send_request(&story, idle, Request::MysqlShutdown).await?;
     holds(&story, leader, idle).await?;
     let killed = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    story.served_again(killed, HEALS).await?;
+    story.wait_for_recovery(killed, HEALS).await?;
     let new = story.cluster.wait_for_leader(HEALS).await?.value;
     // Whoever leads now knows for whom to keep what.
     holds(&story, new, idle).await?;
-    tell(&story, idle, Request::MysqlStart).await?;
-    goes_on(&story, new).await?;
-    goes_on(&story, idle).await?;
+    send_request(&story, idle, Request::MysqlStart).await?;
+    wait_for_purge(&story, new).await?;
+    wait_for_purge(&story, idle).await?;
     Ok(())
 }

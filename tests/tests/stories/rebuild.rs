@@ -1,4 +1,4 @@
-//! W4: a node that cannot come back as it is, is built anew from another's data, by hand and by itself.
+//! W4: manual and automatic rebuilds of a node from another node's data.
 
 use anyhow::{Context, Result, ensure};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
@@ -6,14 +6,14 @@ use std::time::Instant;
 use xenon_api::{JobPhase, Request};
 use xenon_election::Rejoin;
 use xenon_testkit::{Fault, Volume};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, options};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options, skip_without_pause_support};
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_an_invalid_node_by_hand() -> Result<()> {
+async fn nightly_rebuilds_invalid_node_on_request() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     story.rejoin(Rejoin::Ask).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -60,7 +60,7 @@ async fn nightly_an_invalid_node_by_hand() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_invalid_node_by_itself() -> Result<()> {
+async fn rebuilds_invalid_node_automatically() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     let at = Instant::now();
@@ -90,7 +90,7 @@ async fn an_invalid_node_by_itself() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_replica_whose_data_dir_is_deleted_under_it() -> Result<()> {
+async fn nightly_rebuilds_replica_with_deleted_data() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     story.strike(Fault::DataDeleted(node)).await?;
@@ -103,8 +103,8 @@ async fn nightly_a_replica_whose_data_dir_is_deleted_under_it() -> Result<()> {
 
 /// It cannot follow with the copy either: that try has failed, and the next one begins.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_copy_that_turns_invalid_is_made_again() -> Result<()> {
-    if never_pauses() {
+async fn nightly_retries_when_copy_becomes_invalid() -> Result<()> {
+    if skip_without_pause_support() {
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;
@@ -123,12 +123,12 @@ async fn nightly_a_copy_that_turns_invalid_is_made_again() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_primary_whose_data_dir_is_lost_while_its_host_was_down() -> Result<()> {
+async fn nightly_rebuilds_old_primary_with_lost_data() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     story.cluster.kill_node(leader)?;
     let at = Instant::now();
     std::fs::remove_dir_all(story.cluster.node(leader)?.data())?;
-    story.taken_over(at, xenon_tests::SERVES_AGAIN).await?;
+    story.taken_over(at, xenon_tests::OUTAGE_TIMEOUT).await?;
     story.cluster.start_agent(leader)?;
     story.rebuilt(leader, REBUILT).await?;
     story.end(2, Vec::new()).await?;
@@ -137,7 +137,7 @@ async fn nightly_a_primary_whose_data_dir_is_lost_while_its_host_was_down() -> R
 
 /// What it lacks is in nobody's binlog any more, so replication alone could not bring it.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_new_empty_node_builds_itself() -> Result<()> {
+async fn nightly_rebuilds_new_node_after_purge() -> Result<()> {
     let (story, _) = Story::begin(3).await?;
     story.purge_binlogs(&[0, 1, 2]).await?;
     let fourth = story.cluster.add_node()?;
@@ -168,7 +168,7 @@ async fn nightly_a_node_without_a_data_dir_joins() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_too_little_room_is_told_before_it_begins() -> Result<()> {
+async fn nightly_refuses_without_disk_space() -> Result<()> {
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
         xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());

@@ -67,7 +67,7 @@ async fn rebuilds_two_replicas_with_stopped_appliers_without_force() -> Result<(
 async fn rebuilds_from_an_elected_leader(flavor: Flavor) -> Result<()> {
     let (story, lost, [behind, ahead]) = begin(flavor).await?;
     story.cluster.kill_node(behind)?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let written = story.cluster.status(lost).await?.mysql.executed;
     let applied = async || {
         story.cluster.status(ahead).await.ok().filter(|it| !written.contains_set(&it.mysql.executed))
@@ -114,7 +114,7 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
     ] {
         session.run(sql, STATEMENT_TIMEOUT).await?;
     }
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.kill_node(empty)?;
     std::fs::remove_dir_all(story.cluster.node(empty)?.data())?;
     story.cluster.start_agent(empty)?;
@@ -140,13 +140,13 @@ fn lacks_mariadb() -> Result<bool> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn force_replaces_a_waiting_rebuild() -> Result<()> {
-    if xenon_tests::never_pauses() {
+    if xenon_tests::skip_without_pause_support() {
         return Ok(());
     }
     let (story, _, [node, lost]) = begin(Flavor::MySql).await?;
     story.pause_at(node, "stop")?;
     story.begin_rebuild(node, None).await?;
-    let job = story.stands_at(node, "stop").await?;
+    let job = story.wait_for_pause(node, "stop").await?;
     ensure!(job.eta_s.is_none() && job.bytes_done == job.bytes_total, "the copy has finished: {job:?}");
     story.cluster.kill_node(lost)?;
     story.pause_at(node, "")?;

@@ -1,17 +1,17 @@
-//! W4: whatever strikes at whichever phase of a rebuild, it goes on or begins anew, and nothing is lost meanwhile.
+//! W4: an interrupted rebuild resumes or restarts without losing data.
 
 use anyhow::{Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{JobPhase, JobState};
 use xenon_testkit::{Damage, Direction, Fault, InjectedFault, Reach, Signal, Volume};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, never_pauses, on_hosts, options, strike};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, on_hosts, options, skip_without_pause_support, strike};
 
 /// A copy that gets nothing is given up after a minute.
 const STALLED: Duration = Duration::from_secs(120);
 
 /// The agent is killed where it stands, and started again.
 async fn killed_at(phases: &[&str]) -> Result<()> {
-    if never_pauses() {
+    if skip_without_pause_support() {
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;
@@ -19,8 +19,8 @@ async fn killed_at(phases: &[&str]) -> Result<()> {
     for phase in phases {
         story.pause_at(node, phase)?;
         story.begin_rebuild(node, None).await?;
-        story.stands_at(node, phase).await?;
-        story.some_more().await?;
+        story.wait_for_pause(node, phase).await?;
+        story.wait_for_writes().await?;
         story.cluster.kill_agent(node)?;
         story.pause_at(node, "")?;
         story.cluster.start_agent(node)?;
@@ -33,11 +33,10 @@ async fn killed_at(phases: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Then its mysqld dies, too, while another node is away: what is on its disk may be the last copy of something, and is not given
-/// up before the other is well.
+/// mysqld crashes while another node is down. Its data may be the last copy, so it is kept until that node is healthy.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_agent_is_killed_before_the_swap() -> Result<()> {
-    if never_pauses() {
+async fn nightly_keeps_old_data_while_another_node_is_down() -> Result<()> {
+    if skip_without_pause_support() {
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;
@@ -45,12 +44,12 @@ async fn nightly_the_agent_is_killed_before_the_swap() -> Result<()> {
     let before = story.cluster.status(node).await?.mysql.server_uuid;
     story.pause_at(node, "stop")?;
     story.begin_rebuild(node, None).await?;
-    story.stands_at(node, "stop").await?;
-    story.some_more().await?;
+    story.wait_for_pause(node, "stop").await?;
+    story.wait_for_writes().await?;
     story.cluster.kill_agent(node)?;
     story.cluster.start_agent(node)?;
     story.cluster.wait_for_agents(COMES_UP).await?;
-    story.stands_at(node, "stop").await?;
+    story.wait_for_pause(node, "stop").await?;
 
     story.cluster.kill_node(other)?;
     strike(story.cluster.mysqld(node)?, Signal::KILL)?;
@@ -63,7 +62,7 @@ async fn nightly_the_agent_is_killed_before_the_swap() -> Result<()> {
         (status.mysql.alive && status.mysql.server_uuid == before).then_some(())
     };
     story.cluster.wait_until(HEALS, "its own mysqld runs again meanwhile", serves).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.start_agent(other)?;
     story.rebuilt(node, REBUILT).await?;
     story.end(2, Vec::new()).await?;
@@ -71,19 +70,19 @@ async fn nightly_the_agent_is_killed_before_the_swap() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_agent_is_killed_about_the_swap() -> Result<()> {
+async fn survives_agent_crash_at_swap() -> Result<()> {
     killed_at(&["swap"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_agent_is_killed_at_every_phase() -> Result<()> {
+async fn nightly_survives_agent_crash_in_every_phase() -> Result<()> {
     killed_at(&["copy", "verify", "stop", "swap", "start", "follow", "clean"]).await
 }
 
 /// Before anything is copied: a first check leaves nothing behind, and a later one is made again.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_agent_is_killed_while_it_checks() -> Result<()> {
-    if never_pauses() {
+async fn nightly_survives_agent_crash_during_preflight() -> Result<()> {
+    if skip_without_pause_support() {
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;
@@ -96,7 +95,7 @@ async fn nightly_the_agent_is_killed_while_it_checks() -> Result<()> {
     };
     story.pause_at(node, "check")?;
     let (asked, ()) = tokio::try_join!(async { Ok(story.begin_rebuild(node, None).await) }, async {
-        story.stands_at(node, "check").await?;
+        story.wait_for_pause(node, "check").await?;
         restart().await.map(drop)
     })?;
     ensure!(asked.is_err(), "whoever waits for the answer hears that there is none");
@@ -106,11 +105,11 @@ async fn nightly_the_agent_is_killed_while_it_checks() -> Result<()> {
 
     story.pause_at(node, "copy")?;
     story.begin_rebuild(node, None).await?;
-    story.stands_at(node, "copy").await?;
+    story.wait_for_pause(node, "copy").await?;
     story.pause_at(node, "check")?;
     for _ in 0..2 {
         restart().await?;
-        story.stands_at(node, "check").await?;
+        story.wait_for_pause(node, "check").await?;
     }
     story.pause_at(node, "")?;
     story.rebuilt(node, REBUILT).await?;
@@ -119,13 +118,13 @@ async fn nightly_the_agent_is_killed_while_it_checks() -> Result<()> {
     Ok(())
 }
 
-/// The server copies. Not "bytes have come": a story's little data may all have come before it is looked how many.
+/// Checks the phase only, because a small copy may finish before it reports any bytes.
 fn copies(job: &xenon_api::JobStatus) -> bool {
     job.phase == JobPhase::Copy
 }
 
 /// Begins a rebuild, and strikes while it copies: again, should the copy have been quicker than the fault.
-async fn struck_while_it_copies(story: &mut Story, node: usize, fault: Fault) -> Result<InjectedFault> {
+async fn inject_during_copy(story: &mut Story, node: usize, fault: Fault) -> Result<InjectedFault> {
     for _ in 0..5 {
         story.begin_rebuild(node, Some(10)).await?;
         story.job(node, "it copies, or is over", HEALS, |job| copies(job) || !job.is_active()).await?;
@@ -141,7 +140,7 @@ async fn struck_while_it_copies(story: &mut Story, node: usize, fault: Fault) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_agent_is_killed_while_it_copies_and_an_operator_cancels() -> Result<()> {
+async fn nightly_restarted_copy_can_be_cancelled() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let node = (leader + 1) % 3;
     story.fill(leader, 11).await?;
@@ -173,7 +172,7 @@ async fn nightly_the_agent_is_killed_while_it_copies_and_an_operator_cancels() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_donors_mysqld_is_killed() -> Result<()> {
+async fn nightly_survives_donor_crash() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
     story.begin_rebuild(node, Some(10)).await?;
@@ -186,11 +185,10 @@ async fn nightly_the_donors_mysqld_is_killed() -> Result<()> {
     Ok(())
 }
 
-/// What takes the data directory's place must start: else the old data is put back, whoever is killed meanwhile, and nothing was
-/// lost.
+/// If mysqld does not start on the copy, the old data is restored, even across agent crashes.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_copy_that_does_not_start() -> Result<()> {
-    if never_pauses() {
+async fn nightly_rolls_back_copy_that_does_not_start() -> Result<()> {
+    if skip_without_pause_support() {
         return Ok(());
     }
     let (story, leader) = Story::begin(3).await?;
@@ -201,10 +199,10 @@ async fn nightly_a_copy_that_does_not_start() -> Result<()> {
     let copy = story.cluster.node(node)?.data();
     std::fs::write(copy.join("mysql.ibd"), b"no tablespace at all")?;
     story.pause_at(node, "put-back")?;
-    story.stands_at(node, "put-back").await?;
+    story.wait_for_pause(node, "put-back").await?;
     story.cluster.kill_agent(node)?;
     story.cluster.start_agent(node)?;
-    story.stands_at(node, "put-back").await?;
+    story.wait_for_pause(node, "put-back").await?;
     story.cluster.kill_agent(node)?;
     // As if it had been killed half-way: the copy is away, and the old data not back yet.
     std::fs::rename(&copy, copy.with_extension("xenon-rebuild").join("data"))?;
@@ -228,12 +226,12 @@ async fn nightly_a_copy_that_does_not_start() -> Result<()> {
 }
 
 #[test]
-fn nightly_the_network_is_cut_while_it_copies() -> Result<()> {
+fn nightly_retries_after_partition() -> Result<()> {
     on_hosts(3, async |mut story, leader| {
         let node = (leader + 1) % 3;
         let cut = Fault::Cut(node, Direction::Both, Reach::Nodes);
-        let struck = struck_while_it_copies(&mut story, node, cut).await?;
-        story.some_more().await?;
+        let struck = inject_during_copy(&mut story, node, cut).await?;
+        story.wait_for_writes().await?;
         // A short cut harms no connection: this one lasts until the copy is given up.
         let given_up = |job: &xenon_api::JobStatus| !job.last_error.is_empty();
         let job = story.job(node, "this try has failed", STALLED, given_up).await?;
@@ -247,7 +245,7 @@ fn nightly_the_network_is_cut_while_it_copies() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_disk_fills_while_it_copies() -> Result<()> {
+async fn nightly_recovers_from_full_disk() -> Result<()> {
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
         xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
@@ -257,7 +255,7 @@ async fn nightly_the_disk_fills_while_it_copies() -> Result<()> {
     let (mut story, leader) = Story::begin_with(options, COMES_UP).await?;
     let node = (leader + 1) % 3;
     let full = Fault::Disk(node, Volume::Data, Damage::Full);
-    let struck = struck_while_it_copies(&mut story, node, full).await?;
+    let struck = inject_during_copy(&mut story, node, full).await?;
     story.job(node, "this try has failed", HEALS, |job| !job.last_error.is_empty()).await?;
     story.heal(struck).await?;
     let ended = |job: &xenon_api::JobStatus| !job.is_active();

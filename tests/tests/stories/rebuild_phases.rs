@@ -1,24 +1,24 @@
-//! W4: a dead donor, a network that is cut and a full disk, struck at each phase of a rebuild but the copying (see
-//! `rebuild_faults.rs`). Either it ends well all the same, or it says what is in its way and goes on when that is gone.
+//! W4: a dead donor, a partition or a full disk in each rebuild phase. The rebuild succeeds, or reports the obstacle
+//! and continues when it is removed. `rebuild_faults.rs` covers faults during the copy.
 
 use anyhow::{Context, Result, ensure};
 use xenon_api::{JobState, JobStatus};
 use xenon_election::Rejoin;
 use xenon_testkit::{Damage, Direction, Fault, FaultTarget, Options, Reach, Volume};
-use xenon_tests::{HEALS, REBUILT, Story, never_pauses, on_hosts_with};
+use xenon_tests::{HEALS, REBUILT, Story, on_hosts_with, skip_without_pause_support};
 
 /// What becomes of a rebuild while the fault lasts.
 #[derive(Debug, Clone, Copy)]
-enum Under {
+enum Outcome {
     /// It ends well.
-    Ends,
+    Succeeds,
     /// It says this, and the node has its own data.
-    Says(&'static str),
+    Reports(&'static str),
     /// The copy is in place, and it waits at this phase.
     Waits(&'static str),
 }
 
-use Under::{Ends, Says, Waits};
+use Outcome::{Reports, Succeeds, Waits};
 
 const DONOR: Fault = Fault::Kill(0, FaultTarget::Both);
 const NETWORK: Fault = Fault::Cut(0, Direction::Both, Reach::Nodes);
@@ -41,22 +41,22 @@ async fn uuid(story: &Story, node: usize) -> Result<String> {
     Ok(format!("{:?}", status.mysql.server_uuid))
 }
 
-async fn strike_at(story: &mut Story, phase: &str, fault: Fault, under: Under) -> Result<()> {
-    println!("--- {phase}: {fault}: {under:?}");
+async fn strike_at(story: &mut Story, phase: &str, fault: Fault, outcome: Outcome) -> Result<()> {
+    println!("--- {phase}: {fault}: {outcome:?}");
     let leader = story.cluster.wait_for_leader(HEALS).await?.value;
     let node = (leader + 1) % 3;
     let before = uuid(story, node).await?;
     story.pause_at(node, phase)?;
     story.begin_rebuild(node, None).await?;
-    let job = story.stands_at(node, phase).await?;
+    let job = story.wait_for_pause(node, phase).await?;
     let donor = job.donor.context("a donor")?;
     let donor = story.cluster.nodes().iter().position(|node| node.id() == donor).context("its node")?;
     let struck = story.strike(aimed(fault, node, donor)).await?;
     // No phase's name, and not nothing: an empty file would leave room on the disk that is full.
     story.pause_at(node, "none")?;
-    match under {
-        Ends => drop(story.rebuilt(node, REBUILT).await?),
-        Says(what) => {
+    match outcome {
+        Succeeds => drop(story.rebuilt(node, REBUILT).await?),
+        Reports(what) => {
             let says = |job: &JobStatus| job.last_error.contains(what);
             story.job(node, "it says what is in its way", HEALS, says).await?;
         }
@@ -72,18 +72,18 @@ async fn strike_at(story: &mut Story, phase: &str, fault: Fault, under: Under) -
     }
     ensure!(uuid(story, node).await? != before, "it has a copy");
     story.cluster.wait_all_following(2, HEALS).await?;
-    story.some_more().await
+    story.wait_for_writes().await
 }
 
-fn at_phases(rows: &'static [(&'static str, Fault, Under)]) -> Result<()> {
-    if never_pauses() {
+fn at_phases(rows: &'static [(&'static str, Fault, Outcome)]) -> Result<()> {
+    if skip_without_pause_support() {
         return Ok(());
     }
     let disks = |options: &mut Options| options.disks = vec![Volume::Data, Volume::Record];
     on_hosts_with(3, disks, async |mut story, _| {
         story.rejoin(Rejoin::Ask).await?;
-        for (phase, fault, under) in rows {
-            strike_at(&mut story, phase, *fault, *under).await?;
+        for (phase, fault, outcome) in rows {
+            strike_at(&mut story, phase, *fault, *outcome).await?;
         }
         story.end(2, Vec::new()).await?;
         Ok(())
@@ -94,53 +94,53 @@ const UNTIL_WELL: &str = "is kept until the other nodes are healthy";
 const JOURNAL: &str = "the journal of the rebuild cannot be written";
 
 #[test]
-fn nightly_the_donor_dies() -> Result<()> {
+fn nightly_survives_donor_loss() -> Result<()> {
     at_phases(&[
-        ("verify", DONOR, Says(UNTIL_WELL)),
-        ("stop", DONOR, Says(UNTIL_WELL)),
-        ("swap", DONOR, Ends),
-        ("start", DONOR, Ends),
-        ("follow", DONOR, Ends),
-        ("clean", DONOR, Ends),
+        ("verify", DONOR, Reports(UNTIL_WELL)),
+        ("stop", DONOR, Reports(UNTIL_WELL)),
+        ("swap", DONOR, Succeeds),
+        ("start", DONOR, Succeeds),
+        ("follow", DONOR, Succeeds),
+        ("clean", DONOR, Succeeds),
     ])
 }
 
 #[test]
-fn nightly_the_network_is_cut() -> Result<()> {
+fn nightly_survives_partition() -> Result<()> {
     at_phases(&[
-        ("verify", NETWORK, Says(UNTIL_WELL)),
-        ("stop", NETWORK, Says(UNTIL_WELL)),
+        ("verify", NETWORK, Reports(UNTIL_WELL)),
+        ("stop", NETWORK, Reports(UNTIL_WELL)),
         ("swap", NETWORK, Waits("follow")),
         ("start", NETWORK, Waits("follow")),
         ("follow", NETWORK, Waits("follow")),
-        ("clean", NETWORK, Ends),
+        ("clean", NETWORK, Succeeds),
     ])
 }
 
 #[test]
-fn nightly_the_disk_of_the_data_is_full() -> Result<()> {
+fn nightly_survives_full_data_disk() -> Result<()> {
     at_phases(&[
-        ("verify", DATA, Says("No space left")),
-        ("stop", DATA, Says("does not start")),
-        ("swap", DATA, Says("does not start")),
-        ("start", DATA, Says("does not start")),
+        ("verify", DATA, Reports("No space left")),
+        ("stop", DATA, Reports("does not start")),
+        ("swap", DATA, Reports("does not start")),
+        ("start", DATA, Reports("does not start")),
         ("follow", DATA, Waits("follow")),
-        ("clean", DATA, Ends),
+        ("clean", DATA, Succeeds),
     ])
 }
 
 #[test]
-fn nightly_the_disk_of_the_journal_is_full() -> Result<()> {
-    at_phases(&[("copy", RECORD, Says(JOURNAL)), ("stop", RECORD, Says(JOURNAL))])
+fn nightly_survives_full_journal_disk() -> Result<()> {
+    at_phases(&[("copy", RECORD, Reports(JOURNAL)), ("stop", RECORD, Reports(JOURNAL))])
 }
 
 #[test]
-fn nightly_the_disk_of_the_journal_is_full_later() -> Result<()> {
+fn nightly_survives_full_journal_disk_in_late_phases() -> Result<()> {
     at_phases(&[
-        ("verify", RECORD, Says(JOURNAL)),
-        ("swap", RECORD, Ends),
-        ("start", RECORD, Ends),
-        ("follow", RECORD, Ends),
-        ("clean", RECORD, Ends),
+        ("verify", RECORD, Reports(JOURNAL)),
+        ("swap", RECORD, Succeeds),
+        ("start", RECORD, Succeeds),
+        ("follow", RECORD, Succeeds),
+        ("clean", RECORD, Succeeds),
     ])
 }

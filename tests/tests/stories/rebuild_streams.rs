@@ -1,5 +1,5 @@
-//! W4 by the stream of a backup tool. The tool is a stand-in with xtrabackup's command line (`tests/tools`), which
-//! copies a running MySQL server for real; all else is as everywhere: agents, servers, the channel between them.
+//! W4: rebuilds from a backup tool's stream. A mock of xtrabackup (`tests/tools`) copies a running server. Agents and
+//! servers are real.
 
 use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::symlink;
@@ -73,11 +73,11 @@ async fn begin(tools: &Tools) -> Result<(Story, usize)> {
 }
 
 /// In the middle of it.
-fn flows(job: &JobStatus) -> bool {
+fn is_streaming(job: &JobStatus) -> bool {
     job.phase == JobPhase::Copy && job.bytes_done > 1 << 20
 }
 
-async fn by_stream(story: &Story, node: usize) -> Result<()> {
+async fn start_stream_rebuild(story: &Story, node: usize) -> Result<()> {
     let options = RebuildOptions { method: Some(CopyMethod::Xtrabackup), ..RebuildOptions::default() };
     let endpoint = story.cluster.node(node)?.endpoint;
     let reply = story.cluster.caller().call(&endpoint, Request::Rebuild(options), HEALS).await?;
@@ -99,7 +99,7 @@ async fn uuid(story: &Story, node: usize) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_is_rebuilt_by_a_tools_stream() -> Result<()> {
+async fn rebuilds_with_xtrabackup() -> Result<()> {
     let tools = Tools::empty()?;
     let (story, leader) = begin(&tools).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -177,7 +177,7 @@ async fn a_node_is_rebuilt_by_a_tools_stream() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_stream_that_fails_or_is_cancelled_touches_nothing() -> Result<()> {
+async fn nightly_failed_or_cancelled_stream_keeps_data() -> Result<()> {
     let tools = Tools::empty()?;
     tools.install()?;
     let (story, leader) = begin(&tools).await?;
@@ -185,14 +185,14 @@ async fn nightly_a_stream_that_fails_or_is_cancelled_touches_nothing() -> Result
     let before = uuid(&story, node).await?;
     // It says that it is done, and ends with an error.
     tools.mode("exit1")?;
-    by_stream(&story, node).await?;
+    start_stream_rebuild(&story, node).await?;
     let failed = |says: &'static str| move |job: &JobStatus| job.last_error.contains(says);
     story.job(node, "the first try has failed", HEALS, failed("exit status: 1")).await?;
     untouched(&story, node, &before).await?;
     // The next try, which is cancelled in the middle of its stream.
     tools.mode("slow")?;
-    let reckoned = |job: &JobStatus| flows(job) && job.eta_s.is_some();
-    let job = story.job(node, "the stream flows", HEALS, reckoned).await?;
+    let has_estimate = |job: &JobStatus| is_streaming(job) && job.eta_s.is_some();
+    let job = story.job(node, "the stream flows", HEALS, has_estimate).await?;
     ensure!(job.percent < 100 && job.bytes_total > job.bytes_done, "{job:#?}");
     ensure!(tools.running() > 0, "the tools work");
     let cancelled = story.xenoncli(node, &["mysql", "cancelrebuild"]).await?;
@@ -200,8 +200,8 @@ async fn nightly_a_stream_that_fails_or_is_cancelled_touches_nothing() -> Result
     tools.all_gone(Duration::from_secs(5)).await?;
     story.job(node, "it is cancelled", HEALS, |job| job.state == JobState::Cancelled).await?;
     let dir = story.cluster.node(node)?.data().with_extension("xenon-rebuild");
-    let gift = story.cluster.node((leader + 2) % 3)?.meta().join("stream-give");
-    let gone = async || (!dir.exists() && !gift.exists()).then_some(());
+    let donor_dir = story.cluster.node((leader + 2) % 3)?.meta().join("stream-give");
+    let gone = async || (!dir.exists() && !donor_dir.exists()).then_some(());
     story.cluster.wait_until(HEALS, "half a copy is on neither side", gone).await?;
     untouched(&story, node, &before).await?;
     story.end(2, Vec::new()).await?;
@@ -217,7 +217,7 @@ async fn each_fails(modes: &[(&str, &str)]) -> Result<()> {
     let before = uuid(&story, node).await?;
     for (mode, says) in modes {
         tools.mode(mode)?;
-        by_stream(&story, node).await?;
+        start_stream_rebuild(&story, node).await?;
         let failed = |job: &JobStatus| !job.last_error.is_empty();
         let job = story.job(node, mode, Duration::from_secs(100), failed).await?;
         ensure!(job.last_error.contains(says), "{mode}: {}", job.last_error);
@@ -233,7 +233,7 @@ async fn each_fails(modes: &[(&str, &str)]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_every_way_in_which_a_tool_fails() -> Result<()> {
+async fn nightly_reports_each_tool_failure() -> Result<()> {
     each_fails(&[
         ("unfinished", "is not \"completed OK!\""),
         ("garbage", "xbstream"),
@@ -246,7 +246,7 @@ async fn nightly_every_way_in_which_a_tool_fails() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_tool_that_gives_nothing_is_ended() -> Result<()> {
+async fn nightly_stalled_tool_times_out() -> Result<()> {
     each_fails(&[
         ("hang", "has written no data for 60000 ms"),
         ("chatter", "has written no data for 60000 ms"),
@@ -255,15 +255,15 @@ async fn nightly_a_tool_that_gives_nothing_is_ended() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_either_agent_is_killed_during_the_stream() -> Result<()> {
+async fn nightly_survives_crash_of_either_agent() -> Result<()> {
     let tools = Tools::empty()?;
     tools.install()?;
     let (story, leader) = begin(&tools).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
     let before = uuid(&story, node).await?;
     tools.mode("slow")?;
-    by_stream(&story, node).await?;
-    story.job(node, "the stream flows", HEALS, flows).await?;
+    start_stream_rebuild(&story, node).await?;
+    story.job(node, "the stream flows", HEALS, is_streaming).await?;
     // The donor's agent: its tool ends with it, and the recipient begins anew.
     story.cluster.kill_agent(donor)?;
     tools.all_gone(Duration::from_secs(5)).await?;
@@ -271,7 +271,7 @@ async fn nightly_either_agent_is_killed_during_the_stream() -> Result<()> {
     untouched(&story, node, &before).await?;
     story.cluster.start_agent(donor)?;
     story.cluster.wait_for_agents(HEALS).await?;
-    story.job(node, "the stream flows again", REBUILT, flows).await?;
+    story.job(node, "the stream flows again", REBUILT, is_streaming).await?;
     // The recipient's: both tools end, and it begins anew by itself.
     story.cluster.kill_agent(node)?;
     tools.all_gone(Duration::from_secs(10)).await?;
@@ -286,7 +286,7 @@ async fn nightly_either_agent_is_killed_during_the_stream() -> Result<()> {
 
 /// The stream has ended, and the tool applies the copy's own log to it: nobody else is needed for that.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_what_strikes_while_the_tool_prepares() -> Result<()> {
+async fn nightly_survives_faults_during_prepare() -> Result<()> {
     let tools = Tools::empty()?;
     tools.install()?;
     let (story, leader) = begin(&tools).await?;
@@ -298,7 +298,7 @@ async fn nightly_what_strikes_while_the_tool_prepares() -> Result<()> {
         story.cluster.wait_until(REBUILT, "the tool prepares the copy", at_work).await
     };
     tools.mode("prepare-waits")?;
-    by_stream(&story, node).await?;
+    start_stream_rebuild(&story, node).await?;
     prepares(1).await?;
     // The agent that waits for it: the tool ends with it, and a new agent begins anew.
     story.cluster.kill_agent(node)?;
@@ -316,7 +316,7 @@ async fn nightly_what_strikes_while_the_tool_prepares() -> Result<()> {
     story.cluster.wait_until(HEALS, "what was prepared is gone", gone).await?;
     untouched(&story, node, &before).await?;
     // The donor, agent and server: it has given all that it had to.
-    by_stream(&story, node).await?;
+    start_stream_rebuild(&story, node).await?;
     prepares(3).await?;
     story.cluster.kill_node(donor)?;
     tools.mode("")?;
@@ -331,7 +331,7 @@ async fn nightly_what_strikes_while_the_tool_prepares() -> Result<()> {
 
 /// For longer than a side may be silent: both give up, and the next try goes through.
 #[test]
-fn nightly_the_network_is_cut_during_the_stream() -> Result<()> {
+fn nightly_retries_after_partition() -> Result<()> {
     let tools = Tools::empty()?;
     tools.install()?;
     tools.mode("slow")?;
@@ -342,8 +342,8 @@ fn nightly_the_network_is_cut_during_the_stream() -> Result<()> {
     on_hosts_with(3, change, async |mut story, leader| {
         story.rejoin(Rejoin::Ask).await?;
         let node = (leader + 1) % 3;
-        by_stream(&story, node).await?;
-        story.job(node, "the stream flows", HEALS, flows).await?;
+        start_stream_rebuild(&story, node).await?;
+        story.job(node, "the stream flows", HEALS, is_streaming).await?;
         let struck = story.strike(Fault::Cut(node, Direction::Both, Reach::Nodes)).await?;
         let failed = |job: &JobStatus| !job.last_error.is_empty();
         story.job(node, "that try has failed", Duration::from_secs(120), failed).await?;
@@ -357,7 +357,7 @@ fn nightly_the_network_is_cut_during_the_stream() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_disk_fills_during_the_stream() -> Result<()> {
+async fn nightly_recovers_from_full_disk() -> Result<()> {
     if std::fs::File::options().write(true).open("/dev/loop-control").is_err() {
         xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
@@ -371,8 +371,8 @@ async fn nightly_the_disk_fills_during_the_stream() -> Result<()> {
     let (mut story, leader) = Story::begin_with(options, COMES_UP).await?;
     story.rejoin(Rejoin::Ask).await?;
     let node = (leader + 1) % 3;
-    by_stream(&story, node).await?;
-    story.job(node, "the stream flows", HEALS, flows).await?;
+    start_stream_rebuild(&story, node).await?;
+    story.job(node, "the stream flows", HEALS, is_streaming).await?;
     let struck = story.strike(Fault::Disk(node, Volume::Data, Damage::Full)).await?;
     let failed = |job: &JobStatus| job.last_error.contains("xbstream ended with");
     story.job(node, "this try has failed", HEALS, failed).await?;

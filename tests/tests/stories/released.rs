@@ -18,7 +18,7 @@ fn released(variable: &str) -> Option<Executables> {
 /// Waits until both replicas follow and the client is served. Returns the primary.
 async fn settle(story: &Story) -> Result<usize> {
     let primary = story.cluster.wait_all_following(2, HEALS).await?.value;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story.cluster.wait_for_successor(HEALS).await?;
     Ok(primary)
 }
@@ -110,7 +110,7 @@ fn name(node: &Node) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_agents_are_exchanged_one_after_the_other() -> Result<()> {
+async fn nightly_replaces_agents_of_the_first_release_one_by_one() -> Result<()> {
     let Some(released) = released("XENON_RELEASED_BIN_DIR") else { return Ok(()) };
     let mut options = options(3)?;
     let current = std::mem::replace(&mut options.bins, released).xenon;
@@ -120,14 +120,14 @@ async fn nightly_agents_are_exchanged_one_after_the_other() -> Result<()> {
         name(&story.cluster.node(node)?)?;
         story.cluster.start_agent_of(&current, node)?;
         story.cluster.wait_all_following(2, HEALS).await?;
-        story.some_more().await
+        story.wait_for_writes().await
     };
     let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
     exchange(first).await?;
 
     // One of each kind is left to elect the next primary, and the old one comes back below it.
     let fault = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
-    story.served_again(fault, HEALS).await?;
+    story.wait_for_recovery(fault, HEALS).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     exchange(second).await?;
     exchange(leader).await?;
@@ -141,7 +141,7 @@ async fn nightly_agents_are_exchanged_one_after_the_other() -> Result<()> {
     };
     story.cluster.wait_until(HEALS, "the names of all nodes", are_known).await?;
     let fault = strike(story.cluster.mysqld(last)?, Signal::KILL)?;
-    story.served_again(fault, HEALS).await?;
+    story.wait_for_recovery(fault, HEALS).await?;
     story.end_with_returned(last).await?;
     Ok(())
 }

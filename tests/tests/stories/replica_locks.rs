@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use xenon_api::Request;
 use xenon_testkit::{Fault, FaultTarget, Flavor};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, options_of};
+use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, options_of};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_lock_on_the_only_acknowledging_replica_is_ended_in_a_failover() -> Result<()> {
@@ -20,14 +20,14 @@ async fn a_read_lock_on_the_only_acknowledging_replica_is_ended_in_a_failover() 
     let lock = async || dump.run("LOCK TABLES app.dumped READ", STATEMENT_TIMEOUT).await.ok();
     cluster.wait_until(HEALS, "the table is locked", lock).await?;
     writer.run("INSERT INTO app.dumped VALUES (1)", STATEMENT_TIMEOUT).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     dump.run("DO 1", STATEMENT_TIMEOUT).await?;
 
     // The old primary stays down, so it cannot acknowledge the marker.
     let request = Request::Monitor { on: false };
     cluster.caller().demand(&endpoint, request, STATEMENT_TIMEOUT).await?;
     let killed = story.strike(Fault::Kill(primary, FaultTarget::Mysqld)).await?;
-    story.taken_over(killed.at, SERVES_AGAIN).await?;
+    story.taken_over(killed.at, OUTAGE_TIMEOUT).await?;
     ensure!(dump.run("DO 1", STATEMENT_TIMEOUT).await.is_err(), "the session kept its lock");
     story.end(1, vec![primary]).await.map(drop)
 }

@@ -1,9 +1,9 @@
-//! The replication account is not as it should be, at a moment when replicas must log in with it.
+//! The replication account is expired, locked or incomplete when replicas must log in.
 
 use anyhow::Result;
 use std::time::{Duration, Instant};
 use xenon_testkit::{Fault, FaultTarget, LocalCluster};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, options, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, options, xenoncli};
 
 /// On each server for itself, as before there was a cluster.
 async fn on_each(cluster: &LocalCluster, sql: &str) -> Result<()> {
@@ -18,32 +18,32 @@ async fn on_each(cluster: &LocalCluster, sql: &str) -> Result<()> {
 
 /// Replicas are connected for months, and nobody notices before they must connect anew.
 #[tokio::test(flavor = "multi_thread")]
-async fn it_has_expired_everywhere_when_the_primary_dies() -> Result<()> {
+async fn fails_over_with_expired_password() -> Result<()> {
     let (mut story, leader) = Story::begin(3).await?;
     let mut dba = story.cluster.admin(leader).await?;
     dba.run("ALTER USER repl PASSWORD EXPIRE", STATEMENT_TIMEOUT).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let killed = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
-    story.taken_over(killed.at, SERVES_AGAIN).await?;
+    story.taken_over(killed.at, OUTAGE_TIMEOUT).await?;
     story.heal(killed).await?;
     story.end_with_returned(leader).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_is_locked_and_a_switchover_says_so_or_goes_well() -> Result<()> {
+async fn locked_account_blocks_switchover_until_repaired() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let mut dba = story.cluster.admin(leader).await?;
     story.cluster.wait_for_successor(HEALS).await?;
     dba.run("ALTER USER repl ACCOUNT LOCK", STATEMENT_TIMEOUT).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let blocker = "the replication account cannot log in there";
     story.wait_for_output(leader, &["cluster", "switchover", "--dry-run"], blocker).await?;
     // Each agent repairs it on its own server.
     let at = Instant::now();
     let switched = async || xenoncli(&story.cluster, leader, &["cluster", "switchover"]).ok();
     story.cluster.wait_until(Duration::from_secs(90), "the primary is switched over", switched).await?;
-    story.taken_over(at, SERVES_AGAIN).await?;
+    story.taken_over(at, OUTAGE_TIMEOUT).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }
@@ -66,7 +66,7 @@ async fn a_required_certificate_is_reported_until_the_advice_is_followed() -> Re
 
 /// As people have made it before there were agents, and an administrator who may not hand on rights.
 #[tokio::test(flavor = "multi_thread")]
-async fn it_cannot_be_completed_and_the_cluster_comes_up() -> Result<()> {
+async fn forms_cluster_without_grant_option() -> Result<()> {
     let cluster = LocalCluster::create(options(3)?)?;
     cluster.start_agents()?;
     cluster.wait_for_agents(COMES_UP).await?;
@@ -94,7 +94,7 @@ async fn it_cannot_be_completed_and_the_cluster_comes_up() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn its_password_is_refused_by_a_policy_and_the_status_says_so() -> Result<()> {
+async fn reports_password_policy_rejection() -> Result<()> {
     let mut options = options(3)?;
     options.agent_keys.push(("replication".to_owned(), "passwd".to_owned(), "simple".into()));
     let cluster = LocalCluster::create(options)?;

@@ -1,10 +1,11 @@
-//! The morning after: what a failover and a switchover leave for their operator, on every node and over restarts.
+//! Reports of failovers, switchovers and outages are available on every node and survive restarts.
 
 use anyhow::{Context, Result, ensure};
 use xenon_api::{EventKind, Explanation, Report, ReportHead, ReportKind, ReportOutcome};
 use xenon_testkit::Signal;
 use xenon_tests::{
-    COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, http, options, patient, strike, wait_for_report, xenoncli,
+    COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, http, options, slow_election_options, strike, wait_for_report,
+    xenoncli,
 };
 
 fn last(story: &Story, node: usize) -> Result<Report> {
@@ -24,8 +25,8 @@ fn sums_up(report: &Report) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_told_of_a_failover_and_a_switchover() -> Result<()> {
-    let mut options = patient(3)?;
+async fn reports_failover_and_switchover() -> Result<()> {
+    let mut options = slow_election_options(3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     let (target, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -136,7 +137,7 @@ async fn what_is_told_of_a_failover_and_a_switchover() -> Result<()> {
 
 /// Both other agents are gone for some seconds: the primary sends its clients away, and goes on without an election.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_outage_without_an_election_has_a_clock_and_a_report() -> Result<()> {
+async fn reports_outage_without_election() -> Result<()> {
     let (story, leader) = Story::begin_with(options(3)?, COMES_UP).await?;
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     let name = story.cluster.node(leader)?.id();

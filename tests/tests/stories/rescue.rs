@@ -1,11 +1,12 @@
-//! W2: what only a dead primary has is fetched from its disk before another one leads.
+//! W2: transactions that only a dead primary has are fetched from its binary log before another node leads.
 
 use anyhow::{Context, Result, bail};
 use std::time::{Duration, Instant};
 use xenon_api::{NodeState, Reply, Request, Response};
 use xenon_testkit::{Fault, FaultTarget, LocalCluster, Sql};
 use xenon_tests::{
-    COMES_UP, FourPositions, HEALS, STATEMENT_TIMEOUT, options, patient, wait_for_report, xenoncli,
+    COMES_UP, FourPositions, HEALS, STATEMENT_TIMEOUT, options, slow_election_options, wait_for_report,
+    xenoncli,
 };
 
 /// A large transaction is written within this.
@@ -33,7 +34,7 @@ async fn leads(cluster: &LocalCluster, node: usize) -> Result<()> {
 }
 
 /// Two nodes; the replica is gone, the primary goes on alone with what `write` does, and dies for good.
-async fn alone_and_dead(
+async fn crash_after_unreplicated_writes(
     write: impl AsyncFnOnce(&mut Sql) -> Result<()>,
 ) -> Result<(LocalCluster, usize, xenon_testkit::InjectedFault)> {
     let cluster = LocalCluster::create(options(2)?)?;
@@ -56,7 +57,7 @@ async fn alone_and_dead(
 }
 
 /// The dead one is started again, follows, and both have the same.
-async fn whole_again(cluster: &LocalCluster, dead: usize) -> Result<()> {
+async fn restart_and_compare(cluster: &LocalCluster, dead: usize) -> Result<()> {
     let endpoint = cluster.node(dead)?.endpoint;
     cluster.caller().demand(&endpoint, Request::MysqlStart, STATEMENT_TIMEOUT).await?;
     cluster.wait_all_following(1, HEALS).await?;
@@ -79,7 +80,7 @@ async fn whole_again(cluster: &LocalCluster, dead: usize) -> Result<()> {
 
 /// Every odd tail: several files, a transaction larger than any buffer, DDL, XA (one that is prepared only), compressed,
 /// tagged, other accounts.
-const ODD: [&str; 22] = [
+const UNUSUAL_STATEMENTS: [&str; 22] = [
     "FLUSH BINARY LOGS",
     "CREATE TABLE app.u (id INT PRIMARY KEY)",
     "INSERT INTO app.u VALUES (1), (2)",
@@ -105,9 +106,9 @@ const ODD: [&str; 22] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_primary_of_two_had_alone_is_fetched_from_its_disk() -> Result<()> {
-    let (cluster, dead, replica) = alone_and_dead(async |sql| {
-        for statement in ODD {
+async fn fetches_missing_transactions_from_dead_primary() -> Result<()> {
+    let (cluster, dead, replica) = crash_after_unreplicated_writes(async |sql| {
+        for statement in UNUSUAL_STATEMENTS {
             match sql.run(statement, LARGE).await {
                 // GTIDs have tags since 8.3; MariaDB and MySQL 8.0.19 lack some of the variables.
                 Err(error) if ["1774", "1193"].iter().any(|code| format!("{error:#}").contains(code)) => {}
@@ -148,14 +149,14 @@ async fn what_the_primary_of_two_had_alone_is_fetched_from_its_disk() -> Result<
     assert!(timing.phases.iter().any(|(name, _)| name.starts_with("rescued ")), "{:?}", timing.phases);
     let report = wait_for_report(&cluster, now, |it| !it.rescued.is_empty()).await?;
     assert!(report.rescued.count() >= 10 && report.rescue_failed.is_empty(), "{report:?}");
-    whole_again(&cluster, dead).await?;
+    restart_and_compare(&cluster, dead).await?;
     cluster.end()
 }
 
 /// As on a node that was elected, lost its majority before it opened, and campaigns again.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_by_a_candidate_whose_commits_wait_for_replicas() -> Result<()> {
-    let (cluster, dead, replica) = alone_and_dead(async |_| Ok(())).await?;
+async fn nightly_works_with_semi_sync_enabled_on_candidate() -> Result<()> {
+    let (cluster, dead, replica) = crash_after_unreplicated_writes(async |_| Ok(())).await?;
     let now = 1 - dead;
     // One more heartbeat would make a replica of the other one, and switch the waiting off.
     let has_stepped_down =
@@ -179,18 +180,18 @@ async fn nightly_by_a_candidate_whose_commits_wait_for_replicas() -> Result<()> 
 /// The agent of the dead primary is killed in the middle of it: a part is not taken for the whole, and when it is back the
 /// rest is fetched.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_rescue_that_is_cut_off_begins_anew() -> Result<()> {
-    ended_halfway(|dead| Fault::Kill(dead, FaultTarget::Agent)).await
+async fn nightly_retries_interrupted_transfer() -> Result<()> {
+    interrupt_transfer(|dead| Fault::Kill(dead, FaultTarget::Agent)).await
 }
 
 /// It stops sending, and keeps the connection: the candidate gives up in time.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_rescue_that_hangs_ends_and_begins_anew() -> Result<()> {
-    ended_halfway(|dead| Fault::Stop(dead, FaultTarget::Agent)).await
+async fn nightly_retries_stalled_transfer() -> Result<()> {
+    interrupt_transfer(|dead| Fault::Stop(dead, FaultTarget::Agent)).await
 }
 
-async fn ended_halfway(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
-    let (cluster, dead, replica) = alone_and_dead(async |sql| {
+async fn interrupt_transfer(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
+    let (cluster, dead, replica) = crash_after_unreplicated_writes(async |sql| {
         sql.run("CREATE TABLE app.u (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
         for id in 10..22 {
             let statement = format!("INSERT INTO app.t VALUES ({id}, REPEAT('z', 16000000))");
@@ -225,14 +226,14 @@ async fn ended_halfway(fault: impl FnOnce(usize) -> Fault) -> Result<()> {
     let mut sql = cluster.admin(leader).await?;
     let t = sql.row::<(u64, u64)>("SELECT COUNT(*), SUM(LENGTH(v)) FROM app.t", STATEMENT_TIMEOUT).await?;
     assert_eq!(t, (14, 192_000_000));
-    whole_again(&cluster, dead).await?;
+    restart_and_compare(&cluster, dead).await?;
     cluster.end()
 }
 
 /// More than is fetched: nobody leads without it, it is told what to do, and that helps.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_too_much_to_be_fetched_is_told() -> Result<()> {
-    let (cluster, dead, replica) = alone_and_dead(async |sql| {
+async fn nightly_reports_exceeded_size_limit() -> Result<()> {
+    let (cluster, dead, replica) = crash_after_unreplicated_writes(async |sql| {
         sql.run("CREATE TABLE app.u (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
         for id in 10..27 {
             let statement = format!("INSERT INTO app.t VALUES ({id}, REPEAT('z', 16000000))");
@@ -252,14 +253,14 @@ async fn nightly_too_much_to_be_fetched_is_told() -> Result<()> {
         .await?;
     println!("after {:.1} s: {:?}", told.took.as_secs_f64(), told.value);
     assert_ne!(cluster.status(now).await?.state, NodeState::Leader);
-    whole_again(&cluster, dead).await?;
+    restart_and_compare(&cluster, dead).await?;
     cluster.end()
 }
 
 /// A damaged log is not guessed at: nobody leads, and it is told why.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_damaged_tail_is_refused_and_told() -> Result<()> {
-    let (cluster, dead, replica) = alone_and_dead(async |sql| {
+async fn nightly_refuses_damaged_binlog() -> Result<()> {
+    let (cluster, dead, replica) = crash_after_unreplicated_writes(async |sql| {
         for id in 3..30 {
             sql.run(&format!("INSERT INTO app.t VALUES ({id}, 'the damaged one')"), STATEMENT_TIMEOUT)
                 .await?;
@@ -307,7 +308,7 @@ const MHA_PHASES: [&str; 8] = [
 /// MHA's scenario, and what MHA saves in it.
 #[tokio::test(flavor = "multi_thread")]
 async fn four_servers_at_four_positions_end_equal() -> Result<()> {
-    let scenario = FourPositions::begin(patient(4)?).await?;
+    let scenario = FourPositions::begin(slow_election_options(4)?).await?;
     let (cluster, first) = (&scenario.cluster, scenario.first);
     println!("node{} leads {:.0} ms after the death", first + 1, scenario.took.as_secs_f64() * 1e3);
     let is_reported = async || {

@@ -6,7 +6,7 @@ use xenon_testkit::{Signal, Sql};
 use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, strike};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_every_node_in_turn() -> Result<()> {
+async fn nightly_restarts_every_node_in_turn() -> Result<()> {
     let (story, _) = Story::begin(3).await?;
     for index in 0..3 {
         let mysqld = story.cluster.mysqld(index)?;
@@ -17,14 +17,14 @@ async fn nightly_every_node_in_turn() -> Result<()> {
         }
         story.cluster.start_agent(index)?;
         story.cluster.wait_all_following(2, HEALS).await?;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
     }
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leading_agent_that_is_stopped_hands_over_first() -> Result<()> {
+async fn stopping_leader_hands_over_first() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     // As of a pool, which keeps it for as long as it works.
     let mut client = Sql::connect(&story.cluster.node(leader)?, &story.cluster.accounts().app).await?;
@@ -37,7 +37,7 @@ async fn a_leading_agent_that_is_stopped_hands_over_first() -> Result<()> {
     // Nobody looks after what it leaves behind.
     follows(&story, leader, now).await?;
     ensure!(client.run("DO 1", STATEMENT_TIMEOUT).await.is_err(), "a client was left at the old primary");
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     if let Some(gap) = story.longest_gap(begun) {
         println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
     }
@@ -47,7 +47,7 @@ async fn a_leading_agent_that_is_stopped_hands_over_first() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_statement_that_does_not_end_leaves_no_open_server_behind() -> Result<()> {
+async fn nightly_stopping_leader_kills_long_statement() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let mysqld = story.cluster.mysqld(leader)?;
     story.cluster.admin(leader).await?.run("CREATE TABLE app.slow (a INT)", STATEMENT_TIMEOUT).await?;
@@ -71,7 +71,7 @@ async fn nightly_a_statement_that_does_not_end_leaves_no_open_server_behind() ->
     follows(&story, leader, now).await?;
     ensure!(statement.await?.is_err(), "a client was told OK by a primary that was deposed");
     ensure!(story.cluster.mysqld(leader)? == mysqld, "ending the statement would have done");
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     if let Some(gap) = story.longest_gap(begun) {
         println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
     }

@@ -1,11 +1,11 @@
-//! Work on all nodes in turn, and a node that is taken out until a time.
+//! Rolling restarts, rolling variable changes and maintenance windows.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use xenon_tests::http::{self, Got};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story, options};
+use xenon_tests::http::{self, HttpResponse};
+use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, options};
 
 /// An agent asks all nodes before it answers.
 const ANSWERS: Duration = Duration::from_secs(35);
@@ -22,7 +22,7 @@ async fn xenoncli(story: &Story, node: usize, words: &[&str]) -> Result<String> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_variable_for_all_restarts_all_servers_and_moves_clients_once() -> Result<()> {
+async fn static_variable_restarts_all_with_one_switchover() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let before: Vec<_> = (0..3).map(|node| story.cluster.mysqld(node)).collect::<Result<_>>()?;
     let begun = Instant::now();
@@ -34,7 +34,7 @@ async fn a_variable_for_all_restarts_all_servers_and_moves_clients_once() -> Res
         ensure!(story.cluster.mysqld(node)? == *mysqld, "a dry run has restarted node{}", node + 1);
     }
     xenoncli(&story, (leader + 1) % 3, &settings).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     for (node, mysqld) in before.iter().enumerate() {
         ensure!(story.cluster.mysqld(node)? != *mysqld, "node{} was not restarted", node + 1);
         let sql = "SELECT @@max_connections, @@innodb_read_io_threads";
@@ -50,7 +50,7 @@ async fn a_variable_for_all_restarts_all_servers_and_moves_clients_once() -> Res
     Ok(())
 }
 
-async fn ask(story: &Story, node: usize, method: &str, path: &str, body: &Value) -> Result<Got> {
+async fn ask(story: &Story, node: usize, method: &str, path: &str, body: &Value) -> Result<HttpResponse> {
     let admin = story.cluster.accounts().admin;
     let body = if body.is_null() { String::new() } else { body.to_string() };
     http::ask(&story.cluster.node(node)?, Some(&admin), method, path, &body, ANSWERS).await
@@ -77,7 +77,7 @@ async fn watch(story: &Story, node: usize, is_there: impl Fn(&Value) -> bool) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn over_http_it_is_begun_watched_stopped_and_done() -> Result<()> {
+async fn starts_monitors_and_cancels_over_http() -> Result<()> {
     let mut options = options(3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
@@ -127,7 +127,7 @@ async fn over_http_it_is_begun_watched_stopped_and_done() -> Result<()> {
         ensure!(cluster.mysqld(node)? != *mysqld, "node{} was not restarted\n{done}", node + 1);
         story.wait_for_status(node, "maintenance has ended", |it| it.maintenance.is_empty()).await?;
     }
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let served_by = story.served_by(begun);
     ensure!(served_by.len() == 2 && served_by[0] == leader, "one switchover: {served_by:?}");
     story.end(2, Vec::new()).await?;
@@ -135,12 +135,12 @@ async fn over_http_it_is_begun_watched_stopped_and_done() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_is_shut_down_in_maintenance_stays_down_until_its_end() -> Result<()> {
+async fn mysqld_stays_down_during_maintenance() -> Result<()> {
     let (story, node) = Story::begin(3).await?;
     let (other, id) = ((node + 1) % 3, story.cluster.node(node)?.endpoint);
     let begun = Instant::now();
     xenoncli(&story, other, &["maintenance", &id, "--for", "1h"]).await?;
-    story.taken_over(begun, SERVES_AGAIN).await?;
+    story.taken_over(begun, OUTAGE_TIMEOUT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     let mysqld = story.cluster.mysqld(node)?;
     let status = Command::new(story.cluster.base().client("mysqladmin"))

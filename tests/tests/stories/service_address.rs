@@ -1,19 +1,19 @@
 //! The service address follows the primary, is held by one node at a time, and clients beyond a bridge find it.
 
-use crate::service::hooks::{self, NOTES, Told};
+use crate::service::hooks::{self, HookEnvironment, RECORDING_HOOK};
 use crate::service::keepalived::Keepalived;
-use crate::service::{SOON, V4, Watched, on_service_hosts, on_service_hosts_with};
+use crate::service::{ADDRESS_TIMEOUT, AddressMonitor, V4, on_service_hosts, on_service_hosts_with};
 use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, Level, Request, Response};
 use xenon_testkit::{Direction, Fault, FaultTarget, Reach};
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, options};
+use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, Story, options};
 
 #[test]
-fn it_follows_the_primary() -> Result<()> {
+fn follows_primary() -> Result<()> {
     on_service_hosts(3, async |mut story, first, network| {
-        let watched = Watched::begin(&story, network)?;
+        let watched = AddressMonitor::begin(&story, network)?;
         watched.serves(&story, first).await?;
         watched.announced_here(&story, first).await?;
         let status = story.cluster.status(first).await?;
@@ -40,14 +40,14 @@ fn it_follows_the_primary() -> Result<()> {
         // that is over.
         let hosts = story.cluster.network().context("hosts")?;
         let endpoint = story.cluster.node(now)?.endpoint;
-        story.cluster.caller().demand(&endpoint, Request::Pause, SOON).await?;
+        story.cluster.caller().demand(&endpoint, Request::Pause, ADDRESS_TIMEOUT).await?;
         crate::service::may_outlive_its_agent(&story, hosts, now).await?;
-        story.cluster.caller().demand(&endpoint, Request::Resume, SOON).await?;
+        story.cluster.caller().demand(&endpoint, Request::Resume, ADDRESS_TIMEOUT).await?;
         // Answered when what follows from the one before is done.
         story.cluster.status(now).await?;
 
         // The agent hangs: its guard takes the address away before anybody else may have it.
-        story.old_primary_has_no_agent();
+        story.allow_unfenced_old_primary();
         let struck = story.strike(Fault::Stop(now, FaultTarget::Agent)).await?;
         let next = watched.taken_over(&story, "SIGSTOP of the agent", &struck, now).await?;
         watched.wait_gone(&story, now).await?;
@@ -71,9 +71,9 @@ fn it_follows_the_primary() -> Result<()> {
 }
 
 #[test]
-fn nightly_the_guard_takes_it_from_a_dead_agent() -> Result<()> {
+fn nightly_watchdog_removes_address_of_dead_agent() -> Result<()> {
     on_service_hosts(3, async |mut story, leader, network| {
-        let watched = Watched::begin(&story, network)?;
+        let watched = AddressMonitor::begin(&story, network)?;
         watched.serves(&story, leader).await?;
 
         // Restarted at once: it never goes.
@@ -89,7 +89,7 @@ fn nightly_the_guard_takes_it_from_a_dead_agent() -> Result<()> {
         ensure!(watched.gone_since(leader, fault).is_none(), "an old guard took it away");
 
         // Not restarted.
-        story.old_primary_has_no_agent();
+        story.allow_unfenced_old_primary();
         let struck = story.strike(Fault::Kill(leader, FaultTarget::Agent)).await?;
         watched.taken_over(&story, "kill -9 of the agent", &struck, leader).await?;
         story.heal(struck).await?;
@@ -100,22 +100,22 @@ fn nightly_the_guard_takes_it_from_a_dead_agent() -> Result<()> {
 }
 
 #[test]
-fn nightly_the_guard_is_killed_and_then_the_agent() -> Result<()> {
+fn nightly_address_expires_without_watchdog_and_agent() -> Result<()> {
     on_service_hosts(3, async |mut story, leader, network| {
-        let watched = Watched::begin(&story, network)?;
+        let watched = AddressMonitor::begin(&story, network)?;
         watched.serves(&story, leader).await?;
         let guard = crate::service::guard(&story, leader)?.context("a guard")?;
         guard.signal(xenon_testkit::Signal::KILL)?;
         let another = story
             .cluster
-            .wait_until(SOON, "another guard", async || {
+            .wait_until(ADDRESS_TIMEOUT, "another guard", async || {
                 crate::service::guard(&story, leader).ok().flatten().filter(|now| now.pid != guard.pid)
             })
             .await?
             .value;
         story.event(leader, "guard of the service address ended", Instant::now(), HEALS).await?;
         // Both at once: what is left is the kernel, and an address that has its end with it.
-        story.old_primary_has_no_agent();
+        story.allow_unfenced_old_primary();
         another.signal(xenon_testkit::Signal::STOP)?;
         let struck = story.strike(Fault::Kill(leader, FaultTarget::Agent)).await?;
         watched.taken_over(&story, "kill -9 of the agent, guard stopped", &struck, leader).await?;
@@ -130,13 +130,13 @@ fn nightly_the_guard_is_killed_and_then_the_agent() -> Result<()> {
 
 fn cut_off(way: Direction, reach: Reach) -> Result<()> {
     on_service_hosts(3, async move |mut story, leader, network| {
-        let watched = Watched::begin(&story, network)?;
+        let watched = AddressMonitor::begin(&story, network)?;
         watched.serves(&story, leader).await?;
         let struck = story.strike(Fault::Cut(leader, way, reach)).await?;
         watched.taken_over(&story, "cut off", &struck, leader).await?;
-        story.taken_over(struck.at, SERVES_AGAIN).await?;
+        story.taken_over(struck.at, OUTAGE_TIMEOUT).await?;
         story.heal(struck).await?;
-        story.steps_down(leader, HEALS).await?;
+        story.wait_for_step_down(leader, HEALS).await?;
         watched.one_holder_at_a_time()?;
         story.end_with_returned(leader).await?;
         Ok(())
@@ -144,27 +144,27 @@ fn cut_off(way: Direction, reach: Reach) -> Result<()> {
 }
 
 #[test]
-fn nightly_a_primary_that_is_cut_off_from_the_other_nodes() -> Result<()> {
+fn nightly_leaves_partitioned_primary() -> Result<()> {
     cut_off(Direction::Both, Reach::Nodes)
 }
 
 #[test]
-fn nightly_a_host_that_is_lost() -> Result<()> {
+fn nightly_leaves_lost_host() -> Result<()> {
     cut_off(Direction::Both, Reach::Everybody)
 }
 
 #[test]
-fn nightly_a_primary_that_hears_no_other_node() -> Result<()> {
+fn nightly_leaves_primary_without_incoming_traffic() -> Result<()> {
     cut_off(Direction::Incoming, Reach::Nodes)
 }
 
 #[test]
-fn nightly_what_is_left_over_is_removed_at_the_start() -> Result<()> {
+fn nightly_stale_address_is_removed_at_startup() -> Result<()> {
     on_service_hosts(3, async |story, leader, network| {
-        let watched = Watched::begin(&story, network)?;
+        let watched = AddressMonitor::begin(&story, network)?;
         watched.serves(&story, leader).await?;
         let other = (leader + 1) % 3;
-        story.cluster.stop_agent(other, SOON)?;
+        story.cluster.stop_agent(other, ADDRESS_TIMEOUT)?;
         let hosts = story.cluster.network().context("hosts")?;
         crate::service::ip(hosts, other, &format!("address add {V4}/24 dev eth0\n"))?;
         story.cluster.start_agent(other)?;
@@ -177,12 +177,12 @@ fn nightly_what_is_left_over_is_removed_at_the_start() -> Result<()> {
 
 /// C5: nobody else can lead while one of two nodes is away, so an agent that is restarted loses nothing.
 #[test]
-fn nightly_two_nodes() -> Result<()> {
+fn nightly_survives_agent_restart_with_two_nodes() -> Result<()> {
     on_service_hosts(2, async |mut story, first, network| {
-        let watched = Watched::begin(&story, network)?;
+        let watched = AddressMonitor::begin(&story, network)?;
         watched.serves(&story, first).await?;
         let fault = Instant::now();
-        story.old_primary_has_no_agent();
+        story.allow_unfenced_old_primary();
         story.cluster.kill_agent(first)?;
         // That nothing happens is seen by waiting only: one of three nodes loses it after the lease, 0.85 s.
         tokio::time::sleep(Duration::from_secs(3)).await;
@@ -201,13 +201,13 @@ fn nightly_two_nodes() -> Result<()> {
 
 /// As docs/service-address.md has it.
 #[test]
-fn nightly_hooks_beside_it_are_told_what_happens() -> Result<()> {
+fn nightly_hooks_receive_environment() -> Result<()> {
     let both = |options: &mut xenon_testkit::Options| {
-        hooks::give(options, "leader-start-command", NOTES);
-        hooks::give(options, "leader-stop-command", NOTES);
+        hooks::give(options, "leader-start-command", RECORDING_HOOK);
+        hooks::give(options, "leader-stop-command", RECORDING_HOOK);
     };
     on_service_hosts_with(3, both, async |story, first, _| {
-        let has = |told: &Told, pairs: &[(&str, &str)]| {
+        let has = |told: &HookEnvironment, pairs: &[(&str, &str)]| {
             for (name, value) in pairs {
                 ensure!(
                     told.get(*name).is_some_and(|told| told == value),
@@ -233,9 +233,9 @@ fn nightly_hooks_beside_it_are_told_what_happens() -> Result<()> {
         ensure!(started.get("XENON_WHY").is_some_and(|why| !why.is_empty()), "{started:?}");
 
         let what = "the stop command has run on the old primary";
-        let is_stop = |run: &Told| run.get("XENON_EVENT").is_some_and(|event| event == "stop");
+        let is_stop = |run: &HookEnvironment| run.get("XENON_EVENT").is_some_and(|event| event == "stop");
         let last = async || hooks::told(&story, first).pop().filter(is_stop);
-        let stopped = story.cluster.wait_until(SOON, what, last).await?.value;
+        let stopped = story.cluster.wait_until(ADDRESS_TIMEOUT, what, last).await?.value;
         has(&stopped, &[("XENON_ROLE", "replica"), ("XENON_OLD_PRIMARY", &old), ("HERE", "0")])?;
         story.end(2, Vec::new()).await?;
         Ok(())
@@ -244,8 +244,9 @@ fn nightly_hooks_beside_it_are_told_what_happens() -> Result<()> {
 
 /// One that tells a load balancer or a person, say: there is nothing to undo.
 #[test]
-fn nightly_a_start_hook_alone_runs_each_time() -> Result<()> {
-    let alone = |options: &mut xenon_testkit::Options| hooks::give(options, "leader-start-command", NOTES);
+fn nightly_start_hook_runs_without_stop_hook() -> Result<()> {
+    let alone =
+        |options: &mut xenon_testkit::Options| hooks::give(options, "leader-start-command", RECORDING_HOOK);
     on_service_hosts_with(3, alone, async |story, first, _| {
         hooks::started(&story, first, 1).await?;
         let target = (first + 1) % 3;
@@ -261,20 +262,20 @@ fn nightly_a_start_hook_alone_runs_each_time() -> Result<()> {
 
 /// D1, of an address that hooks move.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_start_hook_that_still_runs_holds_up_no_stop_hook() -> Result<()> {
+async fn nightly_running_start_hook_does_not_delay_stop_hook() -> Result<()> {
     let mut options = options(3)?;
     // Until the directory is gone.
-    let start = format!("{NOTES}; while [ -e hooks ]; do sleep 0.1; done");
+    let start = format!("{RECORDING_HOOK}; while [ -e hooks ]; do sleep 0.1; done");
     hooks::give(&mut options, "leader-start-command", start);
-    hooks::give(&mut options, "leader-stop-command", NOTES);
+    hooks::give(&mut options, "leader-stop-command", RECORDING_HOOK);
     hooks::give(&mut options, "hook-timeout", 120_000);
     let (story, first) = Story::begin_with(options, COMES_UP).await?;
     hooks::started(&story, first, 1).await?;
     let asked = story.hand_over(first, (first + 1) % 3).await?;
     let what = "the stop command has run";
-    let is_stop = |run: &Told| run.get("XENON_EVENT").is_some_and(|event| event == "stop");
+    let is_stop = |run: &HookEnvironment| run.get("XENON_EVENT").is_some_and(|event| event == "stop");
     let last = async || hooks::told(&story, first).pop().filter(is_stop);
-    story.cluster.wait_until(SOON, what, last).await?;
+    story.cluster.wait_until(ADDRESS_TIMEOUT, what, last).await?;
     println!("the stop command was done {:.0} ms after the order", asked.elapsed().as_secs_f64() * 1e3);
     story.end(2, Vec::new()).await?;
     Ok(())
@@ -282,7 +283,7 @@ async fn nightly_a_start_hook_that_still_runs_holds_up_no_stop_hook() -> Result<
 
 /// An address follows the primary all the same, where keepalived moves it.
 #[test]
-fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Result<()> {
+fn nightly_works_with_keepalived_without_capabilities() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let script = dir.path().join("xenon");
     let without = |options: &mut xenon_testkit::Options| {
@@ -302,7 +303,7 @@ fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Resul
         story.event(first, lacks, Instant::now(), HEALS).await?;
         let endpoint = story.cluster.node(first)?.endpoint;
         let request = Request::Doctor { peers: Vec::new() };
-        let answer = story.cluster.caller().demand(&endpoint, request, SOON).await?;
+        let answer = story.cluster.caller().demand(&endpoint, request, ADDRESS_TIMEOUT).await?;
         let Response::CheckUp(check_up) = answer else { anyhow::bail!("another answer") };
         let found = check_up.findings.iter().find(|finding| finding.text.contains(lacks));
         ensure!(found.is_some_and(|found| found.level == Level::Error), "{:#?}", check_up.findings);
@@ -314,12 +315,12 @@ fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Resul
 
         let target = (first + 1) % 3;
         let asked = story.hand_over(first, target).await?;
-        story.taken_over(asked, SERVES_AGAIN).await?;
+        story.taken_over(asked, OUTAGE_TIMEOUT).await?;
         crate::service::whole(&story).await?;
         kept_at(target).await?;
         let struck = story.strike(Fault::Kill(target, FaultTarget::Mysqld)).await?;
-        story.taken_over(struck.at, SERVES_AGAIN).await?;
-        let now = story.cluster.wait_for_leader(SOON).await?.value;
+        story.taken_over(struck.at, OUTAGE_TIMEOUT).await?;
+        let now = story.cluster.wait_for_leader(ADDRESS_TIMEOUT).await?.value;
         ensure!(now != target, "no other node leads");
         kept_at(now).await?;
         drop(keepalived);
@@ -330,12 +331,12 @@ fn nightly_agents_without_the_capabilities_say_so_and_do_all_the_rest() -> Resul
 
 /// The terminal that the leader's agent was started on is closed.
 #[tokio::test(flavor = "multi_thread")]
-async fn sighup_is_a_stop_with_its_hook() -> Result<()> {
+async fn sighup_stops_agent_and_runs_hook() -> Result<()> {
     // Below nohup the agents would inherit that it is ignored; a handler here they do not inherit.
     let _handled = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup())?;
     let mut options = xenon_tests::options(3)?;
-    hooks::give(&mut options, "leader-start-command", NOTES);
-    hooks::give(&mut options, "leader-stop-command", NOTES);
+    hooks::give(&mut options, "leader-start-command", RECORDING_HOOK);
+    hooks::give(&mut options, "leader-stop-command", RECORDING_HOOK);
     let (story, first) = Story::begin_with(options, xenon_tests::COMES_UP).await?;
     hooks::started(&story, first, 1).await?;
     let agent = story.cluster.node(first)?.agent().context("the agent")?;

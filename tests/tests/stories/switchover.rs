@@ -1,10 +1,10 @@
-//! A planned switchover: nobody loses a row, and a client hardly sees it.
+//! Planned switchovers lose no rows, and report the conditions that block them.
 
 use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::{Reply, Request, Response, SwitchoverPlan};
 use xenon_testkit::Signal;
-use xenon_tests::{HEALS, SERVES_AGAIN, STATEMENT_TIMEOUT, Story};
+use xenon_tests::{HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_is_handed_over_and_back() -> Result<()> {
@@ -26,7 +26,7 @@ async fn leadership_is_handed_over_and_back() -> Result<()> {
             (status.mysql.marker == status.view_id).then_some(())
         };
         story.cluster.wait_until(HEALS, "the new primary has its marker", is_marked).await?;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
         leader = target;
     }
     story.end(2, Vec::new()).await?;
@@ -35,7 +35,7 @@ async fn leadership_is_handed_over_and_back() -> Result<()> {
 
 /// T1: the target opens before its marker. A session that owns the marker's GTID keeps it from being written.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_target_whose_marker_fails_serves_on_and_writes_it_later() -> Result<()> {
+async fn target_whose_marker_fails_keeps_serving() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let target = (leader + 1) % 3;
     // Without a voter below it the target opens only after its marker, and one that has just come reports once a second.
@@ -53,15 +53,15 @@ async fn a_target_whose_marker_fails_serves_on_and_writes_it_later() -> Result<(
     let (log, failure) =
         (story.cluster.node(target)?.agent_log(), format!("write the marker of term {term} failed"));
     let has_failed = async || std::fs::read_to_string(&log).ok()?.contains(&failure).then_some(());
-    story.cluster.wait_until(SERVES_AGAIN, &failure, has_failed).await?;
+    story.cluster.wait_until(OUTAGE_TIMEOUT, &failure, has_failed).await?;
     let failed = Instant::now();
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     ensure!(story.served_by(failed) == [target], "served by {:?}", story.served_by(failed));
 
     drop(owner);
     let is_marked =
         async || story.cluster.status(target).await.ok().filter(|status| status.mysql.marker == term);
-    let marked = story.cluster.wait_until(SERVES_AGAIN, "the marker is written", is_marked).await?.value;
+    let marked = story.cluster.wait_until(OUTAGE_TIMEOUT, "the marker is written", is_marked).await?.value;
     ensure!(marked.view_id == term, "term {} after {term}", marked.view_id);
     story.end(2, Vec::new()).await?;
     Ok(())
@@ -105,7 +105,7 @@ fn refusal(reply: Reply) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_stands_in_the_way_is_told_and_waited_for() -> Result<()> {
+async fn reports_and_waits_for_blockers() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let target = (leader + 1) % 3;
     let before = sources(&story, leader).await?;
@@ -195,33 +195,33 @@ async fn what_stands_in_the_way_is_told_and_waited_for() -> Result<()> {
     ensure!(plan.blockers.iter().any(|found| found.contains("holds LOCK TABLES")), "{plan:?}");
     ensure!(sources(&story, leader).await? == before, "a refused switchover has changed something");
 
-    // Without that observation it begins, cannot close writes within its bound, and is given up: the others are back where they were.
+    // A plain handover skips the checks. It times out while closing writes, and is rolled back.
     let begun = story.hand_over(leader, target).await?;
     story.event(leader, "given up", begun, HEALS).await?;
-    // Nobody was elected, so this one went below the target beforehand.
+    // The third node was pointed at the target before any election.
     let (third, to) = (3 - leader - target, story.cluster.node(target)?);
     let below = format!("replicate from {}:{}", to.address, to.mysql_port);
     story.event(third, &below, begun, HEALS).await?;
     let what = "the replicas hang below the old primary again";
     let back = async || (sources(&story, leader).await.ok()? == before).then_some(());
     story.cluster.wait_until(HEALS, what, back).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
 
-    // With patience it begins when the way is free.
+    // With a wait, the switchover starts when the lock is released.
     let (reply, freed) = tokio::join!(switchover(&story, leader, target, 20_000), async {
         tokio::time::sleep(Duration::from_millis(600)).await;
         client.run("UNLOCK TABLES", STATEMENT_TIMEOUT).await
     });
     freed?;
     ensure!(matches!(reply?, Reply::Ok(Response::Done { .. })));
-    story.taken_over(begun, SERVES_AGAIN).await?;
+    story.taken_over(begun, OUTAGE_TIMEOUT).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
-/// Longer than one call of the agents' channel may take; and only for what time heals.
+/// The wait may exceed the timeout of one agent request. Permanent errors are returned immediately.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_wait_is_as_long_as_was_asked_for() -> Result<()> {
+async fn nightly_honours_long_wait() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (target, third) = (story.cluster.node((leader + 1) % 3)?.endpoint, (leader + 2) % 3);
     let wait = ["cluster", "switchover", target.as_str(), "--wait", "60"];
@@ -249,7 +249,7 @@ async fn nightly_a_wait_is_as_long_as_was_asked_for() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_the_target_or_the_old_primarys_agent_dies_meanwhile() -> Result<()> {
+async fn nightly_survives_crash_of_target_or_old_agent() -> Result<()> {
     let (mut story, mut leader) = Story::begin(3).await?;
     // At moments from "the third node is being pointed at it" to "it has opened".
     for (kills_target, after_ms) in [(true, 100), (false, 205)] {
@@ -259,22 +259,22 @@ async fn nightly_the_target_or_the_old_primarys_agent_dies_meanwhile() -> Result
         if kills_target {
             story.cluster.mysqld(target)?.signal(Signal::KILL)?;
         } else {
-            story.old_primary_has_no_agent();
+            story.allow_unfenced_old_primary();
             story.cluster.kill_agent(leader)?;
             story.cluster.start_agent(leader)?;
         }
-        story.served_again(begun, SERVES_AGAIN).await?;
+        story.wait_for_recovery(begun, OUTAGE_TIMEOUT).await?;
         leader = story.cluster.wait_all_following(2, xenon_tests::HEALS).await?.value;
-        story.some_more().await?;
+        story.wait_for_writes().await?;
     }
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_killed_at_every_moment() -> Result<()> {
+async fn nightly_survives_crash_at_every_step() -> Result<()> {
     let (mut story, mut leader) = Story::begin(3).await?;
-    story.old_primary_has_no_agent();
+    story.allow_unfenced_old_primary();
     for after_ms in [0, 50, 150, 200, 210, 220, 230, 250, 300] {
         for kills_target in [true, false] {
             let target = (leader + 1) % 3;
@@ -288,7 +288,7 @@ async fn nightly_killed_at_every_moment() -> Result<()> {
                 story.cluster.kill_agent(leader)?;
                 story.cluster.start_agent(leader)?;
             }
-            story.served_again(begun, SERVES_AGAIN).await?;
+            story.wait_for_recovery(begun, OUTAGE_TIMEOUT).await?;
             if let Some(killed) = killed {
                 // The sixth death within ten minutes is a crash loop, and its server is started rarely: unless somebody asks.
                 story.xenoncli(target, &["mysql", "start"]).await?;
@@ -299,7 +299,7 @@ async fn nightly_killed_at_every_moment() -> Result<()> {
                 story.cluster.wait_until(xenon_tests::HEALS, "its server answers anew", anew).await?;
             }
             leader = story.cluster.wait_all_following(2, xenon_tests::HEALS).await?.value;
-            story.some_more().await?;
+            story.wait_for_writes().await?;
         }
     }
     story.end(2, Vec::new()).await?;
@@ -307,13 +307,13 @@ async fn nightly_killed_at_every_moment() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_with_the_third_node_down() -> Result<()> {
+async fn nightly_works_with_third_node_down() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (target, third) = ((leader + 1) % 3, (leader + 2) % 3);
     story.cluster.kill_agent(third)?;
     story.cluster.mysqld(third)?.signal(Signal::KILL)?;
     let begun = story.hand_over(leader, target).await?;
-    story.taken_over(begun, SERVES_AGAIN).await?;
+    story.taken_over(begun, OUTAGE_TIMEOUT).await?;
     // The next plan counts on nothing from it.
     let away = format!("{} does not follow", story.cluster.node(third)?.id());
     let told = async || {
@@ -327,7 +327,7 @@ async fn nightly_with_the_third_node_down() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_beside_64_clients() -> Result<()> {
+async fn nightly_works_with_64_clients() -> Result<()> {
     let (mut story, leader) = Story::begin(3).await?;
     story.add_clients(64).await?;
     // Where the machine is busy a replica lags beside so many, and is refused until it has caught up.
@@ -336,13 +336,13 @@ async fn nightly_beside_64_clients() -> Result<()> {
         Reply::Ok(_) => {}
         Reply::Refused(refusal) => bail!("{refusal}"),
     }
-    story.taken_over(begun, SERVES_AGAIN).await?;
+    story.taken_over(begun, OUTAGE_TIMEOUT).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_of_five() -> Result<()> {
+async fn nightly_works_with_five_nodes() -> Result<()> {
     let (story, leader) = Story::begin(5).await?;
     // W is 2: the target and one more acknowledge to the old primary until the end. The plan includes a replica once it has
     // reported that it acknowledges.
@@ -355,7 +355,7 @@ async fn nightly_of_five() -> Result<()> {
     let target =
         story.cluster.nodes().iter().position(|node| node.id() == plan.target).context("the target")?;
     let begun = story.hand_over(leader, target).await?;
-    story.taken_over(begun, SERVES_AGAIN).await?;
+    story.taken_over(begun, OUTAGE_TIMEOUT).await?;
     story.end(4, Vec::new()).await?;
     Ok(())
 }

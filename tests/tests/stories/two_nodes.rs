@@ -1,4 +1,4 @@
-//! C5: two nodes with data, alone and beside a witness.
+//! C5: clusters of two data nodes, with and without a witness.
 
 use anyhow::{Result, bail};
 use std::time::{Duration, Instant};
@@ -13,15 +13,15 @@ async fn degraded(story: &Story, leader: usize) -> Option<String> {
 }
 
 /// The other one's agent and server die; writes go on, degraded, and are safe again once it is back.
-async fn a_replica(how: Fault, leader: usize, mut story: Story) -> Result<()> {
+async fn survive_replica_fault(how: Fault, leader: usize, mut story: Story) -> Result<()> {
     let begun = Instant::now();
     let struck = story.strike(how).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     story
         .cluster
         .wait_until(HEALS, "the leader says that it is degraded", async || degraded(&story, leader).await)
         .await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     if let Some(gap) = story.longest_gap(begun) {
         println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
     }
@@ -40,20 +40,20 @@ async fn a_replica(how: Fault, leader: usize, mut story: Story) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_dies_keeps_nobody_waiting() -> Result<()> {
+async fn writes_continue_after_replica_crash() -> Result<()> {
     let (story, leader) = Story::begin(2).await?;
-    a_replica(Fault::Kill(1 - leader, FaultTarget::Both), leader, story).await
+    survive_replica_fault(Fault::Kill(1 - leader, FaultTarget::Both), leader, story).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_replica_that_hangs_keeps_nobody_waiting() -> Result<()> {
+async fn nightly_writes_continue_while_replica_hangs() -> Result<()> {
     let (story, leader) = Story::begin(2).await?;
-    a_replica(Fault::Stop(1 - leader, FaultTarget::Both), leader, story).await
+    survive_replica_fault(Fault::Stop(1 - leader, FaultTarget::Both), leader, story).await
 }
 
 /// V4: the vote of a node whose server is dead and stays dead comes from its files.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_primary_that_dies_for_good_votes_by_its_files() -> Result<()> {
+async fn dead_primary_votes_from_its_files() -> Result<()> {
     let cluster = LocalCluster::create(options(2)?)?;
     let leader = cluster.serve(COMES_UP).await?;
     let mut sql = cluster.admin(leader).await?;
@@ -85,7 +85,7 @@ async fn a_primary_that_dies_for_good_votes_by_its_files() -> Result<()> {
 }
 
 /// Three nodes, the last of them without mysqld.
-async fn beside_a_witness() -> Result<(Story, usize)> {
+async fn start_with_witness() -> Result<(Story, usize)> {
     let cluster = LocalCluster::create(options(3)?)?;
     let file = cluster.node(2)?.config();
     let mut config: serde_json::Value = serde_json::from_slice(&std::fs::read(&file)?)?;
@@ -107,12 +107,12 @@ async fn beside_a_witness() -> Result<(Story, usize)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn beside_a_witness_the_other_one_takes_over_alone() -> Result<()> {
-    let (mut story, leader) = beside_a_witness().await?;
+async fn witness_enables_failover() -> Result<()> {
+    let (mut story, leader) = start_with_witness().await?;
     let begun = Instant::now();
     let struck = story.strike(Fault::Kill(leader, FaultTarget::Both)).await?;
     story.taken_over(begun, HEALS).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
     if now == leader || now == 2 {
         bail!("node{} leads", now + 1);
@@ -136,11 +136,11 @@ async fn beside_a_witness_the_other_one_takes_over_alone() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_beside_a_witness_a_replica_that_dies_keeps_nobody_waiting_for_long() -> Result<()> {
-    let (mut story, leader) = beside_a_witness().await?;
+async fn nightly_writes_continue_with_witness_after_replica_crash() -> Result<()> {
+    let (mut story, leader) = start_with_witness().await?;
     let begun = Instant::now();
     let struck = story.strike(Fault::Kill(1 - leader, FaultTarget::Both)).await?;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     if let Some(gap) = story.longest_gap(begun) {
         println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
     }

@@ -1,4 +1,4 @@
-//! Messages about events, from the agents of a real cluster to a receiver of the test's own.
+//! A real cluster sends webhook notifications to a mock receiver.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use xenon_testkit::Signal;
-use xenon_tests::{COMES_UP, HEALS, SERVES_AGAIN, Story, patient, secrets, strike, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, Story, secrets, slow_election_options, strike, xenoncli};
 
 /// Whoever knows it may write to the chat.
 const PATH: &str = "hush-7351-hush-that-path";
@@ -67,9 +67,9 @@ impl Receiver {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_switchover_and_a_failover_are_told_of_once_by_the_new_primary() -> Result<()> {
+async fn new_primary_notifies_once_per_change() -> Result<()> {
     let (receiver, address) = Receiver::start().await?;
-    let mut options = patient(3)?;
+    let mut options = slow_election_options(3)?;
     let url = format!("http://{address}/{PATH}?key={PATH}");
     options.agent_keys.push(("webhook".to_owned(), "url".to_owned(), url.into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
@@ -88,7 +88,7 @@ async fn a_switchover_and_a_failover_are_told_of_once_by_the_new_primary() -> Re
     story.cluster.wait_all_following(2, HEALS).await?;
 
     let fault = strike(story.cluster.mysqld(target)?, Signal::KILL)?;
-    story.taken_over(fault, SERVES_AGAIN).await?;
+    story.taken_over(fault, OUTAGE_TIMEOUT).await?;
     receiver.told(&story, before + 2).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
     let now = story.cluster.wait_for_leader(HEALS).await?.value;
@@ -110,7 +110,7 @@ async fn a_switchover_and_a_failover_are_told_of_once_by_the_new_primary() -> Re
     ensure!(all.last().is_some_and(|message| message["cluster"] == cluster.as_str()), "{all:?}");
     let mut known = secrets::of(&story.cluster);
     known.push(("the receiver".to_owned(), PATH.to_owned()));
-    secrets::nowhere(&story.cluster, &known)?;
+    secrets::check_no_leaks(&story.cluster, &known)?;
     story.end_with_returned(target).await?;
     Ok(())
 }

@@ -51,11 +51,11 @@ const NOT_RUN: &[(&str, &str)] = &[
     ),
     (
         "xenoncli rebuild --force",
-        "is for a disk that is gone for good: tests/tests/stories/own_disk.rs takes the disk away",
+        "is for a disk that is gone for good: tests/tests/stories/mount_point.rs takes the disk away",
     ),
     (
         "xenoncli raft trytoleader --with-errant",
-        "is for a primary that is gone for good: tests/tests/stories/nobody_may_lead.rs takes it away",
+        "is for a primary that is gone for good: tests/tests/stories/no_candidate.rs takes it away",
     ),
     ("xenoncli mysql restore", "is an alias of `xenoncli restore`, which the guides run"),
     ("xenoncli playground --nodes", "tests/tests/stories/playground.rs runs it"),

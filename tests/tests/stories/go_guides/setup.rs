@@ -124,6 +124,6 @@ pub(super) async fn settle(story: &Story, replicas: usize) -> Result<usize> {
     };
     let primary =
         cluster.wait_until(REBUILT, "the primary has replicas and the address", is_settled).await?.value;
-    story.some_more().await?;
+    story.wait_for_writes().await?;
     Ok(primary)
 }

@@ -1,18 +1,17 @@
-//! Whatever is sent to the API of a cluster that serves, by whom it may not and in forms that mean nothing: refused in words,
-//! and the cluster does not move.
+//! The API rejects unauthenticated and malformed requests with an explanation, and the cluster stays unchanged.
 
-use super::{DO, get};
+use super::{REQUEST_TIMEOUT, get};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use xenon_testkit::LocalCluster;
 use xenon_tests::{Story, http};
 
 /// Bodies that no request has.
-const NONSENSE: [&str; 7] =
+const MALFORMED_BODIES: [&str; 7] =
     ["{", "[]", "null", "\"root\"", r#"{"nonsense":1}"#, r#"{"nodes":{"a":[1e999]}}"#, "\u{0}\u{1}\u{7f}"];
 
 /// Changes in the right words that no cluster can want: of the path and what is sent.
-fn senseless(cluster: &LocalCluster, leader: &str) -> Vec<(&'static str, String, Value)> {
+fn invalid_requests(cluster: &LocalCluster, leader: &str) -> Vec<(&'static str, String, Value)> {
     let accounts = cluster.accounts();
     let of = |path: &str| format!("/api/v1/nodes/{leader}/{path}");
     let account = |user: &str, rest: &str| format!("/api/v1/accounts/{user}/%25{rest}");
@@ -44,9 +43,9 @@ fn senseless(cluster: &LocalCluster, leader: &str) -> Vec<(&'static str, String,
 }
 
 /// Every change that the API's own description offers.
-pub(super) async fn moves_nobody(story: &Story, leader: usize) -> Result<()> {
+pub(super) async fn check_rejections(story: &Story, leader: usize) -> Result<()> {
     let cluster = &story.cluster;
-    let before = standing(story).await?;
+    let before = cluster_state(story).await?;
     let described = get(cluster, leader, "/api/v1/openapi.json").await?;
     let paths = described.json["paths"].as_object().context("paths")?;
     let mut sent = 0;
@@ -58,22 +57,22 @@ pub(super) async fn moves_nobody(story: &Story, leader: usize) -> Result<()> {
             |method: &&str| operations.get(method).is_some_and(|it| it.get("security").is_some());
         for method in ["delete", "put", "get"].into_iter().filter(wants_login) {
             let method = method.to_uppercase();
-            let nobody = http::ask(&cluster.node(leader)?, None, &method, &path, "", DO).await?;
+            let nobody = http::ask(&cluster.node(leader)?, None, &method, &path, "", REQUEST_TIMEOUT).await?;
             ensure!(nobody.status == 401, "{method} {path} without a login: {}", nobody.status);
         }
         let Some(change) = operations.get("post") else { continue };
         // Of the leader and of one that would ask it.
         for node in [leader, (leader + 1) % 3] {
             let of = cluster.node(node)?;
-            let nobody = http::ask(&of, None, "POST", &path, "{}", DO).await?;
+            let nobody = http::ask(&of, None, "POST", &path, "{}", REQUEST_TIMEOUT).await?;
             ensure!(nobody.status == 401, "{path} without a login: {} {}", nobody.status, nobody.json);
             sent += 1;
             if change["requestBody"] == Value::Null {
                 continue;
             }
-            for body in NONSENSE {
+            for body in MALFORMED_BODIES {
                 let admin = &cluster.accounts().admin;
-                let got = http::ask(&of, Some(admin), "POST", &path, body, DO).await?;
+                let got = http::ask(&of, Some(admin), "POST", &path, body, REQUEST_TIMEOUT).await?;
                 let told = got.json["error"].is_string() || !got.text.is_empty() || got.json.is_object();
                 ensure!(
                     (400..500).contains(&got.status) && told,
@@ -86,11 +85,12 @@ pub(super) async fn moves_nobody(story: &Story, leader: usize) -> Result<()> {
         }
     }
     ensure!(sent > 100, "only {sent} requests");
-    for (method, path, body) in senseless(cluster, &cluster.node(leader)?.endpoint) {
+    for (method, path, body) in invalid_requests(cluster, &cluster.node(leader)?.endpoint) {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         for node in [leader, (leader + 1) % 3] {
             let admin = &cluster.accounts().admin;
-            let got = http::ask(&cluster.node(node)?, Some(admin), method, &path, &body, DO).await?;
+            let got =
+                http::ask(&cluster.node(node)?, Some(admin), method, &path, &body, REQUEST_TIMEOUT).await?;
             let told = got.json["detail"].is_string() && got.json["cure"].is_string();
             ensure!(
                 (400..500).contains(&got.status) && told,
@@ -100,16 +100,16 @@ pub(super) async fn moves_nobody(story: &Story, leader: usize) -> Result<()> {
             );
         }
     }
-    story.some_more().await?;
-    let after = standing(story).await?;
+    story.wait_for_writes().await?;
+    let after = cluster_state(story).await?;
     ensure!(before == after, "{before:?} became {after:?}");
     Ok(())
 }
 
 /// Who leads in which term, and what the cluster is, by every node.
-async fn standing(story: &Story) -> Result<Vec<String>> {
+async fn cluster_state(story: &Story) -> Result<Vec<String>> {
     let statuses = story.cluster.statuses().await.into_iter();
-    let standing = statuses.map(|status| {
+    let cluster_state = statuses.map(|status| {
         let status = status.context("every node answers")?;
         let (leader, members) = (status.leader, status.members);
         Ok(format!(
@@ -117,5 +117,5 @@ async fn standing(story: &Story) -> Result<Vec<String>> {
             status.view_id, status.cluster, status.mysql.writable
         ))
     });
-    standing.collect()
+    cluster_state.collect()
 }

@@ -1,4 +1,4 @@
-//! What `/metrics` says of a real cluster, held against what is so.
+//! Compares `/metrics` with the real state of the cluster.
 
 use super::{HEALS, health};
 use anyhow::{Context, Result, ensure};
@@ -36,7 +36,7 @@ impl Page {
 
 /// What a page says is as of an observation, which comes once a second, and later where a server has just been started: what is
 /// expected is waited for, as a whole.
-async fn becomes(
+async fn eventually(
     cluster: &LocalCluster,
     what: &str,
     mut expected: impl AsyncFnMut() -> Result<()>,
@@ -58,7 +58,7 @@ async fn becomes(
 }
 
 pub(super) async fn of_a_quiet_cluster(cluster: &LocalCluster, leader: usize) -> Result<()> {
-    becomes(cluster, "metrics of a quiet cluster", async || quiet(cluster, leader).await).await
+    eventually(cluster, "metrics of a quiet cluster", async || quiet(cluster, leader).await).await
 }
 
 async fn quiet(cluster: &LocalCluster, leader: usize) -> Result<()> {
@@ -101,12 +101,12 @@ async fn quiet(cluster: &LocalCluster, leader: usize) -> Result<()> {
 
 /// From `old` to `new`.
 pub(super) async fn of_a_switchover(cluster: &LocalCluster, old: usize, new: usize) -> Result<()> {
-    becomes(cluster, "metrics of a switchover", async || switched(cluster, old, new).await).await
+    eventually(cluster, "metrics of a switchover", async || switched(cluster, old, new).await).await
 }
 
 /// To `new`, whose votes were asked for at a frozen position.
 pub(super) async fn of_a_failover(cluster: &LocalCluster, new: usize) -> Result<()> {
-    becomes(cluster, "metrics of a failover", async || {
+    eventually(cluster, "metrics of a failover", async || {
         let page = promoted(cluster, new, &["frozen", "elected", "write-marker", "open"]).await?;
         ensure!(page.get("xenon_last_promotion_info{cause=\"handover\"}").is_err(), "nobody planned it");
         Ok(())

@@ -1,21 +1,21 @@
-//! What operators do with single nodes, servers and accounts, asked of a node that it does not concern.
+//! Node, server and account operations, each sent to a node that must forward it.
 
-use super::{DO, get, post};
+use super::{REQUEST_TIMEOUT, get, post};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use xenon_api::{JobKind, JobState, NodeState};
-use xenon_tests::http::{self, Got};
+use xenon_tests::http::{self, HttpResponse};
 use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story};
 
 /// Of an account that is made here; looked for in every file and answer at the end.
 pub(super) const PASSWORD: &str = "Of-an-account-over-HTTP-4714";
 
 /// `asked` is neither the leader nor the node that all this is about.
-pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node: usize) -> Result<()> {
+pub(super) async fn check_operations(story: &Story, leader: usize, asked: usize, node: usize) -> Result<()> {
     let cluster = &story.cluster;
     let names: Vec<String> = cluster.nodes().into_iter().map(|node| node.endpoint).collect();
     let name = names.get(node).context("its name")?;
-    let goes_well = async |path: &str, body: Value| -> Result<Got> {
+    let post_ok = async |path: &str, body: Value| -> Result<HttpResponse> {
         let got = post(cluster, asked, path, &body.to_string()).await?;
         ensure!(got.status == 200, "{path}: {} {}", got.status, got.json);
         Ok(got)
@@ -23,14 +23,14 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
     let of_node = |path: &str| format!("/api/v1/nodes/{name}/{path}");
     let delete = async |path: &str| {
         let admin = cluster.accounts().admin;
-        http::ask(&cluster.node(asked)?, Some(&admin), "DELETE", path, "", DO).await
+        http::ask(&cluster.node(asked)?, Some(&admin), "DELETE", path, "", REQUEST_TIMEOUT).await
     };
 
     // Accounts are the leader's to change.
     let account = json!({"user": "shop", "host": "127.%", "password": "not this one", "privileges": ["SELECT"], "database": "app"});
-    let made = goes_well("/api/v1/accounts", account).await?;
+    let made = post_ok("/api/v1/accounts", account).await?;
     ensure!(Some(&made.json["node"]) == names.get(leader).map(|name| json!(name)).as_ref(), "{}", made.json);
-    goes_well("/api/v1/accounts/shop/127.%25/password", json!({"password": PASSWORD})).await?;
+    post_ok("/api/v1/accounts/shop/127.%25/password", json!({"password": PASSWORD})).await?;
     let has_it = async || -> Result<bool> {
         let got = get(cluster, asked, "/api/v1/accounts").await?;
         let accounts = got.json["accounts"].as_array().with_context(|| got.json.to_string())?;
@@ -45,7 +45,7 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
     ensure!(anonymous.status == 200, "{}", anonymous.json);
 
     // One server.
-    goes_well(&of_node("variables"), json!({"statement": "SET GLOBAL max_connect_errors = 4714"})).await?;
+    post_ok(&of_node("variables"), json!({"statement": "SET GLOBAL max_connect_errors = 4714"})).await?;
     let value: u64 =
         cluster.admin(node).await?.row("SELECT @@GLOBAL.max_connect_errors", STATEMENT_TIMEOUT).await?;
     ensure!(value == 4714, "{value}");
@@ -57,17 +57,17 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
         "{}",
         refused.json
     );
-    let stacks = goes_well(&of_node("stacks"), json!({"tool": "proc"})).await?;
+    let stacks = post_ok(&of_node("stacks"), json!({"tool": "proc"})).await?;
     ensure!(stacks.json["threads"].as_array().is_some_and(|all| all.len() > 5), "{}", stacks.json);
     for on in [false, true] {
-        goes_well(&of_node("purge"), json!({"on": on})).await?;
+        post_ok(&of_node("purge"), json!({"on": on})).await?;
         story.wait_for_status(node, "purging is switched", |it| it.purge.on == on).await?;
     }
 
     // A backup of it, put back while it takes no part.
     let dir = tempfile::tempdir()?;
     let backup = std::fs::canonicalize(dir.path())?.join("backup");
-    goes_well(&of_node("backup"), json!({"to": backup})).await?;
+    post_ok(&of_node("backup"), json!({"to": backup})).await?;
     let ended = async |kind| {
         let what = format!("{kind:?} has ended");
         let job = story.job(node, &what, HEALS, |job| job.kind == kind && !job.is_active()).await?;
@@ -75,13 +75,13 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
         anyhow::Ok(())
     };
     ended(JobKind::Backup).await?;
-    goes_well(&of_node("elections"), json!({"on": false})).await?;
+    post_ok(&of_node("elections"), json!({"on": false})).await?;
     story.wait_for_status(node, "the node is disabled", |it| it.state == NodeState::Stopped).await?;
-    goes_well(&of_node("restore"), json!({"from": backup, "force": true})).await?;
+    post_ok(&of_node("restore"), json!({"from": backup, "force": true})).await?;
     ended(JobKind::Restore).await?;
     let late = delete(&of_node("restore")).await?;
     ensure!(late.status == 409, "there is nothing left to cancel: {}", late.json);
-    goes_well(&of_node("elections"), json!({"on": true})).await?;
+    post_ok(&of_node("elections"), json!({"on": true})).await?;
     cluster.wait_all_following(2, HEALS).await?;
     // What it had is kept until an operator deletes it.
     let data = cluster.node(node)?.data();
@@ -102,7 +102,7 @@ pub(super) async fn do_the_rest(story: &Story, leader: usize, asked: usize, node
     }
     for check_up in [
         get(cluster, asked, "/api/v1/doctor").await?,
-        goes_well("/api/v1/doctor", json!({"nodes": [name]})).await?,
+        post_ok("/api/v1/doctor", json!({"nodes": [name]})).await?,
     ] {
         let findings = check_up.json["findings"].as_array().with_context(|| check_up.json.to_string())?;
         for node in names.iter().map(|name| json!(name)).chain([Value::Null]) {

@@ -1,24 +1,24 @@
-//! No answer over HTTP holds a secret: neither what everybody may ask for nor what only an account may, refusals included.
+//! No HTTP response contains a secret, including error responses.
 
-use super::{DO, get, post};
+use super::{REQUEST_TIMEOUT, get, post};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use xenon_testkit::{Account, LocalCluster};
-use xenon_tests::http::{self, Got};
+use xenon_tests::http::{self, HttpResponse};
 use xenon_tests::secrets;
 
 /// Sent where it does not belong, to be found in no answer.
 const MISPLACED: &str = "Hush-4713-hush-it";
 
 /// Everything that can be read of every node, after a failover has filled events and reports.
-pub(super) async fn nowhere(cluster: &LocalCluster) -> Result<()> {
+pub(super) async fn check_no_leaks(cluster: &LocalCluster) -> Result<()> {
     let told = cluster.nodes().iter().filter(|node| node.dir.join("hook").is_file()).count();
     ensure!(told > 1, "{told} nodes have run their hook");
     let mut known = secrets::of(cluster);
     known.push(("an account that was made over HTTP".to_owned(), super::operators::PASSWORD.to_owned()));
-    secrets::nowhere(cluster, &known)?;
+    secrets::check_no_leaks(cluster, &known)?;
     known.push(("a request".to_owned(), MISPLACED.to_owned()));
-    let holds_none = |path: &str, got: &Got| -> Result<()> {
+    let holds_none = |path: &str, got: &HttpResponse| -> Result<()> {
         match secrets::found_in(&format!("{}{}", got.json, got.text), &known) {
             Some(whose) => anyhow::bail!("{path} holds the password of {whose}"),
             None => Ok(()),
@@ -37,10 +37,10 @@ pub(super) async fn nowhere(cluster: &LocalCluster) -> Result<()> {
     // What is refused is told in words of our own.
     let mistaken = Account { user: cluster.accounts().admin.user, password: MISPLACED.to_owned() };
     let node = cluster.node(0)?;
-    let refused = http::ask(&node, Some(&mistaken), "GET", "/api/v1/cluster", "", DO).await?;
+    let refused = http::ask(&node, Some(&mistaken), "GET", "/api/v1/cluster", "", REQUEST_TIMEOUT).await?;
     ensure!(refused.status == 401, "{}", refused.status);
     holds_none("a wrong password", &refused)?;
-    let metrics = http::ask(&node, None, "GET", "/metrics", "", DO).await?;
+    let metrics = http::ask(&node, None, "GET", "/metrics", "", REQUEST_TIMEOUT).await?;
     ensure!(
         metrics.text.contains("\nxenon_http_wrong_logins_total 1\n"),
         "it is not counted: {}",

@@ -1,6 +1,6 @@
 //! The real keepalived with docs/samples/keepalived.conf on every host, its addresses put in.
 
-use super::SOON;
+use super::ADDRESS_TIMEOUT;
 use anyhow::{Context, Result, ensure};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -66,7 +66,7 @@ impl Keepalived {
             let asked = sql.row::<(u32, u8)>("SELECT @@server_id, @@read_only", Duration::from_secs(1));
             (asked.await.ok()? == (at.server_id, 0)).then_some(())
         };
-        let waited = story.cluster.wait_until(SOON, &what, served).await;
+        let waited = story.cluster.wait_until(ADDRESS_TIMEOUT, &what, served).await;
         println!("{what}: after {:.0} ms", begun.elapsed().as_secs_f64() * 1e3);
         waited.map(drop).with_context(|| self.logs())
     }

@@ -15,7 +15,7 @@ use xenon_tests::{HEALS, Story, on_hosts_with};
 
 pub(crate) const V4: &str = "10.77.0.100";
 pub(crate) const V6: &str = "fd77::100";
-pub(crate) const SOON: Duration = Duration::from_secs(60);
+pub(crate) const ADDRESS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause between two checks of the hosts' addresses.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(3);
 
@@ -73,7 +73,8 @@ pub(crate) async fn may_outlive_its_agent(story: &Story, network: &Network, host
         line.split("valid_lft ").nth(1)?.split("sec").next()?.parse::<u32>().ok()
     };
     let what = "the address may outlive its agent";
-    let waited = story.cluster.wait_until(SOON, what, async || lasts().filter(|seconds| *seconds > 30));
+    let waited =
+        story.cluster.wait_until(ADDRESS_TIMEOUT, what, async || lasts().filter(|seconds| *seconds > 30));
     waited.await.map(drop)
 }
 
@@ -107,7 +108,7 @@ pub(crate) async fn whole(story: &Story) -> Result<()> {
         .map(drop)
 }
 
-/// For certain, a host had an address from the first of these to the second.
+/// A host, an address, and the first and last time that the host was seen with it.
 type Held = (usize, IpAddr, Instant, Instant);
 
 #[derive(Default)]
@@ -115,27 +116,27 @@ struct Seen {
     held: Vec<Held>,
     /// Looks in which a host had none of the addresses.
     without: Vec<(usize, Instant)>,
-    /// Who said on the network that it has one.
+    /// ARP and neighbour announcements.
     claims: Vec<(Instant, IpAddr, Mac)>,
     /// What a client at the address was told: which server, and whether it takes writes.
     served: Vec<(Instant, u32, bool)>,
 }
 
-/// What hosts hold, what the network hears, and whom a client reaches; while it lasts.
-pub(crate) struct Watched {
+/// Records the hosts' addresses, their announcements, and the server that a client reaches.
+pub(crate) struct AddressMonitor {
     seen: Arc<Mutex<Seen>>,
     end: Arc<AtomicBool>,
     client: tokio::task::JoinHandle<()>,
 }
 
-impl Drop for Watched {
+impl Drop for AddressMonitor {
     fn drop(&mut self) {
         self.end.store(true, Ordering::Relaxed);
         self.client.abort();
     }
 }
 
-impl Watched {
+impl AddressMonitor {
     /// Called on the clients' host.
     pub(crate) fn begin(story: &Story, network: Arc<Network>) -> Result<Self> {
         let seen = Arc::new(Mutex::new(Seen::default()));
@@ -203,11 +204,11 @@ impl Watched {
         // And by IPv6: whoever answers there is who has the address.
         let port = story.cluster.node(node)?.mysql_port;
         let connected = tokio::net::TcpStream::connect((V6.parse::<IpAddr>()?, port));
-        tokio::time::timeout(SOON, connected).await.context("connecting by IPv6")??;
+        tokio::time::timeout(ADDRESS_TIMEOUT, connected).await.context("connecting by IPv6")??;
         Ok(served)
     }
 
-    /// It came to this node after `begun`; prints how long a client at the address was without a server.
+    /// Waits until the address has moved to this node, and prints the client's outage.
     pub(crate) async fn moved(&self, story: &Story, what: &str, begun: Instant, node: usize) -> Result<()> {
         let served = self.serves_since(story, node, begun).await?;
         let last = lock(&self.seen)
@@ -223,9 +224,9 @@ impl Watched {
             served.duration_since(begun).as_secs_f64() * 1e3
         );
         // A client can be served before the agent has announced the address.
-        story.event(node, "taken and announced", begun, SOON).await?;
+        story.event(node, "taken and announced", begun, ADDRESS_TIMEOUT).await?;
         let is_announced = async || lock(&self.seen).claims.iter().any(|(at, ..)| *at > begun).then_some(());
-        story.cluster.wait_until(SOON, "an announcement is seen", is_announced).await?;
+        story.cluster.wait_until(ADDRESS_TIMEOUT, "an announcement is seen", is_announced).await?;
         let events = story.events(node).await?;
         let last = |text: &str| events.iter().rev().find(|event| event.text.contains(text));
         let here = last("taken and announced").context("nothing was told")?;
@@ -241,7 +242,7 @@ impl Watched {
         Ok(())
     }
 
-    /// As [`Watched::moved`], to whoever leads instead of the node that was struck, which has it no more.
+    /// As [`AddressMonitor::moved`], to whoever leads instead of the node that was struck, which has it no more.
     pub(crate) async fn taken_over(
         &self,
         story: &Story,
@@ -264,7 +265,7 @@ impl Watched {
     pub(crate) async fn announced_here(&self, story: &Story, node: usize) -> Result<()> {
         story
             .cluster
-            .wait_until(SOON, "the agent has the address again", async || {
+            .wait_until(ADDRESS_TIMEOUT, "the agent has the address again", async || {
                 let status = story.cluster.status(node).await.ok()?;
                 let here = |service: &xenon_api::ServiceAddressStatus| {
                     service.state == xenon_api::AddressState::Here
@@ -284,10 +285,14 @@ impl Watched {
     pub(crate) async fn wait_gone(&self, story: &Story, node: usize) -> Result<Instant> {
         let since = Instant::now();
         let what = format!("node{} has it no more", node + 1);
-        Ok(story.cluster.wait_until(SOON, &what, async || self.gone_since(node, since)).await?.value)
+        Ok(story
+            .cluster
+            .wait_until(ADDRESS_TIMEOUT, &what, async || self.gone_since(node, since))
+            .await?
+            .value)
     }
 
-    /// I5.
+    /// I5: checks that no two hosts held an address at the same time.
     pub(crate) fn one_holder_at_a_time(&self) -> Result<()> {
         let seen = lock(&self.seen);
         for (index, (host, ip, from, until)) in seen.held.iter().enumerate() {

@@ -1,0 +1,21 @@
+//! `xenoncli`, as an operator runs it on a node's host.
+
+use anyhow::{Result, ensure};
+use assert_cmd::Command;
+use std::time::Duration;
+use xenon_testkit::LocalCluster;
+
+const ENDS: Duration = Duration::from_secs(90);
+
+/// Runs `xenoncli` with a node's configuration, and returns its standard output. Blocking.
+///
+/// # Errors
+/// The command fails. The error includes its output.
+pub fn xenoncli(cluster: &LocalCluster, node: usize, words: &[&str]) -> Result<String> {
+    let config = cluster.node(node)?.config();
+    let mut command = Command::new(&cluster.bins().xenoncli);
+    let output = command.arg("-c").arg(config).args(words).timeout(ENDS).output()?;
+    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    ensure!(output.status.success(), "{words:?}: {out}{err}");
+    Ok(out.into_owned())
+}

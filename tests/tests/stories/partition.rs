@@ -1,0 +1,105 @@
+//! Network partitions, including one-way partitions.
+
+use anyhow::{Result, ensure};
+use std::time::Duration;
+use xenon_testkit::{Direction, Fault, Reach};
+use xenon_tests::{HEALS, OUTAGE_TIMEOUT, on_hosts};
+
+/// The primary is cut off while clients still reach it: it is the one that could go on alone.
+fn primary(way: Direction, reach: Reach) -> Result<()> {
+    on_hosts(3, async move |mut story, leader| {
+        let struck = story.strike(Fault::Cut(leader, way, reach)).await?;
+        story.taken_over(struck.at, OUTAGE_TIMEOUT).await?;
+        story.wait_for_writes().await?;
+        story.heal(struck).await?;
+        story.wait_for_step_down(leader, HEALS).await?;
+        story.end_with_returned(leader).await?;
+        Ok(())
+    })
+}
+
+#[test]
+fn replaces_primary_that_only_clients_reach() -> Result<()> {
+    primary(Direction::Both, Reach::Nodes)
+}
+
+#[test]
+fn nightly_replaces_isolated_primary() -> Result<()> {
+    primary(Direction::Both, Reach::Everybody)
+}
+
+#[test]
+fn nightly_replaces_primary_without_incoming_traffic() -> Result<()> {
+    primary(Direction::Incoming, Reach::Nodes)
+}
+
+#[test]
+fn nightly_replaces_primary_without_outgoing_traffic() -> Result<()> {
+    primary(Direction::Outgoing, Reach::Nodes)
+}
+
+/// A replica is cut off, and nobody notices: not when it goes, and not when it comes back.
+fn replica(way: Direction) -> Result<()> {
+    on_hosts(3, async move |mut story, leader| {
+        let replica = (leader + 1) % 3;
+        let term = story.cluster.status(leader).await?.view_id;
+        let struck = story.strike(Fault::Cut(replica, way, Reach::Everybody)).await?;
+        let begun = struck.at;
+        // Wait longer than the election timeout. Only the pre-vote keeps the replica from starting an election (V1).
+        let silent = "the replica hears no leader";
+        story
+            .cluster
+            .wait_until(HEALS, silent, async || {
+                let statuses = story.cluster.statuses().await;
+                let unheard = statuses.get(replica)?.is_none();
+                (unheard && begun.elapsed() > Duration::from_secs(4)).then_some(())
+            })
+            .await?;
+        story.wait_for_writes().await?;
+        story.heal(struck).await?;
+        story.cluster.wait_all_following(2, HEALS).await?;
+        story.wait_for_writes().await?;
+        let status = story.cluster.status(leader).await?;
+        ensure!(status.view_id == term && status.leads(), "there was an election: {status:?}");
+        if let Some(gap) = story.longest_gap(begun) {
+            println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
+        }
+        story.end(2, Vec::new()).await?;
+        Ok(())
+    })
+}
+
+#[test]
+fn nightly_isolated_replica_causes_no_election() -> Result<()> {
+    replica(Direction::Both)
+}
+
+#[test]
+fn nightly_replica_without_outgoing_traffic_causes_no_election() -> Result<()> {
+    replica(Direction::Outgoing)
+}
+
+#[test]
+fn nightly_recovers_from_temporary_quorum_loss() -> Result<()> {
+    on_hosts(3, async |mut story, leader| {
+        let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
+        let mut struck = Vec::new();
+        for other in &others {
+            struck.push(story.strike(Fault::Cut(*other, Direction::Both, Reach::Everybody)).await?);
+        }
+        // Nobody acknowledges alone, and the one that led says so.
+        story.wait_for_step_down(leader, HEALS).await?;
+        let lost = struck.first().map(|struck| struck.at);
+        for struck in struck {
+            story.heal(struck).await?;
+        }
+        let healed = std::time::Instant::now();
+        story.wait_for_writes().await?;
+        println!("served {:.1} s after the network was back", healed.elapsed().as_secs_f64());
+        if let Some(gap) = lost.and_then(|at| story.longest_gap(at)) {
+            println!("longest gap: {:.1} ms", gap.as_secs_f64() * 1e3);
+        }
+        story.end_with_returned(leader).await?;
+        Ok(())
+    })
+}

@@ -1,0 +1,162 @@
+//! F2, F3: the agent reports manual changes to a replica. A replica with a broken applier cannot be elected.
+
+use anyhow::{Context, Result, ensure};
+use std::time::Instant;
+use xenon_api::{NodeState, Request};
+use xenon_testkit::Signal;
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, strike};
+
+async fn expect_errant_write_report(story: &Story, node: usize) -> Result<()> {
+    let at = Instant::now();
+    let mut sql = story.cluster.admin(node).await?;
+    let own: String = sql.row("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?;
+    let write = "SET GLOBAL super_read_only = 0, GLOBAL read_only = 0; CREATE TABLE app.by_hand (id INT)";
+    story.write_on_replica(node, write).await?;
+    story.event(node, "found open for writes", at, HEALS).await?;
+    story.warning(node, "somebody opened this server", at, HEALS).await?;
+    let event = story.event(node, &own, at, HEALS).await?;
+    ensure!(event.text.starts_with("INVALID"), "{event:?}");
+    let (what, gtid) = ("the server is closed and the GTID is errant", format!("{own}:1"));
+    story.wait_for_status(node, what, |it| !it.mysql.writable && it.errant.to_string() == gtid).await?;
+    Ok(())
+}
+
+/// A filtered replica has a complete GTID set although it lacks rows.
+async fn expect_unfit_with_filter_or_delay(story: &Story, node: usize) -> Result<()> {
+    let mut sql = story.cluster.admin(node).await?;
+    let mut change = async |statement: &str| {
+        let whole = format!("STOP REPLICA SQL_THREAD; {statement}; START REPLICA SQL_THREAD");
+        // The agent starts the applier, too, when it sees it stopped.
+        let done = async || sql.run(&whole, STATEMENT_TIMEOUT).await.ok();
+        story.cluster.wait_until(HEALS, statement, done).await.map(drop)
+    };
+    for (statement, why, back) in [
+        (
+            "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (mysql, cache)",
+            "Replicate_Ignore_DB=mysql,cache",
+            "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (mysql)",
+        ),
+        (
+            "CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 3600",
+            "SOURCE_DELAY is 3600 s",
+            "CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0",
+        ),
+    ] {
+        let at = Instant::now();
+        change(statement).await?;
+        story.unfit(node, why, at, HEALS).await?;
+        change(back).await?;
+        let fit = async || story.cluster.status(node).await.ok()?.unfit.is_none().then_some(());
+        story.cluster.wait_until(HEALS, "it may lead again", fit).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reports_filters_delay_and_errant_write() -> Result<()> {
+    let (story, leader) = Story::quiet(3).await?;
+    let replica = (leader + 1) % 3;
+    expect_unfit_with_filter_or_delay(&story, replica).await?;
+    expect_errant_write_report(&story, replica).await?;
+    story.cluster.end()
+}
+
+/// It had crashed as the primary and come back: that does not explain what somebody writes there later.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_errant_write_is_not_blamed_on_earlier_crash() -> Result<()> {
+    let (story, crashed) = Story::quiet(3).await?;
+    strike(story.cluster.mysqld(crashed)?, Signal::KILL)?;
+    let follows = async || {
+        let status = story.cluster.status(crashed).await.ok()?;
+        let replication = status.mysql.replication.filter(|_| status.state == NodeState::Follower)?;
+        (replication.io_running && replication.sql_running).then_some(())
+    };
+    story.cluster.wait_until(HEALS, "the crashed primary follows", follows).await?;
+    story.make_invalid(crashed).await?;
+    let warnings = story.cluster.status(crashed).await?.warnings;
+    ensure!(!warnings.iter().any(|warning| warning.contains("not rewound")), "{warnings:?}");
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reports_errant_write_on_idle_node() -> Result<()> {
+    let (story, leader) = Story::quiet(3).await?;
+    let idle = story.cluster.add_node()?;
+    story.cluster.start_agent(idle)?;
+    let (caller, node) = (story.cluster.caller(), story.cluster.node(idle)?);
+    story.cluster.wait_for_agents(COMES_UP).await?;
+    let request = Request::ClusterAdd { nodes: vec![node.id()], idle: true };
+    caller.demand(&story.cluster.node(leader)?.endpoint, request, HEALS).await?;
+    story.cluster.wait_all_following(3, HEALS).await?;
+    expect_errant_write_report(&story, idle).await?;
+    story.cluster.end()
+}
+
+/// A row that the primary changes is not there.
+async fn break_applier(story: &Story, leader: usize, replica: usize) -> Result<Instant> {
+    let mut sql = story.cluster.admin(leader).await?;
+    sql.run("CREATE TABLE app.gone (id INT PRIMARY KEY); INSERT INTO app.gone VALUES (1)", STATEMENT_TIMEOUT)
+        .await?;
+    let found = async || {
+        let count = story
+            .cluster
+            .admin(replica)
+            .await
+            .ok()?
+            .row::<u64>("SELECT COUNT(*) FROM app.gone", STATEMENT_TIMEOUT)
+            .await;
+        (count.ok()? == 1).then_some(())
+    };
+    story.cluster.wait_until(HEALS, "the row has come", found).await?;
+    story
+        .write_on_replica(
+            replica,
+            "SET SESSION sql_log_bin = 0; SET GLOBAL super_read_only = 0; DELETE FROM app.gone; \
+             SET GLOBAL super_read_only = 1",
+        )
+        .await?;
+    let at = Instant::now();
+    sql.run("DELETE FROM app.gone", STATEMENT_TIMEOUT).await?;
+    Ok(at)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stopped_applier_prevents_election() -> Result<()> {
+    let (story, leader) = Story::begin(3).await?;
+    let (replica, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let at = break_applier(&story, leader, replica).await?;
+    story.warning(replica, "error 1032", at, HEALS).await?;
+    story.event(replica, "error 1032", at, HEALS).await?;
+    story.unfit(replica, "its applier has stopped: error 1032", at, HEALS).await?;
+    // The one that is well takes over, though the broken one acknowledges as much.
+    let killed = strike(story.cluster.mysqld(leader)?, Signal::KILL)?;
+    story.wait_for_recovery(killed, HEALS).await?;
+    let now = story.cluster.wait_for_leader(HEALS).await?.value;
+    ensure!(now == other || now == leader, "node{} leads", now + 1);
+    // What is missing is put back, and the applier goes on by itself.
+    story
+        .write_on_replica(
+            replica,
+            "SET SESSION sql_log_bin = 0; SET GLOBAL super_read_only = 0; INSERT INTO app.gone VALUES (1); \
+             SET GLOBAL super_read_only = 1",
+        )
+        .await?;
+    story.end(2, Vec::new()).await?;
+    Ok(())
+}
+
+/// Its data directory was copied with `auto.cnf`: what both have written bears the same GTIDs.
+#[tokio::test(flavor = "multi_thread")]
+async fn duplicate_server_uuid_prevents_election() -> Result<()> {
+    let (story, leader) = Story::quiet(3).await?;
+    let replica = (leader + 1) % 3;
+    let uuid = story.cluster.status(leader).await?.mysql.server_uuid.context("a server_uuid")?;
+    let mysqld = story.cluster.mysqld(replica)?;
+    story.cluster.kill_agent(replica)?;
+    let at = strike(mysqld, Signal::KILL)?;
+    let file = story.cluster.node(replica)?.data().join("auto.cnf");
+    std::fs::write(file, format!("[auto]\nserver-uuid={uuid}\n"))?;
+    story.cluster.start_agent(replica)?;
+    story.unfit(replica, "is that of the server of", at, HEALS).await?;
+    story.cluster.end()
+}

@@ -1,0 +1,179 @@
+//! Upgrades the servers to the next release series as docs/upgrade-server.md describes: replicas first, the primary
+//! last.
+
+use anyhow::{Context, Result, bail, ensure};
+use assert_cmd::Command;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use xenon_election::Series;
+use xenon_testkit::{Executables, Flavor, Installation, Options, wait_until};
+use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, Story, configure, xenoncli};
+
+/// The old primary follows within this, if it can.
+const SHORT: Duration = Duration::from_secs(10);
+/// The tables of the system are brought up to date within this.
+const UPGRADED: Duration = Duration::from_secs(120);
+
+/// The servers in the directories that these variables name; `None`, and a word about it, where one is missing.
+fn bases(variables: &[&str]) -> Result<Option<Vec<Installation>>> {
+    let mut bases: Vec<Installation> = Vec::new();
+    for variable in variables {
+        let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()) else {
+            xenon_skip::missing(format!("a server in {variable} (make nightly-tests)"));
+            return Ok(None);
+        };
+        let base = Installation::at(Path::new(&dir)).with_context(|| format!("{variable} is of no use"))?;
+        if let Some(before) = bases.last()
+            && !series(before)?.is_too_old_for(series(&base)?)
+        {
+            xenon_skip::unsupported(format!(
+                "{variable} has {}, which is no newer series than {}",
+                base.version, before.version
+            ));
+            return Ok(None);
+        }
+        bases.push(base);
+    }
+    Ok(Some(bases))
+}
+
+fn series(base: &Installation) -> Result<Series> {
+    Series::of(&format!("{}-{}", base.version, base.flavor))
+        .with_context(|| format!("the series of {}", base.version))
+}
+
+/// A cluster of which some nodes have the newer server.
+struct Upgrade {
+    story: Story,
+    /// Each node's server.
+    servers: Vec<Installation>,
+    newer: Installation,
+}
+
+impl Upgrade {
+    /// What an operator does on a node's host.
+    async fn upgrade(&mut self, node: usize) -> Result<()> {
+        let cluster = &self.story.cluster;
+        let begun = Instant::now();
+        xenoncli(cluster, node, &["maintenance", "--for", "1h"])?;
+        xenoncli(cluster, node, &["mysql", "shutdown"])?;
+        let has_ended = async || {
+            let status = cluster.status(node).await.ok()?;
+            (!status.mysqld.running).then_some(())
+        };
+        cluster.wait_until(HEALS, "its server has ended", has_ended).await?;
+
+        let at = cluster.node(node)?;
+        let old = std::mem::replace(&mut self.servers[node], self.newer.clone());
+        configure(cluster, "mysql.basedir", |index, _| self.servers[index].dir.display().to_string().into())?;
+        let (old, new) = (old.dir.display().to_string(), self.newer.dir.display().to_string());
+        let lines = std::fs::read_to_string(at.defaults_file())?;
+        std::fs::write(
+            at.defaults_file(),
+            lines.replace(&format!("basedir={old}"), &format!("basedir={new}")),
+        )?;
+        cluster.kill_agent(node)?;
+        cluster.start_agent(node)?;
+        let answers = async || cluster.status(node).await.ok();
+        cluster.wait_until(HEALS, "its agent answers", answers).await?;
+        xenoncli(cluster, node, &["mysql", "start"])?;
+
+        let wanted = series(&self.newer)?;
+        let runs = async || {
+            let mysql = cluster.status(node).await.ok()?.mysql;
+            (mysql.alive && Series::of(&mysql.version) == Some(wanted)).then_some(())
+        };
+        cluster.wait_until(HEALS, "the newer server runs", runs).await?;
+        cluster.wait_all_following(2, HEALS).await?;
+        let program = self.newer.client("mysqlupgrade");
+        // MySQL brings its own tables up to date.
+        if self.newer.flavor == Flavor::MariaDb {
+            let login = format!("--defaults-file={}", at.admin_login().display());
+            let output = Command::new(program).args([&login, "--skip-ssl"]).timeout(UPGRADED).output()?;
+            if !output.status.success() {
+                let said = String::from_utf8_lossy(&output.stderr);
+                let said: Vec<_> = said.lines().take(3).collect();
+                bail!("mariadb-upgrade: {}\n{}", said.join("; "), cluster.diagnostics().await);
+            }
+        }
+        xenoncli(cluster, node, &["maintenance", "--end"])?;
+        cluster.wait_all_following(2, HEALS).await?;
+        let status = cluster.status(node).await?;
+        ensure!(status.errant.is_empty(), "the upgrade wrote transactions: {}", status.errant);
+        self.story.wait_for_writes().await?;
+        let gap = self.story.longest_gap(begun).context("the client was served")?;
+        println!("node{} upgraded; longest gap meanwhile: {:.1} ms", node + 1, gap.as_secs_f64() * 1e3);
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_from_one_series_to_the_next() -> Result<()> {
+    upgrade_through(&["MARIADB_BASEDIR", "MARIADB_NEWER_BASEDIR"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mysql_from_8_0_over_8_4_to_9() -> Result<()> {
+    upgrade_through(&["MYSQL_80_BASEDIR", "MYSQL_84_BASEDIR", "MYSQL_BASEDIR"]).await
+}
+
+/// One cluster and one client all the way.
+async fn upgrade_through(variables: &[&str]) -> Result<()> {
+    let Some(bases) = bases(variables)? else { return Ok(()) };
+    let mut options = Options::new(3, bases[0].clone(), Executables::find()?);
+    // On a busy machine somebody else would be elected meanwhile, and that ends the session of mariadb-upgrade.
+    options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3_000.into()));
+    let (mut story, _) = Story::begin_with(options, COMES_UP).await?;
+    for pair in bases.windows(2) {
+        story = upgrade_cluster(story, pair[0].clone(), pair[1].clone()).await?;
+    }
+    story.end(2, Vec::new()).await.map(drop)
+}
+
+async fn upgrade_cluster(story: Story, old: Installation, newer: Installation) -> Result<Story> {
+    let (from, to) = (series(&old)?, series(&newer)?);
+    let first = story.cluster.wait_all_following(2, HEALS).await?.value;
+    let begun = Instant::now();
+    let (second, third) = ((first + 1) % 3, (first + 2) % 3);
+    let target = story.cluster.node(second)?.endpoint;
+    let mut cluster = Upgrade { story, servers: vec![old; 3], newer };
+
+    cluster.upgrade(second).await?;
+    let why = format!("runs {from} and could not replicate from {}", to.numbers());
+    let plan = xenoncli(&cluster.story.cluster, first, &["switchover", &target, "--dry-run"])?;
+    ensure!(plan.contains(&why) && plan.contains("upgrade it first"), "{plan}");
+    for command in [["switchover", &target].as_slice(), &["switchover", &target, "--wait", "20"]] {
+        let asked = Instant::now();
+        let refused = xenoncli(&cluster.story.cluster, first, command).map_err(|error| error.to_string());
+        let said = refused.err().context("a switchover that an old replica cannot follow")?;
+        ensure!(said.contains(&why) && said.contains("upgrade it first"), "{said}");
+        ensure!(asked.elapsed() < Duration::from_secs(20), "the command used up its --wait");
+    }
+    // Without a name it goes to whom the others can follow.
+    let is_free = async || {
+        let plan = xenoncli(&cluster.story.cluster, first, &["switchover", "--dry-run"]).ok()?;
+        (!plan.contains(&why)).then_some(())
+    };
+    cluster.story.cluster.wait_until(HEALS, "the other replica could take over", is_free).await?;
+
+    cluster.upgrade(third).await?;
+    let asked = Instant::now();
+    xenoncli(&cluster.story.cluster, first, &["switchover", &target])?;
+    cluster.story.taken_over(asked, OUTAGE_TIMEOUT).await?;
+    cluster.story.warning(second, "is too old to replicate from", asked, HEALS).await?;
+    // Some series can for a while; nothing here counts on it.
+    let all_follow = async || cluster.story.cluster.followed_by(2).await;
+    let follows = wait_until(SHORT, "the old primary follows", all_follow).await.is_ok();
+    println!("{from} replicates from {to}: {}", if follows { "yes" } else { "no" });
+    cluster.upgrade(first).await?;
+
+    let story = cluster.story;
+    let is_well = async || {
+        let status = story.cluster.status(second).await.ok()?;
+        (!status.warnings.iter().any(|warning| warning.contains("too old"))).then_some(())
+    };
+    story.cluster.wait_until(HEALS, "nobody is too old any more", is_well).await?;
+    let gap = story.longest_gap(begun).context("the client was served")?;
+    println!("from {from} to {to}: longest gap {:.1} ms", gap.as_secs_f64() * 1e3);
+    Ok(story)
+}
