@@ -122,6 +122,7 @@
 1$ xenoncli failover list --limit 5 --output json
 1$ xenoncli failover show
   = failover.md
+1$ xenoncli failover show --verbose
 1$ xenoncli failover show --mha
 1$ xenoncli explain
 1$ xenoncli raft trytoleader
