@@ -112,7 +112,7 @@ pub(super) fn read_relay_logs<'a>(
             each(begins, place(transaction.end), transaction);
         };
         let summary = match read_continuing(unfinished, LogKind::Relay, path, budget, &mut with_places) {
-            Err(error) if error.is_encrypted() => {
+            Err(error) if error.is_encrypted() && budget.server.is_some() => {
                 encrypted::read_relay_log(unfinished, path, budget, with_places)?
             }
             summary => summary?,
