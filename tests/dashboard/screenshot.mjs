@@ -3,7 +3,7 @@ import { launch } from './driver.mjs';
 
 const [url, path] = process.argv.slice(2);
 const browser = await launch();
-const page = await browser.newPage({ viewport: { width: 1400, height: 1010 }, reducedMotion: 'reduce' });
+const page = await browser.newPage({ viewport: { width: 1400, height: 1030 }, reducedMotion: 'reduce' });
 await page.goto(url);
 await page.getByText('HEALTHY', { exact: true }).first().waitFor();
 await page.locator('#events li').first().waitFor();
