@@ -280,6 +280,28 @@ impl MysqlClient {
         self.acquire_control(Duration::MAX, deadline).await
     }
 
+    /// Disconnects the clients at once if an abandoned statement may delay [`Self::control`]. `STOP REPLICA`, for example,
+    /// ignores KILL while the receiver connects to an unreachable source.
+    ///
+    /// The caller must still call [`Control::set_offline`] afterwards, because the abandoned statement may undo this.
+    pub async fn go_offline_early(&self, deadline: Duration) {
+        let until = until(deadline);
+        let attempt = async {
+            let permit = self.inner.controls.permit("disconnecting clients", deadline, until).await?;
+            if self.inner.abandoned.is_empty() {
+                return Ok(());
+            }
+            let mut control = Control::new(self.clone(), self.open(Purpose::Changing, until).await?, permit);
+            let result = control.set_offline(true, deadline).await;
+            // A reused connection would skip the check for an earlier agent's sessions.
+            control.retire();
+            result
+        };
+        if let Err(error) = Box::pin(attempt).await {
+            tracing::debug!(%error, "cannot disconnect the clients ahead of abandoned statements");
+        }
+    }
+
     async fn acquire_control(&self, window: Duration, deadline: Duration) -> Result<Control, SqlError> {
         let what = "opening the control connection";
         let until = until(deadline);

@@ -242,6 +242,9 @@ async fn stuck_abandoned_start_blocks_changes() {
     println!("observed meanwhile: {:?}", mysql_client.observe(Duration::from_millis(500)).await.map(|_| ()));
 
     let mut releasing = pair.replica.client().await;
+    // Fencing does not wait for the stuck statement.
+    mysql_client.go_offline_early(LONG).await;
+    assert_eq!(releasing.query_first("SELECT @@global.offline_mode").await.unwrap(), Some(1_u8));
     releasing.query_drop(in_server_dialect("SET GLOBAL rpl_semi_sync_source_enabled = 0")).await.unwrap();
     let mut control = mysql_client.control(LONG).await.unwrap();
     let frozen = control.freeze_replica(None, LONG).await.unwrap().state;

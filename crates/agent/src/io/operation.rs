@@ -18,6 +18,8 @@ use xenon_plan::observation::ServerState;
 use xenon_plan::{AccountCheck, Planned, SqlError, Step, Variables};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The limit for an optional first attempt to disconnect the clients. It delays the kill of an unresponsive server (D3).
+const EARLY_FENCE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Waits for the applier are split into slices of this length, with an observation between them.
 const APPLY_SLICE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a new source may take to get its first replicas: waiting longer would gain nothing.
@@ -157,6 +159,9 @@ async fn run_step(
         other => {
             // Only one control connection can exist at a time.
             drop(other.take());
+            if *step == Step::GoOffline {
+                context.mysql_client.go_offline_early(EARLY_FENCE_TIMEOUT).await;
+            }
             other.insert(context.mysql_client.control(STATEMENT_TIMEOUT).await?)
         }
     };
@@ -290,6 +295,9 @@ async fn freeze(context: &Context, request: Freeze) -> Result<ServerState, Freez
         SqlError::Timeout { .. } => FreezeError::Timeout(error.to_string()),
         _ => FreezeError::Failed(error.to_string()),
     };
+    if request.is_primary {
+        context.mysql_client.go_offline_early(EARLY_FENCE_TIMEOUT).await;
+    }
     let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(failed)?;
     let mut state = None;
     for step in request.steps() {
