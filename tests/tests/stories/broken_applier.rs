@@ -167,6 +167,13 @@ async fn joins_after_applying_the_history(flavor: Flavor) -> Result<()> {
          CREATE USER {user} IDENTIFIED BY '{password}'; GRANT REPLICATION SLAVE ON *.* TO {user}"
     );
     run(cluster, primary, &history).await?;
+    // A joining node learns the history from the leader's observations. The second new one has begun after the statements.
+    for _ in 0..2 {
+        let before = cluster.status(primary).await?.mysql.executed;
+        let is_newer =
+            async || cluster.status(primary).await.ok().filter(|status| status.mysql.executed != before);
+        cluster.wait_until(HEALS, "the leader observes its server", is_newer).await?;
+    }
     let joiner = cluster.add_node()?;
     cluster.start_agent(joiner)?;
     run_unlogged(cluster, flavor, joiner, "CREATE USER report").await?;
