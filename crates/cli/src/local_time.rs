@@ -48,7 +48,7 @@ pub(crate) fn datetime(text: &str) -> Result<u64, String> {
 
 /// For clap: `90s`, `30m`, `1h`, `2d`, `1h 30m`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    xenon_duration::parse(text).ok_or_else(|| "a time span like 90s, 30m, 1h or 2d".to_owned())
+    xenon_duration::parse(text).ok_or_else(|| "expected a duration such as 90s, 30m, 1h or 2d".to_owned())
 }
 
 #[cfg(test)]

@@ -104,7 +104,7 @@ fn line(source: &mut dyn BufRead, name: &str) -> Outcome<Secret> {
         return Err(Failure::new(format!("{name}: its first line has more than {LIMIT_BYTES} bytes"))
             .hint("name the right file"));
     }
-    Ok(Secret::from(text.trim_end_matches(['\n', '\r'])))
+    Ok(Secret::from(text.trim_start_matches('\u{feff}').trim_end_matches(['\n', '\r'])))
 }
 
 fn typed(of: &str) -> Outcome<Secret> {
@@ -164,5 +164,16 @@ impl HiddenInput {
 impl Drop for HiddenInput {
     fn drop(&mut self) {
         self.restore();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn byte_order_mark_and_crlf_are_not_part_of_a_password() {
+        let read = line(&mut "\u{feff}secret\r\n".as_bytes(), "the file").ok();
+        assert!(read == Some(Secret::from("secret")));
     }
 }

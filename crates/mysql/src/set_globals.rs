@@ -92,7 +92,7 @@ const FIXED: [(&str, &str); 6] = [
 ];
 
 /// The error message for a server without `SET PERSIST`.
-const PERSIST_UNSUPPORTED: &str = "this server keeps no variable over a restart: write it into the option file of every node, and set \
+const PERSIST_UNSUPPORTED: &str = "this server has no SET PERSIST: write the setting into the option file of every node, and set \
                         it on each without PERSIST";
 
 /// An invalid value that turns a `SET` into a dry run: the server validates all assignments before it applies any.

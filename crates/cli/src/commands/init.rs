@@ -331,7 +331,7 @@ fn next_steps(path: &Path, port: u16, is_new_cluster: bool) -> String {
     let others = if is_new_cluster {
         "on the other nodes: put server.secret into a file that only its owner can read, and run\n     \
          xenoncli init --address ITS_ADDRESS --secret-file THAT_FILE, with the same replication account\n     \
-         and the same other options, such as --from-mha"
+         and the same other options"
     } else {
         "do the same on every node of the cluster that has no configuration yet"
     };

@@ -76,7 +76,7 @@ impl Rebuild {
         if cx.leads() {
             return Some(Reply::refused(
                 "this node leads, and a leader is never rebuilt: all other nodes replicate from it",
-                "hand over first, on another node: xenoncli raft trytoleader",
+                "hand over first: xenoncli switchover",
             ));
         }
         if cx.core.record().config.is_none() {

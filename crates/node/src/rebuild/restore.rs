@@ -33,7 +33,7 @@ impl Rebuild {
         if cx.leads() {
             return Some(Reply::refused(
                 "this node leads, and a backup cannot replace a leader's data",
-                "restore on a fresh node; or hand over first, on another node: xenoncli raft trytoleader",
+                "restore on a fresh node; or hand over first: xenoncli switchover",
             ));
         }
         self.other_job().or_else(|| refuse_unknown_process(cx))

@@ -357,9 +357,7 @@ fn steps_of(cx: &Context, plan: &HandoverPlan) -> Vec<String> {
             "the client ports hold new transactions, and wait up to {limit} ms for the open ones"
         ));
     }
-    steps.push(format!(
-        "{me} closes writes (super_read_only), for at most 2 s; if that fails, it stays the primary"
-    ));
+    steps.push(format!("{me} becomes read-only, waiting at most 2 s; if that fails, it stays the primary"));
     steps.push(format!("{target} applies the last transactions, is elected with {me}'s vote, and opens"));
     steps.push(format!("clients of {me} are disconnected, and it follows {target}"));
     steps

@@ -215,14 +215,14 @@ async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> 
 /// Replies with the plan of a rebuild, without changing anything.
 pub(super) async fn dry_run(context: Arc<Context>, order: Box<CheckRequest>, caller: Caller) {
     let answer = match admission::admit(&RealHost::new(&context, order.data_dir.clone()), *order).await {
-        Ok(checked) => Reply::done(describe_plan(&checked)),
+        Ok(checked) => Reply::done(describe_plan(&context.me, &checked)),
         Err(refused) => Reply::refused(refused.detail, refused.hint),
     };
     context.answer(caller, answer).await;
 }
 
-fn describe_plan(checked: &Admission) -> String {
-    let mut text = format!("this node would be rebuilt from {}:\n", checked.donor.id);
+fn describe_plan(node: &xenon_election::NodeId, checked: &Admission) -> String {
+    let mut text = format!("{node} would be rebuilt from {}:\n", checked.donor.id);
     for line in &checked.lines {
         text.push_str(&format!("  {line}\n"));
     }
