@@ -31,14 +31,19 @@ pub fn list_xids(xids: &BTreeSet<String>) -> String {
 }
 
 /// Explains why a server with undecided branches must neither follow nor lead. Returns `None` if there are none.
+///
+/// The advice commits the branches, as a forced repair does (C6), because a rollback could lose an acknowledged commit.
 pub fn undecided_reason(xids: &BTreeSet<String>) -> Option<String> {
-    let first = xids.first()?;
-    Some(format!(
-        "a crash left XA branches prepared that may be logged one-phase commits: {}. If no other node can lead, run on \
-         this server: SET sql_log_bin = 0; XA ROLLBACK {first} (or XA COMMIT, if the branch's rows are at the end of its \
-         binary log)",
-        list_xids(xids)
-    ))
+    let commits: Vec<String> = xids.iter().take(LISTED_MAX).map(|xid| format!("XA COMMIT {xid};")).collect();
+    (!xids.is_empty()).then(|| {
+        format!(
+            "a crash left XA branches prepared that may be logged one-phase commits: {}. If no other node can lead, run on \
+             this server: SET sql_log_bin = 0; {} (this also commits an interrupted XA PREPARE, so afterwards rebuild \
+             every other node that has kept its data; see docs/forced-repair.md)",
+            list_xids(xids),
+            commits.join(" ")
+        )
+    })
 }
 
 /// Reports branches whose state after a crash is unknown.

@@ -18,6 +18,14 @@ fn fit() {
 }
 
 #[test]
+fn advice_for_undecided_xa_commits_each_branch() {
+    let mut seen = elected();
+    server_of(&mut seen).undecided_xa = ["'a'", "X'00ff','b',7"].map(str::to_owned).into();
+    let why = unfit(&seen).expect("the server is unfit");
+    assert!(why.contains(": SET sql_log_bin = 0; XA COMMIT 'a'; XA COMMIT X'00ff','b',7; ("), "{why}");
+}
+
+#[test]
 fn reports_each_unfit_reason() {
     type Case = (fn(&mut Seen), &'static str);
     let table: [Case; 14] = [

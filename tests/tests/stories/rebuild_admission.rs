@@ -1,8 +1,8 @@
 //! Damaged replicas and their leader never wait for each other, and a rebuild that is blocked says why.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use xenon_api::{BlockCause, BlockedRepair, JobState};
-use xenon_testkit::{Flavor, Installation, LocalCluster};
+use xenon_testkit::{Flavor, Installation, LocalCluster, Sql};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, configure, options_of, xenoncli};
 
 async fn begin(flavor: Flavor) -> Result<(Story, usize, [usize; 2])> {
@@ -95,13 +95,12 @@ async fn mariadb_rebuilds_from_an_elected_leader() -> Result<()> {
     rebuilds_from_an_elected_leader(Flavor::MariaDb).await
 }
 
-/// The primary's waiting commits block mariadb-backup. `imported_dump` has the same case for CLONE.
-#[tokio::test(flavor = "multi_thread")]
-async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
-    if lacks_mariadb()? {
-        return Ok(());
-    }
-    let (story, leader, [empty, lost]) = begin(Flavor::MariaDb).await?;
+/// Prepares the XA branch `'a'`, deletes one replica's data and kills the other. Returns the branch's session.
+async fn lose_replicas_with_unlogged_branch(
+    story: &Story,
+    leader: usize,
+    [empty, lost]: [usize; 2],
+) -> Result<Sql> {
     // This branch is in InnoDB but not in the binary log, as after a crash during XA PREPARE.
     let mut session = story.cluster.admin(leader).await?;
     for sql in [
@@ -122,11 +121,55 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
     let hears = async || story.cluster.status(empty).await.ok()?.leader;
     story.cluster.wait_until(HEALS, "the empty node hears the leader", hears).await?;
     story.cluster.kill_node(lost)?;
+    Ok(session)
+}
+
+/// The primary's waiting commits block mariadb-backup. `imported_dump` has the same case for CLONE.
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
+    if lacks_mariadb()? {
+        return Ok(());
+    }
+    let (story, leader, [empty, lost]) = begin(Flavor::MariaDb).await?;
+    let _session = lose_replicas_with_unlogged_branch(&story, leader, [empty, lost]).await?;
     story.rebuilt(empty, REBUILT).await?;
     ensure!(story.cluster.status(leader).await?.mysqld.starts == 2, "expected one restart of the primary");
     let branches: Vec<mysql_async::Row> =
         story.cluster.admin(empty).await?.rows("XA RECOVER", STATEMENT_TIMEOUT).await?;
     ensure!(branches.is_empty(), "the undecided branch was copied");
+    story.end(1, vec![lost]).await.map(drop)
+}
+
+/// Without an error log, the agent cannot decide the branch after it has restarted the primary for the copy.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_printed_sql_unblocks_a_donor_with_an_undecided_xa_branch() -> Result<()> {
+    if lacks_mariadb()? {
+        return Ok(());
+    }
+    let mut options = options_of(Flavor::MariaDb, 3)?;
+    options.server_lines.push("skip-log-error".to_owned());
+    let (story, leader) = Story::begin_with(options, COMES_UP).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
+    let (empty, lost) = ((leader + 1) % 3, (leader + 2) % 3);
+    let _session = lose_replicas_with_unlogged_branch(&story, leader, [empty, lost]).await?;
+    let is_restarted = async || story.cluster.status(leader).await.ok().filter(|it| it.mysqld.starts > 1);
+    story.cluster.wait_until(REBUILT, "the primary is restarted for the copy", is_restarted).await?;
+
+    let prompt = "run on this server: ";
+    let status = story.wait_for_output(leader, &["status"], prompt).await?;
+    let status = status.split_whitespace().collect::<Vec<_>>().join(" ");
+    let (sql, _) = status
+        .split_once(prompt)
+        .and_then(|(_, rest)| rest.split_once("; ("))
+        .context("no SQL is printed")?;
+    let mut admin = story.cluster.admin(leader).await?;
+    for statement in sql.split("; ") {
+        admin.run(statement, STATEMENT_TIMEOUT).await?;
+    }
+    story.rebuilt(empty, REBUILT).await?;
+    for node in [leader, empty] {
+        story.wait_for_count(node, "app.xa", 1).await?;
+    }
     story.end(1, vec![lost]).await.map(drop)
 }
 
