@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 use tempfile::TempDir;
 use xenon_election::Rejoin;
-use xenon_testkit::{Flavor, Installation, LocalCluster, Options};
+use xenon_testkit::{Fault, FaultTarget, Flavor, Installation, LocalCluster, Options};
 use xenon_tests::{HEALS, REBUILT, Story, options_of};
 
 /// Enough transactions for more than one page of a listing.
@@ -136,6 +136,28 @@ async fn mysql_replicas_take_over_after_a_flush_and_a_real_write_is_errant() -> 
     let is_errant =
         async || story.cluster.status(replica).await.ok().filter(|status| status.errant.count() == 1);
     story.cluster.wait_until(HEALS, "only that row is errant", is_errant).await?;
+    story.cluster.end()
+}
+
+/// The crashed server cannot vote from its encrypted files, so the election waits until its agent has restarted it.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_two_mysql_nodes_recover_from_a_crash_of_the_primary() -> Result<()> {
+    let Some((cluster, _programs)) = encrypted_mysql(options_of(Flavor::MySql, 2)?)? else { return Ok(()) };
+    let (story, leader) = Story::quiet_on(cluster).await?;
+    story.rejoin(Rejoin::Ask).await?;
+    let warning = story.doctor_warning(leader, "binlog-encryption", HEALS).await?;
+    ensure!(warning.contains("vote"), "{warning}");
+    story.insert_ids(leader, 0..5).await?;
+    let starts = story.cluster.status(leader).await?.mysqld.starts;
+    story.cluster.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
+    story
+        .wait_for_status(leader, "mysqld is restarted", |it| it.mysqld.starts > starts && it.mysql.alive)
+        .await?;
+    let primary = story.cluster.wait_all_following(1, HEALS).await?.value;
+    story.insert_ids(primary, 5..6).await?;
+    for node in 0..2 {
+        story.wait_for_count(node, "app.t", 6).await?;
+    }
     story.cluster.end()
 }
 

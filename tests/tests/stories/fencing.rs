@@ -79,9 +79,31 @@ async fn switch_over(story: &Story, primary: usize, target: usize) -> Result<()>
     cluster.wait_until(HEALS, "the other nodes follow the target", is_followed).await.map(drop)
 }
 
+/// On MariaDB, the privileges of the procedure's definer would let it write on a replica despite `read_only`.
+async fn expect_read_ports_to_refuse_the_procedure(story: &Story) -> Result<()> {
+    const READ_ONLY_TRANSACTION: u16 = 1792;
+    for node in 0..3 {
+        story.wait_for_count(node, "information_schema.ROUTINES WHERE ROUTINE_NAME = 'put'", 1).await?;
+    }
+    for node in 0..3 {
+        let options = login(story, &story.cluster.node(node)?.readers())?;
+        let mut conn = timeout(STATEMENT_TIMEOUT, Conn::new(options)).await??;
+        let called = timeout(STATEMENT_TIMEOUT, conn.query_drop("CALL app.put(0)")).await?;
+        ensure!(
+            matches!(&called, Err(mysql_async::Error::Server(error)) if error.code == READ_ONLY_TRANSACTION),
+            "the read port of node{} answered {called:?}",
+            node + 1
+        );
+    }
+    Ok(())
+}
+
 /// Half of the clients connect to the server and half to a client port. Each writes until its first error.
 async fn survives_switchovers(flavor: Flavor, workload: Workload) -> Result<()> {
     let (story, mut primary) = begin(flavor).await?;
+    if matches!(workload, Workload::Procedure) {
+        expect_read_ports_to_refuse_the_procedure(&story).await?;
+    }
     let acknowledged = watch::Sender::new(BTreeSet::new());
     for round in 0..2 {
         let (old, target) = (story.cluster.node(primary)?, (primary + 1) % 3);

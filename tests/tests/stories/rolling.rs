@@ -26,8 +26,13 @@ async fn static_variable_restarts_all_with_one_switchover() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let before: Vec<_> = (0..3).map(|node| story.cluster.mysqld(node)).collect::<Result<_>>()?;
     let begun = Instant::now();
-    let refused = xenoncli(&story, leader, &["rolling", "set", "innodb_flush_log_at_trx_commit=2"]).await;
-    ensure!(refused.as_ref().is_err_and(|error| format!("{error:#}").contains("power loss")), "{refused:?}");
+    for (setting, risk) in [
+        ("innodb_flush_log_at_trx_commit=2", "power loss"),
+        ("replica_exec_mode=IDEMPOTENT", "can skip rows"),
+    ] {
+        let refused = xenoncli(&story, leader, &["rolling", "set", setting]).await;
+        ensure!(refused.as_ref().is_err_and(|error| format!("{error:#}").contains(risk)), "{refused:?}");
+    }
     let settings = ["rolling", "set", "max_connections=444", "innodb_read_io_threads=5"];
     xenoncli(&story, (leader + 1) % 3, &[&settings[..], &["--dry-run"]].concat()).await?;
     for (node, mysqld) in before.iter().enumerate() {
