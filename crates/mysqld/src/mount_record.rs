@@ -61,14 +61,13 @@ pub fn remove_mount_record(options: &MysqldOptions) -> io::Result<()> {
     remove_if_exists(&options.disk_path())
 }
 
-/// Returns the missing mount point if another server's data lies beneath it. Data that an operator has moved there has
-/// the recorded `server_uuid`, and is accepted.
+/// Returns the missing mount point if the data in `dir` may be another server's. Only the recorded `server_uuid` shows
+/// that an operator has moved the data there. MariaDB stores none, so its operator must delete the record.
 pub(crate) fn missing_mount_over_foreign_data(options: &MysqldOptions, dir: &Path) -> Option<PathBuf> {
     let record = read(&options.disk_path()).filter(|record| record.data == dir)?;
     let mount_point = record.mounted_at.filter(|mount_point| !is_mount_point(mount_point))?;
-    let known = record.server_uuid?;
-    let found = server_uuid_in(dir).ok().flatten()?;
-    (found != known).then_some(mount_point)
+    let is_own = record.server_uuid.is_some() && record.server_uuid == server_uuid_in(dir).ok().flatten();
+    (!is_own).then_some(mount_point)
 }
 
 fn read(path: &Path) -> Option<MountRecord> {
@@ -123,15 +122,20 @@ mod tests {
         };
         write(&record(&data));
         assert_eq!(disk_missing(&options).as_ref(), Some(&data));
-        assert_eq!(missing_mount_over_foreign_data(&options, &data), None, "it is empty");
+        assert_eq!(missing_mount_over_foreign_data(&options, &data).as_ref(), Some(&data), "no auto.cnf");
         let of = |uuid: &str| {
             std::fs::write(data.join("auto.cnf"), format!("[auto]\nserver-uuid={uuid}\n")).expect("write");
             missing_mount_over_foreign_data(&options, &data)
         };
         assert_eq!((of(old), of(new)), (None, Some(data.clone())));
+        assert_eq!(of("damaged").as_ref(), Some(&data));
+        std::fs::remove_file(data.join("auto.cnf")).expect("remove");
+        write(&MountRecord { server_uuid: None, ..record(&data) });
+        assert_eq!(missing_mount_over_foreign_data(&options, &data).as_ref(), Some(&data), "MariaDB");
         write(&record(&dir.path().join("elsewhere")));
         assert_eq!(disk_missing(&options), None, "the option file names another directory now");
         remove_mount_record(&options).expect("forgotten");
+        assert_eq!(missing_mount_over_foreign_data(&options, &data), None);
         remove_mount_record(&options).expect("nothing to forget");
     }
 

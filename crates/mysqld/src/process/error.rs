@@ -31,9 +31,9 @@ pub enum StartError {
         "the data directory {data_dir} holds no data; bring it back, mount its disk, or rebuild this node"
     )]
     NoData { data_dir: PathBuf },
-    /// The disk of the data directory is not mounted, and below it lies the data of another server.
+    /// The disk of the data directory is not mounted, and the data below it may be another server's.
     #[error(
-        "the data directory {data_dir} holds another server's data, since the disk that was mounted at {mounted_at} is \
+        "the data directory {data_dir} may hold another server's data, since the disk that was mounted at {mounted_at} is \
          missing; mount it"
     )]
     NotMounted { data_dir: PathBuf, mounted_at: PathBuf },

@@ -55,6 +55,7 @@ impl Mysqld {
                 return Err(StartError::Running { pid: running.pid() });
             }
         } else if let Some(data_dir) = recorded_data_dir(options)
+            && holds_data(&data_dir)
             && let Some(mounted_at) = missing_mount_over_foreign_data(options, &data_dir)
         {
             // After a reboot, an unmounted disk can expose another server's data.

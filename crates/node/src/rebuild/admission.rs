@@ -141,7 +141,8 @@ pub async fn check_mount(host: &impl Host) -> Result<(), BlockedRepair> {
          file system, and be hidden by the next mount",
         mount.display()
     );
-    let hint = "mount the disk, and the agent starts mysqld; if the disk is permanently lost, use --force";
+    let hint = "mount the disk, and the agent starts mysqld; if you have moved the data off that disk, delete \
+                mysqld.disk in raft.meta-datadir; if the disk is permanently lost, use --force";
     Err(BlockedRepair::new(BlockCause::Disk, detail, hint))
 }
 
