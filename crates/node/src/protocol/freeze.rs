@@ -11,7 +11,7 @@ pub struct Freeze {
     pub drain: Duration,
     /// A receiver that is connected to this server keeps running (V3).
     pub spare: Option<Uuid>,
-    pub(crate) is_primary: bool,
+    pub is_primary: bool,
 }
 
 /// One statement of a freeze.
