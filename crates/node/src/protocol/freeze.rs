@@ -11,6 +11,7 @@ pub struct Freeze {
     pub drain: Duration,
     /// A receiver that is connected to this server keeps running (V3).
     pub spare: Option<Uuid>,
+    /// The server may still act as the primary.
     pub is_primary: bool,
 }
 
