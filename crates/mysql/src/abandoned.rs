@@ -123,13 +123,14 @@ impl Abandoned {
                 Some(owners) => owners,
                 None => owners.insert(Owners::read(link, what, until).await?),
             };
+            let own = sessions.iter().find(|session| session.id == link.id());
             let mut wait_for_any = false;
             for (id, purpose) in ids {
                 let Some(session) = sessions.iter().find(|s| s.id == id) else {
                     self.forget(id);
                     continue;
                 };
-                if !owners.may_belong_to(session, &self.token) || session.is_harmless() {
+                if !owners.may_belong_to(session, own, &self.token) || session.is_harmless() {
                     self.forget(id);
                     continue;
                 }

@@ -169,8 +169,33 @@ impl Owners {
         self.programs.contains(&id)
     }
 
-    /// Returns whether the session may belong to the client with this token.
-    pub(crate) fn may_belong_to(&self, session: &Session, token: &str) -> bool {
-        !self.usable || self.tokens.get(&session.id).is_some_and(|mysql_client| mysql_client == token)
+    /// Returns whether the session may belong to the client with this token, whose current session is `own`.
+    ///
+    /// A restarted server gives the IDs of old connections to applications and applier threads. Without connection
+    /// attributes, only the account tells them apart.
+    pub(crate) fn may_belong_to(&self, session: &Session, own: Option<&Session>, token: &str) -> bool {
+        if !self.usable {
+            return own.is_none_or(|own| own.user == session.user);
+        }
+        self.tokens.get(&session.id).is_some_and(|mysql_client| mysql_client == token)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reused_id_of_another_account_is_not_the_agents() {
+        let session = |user: &str| Session {
+            id: 16,
+            user: user.to_owned(),
+            command: String::new(),
+            state: String::new(),
+            statement: String::new(),
+        };
+        let owners = Owners { programs: HashSet::new(), tokens: HashMap::new(), usable: false };
+        let is_own = |user| owners.may_belong_to(&session(user), Some(&session("admin")), "token");
+        assert_eq!(["admin", "system user", "app"].map(is_own), [true, false, false]);
     }
 }
