@@ -22,8 +22,6 @@ mod metadata;
 mod observation_skew;
 mod outage;
 mod privilege;
-#[cfg(test)]
-mod released;
 mod reply;
 mod report;
 mod scheduled_switchover;
@@ -32,6 +30,8 @@ mod stacks;
 mod status;
 mod stream;
 mod survivors;
+#[cfg(test)]
+mod tests;
 
 pub use account::{Account, NewAccount, Password, Rights};
 pub use call::{Call, Request};

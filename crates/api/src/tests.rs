@@ -112,8 +112,7 @@ fn amends_the_tasks_of_a_legacy_report() {
 
 /// Returns the Rust code at `path`, without comments, tests and the legacy decoder.
 fn product_code(path: &Path) -> String {
-    if ["tests", "legacy", "released", "frozen_phrases"].iter().any(|name| path.file_stem().unwrap() == *name)
-    {
+    if ["tests", "legacy", "frozen_phrases"].iter().any(|name| path.file_stem().unwrap() == *name) {
         return String::new();
     }
     if path.is_dir() {
