@@ -30,7 +30,9 @@ const RELAY_LOG_ERRORS: [&str; 9] = [
 
 /// Returns whether the applier stopped on a damaged relay log, in which case a retry cannot help.
 pub fn relay_log_is_torn(applier_error: &str) -> bool {
-    RELAY_LOG_ERRORS.iter().any(|text| applier_error.contains(text))
+    // MySQL undoes a partly received transaction with a plain ROLLBACK, which fails inside an XA branch (seen on 9.7.4).
+    let is_partial_xa = applier_error.contains("XAER_RMFAIL") && applier_error.contains("Query: 'ROLLBACK'");
+    is_partial_xa || RELAY_LOG_ERRORS.iter().any(|text| applier_error.contains(text))
 }
 
 /// An applier error that a forced repair resolves (C6).

@@ -93,6 +93,54 @@ async fn torn_relay_log_is_fetched_again() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn partly_received_xa_transaction_is_fetched_again() -> Result<()> {
+    let (story, leader) =
+        Story::quiet_on(xenon_testkit::LocalCluster::create(xenon_tests::options(3)?)?).await?;
+    let node = (leader + 1) % 3;
+    story.insert_ids(leader, 0..1).await?;
+    story.wait_for_count(node, "app.t", 1).await?;
+    story.strike(Fault::Stop(node, FaultTarget::Agent)).await?;
+    let mut sql = story.cluster.admin(node).await?;
+    sql.run("STOP REPLICA SQL_THREAD", HEALS).await?;
+    story
+        .run_on(
+            leader,
+            "XA START 'x'; INSERT INTO app.t VALUES (1); XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x'",
+        )
+        .await?;
+    let index = std::fs::read_to_string(sql.row::<String>("SELECT @@relay_log_index", HEALS).await?)?;
+    let name = index.trim().rsplit('/').next().context("no relay log")?;
+    let find_end = async || {
+        let events: Vec<mysql_async::Row> =
+            sql.rows(&format!("SHOW RELAYLOG EVENTS IN '{name}'"), HEALS).await.ok()?;
+        let is_end = |event: &&mysql_async::Row| {
+            event.get("Info").is_some_and(|info: String| info.starts_with("XA END"))
+        };
+        events.iter().find(is_end)?.get::<u64, _>("Pos")
+    };
+    let offset = story.cluster.wait_until(HEALS, "the replica has received XA END", find_end).await?.value;
+    // A receiver that reconnects leaves such a fragment in an earlier file. The server repairs only the last one.
+    sql.run("STOP REPLICA IO_THREAD; START REPLICA IO_THREAD", HEALS).await?;
+    story.insert_ids(leader, 2..20).await?;
+    let executed: String =
+        story.cluster.admin(leader).await?.row("SELECT @@global.gtid_executed", HEALS).await?;
+    let has_all = format!(
+        "performance_schema.replication_connection_status WHERE GTID_SUBSET('{executed}', RECEIVED_TRANSACTION_SET)"
+    );
+    story.wait_for_count(node, &has_all, 1).await?;
+    story.cluster.kill_node(node)?;
+    std::fs::File::options()
+        .write(true)
+        .open(story.cluster.node(node)?.data().join(name))?
+        .set_len(offset)?;
+    let since = Instant::now();
+    story.cluster.start_agent(node)?;
+    story.event(node, "XAER_RMFAIL", since, HEALS).await?;
+    story.wait_for_count(node, "app.t", 20).await?;
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn nightly_each_replica_recovers() -> Result<()> {
     if skipped() {
         return Ok(());

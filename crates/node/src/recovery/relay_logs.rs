@@ -82,9 +82,8 @@ fn torn_relay_log(cx: &Context, server: &ServerState) -> Option<String> {
     let is_open = cx.core.followed().is_some_and(|(_, leader)| leader.open);
     // The rest of MySQL's message lists possible causes.
     let summary = error.split(". ").next().unwrap_or_default();
-    (is_open && relay_log_is_torn(error)).then(|| {
-        format!("its relay log cannot be read to its end ({summary}), most likely after a loss of power")
-    })
+    (is_open && relay_log_is_torn(error))
+        .then(|| format!("its relay log cannot be read to its end ({summary})"))
 }
 
 /// Returns whether the leader has every transaction that would be discarded.
