@@ -11,7 +11,7 @@ async fn nightly_reports_moved_directory_on_primary() -> Result<()> {
     let at = struck.at;
     story.event(leader, "was moved to", at, HEALS).await?;
     story.taken_over(at, OUTAGE_TIMEOUT).await?;
-    story.unfit(leader, "was moved to", at, HEALS).await?;
+    story.unfit(leader, "its data directory", at, HEALS).await?;
     story.heal(struck).await?;
     story.wait_for_step_down(leader, HEALS).await?;
     story.end_with_returned(leader).await?;
@@ -27,7 +27,7 @@ async fn replica_with_deleted_directory_stops_acknowledging() -> Result<()> {
     let struck = story.strike(Fault::DataDeleted(replica)).await?;
     let at = struck.at;
     story.event(replica, "was deleted", at, HEALS).await?;
-    story.unfit(replica, "was deleted", at, HEALS).await?;
+    story.unfit(replica, "its data directory", at, HEALS).await?;
     let what = "a voter whose data is lost acknowledges nothing";
     let acknowledges = async || {
         let status = story.cluster.status(replica).await.ok()?;
