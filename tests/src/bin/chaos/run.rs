@@ -14,8 +14,8 @@ use xenon_tests::workload::Workload;
 
 /// The cluster comes up within this.
 const COMES_UP: Duration = Duration::from_secs(90);
-/// Clients are served within this after all faults are taken back.
-const SERVES: Duration = Duration::from_secs(60);
+/// The limit for serving clients after all faults have ended. A mysqld that started on a full disk first sleeps for 60 s.
+const SERVES: Duration = Duration::from_secs(120);
 /// All nodes follow within this after all faults are taken back, a rebuild included.
 const WHOLE: Duration = Duration::from_secs(180);
 /// Pause between two checks of the cluster.
