@@ -79,7 +79,7 @@ async fn nightly_errant_write_is_not_blamed_on_earlier_crash() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reports_errant_write_on_idle_node() -> Result<()> {
+async fn nightly_reports_errant_write_on_idle_node() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;
     let idle = story.cluster.add_node()?;
     story.cluster.start_agent(idle)?;
