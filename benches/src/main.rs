@@ -1,6 +1,6 @@
 //! `bench` measures write outages and steady-state overhead on real servers on this machine.
 //!
-//! It writes the results to a Markdown file, and a chart into the same directory.
+//! The benchmark writes its results to a Markdown file, and a chart into the same directory.
 
 mod chart;
 mod client_port;

@@ -268,7 +268,7 @@ impl LocalCluster {
     /// The status of one node.
     ///
     /// # Errors
-    /// Its agent does not answer.
+    /// The node's agent does not answer.
     pub async fn status(&self, index: usize) -> Result<NodeStatus> {
         self.caller().status(&self.node(index)?.endpoint, STATUS_TIMEOUT).await
     }

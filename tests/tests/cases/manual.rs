@@ -1,4 +1,4 @@
-//! What the manual says of settings and habits, at the end of docs/pitfalls.md, is made of the tables.
+//! Generates the end of docs/pitfalls.md from the tables of cases.
 
 use crate::Case;
 use anyhow::{Context, Result, ensure};

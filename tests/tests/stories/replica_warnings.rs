@@ -145,7 +145,7 @@ async fn stopped_applier_prevents_election() -> Result<()> {
     Ok(())
 }
 
-/// Its data directory was copied with `auto.cnf`: what both have written bears the same GTIDs.
+/// A data directory was copied with `auto.cnf`, so two servers use the same GTIDs.
 #[tokio::test(flavor = "multi_thread")]
 async fn duplicate_server_uuid_prevents_election() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;
