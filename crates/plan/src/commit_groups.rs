@@ -15,7 +15,8 @@ const WARNING_MS: u64 = 600_000;
 /// Watches the commits of one server process.
 #[derive(Debug, Default)]
 pub struct CommitGroupWatch {
-    /// The server's counter at the previous observation, if the server was a strict primary then.
+    /// The server's counter at the previous observation, unless it could commit without a replica then. A new primary
+    /// serves clients before it is observed again, so an observation from before its promotion counts, too.
     counter: Option<u64>,
     /// The number of recently released commits, and the time of the latest.
     released: Option<(u64, u64)>,
@@ -25,10 +26,12 @@ pub struct CommitGroupWatch {
 impl CommitGroupWatch {
     /// Takes an observation.
     pub fn on_observation(&mut self, now_ms: u64, server: &ServerState) {
-        let counter = is_strict_primary(server).then_some(server.unacknowledged_commits);
-        let before = std::mem::replace(&mut self.counter, counter);
-        let count = counter.zip(before).map_or(0, |(now, before)| now.saturating_sub(before));
-        if count > 0 {
+        let commits_alone =
+            server.semi_sync_source.is_some_and(|source| source.enabled && !source.wait_no_replica);
+        let before =
+            std::mem::replace(&mut self.counter, (!commits_alone).then_some(server.unacknowledged_commits));
+        let count = before.map_or(0, |before| server.unacknowledged_commits.saturating_sub(before));
+        if count > 0 && is_strict_primary(server) {
             self.released = Some((self.recently_released(now_ms).unwrap_or(0) + count, now_ms));
         }
         let waits = server.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0);

@@ -2,6 +2,7 @@
 
 mod applier;
 mod blockers;
+mod commit_groups;
 mod commits;
 mod converge;
 mod depose;
