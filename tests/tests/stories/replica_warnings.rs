@@ -10,6 +10,8 @@ async fn expect_errant_write_report(story: &Story, node: usize) -> Result<()> {
     let at = Instant::now();
     let mut sql = story.cluster.admin(node).await?;
     let own: String = sql.row("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?;
+    // This repair ends by setting super_read_only, which would close the server before the agent observes it.
+    story.event(node, "repair the replication account", at, HEALS).await?;
     let write = "SET GLOBAL super_read_only = 0, GLOBAL read_only = 0; CREATE TABLE app.by_hand (id INT)";
     story.write_on_replica(node, write).await?;
     story.event(node, "found open for writes", at, HEALS).await?;
@@ -79,7 +81,7 @@ async fn nightly_errant_write_is_not_blamed_on_earlier_crash() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_reports_errant_write_on_idle_node() -> Result<()> {
+async fn reports_errant_write_on_idle_node() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;
     let idle = story.cluster.add_node()?;
     story.cluster.start_agent(idle)?;
