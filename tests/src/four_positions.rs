@@ -5,6 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use xenon_api::{Reply, Request, Response};
+use xenon_election::Standing;
 use xenon_testkit::{Fault, FaultTarget, LocalCluster, Options, Signal, Sql};
 
 /// One call or statement.
@@ -35,6 +36,12 @@ impl FourPositions {
     pub async fn begin(options: Options) -> Result<Self> {
         let cluster = LocalCluster::create(options)?;
         let old = cluster.serve(COMES_UP).await?;
+        // The fourth node joins as a learner. Until it votes, two replicas elect a leader without a rescue.
+        let all_vote = async || {
+            let members = cluster.status(old).await.ok()?.members;
+            members.iter().all(|member| member.standing == Standing::Voter).then_some(())
+        };
+        cluster.wait_until(COMES_UP, "all four nodes vote", all_vote).await?;
         let others: Vec<usize> = (0..4).filter(|node| *node != old).collect();
         let [latest, preferred, oldest] = others[..] else { bail!("three others") };
         let endpoint = cluster.node(old)?.endpoint;
@@ -111,8 +118,12 @@ impl FourPositions {
     /// # Errors
     /// A row is missing, or the query fails.
     pub async fn has_all(&self, node: usize) -> Result<()> {
-        let mut sql = self.cluster.admin(node).await?;
-        let rows = sql.rows::<(u64,)>("SELECT id FROM app.t ORDER BY id", CALL).await?;
+        // The handover to the preferred node kills the sessions on the first new primary.
+        let read = async || {
+            let mut sql = self.cluster.admin(node).await.ok()?;
+            sql.rows::<(u64,)>("SELECT id FROM app.t ORDER BY id", CALL).await.ok()
+        };
+        let rows = self.cluster.wait_until(LEADS, "the server answers the query", read).await?.value;
         ensure!(rows == [(1,), (2,), (3,), (4,)], "node{} has {rows:?}", node + 1);
         Ok(())
     }

@@ -34,6 +34,7 @@ cases! {
         outcome: ENDED,
         options: &[],
         steps: &[
+            Gives(On::Replicas, "SELECT IF(COUNT(*) > 0, 'applied', 'empty') FROM app.history", "applied"),
             Hold(On::Replicas, "LOCK TABLES app.history READ; SELECT SLEEP(110)"),
             Gives(On::Replicas, WAITS, "waits"),
             Kill(On::Primary),

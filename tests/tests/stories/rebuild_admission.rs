@@ -68,11 +68,8 @@ async fn rebuilds_from_an_elected_leader(flavor: Flavor) -> Result<()> {
     let (story, lost, [behind, ahead]) = begin(flavor).await?;
     story.cluster.kill_node(behind)?;
     story.wait_for_writes().await?;
-    let written = story.cluster.status(lost).await?.mysql.executed;
-    let applied = async || {
-        story.cluster.status(ahead).await.ok().filter(|it| !written.contains_set(&it.mysql.executed))
-    };
-    story.cluster.wait_until(HEALS, "the other replica is ahead", applied).await?;
+    story.insert_ids(lost, 0..1).await?;
+    story.wait_for_count(ahead, "app.t", 1).await?;
     story.purge_binlogs(&[ahead]).await?;
     story.cluster.kill_node(lost)?;
     story.cluster.start_agent(behind)?;

@@ -96,13 +96,16 @@ async fn start_with_witness() -> Result<(Story, usize)> {
     cluster.form().await?;
     let leader = cluster.wait_all_following(1, COMES_UP).await?.value;
     let witness = cluster.node(2)?.id();
-    cluster
-        .wait_until(COMES_UP, "the witness votes", async || {
-            let status = cluster.status(leader).await.ok()?;
-            let votes = |standing| standing == Standing::Voter;
-            status.members.iter().any(|member| member.id == witness && votes(member.standing)).then_some(())
-        })
-        .await?;
+    // The config names the witness only after the first promotion, and a replica that starts late becomes a learner.
+    let all_vote = async || {
+        for node in 0..3 {
+            let members = cluster.status(node).await.ok()?.members;
+            members.iter().any(|member| member.id == witness && member.witness).then_some(())?;
+            members.iter().all(|member| member.standing == Standing::Voter).then_some(())?;
+        }
+        Some(())
+    };
+    cluster.wait_until(COMES_UP, "every node knows the witness and three voters", all_vote).await?;
     Ok((Story::of(cluster).await?, leader))
 }
 
