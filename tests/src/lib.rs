@@ -68,7 +68,10 @@ impl Story {
     pub async fn begin_with(options: Options, bound: Duration) -> Result<(Self, usize)> {
         let cluster = LocalCluster::create(options)?;
         let leader = cluster.serve(bound).await?;
-        Ok((Self::of(cluster).await?, leader))
+        let story = Self::of(cluster).await?;
+        // Tests lock and read the client's table on replicas.
+        story.cluster.wait_for_replication(leader, bound).await?;
+        Ok((story, leader))
     }
 
     /// Starts a client and the monitor on a running cluster.

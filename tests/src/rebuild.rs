@@ -103,7 +103,7 @@ impl Story {
             let double = "INSERT INTO app.big SELECT id + total, b FROM app.big, (SELECT COUNT(*) AS total FROM app.big) AS counted";
             sql.run(double, HEALS).await?;
         }
-        self.wait_for_replication(leader).await
+        self.cluster.wait_for_replication(leader, HEALS).await
     }
 
     /// Adds copies of the table of [`Story::fill`], for more data than fits into one transaction.
@@ -115,19 +115,7 @@ impl Story {
         for table in 1..=tables {
             sql.run(&format!("CREATE TABLE app.big{table} LIKE app.big"), STATEMENT).await?;
             sql.run(&format!("INSERT INTO app.big{table} SELECT * FROM app.big"), HEALS).await?;
-            self.wait_for_replication(leader).await?;
-        }
-        Ok(())
-    }
-
-    async fn wait_for_replication(&self, leader: usize) -> Result<()> {
-        let reached = self.cluster.status(leader).await?.mysql.executed;
-        for node in 0..self.cluster.nodes().len() {
-            let caught_up = async || {
-                let status = self.cluster.status(node).await.ok()?;
-                status.mysql.executed.contains_set(&reached).then_some(())
-            };
-            self.cluster.wait_until(HEALS, "all have the data", caught_up).await?;
+            self.cluster.wait_for_replication(leader, HEALS).await?;
         }
         Ok(())
     }

@@ -138,7 +138,7 @@ pub async fn check(cluster: &LocalCluster, input: Check<'_>) -> Result<Checked> 
 
 /// Connects to a server and waits for it to catch up. Retries until `until`, because mysqld may abort and restart, for
 /// example after a full disk.
-async fn connect_and_catch_up(
+pub(crate) async fn connect_and_catch_up(
     cluster: &LocalCluster,
     index: usize,
     executed: Option<&str>,

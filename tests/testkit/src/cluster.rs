@@ -284,7 +284,7 @@ impl LocalCluster {
         self.caller().demand(&first.endpoint, request, MEMBERSHIP_TIMEOUT).await.map(drop)
     }
 
-    /// Starts the agents, forms the cluster and waits for replication. Returns the leader's index.
+    /// Starts the agents, forms the cluster and waits until it has settled. Returns the leader's index.
     ///
     /// # Errors
     /// The cluster is not ready within `bound`. The error includes the logs.
@@ -292,7 +292,7 @@ impl LocalCluster {
         self.start_agents()?;
         self.wait_for_agents(bound).await?;
         self.form().await?;
-        Ok(self.wait_all_following(self.nodes().len() - 1, bound).await?.value)
+        self.wait_until_settled(bound).await
     }
 }
 

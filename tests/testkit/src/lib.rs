@@ -19,6 +19,7 @@ mod installation;
 mod namespace;
 mod network;
 mod plain;
+mod settle;
 mod sql;
 mod watch;
 mod writers;
