@@ -152,6 +152,8 @@ impl LocalCluster {
             }
             Fault::Stop(_, target) => {
                 let processes = self.processes(&node, target)?;
+                // A write that succeeds during the lookup must not count as a recovery.
+                at = Instant::now();
                 for process in &processes {
                     process.signal(Signal::STOP)?;
                 }
@@ -159,6 +161,8 @@ impl LocalCluster {
             }
             Fault::Kill(index, target) => {
                 let processes = self.processes(&node, target)?;
+                // A write that succeeds during the lookup must not count as a recovery.
+                at = Instant::now();
                 for process in &processes {
                     process.signal(Signal::KILL)?;
                 }
