@@ -51,7 +51,7 @@ async fn forms_switches_and_shrinks_cluster() -> Result<()> {
     let others = format!("{},{}", nodes[1].endpoint, nodes[2].endpoint);
     xenoncli(&cluster, &config, &["cluster", "add", &others]).success();
     xenoncli(&cluster, &config, &["cluster", "add", &others]).success();
-    let leader = cluster.wait_all_following(2, COMES_UP).await?.value;
+    let leader = cluster.wait_until_settled(COMES_UP).await?;
 
     let table = text(&xenoncli(&cluster, &config, &["cluster", "status"]).success().get_output().stdout);
     assert!(table.trim_end().ends_with("(3 rows)"), "{table}");
@@ -90,6 +90,7 @@ async fn forms_switches_and_shrinks_cluster() -> Result<()> {
         .await?;
     assert_eq!(closed, 0, "it is open for writes when the command returns");
     cluster.wait_all_following(2, COMES_UP).await?;
+    cluster.wait_for_successor(COMES_UP).await?;
 
     // As preStop hooks have it: who leads gives that up first, and follows when the command returns.
     xenoncli(&cluster, &nodes[target].config(), &["raft", "disable"]).success();

@@ -12,11 +12,12 @@ async fn forms_three_node_cluster() -> Result<()> {
             matches!(it.mysql.semi_sync_source, Some((true, 1, _)))
         })
         .await?;
-    let statuses = story.cluster.statuses().await;
+    let cluster_id = story.cluster.status(leader).await?.cluster;
     let mut ids = Vec::new();
-    for status in statuses.iter().flatten() {
+    for node in 0..3 {
+        let status = story.cluster.status(node).await?;
         assert_eq!(status.members.len(), 3, "{status:?}");
-        assert_eq!(status.cluster, statuses[leader].as_ref().and_then(|s| s.cluster));
+        assert_eq!(status.cluster, cluster_id);
         assert!(status.errant.is_empty(), "{status:?}");
         ids.push(status.mysql.server_uuid);
     }

@@ -187,9 +187,10 @@ async fn files_and_servers_of_the_go_tool_become_one_cluster() -> Result<()> {
     let leader = cluster.wait_all_following(2, HEALS).await?.value;
     println!("one cluster after {:.1} s", begun.elapsed().as_secs_f64());
 
-    let statuses = cluster.statuses().await;
-    let statuses: Vec<_> = statuses.into_iter().flatten().collect();
-    ensure!(statuses.len() == 3, "all agents answer");
+    let mut statuses = Vec::new();
+    for index in 0..3 {
+        statuses.push(cluster.status(index).await?);
+    }
     for status in &statuses {
         ensure!(status.cluster.is_some() && status.cluster == statuses[0].cluster, "one cluster: {status:?}");
         ensure!(status.members.len() == 3 && status.errant.is_empty(), "{status:?}");

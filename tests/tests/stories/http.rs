@@ -102,7 +102,8 @@ async fn serves_api_and_haproxy_checks_through_failovers() -> Result<()> {
         haproxy.serves(cluster, HEALS).await?;
     }
     drop(haproxy);
-    cluster.wait_all_following(2, HEALS).await?;
+    // The last failover needs the vote of the rewound node, which counts only once that node has caught up.
+    cluster.wait_until_settled(HEALS).await?;
     let now = primary(cluster, HEALS).await?;
     metrics::of_a_failover(cluster, now).await?;
     story.allow_unfenced_old_primary();
@@ -232,7 +233,7 @@ async fn hang(story: &Story, haproxy: Option<&Haproxy>, leader: usize) -> Result
         strike(mysqld, Signal::CONT)?;
     }
     story.wait_for_writes().await?;
-    cluster.wait_all_following(2, HEALS).await?;
+    cluster.wait_until_settled(HEALS).await?;
     Ok(now)
 }
 

@@ -1,12 +1,15 @@
 //! The real HAProxy with docs/samples/haproxy.cfg, its addresses put in.
 
 use anyhow::{Context, Result, bail, ensure};
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use xenon_testkit::{LocalCluster, Node, Sql};
 use xenon_tests::{HEALS, STATEMENT_TIMEOUT};
+
+/// The sample's ports. HAProxy binds them on the first node's address, which no other test uses.
+const WRITE_PORT: u16 = 3307;
+const READ_PORT: u16 = 3308;
 
 pub(crate) struct Haproxy {
     child: Child,
@@ -27,8 +30,7 @@ impl Haproxy {
             xenon_skip::missing_package("haproxy");
             return Ok(None);
         };
-        let (writes, reads) = (free_port()?, free_port()?);
-        let file = config(cluster, writes, reads)?;
+        let file = config(cluster)?;
         let checked = Command::new(program).arg("-c").arg("-f").arg(&file).output()?;
         ensure!(
             checked.status.success(),
@@ -37,9 +39,8 @@ impl Haproxy {
             String::from_utf8_lossy(&checked.stderr)
         );
         let child = Command::new(program).arg("-db").arg("-f").arg(&file).stdin(Stdio::null()).spawn()?;
-        let at =
-            |port| anyhow::Ok(Node { address: Ipv4Addr::LOCALHOST, mysql_port: port, ..cluster.node(0)? });
-        let haproxy = Haproxy { child, front: at(writes)?, reads: at(reads)? };
+        let at = |port| anyhow::Ok(Node { mysql_port: port, ..cluster.node(0)? });
+        let haproxy = Haproxy { child, front: at(WRITE_PORT)?, reads: at(READ_PORT)? };
         haproxy.serves(cluster, HEALS).await?;
         haproxy.gives_replicas(cluster).await?;
         Ok(Some(haproxy))
@@ -113,7 +114,7 @@ impl Session {
     }
 }
 
-fn config(cluster: &LocalCluster, writes: u16, reads: u16) -> Result<PathBuf> {
+fn config(cluster: &LocalCluster) -> Result<PathBuf> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's directory")?;
     let mut text = std::fs::read_to_string(workspace.join("docs/samples/haproxy.cfg"))?;
     let mut replace = |from: &str, to: &str| {
@@ -121,8 +122,10 @@ fn config(cluster: &LocalCluster, writes: u16, reads: u16) -> Result<PathBuf> {
         text = text.replace(from, to);
         Ok(())
     };
-    replace("bind :3307", &format!("bind 127.0.0.1:{writes}"))?;
-    replace("bind :3308", &format!("bind 127.0.0.1:{reads}"))?;
+    let address = cluster.node(0)?.address;
+    for port in [WRITE_PORT, READ_PORT] {
+        replace(&format!("bind :{port}"), &format!("bind {address}:{port}"))?;
+    }
     for (number, node) in (11..).zip(cluster.nodes()) {
         replace(&format!("192.168.0.{number}:3306 "), &format!("{}:{} ", node.address, node.mysql_port))?;
         let port = node.http().rsplit(':').next().context("a port")?.to_owned();
@@ -133,8 +136,4 @@ fn config(cluster: &LocalCluster, writes: u16, reads: u16) -> Result<PathBuf> {
     let file = cluster.node(0)?.dir.join("haproxy.cfg");
     std::fs::write(&file, text)?;
     Ok(file)
-}
-
-fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }

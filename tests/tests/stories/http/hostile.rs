@@ -108,14 +108,14 @@ pub(super) async fn check_rejections(story: &Story, leader: usize) -> Result<()>
 
 /// Who leads in which term, and what the cluster is, by every node.
 async fn cluster_state(story: &Story) -> Result<Vec<String>> {
-    let statuses = story.cluster.statuses().await.into_iter();
-    let cluster_state = statuses.map(|status| {
-        let status = status.context("every node answers")?;
+    let mut states = Vec::new();
+    for node in 0..story.cluster.nodes().len() {
+        let status = story.cluster.status(node).await?;
         let (leader, members) = (status.leader, status.members);
-        Ok(format!(
+        states.push(format!(
             "{} {leader:?} {:?} {members:?} {:?}",
             status.view_id, status.cluster, status.mysql.writable
-        ))
-    });
-    cluster_state.collect()
+        ));
+    }
+    Ok(states)
 }

@@ -82,7 +82,7 @@ pub(super) async fn check_operations(story: &Story, leader: usize, asked: usize,
     let late = delete(&of_node("restore")).await?;
     ensure!(late.status == 409, "there is nothing left to cancel: {}", late.json);
     post_ok(&of_node("elections"), json!({"on": true})).await?;
-    cluster.wait_all_following(2, HEALS).await?;
+    cluster.wait_until_settled(HEALS).await?;
     // What it had is kept until an operator deletes it.
     let data = cluster.node(node)?.data();
     let beside = std::fs::read_dir(data.parent().context("a directory above it")?)?.flatten();
