@@ -340,6 +340,8 @@ async fn demotion_kills_stale_dump_threads() {
         pair.replica.mysql_client.observe(LONG).await.unwrap().semi_sync_replica.unwrap().operational
     })
     .await;
+    // The replica reports semi-sync before it requests the log. An acknowledgement proves that the new dump thread runs.
+    pair.source.sql("INSERT INTO d.t VALUES (1)").await;
     // A source that is still sending notices at once that its replica has left.
     eventually("the source has sent all", || async {
         pair.source.client().await.query_first::<u64, _>(IDLE).await.unwrap() == Some(1)
