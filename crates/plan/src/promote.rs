@@ -297,6 +297,12 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
     let own = seen.blocking_gtids();
     if !own.is_empty() {
         if seen.binlog_reset == BinlogReset::Postponed {
+            // The blocked applier may have kept this server from creating the account as a replica. Only a refused login
+            // justifies creating it now, because a CREATE USER in the relay log fails if the account exists.
+            if seen.members.refused && !seen.account_checked {
+                let members = seen.members.clone();
+                plan.push(Step::EnsureAccount { members }, "a replica must log in to fetch the binary log");
+            }
             plan.warnings.push(Code::PromotionWaiting.warning(
                 "the promotion waits for a replica to fetch this server's binary log, which must then be reset because \
                  of a local FLUSH or a similar statement",

@@ -29,6 +29,9 @@ async fn lagging_member_catches_up_from_a_flushed_replica_after_the_primary_is_l
     // These rows stay in the relay log, so the replica cannot be promoted without the reset.
     story.insert_ids(leader, 20..40).await?;
     story.warning(flushed, "another member lacks transactions", Instant::now(), HEALS).await?;
+    // A replica whose applier is blocked soon after it joins has not created the replication account yet.
+    let user = story.cluster.accounts().replication.user;
+    story.run_on(flushed, &format!("SET sql_log_bin = 0; DROP USER IF EXISTS '{user}'@'%'")).await?;
 
     story.cluster.kill_node(leader)?;
     let has_no_leader =
