@@ -212,7 +212,8 @@
 # ---- Errant transactions and rebuild
 
 2$ xenoncli cluster set --rejoin ask
-4! mysql --defaults-file=admin.cnf -e 'SET GLOBAL super_read_only = 0; CREATE TABLE app.by_hand (id INT); SET GLOBAL super_read_only = 1'
+# The agent may close the server again between two of these statements.
+4! until mysql --defaults-file=admin.cnf -e 'SET GLOBAL super_read_only = 0; CREATE TABLE app.by_hand (id INT); SET GLOBAL super_read_only = 1'; do sleep 0.1; done
 4! until xenoncli cluster status 2>&1 | grep INVALID; do sleep 0.1; done
 4! xenoncli status
   = errant-transactions.md
