@@ -1,7 +1,8 @@
 //! MariaDB: detection of commits that ended without an acknowledgement.
 
 use crate::support::*;
-use xenon_plan::{CommitGroupWatch, ServerState};
+use xenon_plan::CommitGroupWatch;
+use xenon_plan::observation::ServerState;
 
 fn mariadb_primary(wait_no_replica: bool, unacknowledged_commits: u64) -> ServerState {
     let primary = open_primary().server.unwrap_or_else(|| fresh_server().into());
