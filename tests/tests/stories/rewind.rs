@@ -223,6 +223,8 @@ async fn encrypted() -> Result<Option<(Story, usize, tempfile::TempDir)>> {
     };
     let leader = cluster.serve(COMES_UP).await?;
     let story = Story::of(cluster).await?;
+    // The status omits the refusal while an automatic rebuild is pending.
+    story.rejoin(xenon_election::Rejoin::Ask).await?;
     let mut sql = story.cluster.admin(leader).await?;
     let logs: Vec<(String, u64, String)> = sql.rows("SHOW BINARY LOGS", STATEMENT_TIMEOUT).await?;
     ensure!(!logs.is_empty() && logs.iter().all(|(_, _, encrypted)| encrypted == "Yes"), "{logs:?}");
