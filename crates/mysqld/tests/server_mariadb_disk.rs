@@ -404,6 +404,8 @@ async fn nightly_server_mariadb_killed_under_writes_again_and_again() {
         restart(&mut replica).await;
         let applied = position(&replica, "@@gtid_slave_pos").await;
         assert_eq!(dead.executed, had_at_start(&replica).await.union(&applied), "round {round}: {dead:?}");
+        // Recovery from a crash during DDL logs a DROP TABLE with the sequence number of the next relayed transaction.
+        replica.sql("SET GLOBAL gtid_strict_mode = 0").await;
 
         // All that was received whole is applied from where it is found, without an error.
         if let Some(left) = relay_backlog(&places.relay_log_index, &applied, LIMITS, None).unwrap() {
