@@ -267,6 +267,7 @@ async fn load_previous_state(dir: &Path, events: &Events) -> (xenon_node::SavedS
         planned: planned.or_else(damaged),
         maintenance: notes::read(dir, StateFile::Maintenance),
         fencing: notes::read(dir, StateFile::Fencing),
+        until: notes::read(dir, StateFile::Until),
         pause_end: notes::read(dir, StateFile::PauseEnd),
         rewind: rewind.as_ref().map(|rewind| binlog::known(rewind, (0, 0))),
         rebuild: left,

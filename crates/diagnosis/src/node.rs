@@ -20,6 +20,7 @@ const SERVER_FAULTS: &[Code] = &[
 /// Warnings that explain why a running server may not lead.
 const FITNESS_FAULTS: &[Code] = &[
     Code::ApplierStopped,
+    Code::ApplierHeld,
     Code::UnsafeSetting,
     Code::DiskFailing,
     Code::DataDirectoryLost,

@@ -61,6 +61,8 @@ pub struct SavedState {
     pub pause_end: Option<Vec<u8>>,
     /// [`StateFile::Fencing`](crate::StateFile::Fencing).
     pub fencing: Option<Vec<u8>>,
+    /// [`StateFile::Until`](crate::StateFile::Until).
+    pub until: Option<Vec<u8>>,
     /// A rewind that is under way.
     pub rewind: Option<Rewind>,
     /// The last rebuild.

@@ -5,6 +5,7 @@ use crate::health::Verdict;
 use crate::observation::ServerState;
 use crate::role::{Process, Seen};
 use crate::step::Plan;
+use crate::until::ApplierHold;
 use crate::warning::Code;
 use crate::xa::undecided_reason;
 
@@ -55,6 +56,9 @@ pub fn unfit(seen: &Seen) -> Option<String> {
     if let Some(replication) = server.replication.as_ref().filter(|replication| replication.delay_s > 0) {
         return Some(format!("it is a delayed replica: SOURCE_DELAY is {} s", replication.delay_s));
     }
+    if is_applier_held(seen) && !seen.may_repair_data {
+        return Some("an operator holds its applier with START REPLICA UNTIL".to_owned());
+    }
     // A promotion removes harmless transactions that block the applier.
     broken_applier(seen)
         .filter(|_| seen.blocking_gtids().is_empty() && !seen.may_repair_data)
@@ -65,8 +69,14 @@ pub fn unfit(seen: &Seen) -> Option<String> {
 pub fn cannot_apply(seen: &Seen) -> bool {
     let replication = seen.server.as_ref().and_then(|server| server.replication.as_ref());
     replication.is_some_and(|replication| replication.delay_s > 0)
+        || is_applier_held(seen)
         || seen.server.as_ref().is_some_and(|server| !server.undecided_xa.is_empty())
         || broken_applier(seen).is_some() && seen.blocking_gtids().is_empty()
+}
+
+/// F4: returns whether the server is a replica whose applier only an operator may start.
+pub(crate) fn is_applier_held(seen: &Seen) -> bool {
+    seen.applier_hold == ApplierHold::Until && seen.server.as_ref().is_some_and(|it| it.replication.is_some())
 }
 
 /// Why this server could not even be a replica; `None` when it could.

@@ -1,19 +1,19 @@
-//! Plans the steps that make a server a replica without losing received transactions (F1–F3, S3).
+//! Plans the steps that make a server a replica without losing received transactions (F1–F4, S3).
 
-use crate::fitness::{broken_applier, cannot_apply};
+use crate::fitness::{broken_applier, cannot_apply, is_applier_held};
 use crate::health::Verdict;
 use crate::observation::{ReceiverState, Replication, ServerState, SourceAddress};
 use crate::role::{BinlogReset, Seen, Variables};
 use crate::step::{Plan, Step, brief};
 use crate::warning::{Code, Command, Warning};
-use crate::{OldSessions, OtherLeader, ReplicationTls, depose};
+use crate::{ApplierHold, OldSessions, OtherLeader, ReplicationTls, depose};
 use xenon_dialect::Dialect;
 use xenon_gtid::GtidSet;
 
 pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan: &mut Plan) {
     let why = format!("{source} is the primary");
     let Some(server) = depose::plan(&why, seen, plan) else { return };
-    if seen.clients_first {
+    if seen.clients_first || is_left_to_operator(source, server, seen) {
         return;
     }
     if let BinlogReset::AfterLeader(gtids) = &seen.binlog_reset {
@@ -68,6 +68,25 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
     }
     if seen.variables != Some(Variables::Replica) {
         plan.push(Step::SetVariables { role: Variables::Replica }, "this server is a replica");
+    }
+}
+
+/// F4: returns whether the operator's statements are still taking effect on a replica of the right source.
+fn is_left_to_operator(source: &SourceAddress, server: &ServerState, seen: &Seen) -> bool {
+    let Some(replication) = server.replication.as_ref().filter(|it| has_source(source, it, seen)) else {
+        return false;
+    };
+    match seen.applier_hold {
+        ApplierHold::None => false,
+        ApplierHold::Grace => true,
+        // MariaDB stops the receiver at the condition too, before the applier gets there.
+        ApplierHold::Until => {
+            server.repoint_drops_relay_logs
+                && replication.applier_running
+                && replication.receiver == ReceiverState::Stopped
+                && replication.delay_s == 0
+                && !server.unapplied().is_empty()
+        }
     }
 }
 
@@ -151,6 +170,19 @@ fn keeps_relay_logs(
     server: &ServerState,
     seen: &Seen,
 ) -> bool {
+    if is_applier_held(seen) {
+        // A change of source may clear the condition of a running applier, so the applier is stopped for it. MariaDB's
+        // receiver stops again at once until the source is reset.
+        let is_receiver_held = server.repoint_drops_relay_logs
+            && replication.has_until
+            && replication.receiver == ReceiverState::Stopped;
+        if is_receiver_held
+            || !has_source(source, replication, seen)
+            || needs_reconnect(source, replication, seen)
+        {
+            return false;
+        }
+    }
     if server.repoint_drops_relay_logs {
         // The server deletes them when a thread is started while both are stopped.
         let starts_anew = !replication.applier_running
@@ -170,13 +202,13 @@ fn keeps_relay_logs(
 pub fn relay_logs_block_following(source: &SourceAddress, seen: &Seen) -> bool {
     let Some(server) = &seen.server else { return false };
     let Some(replication) = &server.replication else { return false };
-    if !cannot_apply(seen) || server.unapplied().is_empty() {
+    if !cannot_apply(seen) || server.unapplied().is_empty() || is_left_to_operator(source, server, seen) {
         return false;
     }
     let needs_reset =
         !is_configured(replication, seen) || !keeps_relay_logs(source, replication, server, seen);
     if replication.applier_running || replication.applier_error.is_empty() {
-        return needs_reset && replication.delay_s > 0;
+        return needs_reset && (replication.delay_s > 0 || is_applier_held(seen));
     }
     needs_reset || !has_source(source, replication, seen) || needs_reconnect(source, replication, seen)
 }
@@ -294,7 +326,9 @@ fn reset_source(
         if !server.unapplied().is_empty() {
             // S3: a full change throws relay logs away, so they are applied first.
             semi_sync_source_off(server, seen, plan);
-            if !replication.applier_running && !start_applier(replication, server, seen, plan) {
+            if is_applier_held(seen)
+                || !replication.applier_running && !start_applier(replication, server, seen, plan)
+            {
                 return false;
             }
             plan.push(
@@ -308,7 +342,7 @@ fn reset_source(
     // The receiver first, as when re-pointing.
     plan.push(Step::StartReceiver, format!("{source} is the primary"));
     semi_sync_source_off(server, seen, plan);
-    if !applier_can_wait(server, seen) {
+    if !applier_can_wait(server, seen) && seen.applier_hold != ApplierHold::Until {
         plan.push(Step::StartApplier, format!("{source} is the primary"));
     }
     true
@@ -324,6 +358,9 @@ fn applier_can_wait(server: &ServerState, seen: &Seen) -> bool {
 
 /// Plans the applier's start, and returns whether it did. A failed applier is retried only at intervals.
 fn start_applier(replication: &Replication, server: &ServerState, seen: &Seen, plan: &mut Plan) -> bool {
+    if is_applier_held(seen) {
+        return false;
+    }
     if !replication.applier_error.is_empty()
         && (!seen.retry_due || seen.binlog_reset == BinlogReset::Postponed)
     {
@@ -349,6 +386,16 @@ pub(crate) fn retry_applier_without_leader(seen: &Seen, plan: &mut Plan) {
         && cannot_apply(seen)
     {
         start_applier(replication, server, seen, plan);
+    }
+}
+
+/// Warns about an operator's `UNTIL` in every role, because the node falls behind and cannot lead.
+pub(crate) fn warn_held_applier(seen: &Seen, plan: &mut Plan) {
+    if is_applier_held(seen) {
+        plan.warnings.push(Code::ApplierHeld.warning(
+            "an operator holds the applier with START REPLICA UNTIL, so the agent does not start it and this node may \
+             not lead. To continue, run START REPLICA there after the applier has stopped. See docs/delayed-replica.md",
+        ));
     }
 }
 

@@ -41,6 +41,7 @@ mod startup;
 mod step;
 mod stopwatch;
 pub mod takeover;
+mod until;
 mod warning;
 pub mod xa;
 
@@ -77,6 +78,7 @@ pub use sql_error::SqlError;
 pub use start_command::{AfterFailure, StartCommand};
 pub use startup::{ToPersist, is_switched, startup_names, startup_value, to_persist};
 pub use step::{Plan, Planned, Step, brief, brief_list, named};
+pub use until::{ApplierHold, UntilOwner, UntilWatch};
 pub use warning::{Code, Command, Severity, Warning};
 
 /// The next steps towards `role`, given what was observed.
@@ -131,6 +133,7 @@ pub fn plan(role: &DesiredRole, seen: &Seen) -> Plan {
         follow::retry_applier_without_leader(seen, &mut plan);
     }
     follow::warn_broken_applier(seen, &mut plan);
+    follow::warn_held_applier(seen, &mut plan);
     fitness::warn_unsafe_settings(seen, &mut plan);
     plan
 }

@@ -211,6 +211,8 @@ pub struct Replication {
     pub left_out: String,
     /// `SOURCE_DELAY`: how long the applier waits with every transaction, seconds.
     pub delay_s: u64,
+    /// The applier was last started with an `UNTIL` condition, which it may have reached.
+    pub has_until: bool,
     /// `Source_Log_File`.
     pub source_log_file: String,
     /// `Read_Source_Log_Pos`, bytes.

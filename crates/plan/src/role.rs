@@ -116,6 +116,8 @@ pub struct Seen {
     pub binlog_reset: BinlogReset,
     /// C6: an operator has allowed this node to resolve conflicts in its data when it leads.
     pub may_repair_data: bool,
+    /// F4: an operator's restriction on starting the applier.
+    pub applier_hold: crate::ApplierHold,
     /// The reason why the agent must not kill a working mysqld to restart it.
     pub restart_obstacle: Option<&'static str>,
     /// Faults of the server that its answers do not show.

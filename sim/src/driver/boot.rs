@@ -98,6 +98,7 @@ impl World {
                     .map(Ok),
                 maintenance: note(StateFile::Maintenance),
                 fencing: note(StateFile::Fencing),
+                until: note(StateFile::Until),
                 pause_end: note(StateFile::PauseEnd),
                 rewind: node.rewind_state.rewind.clone(),
                 rebuild: node.rebuild_files.saved_rebuild(),

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
-use xenon_api::{Request, Response};
+use xenon_api::{Code, NodeStatus, Request, Response};
 use xenon_election::Standing;
 use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, options_of};
@@ -112,6 +112,53 @@ async fn fails_over_past_a_delayed_replica(flavor: Flavor) -> Result<()> {
 
     set_delay(0).await?;
     wait_for_orders(cluster, delayed, 6).await?;
+    story.end(1, vec![primary]).await.map(drop)
+}
+
+/// F4: the replica keeps a dropped table through restarts and a failover that needs its acknowledgements.
+async fn respects_an_operators_until(flavor: Flavor) -> Result<()> {
+    let (story, [primary, held, healthy]) = start(flavor).await?;
+    let cluster = &story.cluster;
+    let threads = if flavor == Flavor::MariaDb { "" } else { "SQL_THREAD" };
+    let set_delay = |seconds: u32| {
+        format!("STOP REPLICA {threads}; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = {seconds}")
+    };
+    cluster.kill_agent(held)?;
+    run(cluster, held, &format!("{}; START REPLICA", set_delay(3600))).await?;
+    cluster.start_agent(held)?;
+    story.unfit(held, "SOURCE_DELAY is 3600 s", Instant::now(), HEALS).await?;
+
+    run(cluster, primary, "INSERT INTO app.orders VALUES (1, '')").await?;
+    let (query, condition) = match flavor {
+        Flavor::MariaDb => ("SELECT @@global.gtid_current_pos", "master_gtid_pos"),
+        _ => ("SELECT @@global.gtid_executed", "SQL_AFTER_GTIDS"),
+    };
+    let before_drop: String = cluster.admin(primary).await?.row(query, STATEMENT_TIMEOUT).await?;
+    run(cluster, primary, "DROP TABLE app.orders").await?;
+    let until = format!("{}; START REPLICA {threads} UNTIL {condition} = '{before_drop}'", set_delay(0));
+    run(cluster, held, &until).await?;
+    let only_receives = |status: &NodeStatus| {
+        let replication = status.mysql.replication.as_ref();
+        status.warns_of(&[Code::ApplierHeld])
+            && status.possible_loss.is_none()
+            && replication.is_some_and(|it| it.io_running && !it.sql_running)
+    };
+    wait_for_orders(cluster, held, 2).await?;
+    story.wait_for_status(held, "the applier is held", only_receives).await?;
+
+    let lost = story.strike(Fault::Kill(primary, FaultTarget::Both)).await?;
+    story.taken_over(lost.at, HEALS).await?;
+    ensure!(cluster.wait_for_leader(HEALS).await?.value == healthy, "the held replica leads");
+    story.wait_for_status(held, "the applier is held after the failover", only_receives).await?;
+    // The server has forgotten the condition by now.
+    cluster.kill_agent(held)?;
+    cluster.start_agent(held)?;
+    story.wait_for_status(held, "the new agent holds the applier", only_receives).await?;
+    story.wait_for_writes().await?;
+    wait_for_orders(cluster, held, 2).await?;
+
+    run(cluster, held, "START REPLICA").await?;
+    story.wait_for_status(held, "the node may lead", |status| status.unfit.is_none()).await?;
     story.end(1, vec![primary]).await.map(drop)
 }
 
@@ -242,4 +289,14 @@ async fn mysql_joins_after_applying_the_history() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_joins_after_applying_the_history() -> Result<()> {
     joins_after_applying_the_history(Flavor::MariaDb).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_respects_an_operators_until() -> Result<()> {
+    respects_an_operators_until(Flavor::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_respects_an_operators_until() -> Result<()> {
+    respects_an_operators_until(Flavor::MariaDb).await
 }

@@ -162,6 +162,7 @@ pub(crate) fn path_of(dir: &Path, file: StateFile) -> PathBuf {
         StateFile::Members => xenon_api::MEMBERS_FILE,
         StateFile::Address => "address",
         StateFile::Fencing => "fencing.json",
+        StateFile::Until => "applier.until",
     })
 }
 
@@ -169,7 +170,11 @@ pub(crate) fn path_of(dir: &Path, file: StateFile) -> PathBuf {
 fn is_in_place(file: StateFile) -> bool {
     matches!(
         file,
-        StateFile::RunHistory | StateFile::ScheduledSwitchover | StateFile::Maintenance | StateFile::PauseEnd
+        StateFile::RunHistory
+            | StateFile::ScheduledSwitchover
+            | StateFile::Maintenance
+            | StateFile::PauseEnd
+            | StateFile::Until
     )
 }
 
@@ -185,6 +190,7 @@ pub(crate) fn failure_message(file: StateFile) -> &'static str {
         StateFile::Logs => "the paths of mysqld's logs could not be saved",
         StateFile::PrimaryTasks => "the primary's events and channels could not be saved",
         StateFile::Fencing => "the list of former leaders could not be saved",
+        StateFile::Until => "the applier's UNTIL condition could not be saved",
         StateFile::Throttle => "the group commit settings could not be saved",
         StateFile::Members => "the list of members could not be saved",
         StateFile::Address => {

@@ -180,6 +180,8 @@ pub(crate) fn decode_position(row: &Row, replication: &mut Replication) -> Resul
         replication.receiver = ReceiverState::Stopped;
     }
     replication.auto_position = using.eq_ignore_ascii_case("Slave_Pos");
+    // The agent replays relay logs by file position, with a condition of its own.
+    replication.has_until &= replication.auto_position;
     replication.retrieved = position(&named(row, &["Gtid_IO_Pos"]).unwrap_or_default())?;
     let source = named(row, &["Master_Server_Id"]).and_then(|id| id.parse().ok());
     replication.source_uuid = source.filter(|id| *id > 0).map(|id| uuid_of(0, id));

@@ -120,6 +120,11 @@ impl Node {
         }
     }
 
+    pub(super) fn save_until_owner(&mut self) {
+        let compares_tables = self.recovery.comparisons.is_running();
+        self.server.save_until_owner(&server_context!(self), &mut self.out, compares_tables);
+    }
+
     pub(super) fn repair_relay_log(&mut self) {
         let Some((reason, event)) = self.recovery.check_relay_log(&context!(self), &server_context!(self))
         else {
@@ -175,6 +180,7 @@ impl Node {
                     // The clone's replication source was reset, so a new observation is needed.
                     self.server.on_change(&server_context!(self));
                     self.recovery.comparisons.forget();
+                    self.server.release_applier();
                 }
             }
         }

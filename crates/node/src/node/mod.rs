@@ -116,6 +116,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     Node::recover_dead_server,
     |node| node.server.check_harmless(&server_context!(node), &mut node.out),
     Node::drive_rebuild,
+    Node::save_until_owner,
     Node::repair_relay_log,
     |node| node.fencing.check(&context!(node), &mut node.out),
     Node::replan,
@@ -125,6 +126,8 @@ const CHECKS: &[fn(&mut Node)] = &[
         node.flow.check(&context!(node), &mut node.out, target, exits);
     },
     |node| node.recovery.comparisons.check(&context!(node), &mut node.out),
+    // A comparison that has just begun sets a condition of its own.
+    Node::save_until_owner,
     |node| node.purge.check(&context!(node), &mut node.out),
     |node| node.tasks.check(&context!(node), &mut node.out),
     |node| node.server.run_due_queries(&server_context!(node), &mut node.out),
@@ -183,7 +186,15 @@ impl Node {
             core,
             pending: Pending::default(),
             clock: Clock::new(config.timers()),
-            server: Server::new(now, &config, server, primary_of_term, notes.logs, notes.history),
+            server: Server::new(
+                now,
+                &config,
+                server,
+                primary_of_term,
+                notes.logs,
+                notes.history,
+                notes.until,
+            ),
             recovery: Recovery::new(notes.rewind),
             rebuild: Rebuild::default(),
             switchover: Switchover::new(notes.planned.transpose(), notes.pause_end),

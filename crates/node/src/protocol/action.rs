@@ -415,6 +415,8 @@ pub enum StateFile {
     Address,
     /// The former leaders that may need fencing.
     Fencing,
+    /// The owner of the applier's `UNTIL` condition.
+    Until,
 }
 
 /// A state file to write. A newer version may supersede it before it is written.

@@ -40,7 +40,7 @@ impl Recovery {
         let (reason, interval) = match torn_relay_log(cx, server) {
             Some(reason) => (reason, TORN_RETRY_INTERVAL),
             None if cx.server.relay_logs_block_following(server_cx) => {
-                let reason = "its applier has failed or is delayed, so it cannot follow the leader and keep its relay logs";
+                let reason = "its applier is stopped or delayed, so it cannot follow the leader and keep its relay logs";
                 (reason.to_owned(), BLOCKED_RETRY_INTERVAL)
             }
             None => return None,

@@ -63,6 +63,10 @@ impl Comparisons {
         self.waiting.push_back(quarantine);
     }
 
+    pub(crate) fn is_running(&self) -> bool {
+        self.running
+    }
+
     pub(crate) fn on_served(&mut self) {
         self.serves = false;
     }
@@ -101,7 +105,7 @@ impl Comparisons {
     }
 
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
-        let Some(quarantine) = self.waiting.front() else { return };
+        let Some(quarantine) = self.waiting.front().filter(|_| !cx.server.is_applier_held()) else { return };
         let replication = cx.server.replication();
         let caught_up = replication.and_then(|it| it.lag_us).is_some_and(|lag| lag < LAG_MAX_US);
         let open = cx.core.followed().filter(|(_, leader)| leader.open);

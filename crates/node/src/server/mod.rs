@@ -22,6 +22,7 @@ mod space_waiters;
 mod startup;
 pub(crate) mod steps;
 pub(crate) mod tail;
+mod until;
 
 use crate::{Mysqld, Out, ServerContext};
 use connections::ConnectionWatch;
@@ -57,6 +58,7 @@ pub(crate) struct Server {
     locks: LockWatch,
     applier_wait: Option<backlog::ApplierWait>,
     donor: donor::DonorState,
+    until: until::Until,
 }
 
 impl Server {
@@ -68,9 +70,11 @@ impl Server {
         primary: bool,
         logs: Option<Vec<u8>>,
         history: Option<Vec<u8>>,
+        until: Option<Vec<u8>>,
     ) -> Server {
         let monitor = !config.mysql.monitor_disabled && !config.raft.witness;
         Server {
+            until: until::Until::new(until, state.as_ref()),
             local: Local::new(now, config.timers().probe_misses, monitor, state, primary),
             logs: Logs::new(logs),
             history: HistoryFile::new(history),

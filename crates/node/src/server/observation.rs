@@ -133,6 +133,7 @@ impl Server {
             self.local.variables = None;
         }
         self.watch_state(cx, out, state);
+        self.until.observe(cx, state);
         self.non_members.on_observation(cx, &self.local, out, state);
         self.record_observation(state, cx.core.may_repair_data());
     }

@@ -77,6 +77,7 @@ impl Server {
             harmless_here: self.harmless_here(cx),
             binlog_reset: self.binlog_reset(cx),
             may_repair_data: cx.core.may_repair_data(),
+            applier_hold: self.until.watch.hold(),
             restart_obstacle: self.restart_obstacle(cx),
             retry_due: local.threads_retry.is_none_or(|at| at <= now),
             opening: match cx.core.opens_at_once() {
@@ -283,7 +284,7 @@ impl Server {
         };
         // The cause of an error may be gone if this agent has yet to start the applier.
         let has_failed = !replication.applier_running && self.local.threads_retry.is_some();
-        (has_failed || replication.delay_s > 0)
+        (has_failed || replication.delay_s > 0 || self.is_applier_held())
             && xenon_plan::relay_logs_block_following(source, &self.seen(cx))
     }
 

@@ -109,6 +109,8 @@ codes! {
     // Replication and data
     /// The applier stopped with an error.
     ApplierStopped "applier-stopped" Critical;
+    /// An operator holds the applier with `START REPLICA UNTIL`.
+    ApplierHeld "applier-held" Warning;
     /// The receiver stopped with an error.
     ReceiverStopped "receiver-stopped" Critical;
     /// The receiver cannot connect to the primary.

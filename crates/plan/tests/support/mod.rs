@@ -111,6 +111,7 @@ pub(crate) fn replication(host: &str) -> Replication {
         lag_us: Some(0),
         left_out: String::new(),
         delay_s: 0,
+        has_until: false,
         source_log_file: String::new(),
         read_source_log_pos: 0,
     }
@@ -174,6 +175,7 @@ pub(crate) fn seen(server: ServerState) -> Seen {
         harmless_here: GtidSet::new(),
         binlog_reset: xenon_plan::BinlogReset::Allowed,
         may_repair_data: false,
+        applier_hold: xenon_plan::ApplierHold::None,
         restart_obstacle: None,
         retry_due: true,
         alone: false,

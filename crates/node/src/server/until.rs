@@ -1,0 +1,58 @@
+//! F4: keeps the owner of the applier's `UNTIL` condition in a state file.
+
+use super::Server;
+use crate::{Action, Out, ServerContext, StateFile, StateWrite};
+use xenon_plan::observation::ServerState;
+use xenon_plan::{ApplierHold, UntilOwner, UntilWatch};
+
+pub(super) struct Until {
+    pub(super) watch: UntilWatch,
+    saved: Option<UntilOwner>,
+    /// The agent is running statements with a condition of its own.
+    is_in_use: bool,
+}
+
+impl Until {
+    pub(super) fn new(saved: Option<Vec<u8>>, state: Option<&ServerState>) -> Until {
+        let saved = saved.and_then(|text| serde_json::from_slice(&text).ok());
+        let mut watch = UntilWatch::new(saved);
+        if let Some(replication) = state.and_then(|state| state.replication.as_ref()) {
+            watch.observe(0, replication);
+        }
+        Until { watch, saved, is_in_use: false }
+    }
+
+    pub(super) fn observe(&mut self, cx: &ServerContext, state: &ServerState) {
+        if let Some(replication) = state.replication.as_ref().filter(|_| !self.is_in_use) {
+            self.watch.observe(cx.now_ms(), replication);
+        }
+    }
+}
+
+impl Server {
+    /// Returns whether only an operator may start the applier.
+    pub(crate) fn is_applier_held(&self) -> bool {
+        self.until.watch.hold() == ApplierHold::Until
+    }
+
+    /// Saves a new owner before the next plan can make the server forget the condition.
+    pub(crate) fn save_until_owner(&mut self, cx: &ServerContext, out: &mut Out, compares_tables: bool) {
+        self.until.is_in_use = compares_tables || self.is_repairing(cx);
+        if self.until.is_in_use {
+            self.until.watch = UntilWatch::new(Some(UntilOwner::Agent));
+        } else if self.local.role_is_primary() && self.observed().is_some_and(|it| it.replication.is_none()) {
+            self.until.watch = UntilWatch::default();
+        }
+        let owner = self.until.watch.owner();
+        if std::mem::replace(&mut self.until.saved, owner) != owner {
+            // The file is overwritten rather than removed, because a removal may not survive a power loss.
+            let text = serde_json::to_vec(&owner).unwrap_or_default();
+            out.act(Action::WriteState(StateWrite::new(StateFile::Until, text).awaited()));
+        }
+    }
+
+    /// Ends a hold, because the data that it protected was replaced.
+    pub(crate) fn release_applier(&mut self) {
+        self.until.watch = UntilWatch::default();
+    }
+}
