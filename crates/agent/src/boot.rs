@@ -268,6 +268,7 @@ async fn load_previous_state(dir: &Path, events: &Events) -> (xenon_node::SavedS
         maintenance: notes::read(dir, StateFile::Maintenance),
         fencing: notes::read(dir, StateFile::Fencing),
         until: notes::read(dir, StateFile::Until),
+        backup_hold: notes::read(dir, StateFile::BackupHold),
         pause_end: notes::read(dir, StateFile::PauseEnd),
         rewind: rewind.as_ref().map(|rewind| binlog::known(rewind, (0, 0))),
         rebuild: left,

@@ -365,6 +365,12 @@ pub struct PurgeStatus {
     pub keeps_younger_s: Option<u64>,
     /// Members for which files are kept.
     pub held_by: Vec<PurgeHold>,
+    /// The newest backup of any member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_backup: Option<xenon_plan::backup_hold::NewestBackup>,
+    /// This node keeps the binary logs since that backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub held_for_backup: bool,
 }
 
 /// A member for which binary logs are kept.

@@ -4,12 +4,13 @@
 //! it delays neither failovers nor observations.
 
 use crate::clock::millis;
-use crate::{Action, Context, Out};
+use crate::{Action, Context, Out, backup_hold};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use xenon_api::{Code, EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Warning};
 use xenon_config::Config;
 use xenon_election::{GroupConfig, NodeId, State};
+use xenon_plan::backup_hold::{BackupHold, NewestBackup};
 use xenon_plan::disk::Disk;
 use xenon_plan::observation::ServerState;
 use xenon_plan::purge::{PurgeAnswer, PurgeRole, PurgeRound, PurgeStage, PurgeVerdict, PurgeWatch};
@@ -30,6 +31,7 @@ pub(crate) struct Purge {
     next: Instant,
     running: bool,
     watch: PurgeWatch,
+    backup: BackupHold,
     status: PurgeStatus,
     /// The current binary log in the last round, and its size then, bytes.
     current: (String, u64),
@@ -41,7 +43,7 @@ pub(crate) struct Purge {
 }
 
 impl Purge {
-    pub(crate) fn new(now: Instant, config: &Config) -> Purge {
+    pub(crate) fn new(now: Instant, config: &Config, backup_hold: Option<Vec<u8>>) -> Purge {
         let raft = &config.raft;
         let interval = Duration::from_millis(raft.purge_binlog_interval_ms.max(1));
         Purge {
@@ -51,6 +53,7 @@ impl Purge {
             next: now + interval.min(FIRST_ROUND_DELAY),
             running: false,
             watch: PurgeWatch::new(raft.purge_binlog_interval_ms, raft.purge_binlog_wait_ms),
+            backup: backup_hold.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default(),
             status: PurgeStatus::default(),
             current: (String::new(), 0),
             last_logged: String::new(),
@@ -72,6 +75,8 @@ impl Purge {
         let written = server.filter(|_| self.status.files > 0).map_or(0, |server| self.written_since(server));
         PurgeStatus {
             on: self.is_on(),
+            newest_backup: self.backup.newest().cloned(),
+            held_for_backup: self.backup.limit(&gtid_purged).is_some(),
             gtid_purged,
             bytes: self.status.bytes + written,
             ..self.status.clone()
@@ -135,6 +140,7 @@ impl Purge {
             // An errant node keeps what the leader lacks (W3), and a candidate has no leader to compare with.
             _ => PurgeRole::Neither,
         };
+        let in_backup = backup_hold::update(&mut self.backup, cx, out, &answers, self.status.bytes);
         let round = PurgeRound {
             now_ms: cx.now_ms(),
             role,
@@ -149,7 +155,7 @@ impl Purge {
         let within = match verdict {
             PurgeVerdict::Within(set) if self.is_on() => {
                 self.status.waits = None;
-                Some(set)
+                Some(in_backup.map(|limit| set.intersect(&limit)).unwrap_or(set))
             }
             PurgeVerdict::Within(_) => None,
             PurgeVerdict::Nothing(why) => {
@@ -159,6 +165,12 @@ impl Purge {
         };
         self.current = (server.binlog_file.clone(), server.binlog_position);
         out.act(Action::Purge { within });
+    }
+
+    /// Moves the hold on the binary logs to a backup that this node has finished.
+    pub(crate) fn on_backup(&mut self, out: &mut Out, backup: NewestBackup) {
+        self.backup.on_own_backup(backup);
+        backup_hold::save(&self.backup, out);
     }
 
     /// Logs each member and stage once.
@@ -263,6 +275,7 @@ pub fn purge_answer(status: NodeStatus, config: &GroupConfig) -> PurgeAnswer {
         applies,
         executed: status.mysql.alive.then_some(status.mysql.executed),
         hold: status.holds_binlogs,
+        backup: status.purge.newest_backup,
     }
 }
 
@@ -277,7 +290,7 @@ mod tests {
 
     #[test]
     fn the_size_grows_between_two_rounds() {
-        let mut purge = Purge::new(Instant::now(), &Config::default());
+        let mut purge = Purge::new(Instant::now(), &Config::default(), None);
         let bytes = |purge: &Purge, file: &str, binlog_position| {
             let server =
                 ServerState { binlog_file: file.to_owned(), binlog_position, ..ServerState::default() };

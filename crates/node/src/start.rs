@@ -63,6 +63,8 @@ pub struct SavedState {
     pub fencing: Option<Vec<u8>>,
     /// [`StateFile::Until`](crate::StateFile::Until).
     pub until: Option<Vec<u8>>,
+    /// [`StateFile::BackupHold`](crate::StateFile::BackupHold).
+    pub backup_hold: Option<Vec<u8>>,
     /// A rewind that is under way.
     pub rewind: Option<Rewind>,
     /// The last rebuild.

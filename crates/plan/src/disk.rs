@@ -192,6 +192,11 @@ impl DiskWatch {
         }
     }
 
+    /// Returns the free space at the last probe.
+    pub fn free_bytes(&self) -> Option<u64> {
+        self.last.as_ref()?.free_bytes
+    }
+
     /// Milliseconds since the attempt under way began.
     pub fn waited_ms(&self) -> u64 {
         self.since_report.waited_ms()

@@ -26,6 +26,8 @@ pub struct PurgeAnswer {
     pub applies: bool,
     /// Why no binlogs may be purged for the time being: the member is being rebuilt, or copied from.
     pub hold: Option<String>,
+    /// The newest backup that the member knows of.
+    pub backup: Option<crate::backup_hold::NewestBackup>,
 }
 
 /// This node's relation to the leader, which shows that its binlog is the cluster's history.

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
-use xenon_api::{NodeStatus, Request};
+use xenon_api::{BackupOptions, JobState, NodeStatus, Request};
 use xenon_election::Rejoin;
 use xenon_testkit::{Flavor, LocalCluster, Options, Signal};
 use xenon_tests::{
@@ -115,6 +115,45 @@ async fn purges_all_nodes_but_retains_logs_for_absent_replica() -> Result<()> {
     ensure!(story.cluster.status(replica).await?.job.is_none(), "the replica needed a rebuild");
     story.end(2, Vec::new()).await?;
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keeps_logs_back_to_the_newest_backup() -> Result<()> {
+    let (story, leader) = Story::begin_with(purging(2, DAY_MS)?, COMES_UP).await?;
+    let cluster = &story.cluster;
+    let back_up = async |node: usize| {
+        let to = cluster.node(node)?.dir.join("backup").display().to_string();
+        send_request(&story, node, Request::Backup(BackupOptions { to, throttle_mib_s: None })).await?;
+        let has_ended = async || cluster.status(node).await.ok()?.job.filter(|job| !job.is_active());
+        let job = cluster.wait_until(REBUILT, "the backup ends", has_ended).await?.value;
+        ensure!(job.state == JobState::Done, "{job:?}");
+        Ok(())
+    };
+    back_up(1 - leader).await?;
+    for node in 0..2 {
+        cluster.kill_agent(node)?;
+    }
+    for node in 0..2 {
+        cluster.start_agent(node)?;
+    }
+    let mut oldest = Vec::new();
+    for node in 0..2 {
+        let is_purging = |status: &NodeStatus| status.purge.files > 0 && status.purge.waits.is_none();
+        let mut purge = story.wait_for_status(node, "purge rounds run", is_purging).await?.purge;
+        for _round in 0..3 {
+            let has_more = |status: &NodeStatus| is_purging(status) && status.purge.files > purge.files;
+            purge = story.wait_for_status(node, "binlogs accumulate", has_more).await?.purge;
+        }
+        // This flag also requires that the backup contains all of gtid_purged.
+        ensure!(purge.held_for_backup, "{purge:?}");
+        oldest.push(purge.oldest);
+    }
+    back_up(leader).await?;
+    for (node, oldest) in oldest.iter().enumerate() {
+        let has_moved = |status: &NodeStatus| status.purge.oldest != *oldest && status.purge.held_for_backup;
+        story.wait_for_status(node, "the hold moves to the new backup", has_moved).await?;
+    }
+    story.end(1, Vec::new()).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

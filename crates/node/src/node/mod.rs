@@ -205,7 +205,7 @@ impl Node {
             formation: Formation::default(),
             address: ServiceAddress::new(&address, primary_of_term),
             fencing: Fencing::new(&config, notes.fencing),
-            purge: Purge::new(now, &config),
+            purge: Purge::new(now, &config, notes.backup_hold),
             tasks: PrimaryTaskWatch::new(now, notes.tasks),
             flow: Flow::new(notes.throttle),
             reports: Reports::new(now, notes.last_promotion),
@@ -398,7 +398,12 @@ impl Node {
                 let effect = self.rebuild.on_phase_event(cx, out, *outcome);
                 self.apply_rebuild_effect(effect);
             }
-            Input::Backup(outcome) => self.rebuild.on_backup_event(cx, out, *outcome),
+            Input::Backup(outcome) => {
+                if let Some(backup) = self.rebuild.finished_backup(&outcome) {
+                    self.purge.on_backup(out, backup);
+                }
+                self.rebuild.on_backup_event(cx, out, *outcome);
+            }
             Input::Fence(attempt, event) => self.fencing.on_event(cx, out, attempt, event),
             Input::Hook { up, result } => self.address.on_hook(cx, out, up, result),
             Input::Address(outcome) => self.address.on_event(cx, out, *outcome),

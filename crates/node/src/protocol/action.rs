@@ -417,6 +417,8 @@ pub enum StateFile {
     Fencing,
     /// The owner of the applier's `UNTIL` condition.
     Until,
+    /// The newest backup, for which binary logs are kept.
+    BackupHold,
 }
 
 /// A state file to write. A newer version may supersede it before it is written.

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 use xenon_api::{BackupOptions, EventKind, JobKind, JobPhase, JobState, JobStatus, Reply};
 use xenon_election::NodeId;
+use xenon_plan::backup_hold::NewestBackup;
 
 /// The running or most recent backup.
 #[derive(Default)]
@@ -22,6 +23,8 @@ struct Job {
     progress: Progress,
     began: Instant,
     to: String,
+    /// The server's position when the backup began.
+    position: Option<NewestBackup>,
     /// The caller who waits for the preflight check.
     reply: Option<Caller>,
 }
@@ -59,7 +62,15 @@ impl Backups {
             ..JobStatus::default()
         };
         let number = self.last;
-        self.job = Some(Job { number, status, progress: Progress::default(), began: now, to, reply: None });
+        self.job = Some(Job {
+            number,
+            status,
+            progress: Progress::default(),
+            began: now,
+            to,
+            position: None,
+            reply: None,
+        });
         number
     }
 }
@@ -131,6 +142,9 @@ impl Rebuild {
         let number = self.backups.begin(cx.now, cx.unix_ms, options.to, who.to_owned(), line);
         if let Some(job) = &mut self.backups.job {
             job.reply = Some(reply);
+            let executed = cx.server.observed().map(|server| server.executed.clone());
+            job.position =
+                cx.core.cluster().map(|cluster| NewestBackup { cluster, unix_ms: cx.unix_ms, executed });
         }
         out.act(Action::Backup(BackupRequest {
             number,
@@ -166,6 +180,12 @@ impl Rebuild {
             JobKind::Backup => self.cancel_backup(cx, out),
             JobKind::Rebuild | JobKind::Restore => self.cancel_rebuild(cx, out),
         }
+    }
+
+    /// Returns the backup that this event completes, if any.
+    pub(crate) fn finished_backup(&self, event: &BackupEvent) -> Option<NewestBackup> {
+        let is_done = matches!(event.what, BackupOutcome::Done { .. });
+        self.backups.job.as_ref().filter(|job| is_done && job.number == event.number)?.position.clone()
     }
 
     pub(crate) fn on_backup_event(&mut self, cx: &Context, out: &mut Out, event: BackupEvent) {

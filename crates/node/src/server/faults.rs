@@ -136,6 +136,11 @@ impl Server {
         out.act(Action::WatchDisk(target));
     }
 
+    /// Returns the free space on the fullest of the server's disks.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        self.watch.disks.iter().filter_map(|disk| disk.watch.free_bytes()).min()
+    }
+
     pub(crate) fn on_disk_waits(&mut self, dir: &Path, is_stalled: bool) {
         if let Some(disk) = self.watch.disks.iter_mut().find(|disk| disk.target.dir == dir) {
             disk.is_stalled = is_stalled;
