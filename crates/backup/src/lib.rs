@@ -28,6 +28,7 @@ mod work_dir;
 pub use archive::check::BackupDestination;
 pub use archive::manifest::{BackupFile, BackupOrigin, Manifest};
 pub use archive::method::backup_method;
+pub use archive::reseal::reseal_backup;
 pub use archive::restore::{check_backup, copy_backup, read_backup};
 pub use archive::take::{
     BackupPhase, BackupProgress, BackupRequest, abandon_backup, check_backup_source, check_backup_target,
@@ -45,6 +46,7 @@ pub use data_dir::{
 };
 pub use donor::{UncopiedTables, clone_obstacle, files_outside, left_out_by_clone, physical_copy_obstacle};
 pub use error::CopyError;
+pub use logical::dump::dump_tables;
 pub use logical::export::Export;
 pub use logical::load::Load;
 pub use logical::support::logical_copy_obstacle;

@@ -228,7 +228,11 @@ impl Boundary {
             start: open.start,
             end: event.start + u64::from(event.header.event_bytes),
             server_id: open.server_id,
-            original_commit_us: open.gtid.original_commit_us,
+            original_commit_us: match open.gtid.original_commit_us {
+                // MySQL 5.7 records only the second in which the committing statement began.
+                0 => u64::from(event.header.written_s) * 1_000_000,
+                known => known,
+            },
         })
     }
 }

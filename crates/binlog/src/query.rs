@@ -37,7 +37,7 @@ pub(crate) enum Query {
 
 /// Reads the beginning of a body (at least [`BUFFERED_BYTES`], if it has as many). `None` when it is malformed.
 pub(crate) fn read(body: &[u8]) -> Option<Query> {
-    let (status, statement) = parts(body)?;
+    let (status, _, statement) = parts(body)?;
     Some(of_statement(statement, status))
 }
 
@@ -58,22 +58,23 @@ pub(crate) fn of_statement(statement: &[u8], status: &[u8]) -> Query {
     }
 }
 
-/// The status variables and the statement.
-fn parts(body: &[u8]) -> Option<(&[u8], &[u8])> {
+/// Returns the status variables, the default schema and the statement.
+pub(crate) fn parts(body: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     let mut bytes = Bytes(body);
     bytes.take(8)?;
     let schema_bytes = usize::from(bytes.u8()?);
     bytes.take(2)?;
     let status_bytes = usize::from(bytes.u16()?);
     let status = bytes.take(status_bytes)?;
-    bytes.take(schema_bytes + 1)?;
-    Some((status, bytes.0))
+    let schema = bytes.take(schema_bytes)?;
+    bytes.take(1)?;
+    Some((status, schema, bytes.0))
 }
 
 /// Whether the statement may change rows that no other event of its transaction describes. True for a malformed body. A
 /// checksum may follow the statement.
 pub(crate) fn changes_rows(body: &[u8]) -> bool {
-    let Some((_, statement)) = parts(body) else { return true };
+    let Some((_, _, statement)) = parts(body) else { return true };
     // The rows of a `CREATE TABLE … SELECT` follow as events of their own.
     let nothing = ["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT ", "RELEASE SAVEPOINT ", "XA ", "CREATE TABLE "];
     !changes_nothing(statement)

@@ -31,6 +31,13 @@ pub(crate) fn changed_tables(tail: &BinlogTail) -> (BTreeSet<Table>, bool) {
     (all.tables, all.complete)
 }
 
+/// Returns the tables whose rows one transaction of a log file changes, and whether the list is complete. Blocking.
+pub fn tables_changed_by(path: &Path, transaction: &Transaction) -> io::Result<(BTreeSet<Table>, bool)> {
+    let mut all = TableCollector { left: u64::MAX, tables: BTreeSet::new(), complete: true };
+    all.scan_file(path, std::iter::once(transaction))?;
+    Ok((all.tables, all.complete))
+}
+
 struct TableCollector {
     left: u64,
     tables: BTreeSet<Table>,

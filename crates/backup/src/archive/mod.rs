@@ -15,6 +15,7 @@ pub(crate) mod manifest;
 pub(crate) mod method;
 mod pages;
 mod replace;
+pub(crate) mod reseal;
 pub(crate) mod restore;
 mod stream;
 pub(crate) mod take;

@@ -289,7 +289,7 @@ async fn unless_cancelled<T>(
     }
 }
 
-fn checksum_files(
+pub(super) fn checksum_files(
     data: &Path,
     progress: &watch::Sender<BackupProgress>,
     cancel: &watch::Receiver<bool>,

@@ -154,7 +154,7 @@ pub(crate) fn is_component_file(name: &str) -> bool {
 }
 
 /// Replaces a file with one that only the owner of its directory can read.
-fn write_private(path: &Path, text: &str) -> Result<(), CopyError> {
+pub(crate) fn write_private(path: &Path, text: &str) -> Result<(), CopyError> {
     remove(path)?;
     let write = || {
         OpenOptions::new().write(true).create_new(true).mode(0o400).open(path)?.write_all(text.as_bytes())?;

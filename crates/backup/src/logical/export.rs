@@ -22,7 +22,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Small non-transactional tables fit into the queue, so their locks do not depend on the recipient's speed.
 const QUEUED_CHUNKS_MAX: usize = 256;
 /// An INSERT statement ends with the row that exceeds this size.
-const STATEMENT_BYTES: usize = 512 << 10;
+pub(super) const STATEMENT_BYTES: usize = 512 << 10;
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Statements queue up behind DDL that waits for the copy. On a primary, the copy gives way to them.
 const BLOCKED_CLIENTS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE NOT @@global.read_only \
@@ -143,7 +143,7 @@ async fn export_table(
 }
 
 /// Removes the AUTO_INCREMENT counter from the definition of an ARCHIVE table, which rejects rows below its counter.
-fn without_archive_counter(definition: &[u8]) -> Vec<u8> {
+pub(super) fn without_archive_counter(definition: &[u8]) -> Vec<u8> {
     const ENGINE: &[u8] = b"\n) ENGINE=ARCHIVE";
     let stripped = definition.windows(ENGINE.len()).position(|window| window == ENGINE).and_then(|at| {
         let (head, options) = definition.split_at(at + ENGINE.len());

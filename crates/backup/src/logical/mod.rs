@@ -6,6 +6,7 @@
 
 mod catalog;
 mod connection;
+pub(crate) mod dump;
 pub(crate) mod export;
 mod frame;
 mod json;

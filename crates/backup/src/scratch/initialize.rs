@@ -12,7 +12,7 @@ use crate::task::blocking;
 use crate::{CopyError, Scratch, ScratchOptions, chown_like};
 
 /// Options of the node that decide how new tables and their indexes are stored.
-const STORAGE_OPTIONS: [&str; 12] = [
+pub(super) const STORAGE_OPTIONS: [&str; 12] = [
     "innodb_file_per_table",
     "innodb_default_row_format",
     "innodb_encrypt_tables",

@@ -6,6 +6,7 @@
 
 pub(crate) mod arguments;
 mod initialize;
+mod replay;
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -119,13 +120,24 @@ impl Scratch {
         until: Instant,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
+        Self::start_as(options, data, more, ("root", Secret::default()), until, deadline).await
+    }
+
+    async fn start_as(
+        options: &ScratchOptions,
+        data: PathBuf,
+        more: &[&str],
+        login: (&str, Secret),
+        until: Instant,
+        deadline: Duration,
+    ) -> Result<Self, CopyError> {
         let (mysqld, directory) = (options.mysqld.clone(), data.clone());
         let keyring = blocking(move || {
             let keyring = Keyring::of(&mysqld)?;
             keyring.add_component(&directory).map(|()| keyring)
         })
         .await?;
-        let started = Self::launch(options, data.clone(), more, until, deadline).await;
+        let started = Self::launch(options, data.clone(), more, login, until, deadline).await;
         // The server reads these files only while it starts.
         blocking(move || keyring.remove_component(&data)).await?;
         started
@@ -135,6 +147,7 @@ impl Scratch {
         options: &ScratchOptions,
         data: PathBuf,
         more: &[&str],
+        (user, password): (&str, Secret),
         until: Instant,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
@@ -146,8 +159,8 @@ impl Scratch {
             host: "localhost".to_owned(),
             port: 0,
             socket: Some(socket(options)?),
-            user: "root".to_owned(),
-            password: Secret::default(),
+            user: user.to_owned(),
+            password,
             connect_deadline: CONNECT_TIMEOUT,
         });
         let scratch = Self { mysqld, mysql_client, data };

@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tokio::time::Instant;
 use xenon_plan::SqlError;
 
 use super::{Control, Stopped};
@@ -131,6 +132,17 @@ impl Control {
                 "a partly received transaction is still being rolled back",
             ));
         }
+        self.start_rescue_applier(files, until.saturating_duration_since(Instant::now())).await
+    }
+
+    /// Creates the channel on its existing files and starts its applier, on a server where no other applier runs.
+    pub async fn start_rescue_applier(
+        &mut self,
+        files: &RescueFiles,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
+        let what = "applying relay logs";
+        let until = until(deadline);
         let link = self.link()?;
         if !link.dialect().has_for_channel() {
             let sql = format!(
@@ -149,6 +161,21 @@ impl Control {
         );
         link.run(what, make, until).await?;
         self.start_with_few_workers(what, &format!("SQL_THREAD FOR CHANNEL '{CHANNEL}'"), until).await
+    }
+
+    /// Counts the transactions that the channel's applier has executed on MariaDB, whose GTID position also advances
+    /// over skipped transactions. Returns `None` on MySQL.
+    pub async fn rescued_count(&mut self, deadline: Duration) -> Result<Option<u64>, SqlError> {
+        let what = "counting the applied transactions";
+        let link = self.link()?;
+        if !link.dialect().is_mariadb() {
+            return Ok(None);
+        }
+        let sets = link.query(what, format!("SHOW SLAVE '{CHANNEL}' STATUS"), until(deadline)).await?;
+        let count = |column| named(sets.first()?.first()?, &[column])?.parse::<u64>().ok();
+        let columns = ["Slave_DDL_Groups", "Slave_Non_Transactional_Groups", "Slave_Transactional_Groups"];
+        let sum: Option<u64> = columns.into_iter().map(count).sum();
+        sum.map(Some).ok_or_else(|| SqlError::decode(what, "the server has no counters"))
     }
 
     /// Returns the reason why the channel's applier has stopped, or `None` while it runs.

@@ -1,0 +1,122 @@
+//! A scratch server that can apply archived transactions to a backup.
+//!
+//! The server loads its grant tables, because `--skip-grant-tables` rejects account statements and `CREATE EVENT`. The
+//! backup's passwords may be unknown, so an init file adds an account, which [`Scratch::remove_replay_account`] drops.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use xenon_mysql::Secret;
+use xenon_mysqld::{Defaults, program_dialect};
+
+use super::NO_DURABILITY_OPTIONS;
+use super::arguments::socket;
+use super::initialize::STORAGE_OPTIONS;
+use crate::data_dir::keyring::write_private;
+use crate::task::blocking;
+use crate::{CopyError, Scratch, ScratchOptions};
+
+const USER: &str = "xenon_replay";
+/// Options of the node that decide the result of a statement, but are not logged with it.
+const STATEMENT_OPTIONS: [&str; 3] =
+    ["default_storage_engine", "default_authentication_plugin", "explicit_defaults_for_timestamp"];
+/// Parts of the names of plugins that tables and accounts depend on: engines, authentication and compression.
+const NEEDED_PLUGINS: [&str; 3] = ["ha_", "auth", "provider_"];
+const OPTIONS: [&str; 8] = [
+    "--relay-log=xenon-replay",
+    "--read-only=ON",
+    "--max-allowed-packet=1G",
+    "--innodb-strict-mode=OFF",
+    // `DATA DIRECTORY` and these two engines would write to the files and servers of the production cluster.
+    "--loose-skip-symbolic-links",
+    "--loose-federated=OFF",
+    "--loose-spider=OFF",
+    "--innodb-buffer-pool-load-at-startup=OFF",
+];
+const MYSQL_OPTIONS: [&str; 7] = [
+    "--sql-mode=NO_DIR_IN_CREATE,NO_ENGINE_SUBSTITUTION",
+    // MySQL 5.7 needs these two for a named channel.
+    "--loose-master-info-repository=TABLE",
+    "--loose-relay-log-info-repository=TABLE",
+    "--loose-mysql-native-password=ON",
+    "--loose-restrict-fk-on-non-standard-key=OFF",
+    "--loose-innodb-redo-log-capacity=128M",
+    "--loose-innodb-log-writer-threads=OFF",
+];
+
+impl ScratchOptions {
+    /// Returns the path of the server's socket.
+    ///
+    /// # Errors
+    /// The path is too long for a socket.
+    pub fn socket(&self) -> Result<PathBuf, CopyError> {
+        socket(self)
+    }
+
+    /// Returns the option file with which a client can connect after [`Scratch::start_for_replay`].
+    pub fn client_file(&self) -> PathBuf {
+        self.work.path().join("client.cnf")
+    }
+}
+
+impl Scratch {
+    /// Starts a server on `data`, without a binary log or replication filters. The applier silently skips transactions
+    /// that originated on `server_id`. `random` becomes the password of the temporary account.
+    pub async fn start_for_replay(
+        options: &ScratchOptions,
+        data: &Path,
+        server_id: u32,
+        random: u128,
+        deadline: Duration,
+    ) -> Result<Self, CopyError> {
+        let until = Instant::now() + deadline;
+        // The prefix satisfies password validation plugins.
+        let password = format!("XENON-plus_1+2:3{random:032x}");
+        let init = format!(
+            "CREATE USER {USER}@localhost IDENTIFIED BY '{password}';\nGRANT ALL ON *.* TO {USER}@localhost;\n"
+        );
+        let client =
+            format!("[client]\nuser={USER}\npassword={password}\nsocket={}\n", socket(options)?.display());
+        let owned = options.clone();
+        let mut arguments = blocking(move || {
+            let init_file = owned.work.path().join("init.sql");
+            write_private(&init_file, &init)?;
+            write_private(&owned.client_file(), &client)?;
+            let defaults = Defaults::of(&owned.mysqld)
+                .map_err(|error| CopyError::io("cannot read", &owned.mysqld.defaults_file, error))?;
+            let mut arguments = inherited_arguments(&defaults);
+            arguments.push(format!("--init-file={}", init_file.display()));
+            Ok(arguments)
+        })
+        .await?;
+        arguments.push(format!("--server-id={server_id}"));
+        let mut arguments: Vec<_> =
+            arguments.iter().map(String::as_str).chain(NO_DURABILITY_OPTIONS).chain(OPTIONS).collect();
+        if !program_dialect(&options.mysqld.mysqld).await?.is_mariadb() {
+            arguments.extend(MYSQL_OPTIONS);
+        }
+        Self::start_as(options, data.to_owned(), &arguments, (USER, Secret::from(password)), until, deadline)
+            .await
+    }
+
+    /// Drops the account of [`Scratch::start_for_replay`]. No client can connect afterwards.
+    pub async fn remove_replay_account(&self, deadline: Duration) -> Result<(), CopyError> {
+        let sql = format!("DROP USER {USER}@localhost");
+        self.mysql_client.query_once("dropping the temporary account", |_| sql, deadline).await?;
+        Ok(())
+    }
+}
+
+fn inherited_arguments(defaults: &Defaults) -> Vec<String> {
+    let lists = defaults.arguments(&["plugin_load", "plugin_load_add"]);
+    let plugins = lists
+        .iter()
+        .filter_map(|argument| argument.split_once('='))
+        .flat_map(|(_, list)| list.split(';'))
+        .filter(|plugin| NEEDED_PLUGINS.iter().any(|part| plugin.contains(part)))
+        .map(|plugin| format!("--plugin-load-add={plugin}"));
+    let options = defaults.arguments(&[&STORAGE_OPTIONS[..], &STATEMENT_OPTIONS].concat());
+    // The option file may have marked these as loose, for a server that lacks them.
+    options.iter().map(|option| option.replacen("--", "--loose-", 1)).chain(plugins).collect()
+}
