@@ -45,13 +45,15 @@ pub(crate) enum Mutant {
     PassOverOwn,
     /// T1: an agent that starts does not read which switchover is scheduled.
     ForgetSchedule,
+    /// A1, MariaDB: the archive takes the primary's executed set, which includes commits that still wait.
+    ArchiveWaitingCommits,
     /// L4, MariaDB: a fourth and a fifth node with data vote, though commits wait for one of them only.
     FourthVoter,
 }
 
 impl Mutant {
     /// All mutants except [`Mutant::FourthVoter`], which also disables an election rule.
-    pub(crate) const ALL: [Mutant; 20] = [
+    pub(crate) const ALL: [Mutant; 21] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::OpenBeforeTheMarker,
         Mutant::DropRelayLogs,
@@ -72,6 +74,7 @@ impl Mutant {
         Mutant::ReleaseNothing,
         Mutant::PassOverOwn,
         Mutant::ForgetSchedule,
+        Mutant::ArchiveWaitingCommits,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -96,6 +99,7 @@ impl Mutant {
             Mutant::ReleaseNothing => "release-nothing",
             Mutant::PassOverOwn => "pass-over-own",
             Mutant::ForgetSchedule => "forget-schedule",
+            Mutant::ArchiveWaitingCommits => "archive-waiting-commits",
             Mutant::FourthVoter => "fourth-voter",
         }
     }

@@ -12,7 +12,7 @@ fn batch(from: u64, count: u64, subject: Subject) -> Batch {
 }
 
 #[test]
-fn i1_to_i8_hold_in_some_hundred_runs() {
+fn i1_to_i9_hold_in_some_hundred_runs() {
     let summary = batch(1, SEEDS, Subject::real()).run(&|line| println!("{line}"));
     assert_eq!(summary.failures, []);
     assert!(summary.elections > SEEDS && summary.acknowledged > SEEDS * 100, "{summary:?}");
@@ -60,7 +60,8 @@ fn kept_schedules_are_clean() {
 /// The seed limit per mutant. Most are caught within a hundred.
 const MUTANT_SEEDS: u64 = 1_000;
 /// The mutants that are caught within that limit.
-const QUICK_MUTANTS: [&str; 8] = [
+const QUICK_MUTANTS: [&str; 9] = [
+    "archive-waiting-commits",
     "write-passes-read-only",
     "freeze-before-vote",
     "compare-positions",

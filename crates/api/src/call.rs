@@ -212,6 +212,15 @@ pub enum Request {
     },
     /// Events by time and kind, also from disk; returns at once.
     FindEvents(EventQuery),
+    /// Between agents: archive the committed transactions that the leader's binary logs lack.
+    ExtendArchive {
+        /// The ID of the leader's history.
+        history: String,
+        /// The position at the end of that history.
+        archived: GtidSet,
+        /// The leader's committed position.
+        committed: Box<xenon_plan::archive::Committed>,
+    },
     /// Between agents: add information about the former primary to the leader's failover report.
     #[serde(rename = "aftermath")]
     FollowUp {
@@ -335,6 +344,7 @@ impl Request {
             Request::Copies { .. } => "copies",
             Request::Events { .. } | Request::FindEvents(_) => "events",
             Request::FollowUp { .. } => "aftermath",
+            Request::ExtendArchive { .. } => "extend archive",
             Request::Reports => "failover list",
             Request::Report { .. } => "failover show",
             Request::History => "history",
@@ -422,6 +432,7 @@ impl Request {
                 | Request::Events { .. }
                 | Request::FindEvents(_)
                 | Request::FollowUp { .. }
+                | Request::ExtendArchive { .. }
                 | Request::Reports
                 | Request::Report { .. }
                 | Request::History

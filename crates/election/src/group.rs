@@ -216,7 +216,7 @@ impl GroupConfig {
     }
 
     /// C6: returns the term of the last forced election.
-    pub(crate) fn forced_in(&self) -> Option<Term> {
+    pub fn forced_in(&self) -> Option<Term> {
         self.forced.as_ref().map(|forced| forced.term)
     }
 

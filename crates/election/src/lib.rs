@@ -5,6 +5,7 @@
 //! time. Rule numbers (V3, L2 …) refer to `docs/internals/protocol.md`.
 
 mod candidate;
+mod committed;
 mod core;
 mod directive;
 mod effect;

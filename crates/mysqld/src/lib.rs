@@ -28,6 +28,7 @@ pub use logs::relay_backlog::{RelayBacklog, relay_backlog};
 pub use logs::replica_tail::{ReplicaTail, first_unapplied, replica_tail, save_relay_logs};
 pub use logs::shutdown::{ended_cleanly, has_shut_down};
 pub use logs::tail::{BinlogTail, binlog_tail_outside, errant_tail};
+pub use logs::unarchived::{LogCursor, LogPiece, Unarchived};
 pub use logs::xa::{LoggedPrepare, XaRepair, XaRepairs, XaState};
 pub use mount_record::{disk_missing, record_mount, remove_mount_record};
 pub use options::Defaults;

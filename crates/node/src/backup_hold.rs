@@ -18,8 +18,7 @@ pub(crate) fn update(
     let (cluster, purged) = (cx.core.cluster()?, &cx.server.observed()?.purged);
     let before = hold.clone();
     hold.on_reports(cluster, answers.values().filter_map(|answer| answer.backup.as_ref()));
-    let is_short = matches!(cx.server.faults().disk, Disk::Low { .. } | Disk::Full);
-    if hold.limit(purged).is_some() && (is_short || !has_room(log_bytes, cx.server.free_bytes())) {
+    if hold.limit(purged).is_some() && !has_room_for(cx, log_bytes) {
         hold.release();
         out.log_warning(
             "this node has no room to keep the binary logs since the newest backup, so they can no longer roll that \
@@ -30,6 +29,12 @@ pub(crate) fn update(
         save(hold, out);
     }
     hold.limit(purged).cloned()
+}
+
+/// Returns whether the disk has room for binary logs that no member needs.
+pub(crate) fn has_room_for(cx: &Context, log_bytes: u64) -> bool {
+    !matches!(cx.server.faults().disk, Disk::Low { .. } | Disk::Full)
+        && has_room(log_bytes, cx.server.free_bytes())
 }
 
 pub(crate) fn save(hold: &BackupHold, out: &mut Out) {

@@ -8,6 +8,7 @@
 //! steps to run on the server.
 
 mod address;
+mod archive;
 mod backup_hold;
 mod clock;
 mod context;

@@ -3,6 +3,7 @@
 //! Each node decides for its own server (`xenon_plan::purge`). Purging runs in the background on its own connection, so
 //! it delays neither failovers nor observations.
 
+use crate::archive::Archive;
 use crate::clock::millis;
 use crate::{Action, Context, Out, backup_hold};
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,6 +128,7 @@ impl Purge {
         out: &mut Out,
         answers: BTreeMap<String, PurgeAnswer>,
         own_hold: Option<String>,
+        archive: &mut Archive,
     ) {
         let (Some(config), Some(server)) = (cx.core.config(), cx.server.observed()) else {
             self.running = false;
@@ -141,6 +143,9 @@ impl Purge {
             _ => PurgeRole::Neither,
         };
         let in_backup = backup_hold::update(&mut self.backup, cx, out, &answers, self.status.bytes);
+        if let Some(archived) = cx.core.leader().and_then(|id| answers.get(id.as_str())?.archived.as_ref()) {
+            archive.on_leader_report(archived);
+        }
         let round = PurgeRound {
             now_ms: cx.now_ms(),
             role,
@@ -155,6 +160,7 @@ impl Purge {
         let within = match verdict {
             PurgeVerdict::Within(set) if self.is_on() => {
                 self.status.waits = None;
+                let set = archive.limit_purge(cx, set, backup_hold::has_room_for(cx, self.status.bytes));
                 Some(in_backup.map(|limit| set.intersect(&limit)).unwrap_or(set))
             }
             PurgeVerdict::Within(_) => None,
@@ -275,12 +281,13 @@ pub fn purge_answer(status: NodeStatus, config: &GroupConfig) -> PurgeAnswer {
         applies,
         executed: status.mysql.alive.then_some(status.mysql.executed),
         hold: status.holds_binlogs,
+        archived: status.archive.filter(|archive| archive.history.is_some()).map(|archive| archive.archived),
         backup: status.purge.newest_backup,
     }
 }
 
 /// The other members that have data.
-fn with_data<'a>(config: &'a GroupConfig, me: &'a NodeId) -> impl Iterator<Item = &'a NodeId> {
+pub(crate) fn with_data<'a>(config: &'a GroupConfig, me: &'a NodeId) -> impl Iterator<Item = &'a NodeId> {
     config.members.iter().filter(move |(id, member)| *id != me && !member.witness).map(|(id, _)| id)
 }
 

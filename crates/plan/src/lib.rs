@@ -6,6 +6,7 @@
 
 pub mod account;
 mod applier;
+pub mod archive;
 pub mod backup_hold;
 mod blockers;
 mod commit_groups;

@@ -28,6 +28,8 @@ pub struct PurgeAnswer {
     pub hold: Option<String>,
     /// The newest backup that the member knows of.
     pub backup: Option<crate::backup_hold::NewestBackup>,
+    /// The end of the archive, if the member leads and knows it.
+    pub archived: Option<GtidSet>,
 }
 
 /// This node's relation to the leader, which shows that its binlog is the cluster's history.

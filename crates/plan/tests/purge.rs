@@ -19,7 +19,14 @@ fn set(last: u64) -> GtidSet {
 }
 
 fn has(last: u64) -> PurgeAnswer {
-    PurgeAnswer { agrees: true, backup: None, applies: false, executed: Some(set(last)), hold: None }
+    PurgeAnswer {
+        agrees: true,
+        backup: None,
+        archived: None,
+        applies: false,
+        executed: Some(set(last)),
+        hold: None,
+    }
 }
 
 /// The members b and c of a node that leads, and has 1-100.
@@ -120,7 +127,14 @@ fn never_seen_member_blocks_purge_until_limit() {
 #[test]
 fn one_whose_server_is_dead_is_gone_too() {
     let mut group = Group::new();
-    let dead = PurgeAnswer { agrees: true, backup: None, applies: false, executed: None, hold: None };
+    let dead = PurgeAnswer {
+        agrees: true,
+        backup: None,
+        archived: None,
+        applies: false,
+        executed: None,
+        hold: None,
+    };
     for _ in 0..2 {
         group.round(&[("b", has(50)), ("c", has(50))]);
     }
@@ -149,6 +163,7 @@ fn rebuild_blocks_purge_even_while_agent_is_unreachable() {
     let rebuilt = PurgeAnswer {
         agrees: true,
         backup: None,
+        archived: None,
         applies: false,
         executed: None,
         hold: Some("it is rebuilt from b".to_owned()),
@@ -161,7 +176,14 @@ fn rebuild_blocks_purge_even_while_agent_is_unreachable() {
         );
     }
     // The member's server is starting, so it reports neither a job nor a position.
-    let starts = PurgeAnswer { agrees: true, backup: None, applies: false, executed: None, hold: None };
+    let starts = PurgeAnswer {
+        agrees: true,
+        backup: None,
+        archived: None,
+        applies: false,
+        executed: None,
+        hold: None,
+    };
     assert!(why(group.round(&[("b", has(90)), ("c", starts)])).contains("it is rebuilt from b"));
     group.round(&[("b", has(90)), ("c", has(70))]);
     assert_eq!(group.round(&[("b", has(90)), ("c", has(70))]), within(70));
@@ -173,6 +195,7 @@ fn a_rebuild_without_an_end_holds_until_the_limit() {
     let busy = PurgeAnswer {
         agrees: true,
         backup: None,
+        archived: None,
         applies: false,
         executed: Some(set(70)),
         hold: Some("a backup is taken".to_owned()),

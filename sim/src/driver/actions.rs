@@ -160,6 +160,7 @@ impl World {
             | Action::UnwatchDisk(_)
             | Action::SetMaxConnections(_)
             | Action::AbortRebuild
+            | Action::Archive(_)
             | Action::Backup(_)
             | Action::CancelBackup
             | Action::RemoveBackup { .. } => {}

@@ -107,12 +107,14 @@ impl World {
             address,
         };
         let process = start.mysqld.is_some().then_some(node.mysqld.number);
-        let node = Node::start(start, self.host_clock(at, self.now), super::BEGAN_UNIX_MS + self.now / MS);
+        let mut node =
+            Node::start(start, self.host_clock(at, self.now), super::BEGAN_UNIX_MS + self.now / MS);
         if let Some(scheduled) = self.nodes[at].scheduled.take()
             && node.status().planned_switchover.as_ref() != Some(&scheduled)
         {
             self.history.violate("T1", format!("a restart of its agent has lost this: {scheduled}"));
         }
+        node.watch_commits();
         let agent = Agent {
             number,
             led: node.core().state() == State::Leader,

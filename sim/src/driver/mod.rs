@@ -148,6 +148,7 @@ impl World {
             agent.node.handle(now, unix_ms, input);
         }
         self.check_throttle(at);
+        self.archive_commits(at);
         self.record_state(at);
     }
 

@@ -33,6 +33,7 @@ impl World {
                 self.check_config_of_winner(at);
                 self.check_winner_has_all(at, term, &received);
                 self.history.leaders.insert(term, (at, received));
+                self.check_winner_has_archive(at, term);
             }
         }
     }

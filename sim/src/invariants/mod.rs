@@ -7,6 +7,7 @@ mod i5_address;
 mod i6_convergence;
 mod i7_config;
 mod i8_no_dead_end;
+mod i9_archive;
 mod l2_open;
 mod s3_relay_logs;
 mod throttle;
@@ -24,7 +25,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I8, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I9, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,
@@ -39,6 +40,7 @@ pub(crate) struct History {
     markers: BTreeSet<Term>,
     /// The transactions acknowledged to clients, by the term in which they were written.
     acknowledged: BTreeMap<Term, GtidSet>,
+    archive: i9_archive::Archive,
     /// The transaction that each GTID identifies.
     identities: BTreeMap<Gtid, Tx>,
     /// The newest config that a majority of its voters had, in the term of the leader that made it.

@@ -19,6 +19,7 @@ pub(crate) mod relay_backlog;
 pub(crate) mod replica_tail;
 pub(crate) mod shutdown;
 pub(crate) mod tail;
+pub(crate) mod unarchived;
 pub(crate) mod xa;
 mod xa_tail;
 

@@ -113,6 +113,9 @@ impl Node {
             Request::SkipFencing => self.fencing.skip(cx, out),
             Request::RaftEnable => return self.ask_core(Ask::Enable, ReplyTo::Caller(reply)),
             Request::LeadWithErrant => return self.ask_core(Ask::LeadWithErrant, ReplyTo::Caller(reply)),
+            Request::ExtendArchive { history, archived, committed } => {
+                self.archive.supply(cx, out, history, archived, *committed)
+            }
             Request::PurgeBinlog { on } => self.purge.set(self.now, on),
             Request::SetRejoin { rejoin } => {
                 return self.ask_core(Ask::Rejoin(rejoin), ReplyTo::Caller(reply));

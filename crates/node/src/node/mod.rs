@@ -11,6 +11,7 @@ mod streams;
 pub(crate) mod view;
 
 use crate::address::ServiceAddress;
+use crate::archive::Archive;
 use crate::clock::Clock;
 use crate::context::{Agent, context, server_context};
 use crate::fencing::Fencing;
@@ -38,6 +39,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use xenon_config::Config;
 use xenon_election::{Election, Event, LocalView, Record};
+use xenon_plan::archive::Committed;
 use xenon_plan::is_promoted;
 use xenon_plan::observation::ServerState;
 
@@ -86,6 +88,7 @@ pub struct Node {
     address: ServiceAddress,
     fencing: Fencing,
     purge: Purge,
+    archive: Archive,
     tasks: PrimaryTaskWatch,
     flow: Flow,
     reports: Reports,
@@ -205,6 +208,7 @@ impl Node {
             formation: Formation::default(),
             address: ServiceAddress::new(&address, primary_of_term),
             fencing: Fencing::new(&config, notes.fencing),
+            archive: Archive::new(&config),
             purge: Purge::new(now, &config, notes.backup_hold),
             tasks: PrimaryTaskWatch::new(now, notes.tasks),
             flow: Flow::new(notes.throttle),
@@ -304,6 +308,16 @@ impl Node {
         self.server.observed()
     }
 
+    /// Tracks the committed position even without an archive, for checks of invariants.
+    pub fn watch_commits(&mut self) {
+        self.archive.watch_commits();
+    }
+
+    /// A1: returns the newest position that this node may archive as the leader.
+    pub fn committed(&self) -> Option<&Committed> {
+        self.archive.committed()
+    }
+
     fn run_timers(&mut self) {
         while self.timers_due && !self.is_saving() {
             match self.clock.pop(self.now) {
@@ -378,8 +392,9 @@ impl Node {
             Input::Compared(result) => self.recovery.comparisons.on_compared(cx, out, result),
             Input::PurgeAnswers(answers) => {
                 let own_hold = self.rebuild.holds_binlogs();
-                self.purge.on_answers(cx, out, answers, own_hold);
+                self.purge.on_answers(cx, out, answers, own_hold, &mut self.archive);
             }
+            Input::Archive(event) => self.archive.on_event(out, *event),
             Input::Purged(result) => self.purge.on_purged(cx.now_ms(), out, *result),
             Input::StartupPersisted(result) => self.server.on_startup_persisted(out, result),
             Input::SemiSyncReplicas { began, result } => {

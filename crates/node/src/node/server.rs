@@ -20,6 +20,7 @@ impl Node {
             Ok(state) => {
                 self.server.on_observation_ok(&server_context!(self), &mut self.out);
                 self.take_state(state);
+                self.archive.on_observation(&context!(self), &mut self.out, began);
                 self.server.ask_for_logs(&server_context!(self), &mut self.out);
             }
             Err(error) => {

@@ -285,6 +285,8 @@ pub enum Action {
     },
     /// Ask the other members what they have executed.
     PollForPurge(Box<GroupConfig>),
+    /// Extend the archive of committed transactions.
+    Archive(Box<super::ArchiveRound>),
     /// Purge binlogs that no member needs.
     Purge {
         /// The GTIDs that may be purged. With `None`, only the server's own expiry is disabled.

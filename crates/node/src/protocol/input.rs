@@ -156,6 +156,8 @@ pub enum Input {
     Compared(Result<Comparison, String>),
     /// The executed GTID sets of the other members that answered.
     PurgeAnswers(BTreeMap<String, PurgeAnswer>),
+    /// The archiver reports on its round.
+    Archive(Box<super::ArchiveEvent>),
     /// A round of purging binlogs has ended.
     Purged(Box<Result<Purged, SqlError>>),
     /// L5: the result of persisting the settings for a read-only start.

@@ -2,6 +2,7 @@
 
 mod action;
 mod address;
+mod archive;
 mod cluster;
 mod freeze;
 mod input;
@@ -12,6 +13,7 @@ mod server;
 
 pub use action::*;
 pub use address::*;
+pub use archive::*;
 pub use cluster::*;
 pub use freeze::*;
 pub use input::*;

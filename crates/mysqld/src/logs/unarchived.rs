@@ -1,0 +1,243 @@
+//! A2: finds the next committed transactions for the archive in a running server's binary logs.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use xenon_binlog::{LogKind, Scan, Transaction, TransactionKind, add_received, preamble_end};
+use xenon_gtid::GtidSet;
+use xenon_plan::LogPaths;
+use xenon_plan::archive::{Committed, Discontinuity, check_continuity};
+
+use super::Budget;
+use super::files::{check_deadline, previous, read_index};
+use crate::{DiskError, DiskLimits};
+
+/// A piece ends with the transaction that reaches this size.
+const PIECE_BYTES: u64 = 16 << 20;
+const CHUNK_BYTES: usize = 128 << 10;
+/// A search reads one file at most, but a single transaction can be very large.
+const LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(1800) };
+/// The offset of the byte whose lowest bit marks a file as in use. The event's checksum does not cover that bit.
+const IN_USE_OFFSET: usize = 21;
+
+/// The result of a search.
+#[derive(Debug)]
+pub enum Unarchived {
+    /// These transactions directly follow the archive.
+    Piece(Box<LogPiece>),
+    /// The archive has reached the committed position.
+    Nothing,
+    /// The next committed transaction is not in the file yet, or follows one that is not committed.
+    Pending,
+    /// These logs cannot continue the archive.
+    Broken(Discontinuity),
+}
+
+/// Consecutive whole transactions of one file. The open file stays readable if the server purges it.
+#[derive(Debug)]
+pub struct LogPiece {
+    file: File,
+    preamble: Vec<u8>,
+    range: Range<u64>,
+    /// The position of the archive with this piece.
+    pub after: GtidSet,
+    /// The number of transactions.
+    pub transactions: u64,
+    /// The earliest and the latest commit time, in Unix microseconds.
+    pub commit_us: (u64, u64),
+}
+
+impl LogPiece {
+    /// Returns the piece as a binary log: the file's preamble and the transactions.
+    pub fn into_reader(mut self) -> io::Result<impl Read + Send + 'static> {
+        self.file.seek(SeekFrom::Start(self.range.start))?;
+        Ok(io::Cursor::new(self.preamble).chain(self.file.take(self.range.end - self.range.start)))
+    }
+}
+
+/// Remembers the place of the last piece, so that the next search reads only new events.
+#[derive(Debug, Default)]
+pub struct LogCursor {
+    /// The preamble identifies the file, because names repeat after a rebuild or a reset.
+    preamble: Vec<u8>,
+    path: PathBuf,
+    /// The end of the piece and, in case it was not stored, its start. Each has the transactions logged before it.
+    offsets: [(u64, GtidSet); 2],
+}
+
+impl LogCursor {
+    /// Finds the committed transactions that follow `archived`. Blocking.
+    pub fn find(
+        &mut self,
+        paths: &LogPaths,
+        archived: &GtidSet,
+        committed: &Committed,
+    ) -> Result<Unarchived, DiskError> {
+        let budget = Budget::new(LIMITS);
+        let Some(index) = &paths.binlog_index else { return Ok(Unarchived::Broken(Discontinuity::Missing)) };
+        let mut is_last = true;
+        for path in read_index(index, &paths.data_dir)?.iter().rev() {
+            let before = match previous(LogKind::Binlog, path, &budget) {
+                Ok(Some(before)) => before,
+                Ok(None) => continue,
+                Err(error) if !is_last && is_gone(&error) => break,
+                Err(error) => return Err(error),
+            };
+            if archived.contains_set(&committed.executed) {
+                return Ok(Unarchived::Nothing);
+            }
+            if !archived.contains_set(&committed.purged) {
+                break;
+            }
+            if archived.contains_set(&before) {
+                let selection = Selection::new(archived, &committed.executed, before);
+                return self.read(path, selection, is_last, &budget);
+            }
+            is_last = false;
+        }
+        Ok(Unarchived::Broken(Discontinuity::Missing))
+    }
+
+    fn read(
+        &mut self,
+        path: &Path,
+        mut selection: Selection,
+        is_last: bool,
+        budget: &Budget,
+    ) -> Result<Unarchived, DiskError> {
+        let io = |source| DiskError::Io { path: path.to_owned(), source };
+        let unreadable = |source| DiskError::Unreadable { path: path.to_owned(), source };
+        let file = File::open(path).map_err(io)?;
+        let file_bytes = file.metadata().map_err(io)?.len();
+        let preamble = read_preamble(&file).map_err(io)?;
+        let mut scan = Scan::new(LogKind::Binlog, file_bytes);
+        scan.feed(&preamble, |_| {}).map_err(unreadable)?;
+        let mut at = preamble.len() as u64;
+        // After an error, the next search starts at the beginning of the file.
+        let known = std::mem::take(self);
+        let is_same_file = known.path == path && known.preamble == preamble;
+        let resume = known.offsets.into_iter().find(|(_, logged)| selection.archived.contains_set(logged));
+        if let Some(resume) = resume.filter(|(offset, _)| is_same_file && scan.skip_to(*offset)) {
+            (at, selection.logged) = resume;
+        }
+        selection.range = at..at;
+        let mut buffer = vec![0; CHUNK_BYTES];
+        while at < file_bytes && !selection.is_closed {
+            check_deadline(budget)?;
+            buffer.truncate(usize::try_from(file_bytes - at).unwrap_or(CHUNK_BYTES));
+            file.read_exact_at(&mut buffer, at).map_err(io)?;
+            scan.feed(&buffer, |transaction| selection.offer(transaction)).map_err(unreadable)?;
+            at += buffer.len() as u64;
+        }
+        let Selection { range, logged, after, transactions, commit_us, broken, is_closed, .. } = selection;
+        let start = (range.start, logged.intersect(selection.archived));
+        *self = LogCursor {
+            preamble: preamble.clone(),
+            path: path.to_owned(),
+            offsets: [(range.end, logged), start],
+        };
+        Ok(match broken {
+            _ if transactions > 0 => Unarchived::Piece(Box::new(LogPiece {
+                file,
+                preamble,
+                range,
+                after,
+                transactions,
+                commit_us,
+            })),
+            Some(why) => Unarchived::Broken(why),
+            None if is_last || is_closed => Unarchived::Pending,
+            None => Unarchived::Broken(Discontinuity::Missing),
+        })
+    }
+}
+
+/// Returns whether an older file will never be readable.
+fn is_gone(error: &DiskError) -> bool {
+    error.is_encrypted()
+        || matches!(error, DiskError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
+}
+
+fn read_preamble(file: &File) -> io::Result<Vec<u8>> {
+    let header = |at| {
+        let mut header = [0; 19];
+        file.read_exact_at(&mut header, at).ok().map(|()| header)
+    };
+    let mut preamble = Vec::new();
+    file.take(preamble_end(header).ok_or(io::ErrorKind::InvalidData)?).read_to_end(&mut preamble)?;
+    if let Some(flags) = preamble.get_mut(IN_USE_OFFSET) {
+        *flags &= !1;
+    }
+    Ok(preamble)
+}
+
+/// Skips the archived transactions of a file, and collects the committed ones that follow.
+struct Selection<'a> {
+    archived: &'a GtidSet,
+    committed: &'a GtidSet,
+    logged: GtidSet,
+    after: GtidSet,
+    range: Range<u64>,
+    transactions: u64,
+    commit_us: (u64, u64),
+    broken: Option<Discontinuity>,
+    is_closed: bool,
+}
+
+impl<'a> Selection<'a> {
+    fn new(archived: &'a GtidSet, committed: &'a GtidSet, logged: GtidSet) -> Self {
+        let (after, commit_us) = (archived.clone(), (u64::MAX, 0));
+        Self {
+            archived,
+            committed,
+            logged,
+            after,
+            range: 0..0,
+            transactions: 0,
+            commit_us,
+            broken: None,
+            is_closed: false,
+        }
+    }
+
+    fn offer(&mut self, transaction: &Transaction) {
+        if self.is_closed {
+            return;
+        }
+        let Some(gtid) = transaction.gtid else {
+            // A change without a GTID breaks the archive, unless an archived transaction follows it.
+            self.broken = Some(Discontinuity::Missing);
+            return;
+        };
+        let is_archived = self.archived.contains(&gtid);
+        if is_archived && self.transactions == 0 {
+            add_received(&mut self.logged, gtid);
+            (self.range, self.broken) = (transaction.end..transaction.end, None);
+            return;
+        }
+        self.is_closed = true;
+        if is_archived || !self.committed.contains(&gtid) {
+            return;
+        }
+        let incident = (transaction.kind == TransactionKind::Incident).then_some(Discontinuity::Missing);
+        self.broken = self.broken.or(incident).or(check_continuity(&self.logged, gtid, &self.after).err());
+        if self.broken.is_some() {
+            return;
+        }
+        if self.transactions == 0 {
+            self.range.start = transaction.start;
+        }
+        self.range.end = transaction.end;
+        self.transactions += 1;
+        add_received(&mut self.logged, gtid);
+        add_received(&mut self.after, gtid);
+        let (time, (earliest, latest)) = (transaction.original_commit_us, self.commit_us);
+        self.commit_us = (earliest.min(time), latest.max(time));
+        self.is_closed =
+            self.range.end - self.range.start >= PIECE_BYTES || self.after.contains_set(self.committed);
+    }
+}
