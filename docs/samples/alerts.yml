@@ -192,3 +192,35 @@ groups:
           severity: warning
         annotations:
           summary: "The leader has not heard {{ $labels.member }} for {{ $value | humanizeDuration }}"
+
+      - alert: XenonArchiveBehind
+        expr: xenon_archive_lag_seconds > 120
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The commits of the last {{ $value | humanizeDuration }} on {{ $labels.instance }} are not archived"
+
+      - alert: XenonNotRestorable
+        expr: xenon_restorable == 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has no backup since the archive's start or its last gap"
+
+      - alert: XenonBackupOverdue
+        expr: time() - xenon_backup_due_timestamp_seconds > 6 * 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The scheduled backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} overdue"
+
+      - alert: XenonDrillFailed
+        expr: xenon_drill_last_ok == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last restore drill of {{ $labels.instance }} failed: xenoncli status"

@@ -174,6 +174,10 @@ pub enum Request {
     CancelRebuild,
     /// Back up this node's data into a directory, and verify the backup.
     Backup(BackupOptions),
+    /// Back up this node's data into the store of `backup.to`.
+    BackupToStore,
+    /// Between agents: start a restore drill on this node.
+    Drill,
     /// Cancel the backup, or the restore as long as this node's own data is untouched.
     CancelBackup,
     /// Cancel a job of this kind only: another job that runs here continues.
@@ -337,6 +341,8 @@ impl Request {
             Request::Rebuild(_) => "mysql rebuildme",
             Request::CancelRebuild | Request::CancelJob { kind: JobKind::Rebuild } => "mysql cancelrebuild",
             Request::Backup(_) => "mysql backup",
+            Request::BackupToStore => "backup now",
+            Request::Drill => "backup drill",
             Request::CancelBackup | Request::CancelJob { .. } => "mysql cancelbackup",
             Request::Restore(_) => "mysql restore",
             Request::DonorFacts { .. } => "donor facts",

@@ -106,6 +106,10 @@ string_enum! {
         Checksum = "checksum",
         /// Syncs a backup, and renames it into place.
         Publish = "keep",
+        /// Waits until the archive has every transaction of a backup.
+        AwaitArchive = "await-archive",
+        /// Uploads a backup to the store.
+        Upload = "upload",
     }
 }
 

@@ -47,6 +47,9 @@ pub struct NodeFacts {
     /// The cluster's short name, as this node's configuration has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_name: Option<String>,
+    /// The identity of the backup store that this node reaches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_store: Option<String>,
 }
 
 /// The result of one check.

@@ -5,6 +5,7 @@
 //! answers with a [`Reply`], [`PATH_STREAM`] takes a [`StreamRequest`] and answers with a stream.
 
 mod account;
+mod archive;
 mod call;
 mod client_port;
 mod codes;
@@ -28,12 +29,14 @@ mod scheduled_switchover;
 mod set_statement;
 mod stacks;
 mod status;
+mod store;
 mod stream;
 mod survivors;
 #[cfg(test)]
 mod tests;
 
 pub use account::{Account, NewAccount, Password, Rights};
+pub use archive::{ArchiveCause, ArchiveProblem, ArchiveStatus};
 pub use call::{Call, Request};
 pub use client_port::{DrainId, PinnedSession, ServerThread, SessionQuestion};
 pub use codes::{CauseCode, EventCode, JobPhase, NodeState, TaskCode};
@@ -65,6 +68,7 @@ pub use status::{
     AddressState, AgentDown, BackupStatus, Counters, MemberStatus, MysqlStatus, MysqldStatus, NodeStatus,
     PromotionProgress, PurgeHold, PurgeStatus, ReplicationStatus, ServiceAddressStatus, TimingStatus,
 };
+pub use store::{DrillResult, LastBackup, RestorableWindow, StoreStatus};
 pub use stream::{BinlogTailHead, ChecksumsHead, StreamRequest, TableChecksum, Wanted};
 pub use survivors::Survivors;
 pub use xenon_plan::rebuild::CopyMethod;

@@ -43,6 +43,15 @@ pub struct NodeStatus {
     pub mysql: MysqlStatus,
     /// Backups.
     pub backup: BackupStatus,
+    /// The continuous archive, if this node has `backup.to`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<Box<crate::ArchiveStatus>>,
+    /// On the leader: the restorable windows, the last backup in the store and the last drill.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<Box<crate::StoreStatus>>,
+    /// This node is running a scheduled restore drill.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub runs_drill: bool,
     /// The long job (rebuild, backup, restore) under way, or the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<JobStatus>,

@@ -8,6 +8,7 @@ pub mod account;
 mod applier;
 pub mod archive;
 pub mod backup_hold;
+pub mod backup_schedule;
 mod blockers;
 mod commit_groups;
 mod commits;

@@ -163,6 +163,7 @@ impl World {
             | Action::Archive(_)
             | Action::Backup(_)
             | Action::CancelBackup
+            | Action::Drill { .. }
             | Action::RemoveBackup { .. } => {}
         }
     }

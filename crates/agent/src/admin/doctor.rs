@@ -436,5 +436,6 @@ pub(super) fn facts(settings: Option<&ServerSettings>, config: &Config) -> NodeF
         utc_offset_s: settings.and_then(|settings| settings.utc_offset_s),
         name: config.server.name.clone(),
         cluster_name: config.server.cluster_name.clone(),
+        backup_store: None,
     }
 }

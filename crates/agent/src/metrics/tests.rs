@@ -67,6 +67,15 @@ pub(crate) fn full() -> AgentMetrics {
         },
         backup: xenon_api::BackupStatus::default(),
         job: Some(JobStatus { kind: JobKind::Backup, bytes_done: 5, bytes_total: 9, ..JobStatus::default() }),
+        archive: Some(Box::new(xenon_api::ArchiveStatus { lag_ms: Some(2_000), ..Default::default() })),
+        backups: Some(Box::new(xenon_api::StoreStatus {
+            windows: vec![Default::default()],
+            last_backup: Some(Default::default()),
+            next_backup_unix_ms: Some(1),
+            last_drill: Some(Default::default()),
+            ..Default::default()
+        })),
+        runs_drill: false,
         flow_control: Some(xenon_api::FlowStatus {
             target_ms: 1000,
             expected_failover_ms: Some(600),

@@ -92,6 +92,17 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
         Level::Warn,
         "install the same version of xenon on all hosts, one after the other",
     );
+    if answers.iter().any(|answer| answer.check_up.facts.backup_store.is_some()) {
+        equal(
+            "backup-stores",
+            "the backup stores",
+            &|facts| {
+                facts.backup_store.clone().or_else(|| known(facts).then(|| "no usable store".to_owned()))
+            },
+            Level::Error,
+            "set the same backup.to and key on every node with data; a directory must be on a shared file system",
+        );
+    }
     equal(
         "gtid-domains",
         "gtid_domain_id",

@@ -1,0 +1,148 @@
+//! Decides on the leader when scheduled backups and drills start, and on which member.
+//!
+//! A task counts as done only when the store shows its result. A new leader therefore needs no state from the old one.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+/// The pause after the first failure. It triples with each further one.
+const RETRY_MIN_MS: u64 = 5_000;
+/// The longest pause, which also follows a cancelled backup and a failed drill.
+pub const RETRY_MAX_MS: u64 = 3_600_000;
+/// How long a task waits for a replica, which may be restarting or catching up, before it uses the primary.
+const REPLICA_WAIT_MS: u64 = 60_000;
+const DAY_MS: u64 = 86_400_000;
+
+/// A member's suitability, best first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fitness {
+    /// A caught-up replica that no commit waits for.
+    IdleReplica,
+    /// A caught-up voter.
+    Replica,
+    /// The primary.
+    Primary,
+    /// The member does not answer, lags, has doubtful data or has no store.
+    #[default]
+    Unfit,
+}
+
+/// A member with data.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Worker {
+    /// The member's endpoint.
+    pub id: String,
+    /// The member's suitability.
+    pub fitness: Fitness,
+    /// A backup is running there.
+    pub backs_up: bool,
+    /// A drill is running there.
+    pub runs_drill: bool,
+    /// The error of the member's last backup.
+    pub backup_error: Option<String>,
+    /// The member's last backup was cancelled.
+    pub backup_cancelled: bool,
+}
+
+/// A kind of scheduled work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Task {
+    /// A backup to the store.
+    Backup,
+    /// A restore drill.
+    Drill,
+}
+
+/// The attempts at one task since its last result.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Attempts {
+    task: Task,
+    /// The due time that these attempts are for. It changes when the store has a new result.
+    due_unix_ms: Option<u64>,
+    running_on: Option<String>,
+    failures: BTreeMap<String, u32>,
+    not_before_ms: u64,
+    no_replica_since_ms: Option<u64>,
+    error: Option<String>,
+}
+
+impl Attempts {
+    /// Starts without failures.
+    pub fn new(task: Task) -> Self {
+        Self {
+            task,
+            due_unix_ms: None,
+            running_on: None,
+            failures: BTreeMap::new(),
+            not_before_ms: 0,
+            no_replica_since_ms: None,
+            error: None,
+        }
+    }
+
+    /// Returns the reason why the due task has no result.
+    pub fn error(&self) -> Option<&str> {
+        self.error.as_deref()
+    }
+
+    /// Returns the member that should start the task now. `due_unix_ms` is `None` until the task is due, and must come
+    /// from a listing of the store that is newer than the end of any task in `workers`.
+    pub fn next(&mut self, now_ms: u64, due_unix_ms: Option<u64>, workers: &[Worker]) -> Option<String> {
+        if due_unix_ms != self.due_unix_ms {
+            *self = Self { due_unix_ms, ..Self::new(self.task) };
+        }
+        // A drill waits for a backup, but a slow drill must not delay backups on other members.
+        let is_busy = workers.iter().any(|it| it.backs_up || self.task == Task::Drill && it.runs_drill);
+        if due_unix_ms.is_none() || is_busy {
+            return None;
+        }
+        if let Some(id) = &self.running_on {
+            let worker = workers.iter().find(|it| it.id == *id && self.task == Task::Backup);
+            if worker.is_some_and(|it| it.backup_cancelled) {
+                self.on_failure(now_ms, "the backup was cancelled");
+                self.not_before_ms = now_ms + RETRY_MAX_MS;
+            } else {
+                let error = worker.and_then(|it| it.backup_error.as_deref());
+                self.on_failure(now_ms, error.unwrap_or("the attempt left no usable result in the store"));
+            }
+        }
+        if now_ms < self.not_before_ms {
+            return None;
+        }
+        self.running_on = self.choose(now_ms, workers).map(|worker| worker.id.clone());
+        self.running_on.clone()
+    }
+
+    /// Records that the chosen member has refused or failed the task.
+    pub fn on_failure(&mut self, now_ms: u64, error: &str) {
+        let Some(id) = self.running_on.take() else { return };
+        let factor = 3_u64.saturating_pow(self.failures.values().sum());
+        self.not_before_ms = now_ms + RETRY_MIN_MS.saturating_mul(factor).min(RETRY_MAX_MS);
+        self.error = Some(format!("{id}: {error}"));
+        *self.failures.entry(id).or_default() += 1;
+    }
+
+    fn choose<'a>(&mut self, now_ms: u64, workers: &'a [Worker]) -> Option<&'a Worker> {
+        let replicas = workers.iter().filter(|it| it.fitness < Fitness::Primary);
+        if let Some(best) = replicas.min_by_key(|it| (it.runs_drill, self.failures.get(&it.id), it.fitness)) {
+            self.no_replica_since_ms = None;
+            return Some(best).filter(|it| !it.runs_drill);
+        }
+        let has_waited = now_ms - *self.no_replica_since_ms.get_or_insert(now_ms) >= REPLICA_WAIT_MS;
+        let primary = workers.iter().find(|it| it.fitness == Fitness::Primary);
+        if has_waited && primary.is_none() {
+            self.error = Some("no member is healthy and caught up".to_owned());
+        }
+        primary.filter(|it| !it.runs_drill && (has_waited || workers.len() == 1))
+    }
+}
+
+/// Returns the time at which the backup after one at `last_unix_ms` is due. With `at_ms`, a time of day in UTC, the
+/// intervals count from the last occurrence of that time, so that the duration of backups does not shift the schedule.
+pub fn next_due(last_unix_ms: u64, every_ms: u64, at_ms: Option<u64>) -> u64 {
+    let every_ms = every_ms.max(1);
+    let into_interval = at_ms.map_or(0, |at| last_unix_ms.saturating_sub(at % DAY_MS) % DAY_MS % every_ms);
+    (last_unix_ms - into_interval).saturating_add(every_ms)
+}
