@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow};
 use std::time::Instant;
 
 /// Subcommands of `xenoncli` that change nothing, and can therefore be repeated.
-const READ_ONLY: [&str; 4] = ["status", "explain", "failover", "doctor"];
+const READ_ONLY: [&str; 5] = ["status", "explain", "failover", "doctor", "backup log"];
 
 /// The output that a page shows below a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +38,8 @@ impl Example {
 }
 
 pub(crate) fn is_read_only(command: &str) -> bool {
-    command.contains("--dry-run") || command.split(' ').nth(1).is_some_and(|name| READ_ONLY.contains(&name))
+    let (_, arguments) = command.split_once(' ').unwrap_or_default();
+    command.contains("--dry-run") || READ_ONLY.iter().any(|name| arguments.starts_with(name))
 }
 
 #[test]
