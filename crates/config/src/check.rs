@@ -1,5 +1,7 @@
 //! Validates ranges and the relations between keys: timeouts, port conflicts, accounts and secrets.
 
+mod store;
+
 use crate::address::{check_host_without_port, is_loopback};
 use crate::config::Config;
 use crate::finding::{Finding, Findings, Place, Severity};
@@ -436,6 +438,7 @@ impl Check<'_> {
             );
             self.warn("backup.backupdir", what, "give the data directory's full path");
         }
+        self.backup_store(backup);
         if backup.throttle_mib_s > 65_536 {
             let what = format!("{} is too large: the unit is MiB per second", backup.throttle_mib_s);
             self.error("backup.throttle-mib-s", what, "give 1 to 65536, or 0 for no limit");

@@ -2,6 +2,7 @@
 
 use crate::address::{Endpoint, ListenAddress};
 use crate::keywords::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
+use crate::period::{Period, TimeOfDay};
 use crate::secret::{self, ClusterSecret, ClusterSecretSource, Secret, SecretNotRead};
 use crate::section::{Section, section};
 use crate::sysvars::SysVars;
@@ -229,6 +230,33 @@ section! {
         "backup-parallel" backup_parallel: u32 = 2,
         /// Default limit of this node's backups and rebuilds, automatic ones too, in MiB a second; 0 = no limit.
         "throttle-mib-s" throttle_mib_s: u32 = 0,
+        /// The store for scheduled backups and the archive: a directory that all nodes share, or `s3://bucket/prefix`.
+        /// Without it, neither runs.
+        "to" to: Option<String> = None,
+        /// A file with the key that encrypts the store. Keep a copy elsewhere: nothing can be restored without it.
+        "key-file" key_file: Option<PathBuf> = None,
+        /// Milliseconds between two uploads of committed transactions.
+        "archive-interval" archive_interval_ms: u64 = 5000,
+        /// The period between scheduled backups, with the unit `s`, `m`, `h` or `d`.
+        "every" every: Period = Period::days(1),
+        /// The time of day in UTC from which `every` counts, such as `03:00`. Without it, it counts from the last backup.
+        "at" at: Option<TimeOfDay> = None,
+        /// The period that stays restorable. The last usable backup is never deleted.
+        "keep" keep: Period = Period::days(14),
+        /// The period between restore drills. Without it, none is scheduled.
+        "drill-every" drill_every: Option<Period> = None,
+        /// The directory for the temporary copy of a scheduled backup or drill; `raft.meta-datadir` by default.
+        "work-dir" work_dir: Option<PathBuf> = None,
+        /// The URL of an S3-compatible service other than Amazon's.
+        "s3-endpoint" s3_endpoint: Option<String> = None,
+        /// The region of the bucket.
+        "s3-region" s3_region: Option<String> = None,
+        /// The ID of the access key for the bucket.
+        "s3-access-key" s3_access_key: Option<String> = None,
+        /// The secret of that access key.
+        "s3-secret-key" s3_secret_key: Option<Secret> = None,
+        /// Allows fetching credentials from the cloud's metadata service if no access key is set.
+        "s3-instance-credentials" s3_instance_credentials: bool = false,
         /// Accepted from files of the Go tool, not used: the kernel reports the end of mysqld at once.
         "mysqld-monitor-interval" mysqld_monitor_interval_ms: u64 = 1000,
         /// Accepted from files of the Go tool, not used: a node's errant transactions are kept aside before it is
@@ -360,6 +388,11 @@ pub struct Config {
 }
 
 impl Config {
+    /// Returns the directory for the temporary copies of scheduled backups and drills.
+    pub fn backup_work_dir(&self) -> &std::path::Path {
+        self.backup.work_dir.as_deref().unwrap_or(&self.raft.meta_datadir)
+    }
+
     /// Returns whether any command is configured to run against an unreachable old primary.
     pub fn has_fencing(&self) -> bool {
         [&self.failover.fence_command, &self.mha.master_ip_failover_script, &self.mha.shutdown_script]

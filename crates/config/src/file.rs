@@ -154,6 +154,7 @@ fn check_permissions(metadata: &Metadata, loaded: &mut Loaded) {
         ("mysql.passwd", !config.mysql.passwd.is_empty()),
         ("replication.passwd", loaded.source.gives("replication.passwd")),
         ("backup.ssh-passwd", !config.backup.ssh_passwd.is_empty()),
+        ("backup.s3-secret-key", config.backup.s3_secret_key.is_some()),
         ("webhook.proxy-login", config.webhook.proxy_login.is_some()),
         ("webhook.url", config.webhook.url.as_ref().is_some_and(WebhookUrl::has_path)),
     ];

@@ -100,6 +100,8 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
         &mut client.tls_cert,
         &mut client.tls_key,
         &mut webhook.token_file,
+        &mut config.backup.key_file,
+        &mut config.backup.work_dir,
         &mut config.mysql.passwd_file,
         &mut config.replication.passwd_file,
     ]

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod any_input;
+mod backup_store;
 mod client;
 mod findings;
 mod legacy_peers;
