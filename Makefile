@@ -44,6 +44,9 @@ WITH_BROWSER = XENON_BROWSER=$$(scripts/browser dir || true) && export XENON_BRO
 # Prometheus' validator for alert rules and metrics.
 WITH_PROMTOOL = PROMTOOL=$$(scripts/promtool || true) && export PROMTOOL
 
+# An S3 server for the backup tests.
+WITH_MINIO = MINIO=$$(scripts/minio || true) && export MINIO
+
 # Database drivers for the client port tests.
 WITH_DRIVERS = XENON_DRIVERS=$$(scripts/drivers dir || true) && export XENON_DRIVERS
 
@@ -99,7 +102,7 @@ check: ## Check formatting, run clippy, and run the tests that start no database
 	scripts/skipped '$(TARGET)/nextest/check/junit.xml'
 
 test: setup ## Run the main test suite, real servers included (`make nightly` runs the rest)
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_DRIVERS) && \
+	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_DRIVERS) && $(WITH_MINIO) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	$(WITH_PREVIOUS) && \
 	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
