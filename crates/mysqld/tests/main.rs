@@ -7,3 +7,4 @@ mod server_process;
 mod server_rewind;
 #[path = "../../mysql/tests/support/mod.rs"]
 mod support;
+mod unarchived;

@@ -3,6 +3,7 @@
 
 pub(crate) mod address;
 mod agents;
+mod archiver;
 pub(crate) mod backup;
 pub(crate) mod binlog;
 mod commands;
@@ -26,6 +27,7 @@ mod throttle;
 pub(crate) use context::Context;
 
 use address::ServiceAddress;
+use archiver::Archiver;
 use backup::Backup;
 use binlog::DeadServer;
 use commands::{Fencer, Reporter, hooks};
@@ -66,6 +68,7 @@ pub(crate) struct Io {
     fencer: Fencer,
     pub(crate) reporter: Reporter,
     backup: Backup,
+    archiver: Archiver,
 }
 
 impl Io {
@@ -90,6 +93,7 @@ impl Io {
             fencer: Fencer::default(),
             reporter: Reporter::default(),
             backup: Backup::default(),
+            archiver: Archiver::default(),
             context,
         }
     }
@@ -167,6 +171,7 @@ impl Io {
                 drop(tokio::spawn(rebuild::dry_run(context, request, caller)))
             }
             Action::Backup(request) => self.backup.begin(context, request),
+            Action::Archive(round) => self.archiver.begin(context, round),
             Action::CancelBackup => self.backup.cancel(),
             Action::RemoveBackup { number, to } => drop(tokio::spawn(backup::remove(context, number, to))),
             Action::DescribeDonor { request, caller } => {

@@ -91,8 +91,13 @@ impl Archive {
         archived: GtidSet,
         committed: Committed,
     ) -> Reply {
+        // After a failure, this node tries again without extending the leader's wait.
+        let accepted = match &self.status.problem {
+            Some(problem) => Reply::retry_later(&problem.detail),
+            None => Reply::done("this node is extending the archive"),
+        };
         if self.running {
-            return Reply::done("this node is extending the archive");
+            return accepted;
         }
         let has_filters = cx.server.replication().is_some_and(|it| !it.left_out.is_empty())
             || cx
@@ -120,7 +125,7 @@ impl Archive {
         let committed = Committed { executed, purged: server.purged.clone(), ..committed };
         let role = ArchiveRole::Supplier { history };
         out.act(Action::Archive(Box::new(ArchiveRound { committed, paths: paths.clone(), role })));
-        Reply::done("this node is extending the archive")
+        accepted
     }
 
     pub(crate) fn on_event(&mut self, out: &mut Out, event: ArchiveEvent) {
@@ -142,6 +147,7 @@ impl Archive {
                 if let Ok(Some(unix_ms)) = result {
                     self.status.until_unix_ms = Some(unix_ms);
                 }
+                self.supplied.take_if(|_| result.is_err());
                 self.status.problem = result.err();
             }
         }

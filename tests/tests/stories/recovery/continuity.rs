@@ -1,0 +1,101 @@
+//! The archive continues, forks or records a gap when the leader's binary logs are not enough.
+
+use super::mariadb_options;
+use super::shop::Shop;
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use xenon_api::{ArchiveCause, ArchiveStatus};
+use xenon_testkit::{Flavor, LocalCluster, Minio};
+use xenon_tests::archive::{self, Catalog, Store};
+use xenon_tests::{HEALS, REBUILT, Story, options_of, wait_for_success};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn continues_after_a_rebuild_and_forks_after_a_forced_majority() -> Result<()> {
+    let Some(options) = mariadb_options(2) else { return Ok(()) };
+    let Some(mut store) = Store::minio().await? else { return Ok(()) };
+    let mut shop = Shop::start(options, &store).await?;
+    member_supplies_what_a_rebuilt_leader_lacks(&mut shop, store.minio.as_mut().context("MinIO")?).await?;
+    forced_majority_leaves_the_degraded_primarys_history(&mut shop).await
+}
+
+async fn member_supplies_what_a_rebuilt_leader_lacks(shop: &mut Shop, minio: &mut Minio) -> Result<()> {
+    let replica = 1 - shop.primary().await?;
+    minio.kill();
+    shop.add_orders().await?;
+    command(shop, replica, &["mysql", "rebuildme", "--yes"]).await?;
+    command(shop, replica, &["switchover", &shop.cluster.node(replica)?.endpoint, "--yes"]).await?;
+    // The old leader must not finish an upload that it began in its own term.
+    shop.cluster.kill_agent(1 - replica)?;
+    shop.cluster.start_agent(1 - replica)?;
+    shop.cluster.wait_all_following(1, HEALS).await?;
+    shop.add_orders().await?;
+    minio.restart().await?;
+    shop.expect_each_order_archived_once().await?;
+    ensure!(Catalog::read(&shop.cluster).await?.gaps.is_empty());
+    Ok(())
+}
+
+async fn forced_majority_leaves_the_degraded_primarys_history(shop: &mut Shop) -> Result<()> {
+    let (primary, history) = (shop.primary().await?, Catalog::read(&shop.cluster).await?.history);
+    let (survivor, replicated) = (1 - primary, shop.orders.clone());
+    shop.expect_orders_on(survivor).await?;
+    shop.cluster.kill_node(survivor)?;
+    shop.add_orders().await?;
+    shop.expect_each_order_archived_once().await?;
+    shop.cluster.kill_node(primary)?;
+    let with_lost_orders = std::mem::replace(&mut shop.orders, replicated);
+
+    shop.cluster.start_agent(survivor)?;
+    let endpoint = &shop.cluster.node(survivor)?.endpoint.clone();
+    command(shop, survivor, &["cluster", "force-majority", "--confirm", endpoint]).await?;
+    shop.add_orders().await?;
+    archive::wait_until_restorable(&shop.cluster).await?;
+    shop.expect_restored(&[], &shop.orders).await?;
+    shop.expect_restored(&["--history", history.to_string().trim_matches('"')], &with_lost_orders).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn covers_idle_time_and_reports_imports_and_other_clusters() -> Result<()> {
+    let store = Store::directory()?;
+    let mut shop = Shop::start(options_of(Flavor::MySql, 1)?, &store).await?;
+    shop.run_on(0, "SET GLOBAL gtid_purged = '+aaaaaaaa-0000-0000-0000-000000000001:1-9'").await?;
+    wait_for_archive(&shop, "the import causes a gap", |archive| archive.gaps == 1).await?;
+    archive::wait_until_restorable(&shop.cluster).await?;
+
+    shop.add_orders().await?;
+    let idle = format!("--until={}", shop.next_second().await?);
+    command(&shop, 0, &["backup", "drill", "--dry-run", &idle]).await?;
+
+    let Some(options) = mariadb_options(1) else { return Ok(()) };
+    let (other, _) = Story::quiet_on(LocalCluster::create(Shop::options(options, &store))?).await?;
+    wait_for_archive(&other, "another cluster is refused", |archive| {
+        archive.history.is_none()
+            && archive.problem.as_ref().is_some_and(|it| it.cause == ArchiveCause::OtherCluster)
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn warns_about_encrypted_binary_logs() -> Result<()> {
+    let Some(mut options) = mariadb_options(1) else { return Ok(()) };
+    let (store, dir) = (Store::directory()?, tempfile::tempdir()?);
+    let keys = dir.path().join("keys");
+    std::fs::write(&keys, format!("1;{}\n", "5a".repeat(32)))?;
+    options.server_lines.extend([
+        "plugin_load_add=file_key_management".to_owned(),
+        format!("file_key_management_filename={}", keys.display()),
+        "encrypt_binlog=ON".to_owned(),
+    ]);
+    let (story, _) = Story::quiet_on(LocalCluster::create(Shop::options(options, &store))?).await?;
+    story.wait_for_output(0, &["status"], "the server encrypts its binary logs").await.map(drop)
+}
+
+/// Repeats a command until the cluster accepts it.
+async fn command(shop: &Shop, node: usize, arguments: &[&str]) -> Result<()> {
+    let run = async || archive::run::<Value>(&shop.cluster, node, arguments).await;
+    wait_for_success(&shop.cluster, REBUILT, &arguments.join(" "), run).await.map(drop)
+}
+
+async fn wait_for_archive(story: &Story, what: &str, holds: impl Fn(&ArchiveStatus) -> bool) -> Result<()> {
+    story.wait_for_status(0, what, |status| status.archive.as_deref().is_some_and(&holds)).await.map(drop)
+}
