@@ -1,7 +1,7 @@
 // The cluster as a tree: the primary on top, below it who follows it, and beside it who follows nobody.
 
 import { h } from './dom.js';
-import { bytes, lag, number, span } from './format.js';
+import { ago, bytes, counted, lag, minute, number, span } from './format.js';
 import { isActive, LAG_NOTED_S, ROLES, trees } from './model.js';
 import { endpointOf } from './names.js';
 import { pair } from './parts.js';
@@ -290,6 +290,14 @@ function facts(node) {
   }
   if (flow?.error) say('Throttling', `fails: ${flow.error}`);
   else if (flow?.delay_us) say('Throttling', `commits wait ${(flow.delay_us / 1000).toFixed(1)} ms`);
+  const store = status.backups;
+  if (store) {
+    const newest = store.windows.at(-1);
+    say('Restorable', newest ? `${minute(newest.from_unix_ms)} to ${minute(newest.until_unix_ms)}` : 'nothing yet');
+    if (store.gaps > 0) say('Archive', counted(store.gaps, 'gap'));
+    if (store.last_backup) say('Last backup', `${ago(store.last_backup.unix_ms)}, ${bytes(store.last_backup.bytes)}`);
+    if (store.last_drill) say('Last drill', `${store.last_drill.error ? 'FAILED' : 'passed'} ${ago(store.last_drill.unix_ms)}`);
+  }
   return out;
 }
 

@@ -76,6 +76,11 @@ impl Cluster<'_> {
             found.extend(self.unlogged_gap(status).map(|it| finding(State::Weakened, it)));
             found.extend(self.receiver_lag(status).map(|it| finding(State::Attention, it)));
             found.extend(misplaced_addresses(status).map(|it| finding(State::Attention, it)));
+            if status.leads() && status.archive.is_none() && self.statuses().any(|it| it.archive.is_some()) {
+                let text = "archives nothing, although other members have a backup store; set backup.to there, and \
+                            upgrade or restart its agent";
+                found.push(finding(State::Attention, Code::ArchiveFailing.warning(text)));
+            }
             if status.mysql.alive && !status.mysqld.monitor {
                 let text =
                     "its monitor is off, so the agent would not restart mysqld (xenoncli mysql startmonitor)";

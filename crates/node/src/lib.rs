@@ -30,6 +30,7 @@ mod report;
 mod rng;
 mod server;
 mod start;
+mod store;
 mod switchover;
 
 pub(crate) use context::{Context, ServerContext};
@@ -52,3 +53,4 @@ pub use server::disk::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL};
 pub use server::observation::{configured_unfit, wish};
 pub use server::tail::SERVE_TIMEOUT as TAIL_SERVE_TIMEOUT;
 pub use start::{SavedState, Start};
+pub use store::schedule::worker as backup_worker;

@@ -1,5 +1,6 @@
 //! Renders `/metrics` for Prometheus from the node's status, its counters and process statistics.
 
+mod backups;
 mod names;
 mod page;
 mod process;
@@ -70,6 +71,7 @@ fn render(measured: &AgentMetrics, health: Option<&Health>, format: Format) -> S
     put_elections(&mut page, &measured.node.metric_counters);
     put_promotion_progress(&mut page, status);
     put_last_promotion(&mut page, measured);
+    backups::put(&mut page, status);
     put_jobs(&mut page, &measured.node.metric_counters, status.job.as_ref());
     if let Some(copy) = &status.gives {
         let labels = [copy.to.as_str(), copy.actual_method().word()];

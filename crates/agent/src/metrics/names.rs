@@ -118,6 +118,19 @@ families! {
     BINLOG_PURGE: Gauge "xenon_binlog_purge_on" [] "1 while the agent purges binary logs.";
     BINLOG_HELD: Gauge "xenon_binlog_held_members" [] "Members for which files are kept.";
 
+    ARCHIVE_LAG: Gauge "xenon_archive_lag_seconds" [] "On the leader, with backup.to: age of the point up to which all commits are archived.";
+    ARCHIVE_GAPS: Gauge "xenon_archive_gaps" [] "On the leader, with backup.to: gaps in the retained archive.";
+    RESTORABLE: Gauge "xenon_restorable" [] "On the leader, with backup.to: 1 if a backup and the archive reach the end of the archive without a gap.";
+    RESTORABLE_FROM: Gauge "xenon_restorable_from_timestamp_seconds" [] "On the leader, with backup.to: start of the newest restorable window.";
+    RESTORABLE_UNTIL: Gauge "xenon_restorable_until_timestamp_seconds" [] "On the leader, with backup.to: end of the newest restorable window.";
+    BACKUPS: Gauge "xenon_backups" [] "On the leader, with backup.to: usable backups in the store.";
+    BACKUP_TIME: Gauge "xenon_backup_last_timestamp_seconds" [] "On the leader, with backup.to: time of the newest usable backup.";
+    BACKUP_BYTES: Gauge "xenon_backup_last_bytes" [] "On the leader, with backup.to: size of that backup before compression.";
+    BACKUP_DUE: Gauge "xenon_backup_due_timestamp_seconds" [] "On the leader, with backup.to: time at which the next backup is due.";
+    DRILL_TIME: Gauge "xenon_drill_last_timestamp_seconds" [] "On the leader, with backup.to: end of the last scheduled restore drill.";
+    DRILL_DURATION: Gauge "xenon_drill_last_duration_seconds" [] "On the leader, with backup.to: duration of that drill.";
+    DRILL_OK: Gauge "xenon_drill_last_ok" [] "On the leader, with backup.to: 1 if that drill passed.";
+
     EVENTS: Counter "xenon_events_total" ["kind"] "Events by kind: election, step, mysqld, config, handover, operator, hook, job, trouble, agent.";
     WRONG_LOGINS: Counter "xenon_http_wrong_logins_total" [] "Failed HTTP logins. After ten in a minute, further attempts from that address are rejected uncounted for the rest of the minute.";
 

@@ -124,7 +124,11 @@ impl Node {
                 return self.rebuild.on_rebuild_call(cx, out, self.maintenance.own(cx), options, &by, reply);
             }
             Request::CancelRebuild => self.rebuild.cancel_rebuild(cx, out),
-            Request::Backup(options) => return self.rebuild.on_backup_call(cx, out, options, &by, reply),
+            Request::Backup(options) => {
+                return self.rebuild.on_backup_call(cx, out, Some(options), &by, reply);
+            }
+            Request::BackupToStore => return self.rebuild.on_backup_call(cx, out, None, &by, reply),
+            Request::Drill => self.store.start_drill(cx, out),
             Request::CancelBackup => self.rebuild.cancel_backup(cx, out),
             Request::CancelJob { kind } => self.rebuild.cancel_job(cx, out, kind),
             Request::Restore(options) => return self.rebuild.on_restore_call(cx, out, options, &by, reply),

@@ -31,6 +31,7 @@ use crate::server::locks::kill_failed_warning;
 use crate::server::observation::{configured_unfit, server_view, wish};
 use crate::server::process::on_kill_failed;
 use crate::start::Start;
+use crate::store::StoreWatch;
 use crate::switchover::Switchover;
 use crate::switchover::drain::Drain;
 use crate::{Action, Input, Op, Out};
@@ -88,6 +89,7 @@ pub struct Node {
     address: ServiceAddress,
     fencing: Fencing,
     purge: Purge,
+    store: StoreWatch,
     archive: Archive,
     tasks: PrimaryTaskWatch,
     flow: Flow,
@@ -210,6 +212,7 @@ impl Node {
             fencing: Fencing::new(&config, notes.fencing),
             archive: Archive::new(&config),
             purge: Purge::new(now, &config, notes.backup_hold),
+            store: StoreWatch::default(),
             tasks: PrimaryTaskWatch::new(now, notes.tasks),
             flow: Flow::new(notes.throttle),
             reports: Reports::new(now, notes.last_promotion),
@@ -419,6 +422,8 @@ impl Node {
                 }
                 self.rebuild.on_backup_event(cx, out, *outcome);
             }
+            Input::StoreSummary { summary, gaps_seen } => self.store.on_summary(summary, gaps_seen),
+            Input::DrillEnded(result) => self.store.on_drill_ended(out, result),
             Input::Fence(attempt, event) => self.fencing.on_event(cx, out, attempt, event),
             Input::Hook { up, result } => self.address.on_hook(cx, out, up, result),
             Input::Address(outcome) => self.address.on_event(cx, out, *outcome),

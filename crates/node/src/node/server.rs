@@ -87,7 +87,13 @@ impl Node {
                 self.agent_warnings.state_not_saved.as_ref().map(|text| Code::StateNotSaved.warning(text)),
                 self.rebuild.missing_data.warning().map(|text| Code::UnloggedData.warning(text)),
             ];
-            self.server.replan(&server_context!(self), &mut self.out, others.into_iter().flatten());
+            let cx = &context!(self);
+            let store = self.store.warnings(cx, self.archive.status(cx).as_deref());
+            self.server.replan(
+                &server_context!(self),
+                &mut self.out,
+                others.into_iter().flatten().chain(store),
+            );
         }
     }
 

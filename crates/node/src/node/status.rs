@@ -21,6 +21,7 @@ impl Node {
         let config = record.config.as_ref();
         let repair = self.rebuild.repair(&context!(self));
         let (warnings, suppressed) = self.in_maintenance(self.warnings(repair.is_some()));
+        let archive = self.archive.status(&context!(self));
         NodeStatus {
             id: self.core.id().clone(),
             name: self.config.server.name.clone(),
@@ -46,6 +47,9 @@ impl Node {
             mysqld: self.mysqld_status(),
             mysql: self.mysql_status(),
             backup: self.rebuild.backup_status(&context!(self)),
+            backups: self.store.status(archive.as_deref()),
+            archive,
+            runs_drill: self.store.runs_drill(),
             job: self.rebuild.job_status(&context!(self)),
             gives: self.rebuild.served_copy(self.now),
             flow_control: self.flow.status(&context!(self)),

@@ -209,6 +209,11 @@ pub enum Action {
     Backup(BackupRequest),
     /// Cancel the backup, and remove its files.
     CancelBackup,
+    /// Run a restore drill, and record its result in the store.
+    Drill {
+        /// The data directory that the server reported.
+        data_dir: Option<PathBuf>,
+    },
     /// Remove the files of an interrupted backup.
     RemoveBackup {
         /// The number under which the removal is reported.

@@ -190,6 +190,15 @@ pub enum Input {
     Rebuild(Box<PhaseEvent>),
     /// A backup reports.
     Backup(Box<BackupEvent>),
+    /// The scheduler's summary of the backup store.
+    StoreSummary {
+        /// The summary, or `None` after this node has stopped leading.
+        summary: Option<Box<xenon_api::StoreStatus>>,
+        /// The archive's gap counter before the store was listed.
+        gaps_seen: u64,
+    },
+    /// The report or the error of a restore drill.
+    DrillEnded(Result<String, String>),
     /// The fencing attempt with this number reports.
     Fence(u64, crate::FenceEvent),
     /// A hook has ended.

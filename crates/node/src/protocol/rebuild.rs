@@ -178,8 +178,8 @@ pub struct DonorRequest {
 pub struct BackupRequest {
     /// The backup's number.
     pub number: u64,
-    /// The destination directory.
-    pub to: PathBuf,
+    /// The destination directory, or `None` for the store.
+    pub to: Option<PathBuf>,
     /// The limit in MiB a second; 0: none.
     pub throttle_mib_per_s: u32,
     /// The data directory that the server reported.

@@ -23,6 +23,7 @@ struct Job {
     progress: Progress,
     began: Instant,
     to: String,
+    to_store: bool,
     /// The server's position when the backup began.
     position: Option<NewestBackup>,
     /// The caller who waits for the preflight check.
@@ -32,6 +33,11 @@ struct Job {
 impl Backups {
     pub(super) fn is_active(&self) -> bool {
         self.job.as_ref().is_some_and(|job| job.status.is_active())
+    }
+
+    /// Returns whether a backup to a directory is running. The archive holds the binary logs for one to the store.
+    pub(super) fn holds_binlogs(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.status.is_active() && !job.to_store)
     }
 
     /// Returns the last backup's start time in Unix milliseconds, and its state.
@@ -68,6 +74,7 @@ impl Backups {
             progress: Progress::default(),
             began: now,
             to,
+            to_store: false,
             position: None,
             reply: None,
         });
@@ -105,17 +112,19 @@ fn line_of(phase: JobPhase) -> Option<&'static str> {
         JobPhase::TestStart => "the copy is complete; testing it with a temporary server",
         JobPhase::Checksum => "the copy starts; verifying all pages and computing file checksums",
         JobPhase::Publish => "all pages are valid; syncing the backup to disk and renaming it",
+        JobPhase::AwaitArchive => "waiting until the archive has every transaction of the backup",
+        JobPhase::Upload => "compressing and uploading the backup",
         _ => return None,
     })
 }
 
 impl Rebuild {
-    /// Starts a backup. The caller is answered after the preflight check.
+    /// Starts a backup, which goes to the store without `options`. The caller is answered after the preflight check.
     pub(crate) fn on_backup_call(
         &mut self,
         cx: &Context,
         out: &mut Out,
-        options: BackupOptions,
+        options: Option<BackupOptions>,
         who: &str,
         reply: Caller,
     ) {
@@ -126,6 +135,8 @@ impl Rebuild {
                 "mysqld does not answer, and only a running server can be backed up",
                 "start it: xenoncli mysql start",
             ))
+        } else if options.is_none() {
+            refuse_store(cx).or_else(|| self.other_job())
         } else {
             self.other_job()
         };
@@ -133,23 +144,28 @@ impl Rebuild {
             return out.answer(reply, refused);
         }
         let possible_loss = data_risk(cx);
-        let mut line = format!("backup to {} requested by {who}", options.to);
+        let name = options.as_ref().map_or("the store", |options| &options.to).to_owned();
+        let mut line = format!("backup to {name} requested by {who}");
         if let Some(possible_loss) = &possible_loss {
             line = format!("{line}. Consider backing up another node: {possible_loss}");
             out.warn(format!("backup of a node whose data may differ from the cluster's: {possible_loss}"));
         }
-        let to = PathBuf::from(&options.to);
-        let number = self.backups.begin(cx.now, cx.unix_ms, options.to, who.to_owned(), line);
+        let to = options.as_ref().map(|options| PathBuf::from(&options.to));
+        let number = self.backups.begin(cx.now, cx.unix_ms, name, who.to_owned(), line);
         if let Some(job) = &mut self.backups.job {
             job.reply = Some(reply);
-            let executed = cx.server.observed().map(|server| server.executed.clone());
+            job.to_store = to.is_none();
+            let executed =
+                cx.server.observed().filter(|_| to.is_some()).map(|server| server.executed.clone());
             job.position =
                 cx.core.cluster().map(|cluster| NewestBackup { cluster, unix_ms: cx.unix_ms, executed });
         }
         out.act(Action::Backup(BackupRequest {
             number,
             to,
-            throttle_mib_per_s: options.throttle_mib_s.unwrap_or(cx.config.backup.throttle_mib_s),
+            throttle_mib_per_s: options
+                .and_then(|it| it.throttle_mib_s)
+                .unwrap_or(cx.config.backup.throttle_mib_s),
             data_dir: cx.server.data_dir(),
             cluster: cx.core.cluster(),
             possible_loss,
@@ -214,7 +230,7 @@ impl Rebuild {
                 job.status.percent = 100;
                 let text = format!(
                     "the backup {} is complete and verified: {} in {files} files, with {}, in {:.1} s",
-                    job.to,
+                    if job.to_store { "in the store" } else { &job.to },
                     bytes(length),
                     xenon_plan::named(&executed),
                     now.duration_since(job.began).as_secs_f64()
@@ -264,6 +280,13 @@ impl Rebuild {
             "wait until it is done, or cancel it: xenoncli mysql cancelbackup",
         ))
     }
+}
+
+/// Keeps doubtful data out of the store, where it would replace good backups.
+fn refuse_store(cx: &Context) -> Option<Reply> {
+    let lacks_rows = || Some(xenon_plan::lacks_rows(cx.server.observed()?)?.what);
+    crate::store::require_store(cx)
+        .or_else(|| Some(Reply::refused(data_risk(cx).or_else(lacks_rows)?, "back up another node")))
 }
 
 /// Returns why this node's data may differ from the cluster's, which verifying the backup cannot detect.

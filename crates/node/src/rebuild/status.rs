@@ -82,7 +82,7 @@ impl Rebuild {
     pub(crate) fn holds_binlogs(&self) -> Option<String> {
         // Transactions since the start of the copy must arrive by replication.
         let rebuild = self.phase().map(|phase| format!("it is being rebuilt, phase {phase}"));
-        rebuild.or_else(|| self.backups.is_active().then(|| "a backup of it is being made".to_owned()))
+        rebuild.or_else(|| self.backups.holds_binlogs().then(|| "a backup of it is being made".to_owned()))
     }
 
     /// Why a rebuild that is needed does not begin.

@@ -154,16 +154,6 @@ codes! {
     /// The last scheduled restore drill has failed.
     DrillFailed "drill-failed" Warning;
 
-    // The backup store
-    /// Committed transactions do not reach the archive.
-    ArchiveFailing "archive-failing" Warning;
-    /// The archive has a gap that no backup follows yet, or is about to get one.
-    ArchiveGap "archive-gap" Warning;
-    /// A scheduled backup has failed or is overdue.
-    BackupFailing "backup-failing" Warning;
-    /// The last scheduled restore drill has failed.
-    DrillFailed "drill-failed" Warning;
-
     // Members and elections
     /// Commits wait for no replica.
     Degraded "degraded" Critical;

@@ -1,5 +1,6 @@
 //! `xenoncli status` and `xenoncli primary`: who leads, every node, and what is wrong.
 
+mod backups;
 mod overview;
 
 use crate::access::Access;

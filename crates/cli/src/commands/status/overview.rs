@@ -6,7 +6,7 @@ use crate::paint::Paint;
 use crate::session::Answer;
 use crate::{status_text, warnings};
 use serde::Serialize;
-use xenon_api::{FlowStatus, JobKind, Level, MemberStatus, NodeState, NodeStatus, Outage};
+use xenon_api::{FlowStatus, JobKind, Level, MemberStatus, NodeState, NodeStatus, Outage, StoreStatus};
 use xenon_diagnosis::{Cluster, Health, State};
 
 const COLUMNS: [&str; 6] = ["NODE", "ENDPOINT", "ROLE", "SERVER", "LAG", "TRANSACTIONS BEHIND"];
@@ -26,6 +26,9 @@ pub(super) struct Overview {
     /// The expected failover time, and any throttling.
     #[serde(skip_serializing_if = "Option::is_none")]
     flow_control: Option<FlowStatus>,
+    /// The restorable windows, the last backup and the last drill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backups: Option<Box<StoreStatus>>,
     nodes: Vec<Row>,
     /// Short names for text output. JSON keeps the endpoints.
     #[serde(skip)]
@@ -85,8 +88,9 @@ impl Overview {
         let outage = Outage::of(answers.iter().filter_map(Answer::status));
         let outage = outage.filter(|_| health.state == State::NoPrimary).cloned();
         let flow_control = cluster.primary().and_then(|primary| primary.flow_control.clone());
+        let backups = cluster.leader().and_then(|leader| leader.backups.clone());
         let cluster = names.cluster().map(str::to_owned);
-        Self { health, cluster, primary, outage, flow_control, nodes, names }
+        Self { health, cluster, primary, outage, flow_control, backups, nodes, names }
     }
 
     pub(super) fn state(&self) -> State {
@@ -143,6 +147,10 @@ impl Overview {
         if let Some(text) = self.flow_control.as_ref().and_then(describe_flow) {
             lines.push(String::new());
             lines.extend(wrap(&one_line(&self.names.substitute(&text)), width));
+        }
+        if let Some(store) = &self.backups {
+            lines.push(String::new());
+            lines.extend(super::backups::describe(store).iter().flat_map(|text| wrap(text, width)));
         }
         if !self.health.findings.is_empty() {
             lines.push(String::new());

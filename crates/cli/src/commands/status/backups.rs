@@ -1,0 +1,24 @@
+//! Describes the restorable window for `xenoncli status`.
+
+use crate::local_time::{second, with_zone};
+use xenon_api::StoreStatus;
+
+pub(super) fn describe(store: &StoreStatus) -> Vec<String> {
+    let mut lines = vec![match store.windows.last() {
+        Some(window) => {
+            format!("Restorable: {} to {}.", with_zone(window.from_unix_ms), with_zone(window.until_unix_ms))
+        }
+        None => "Restorable: nothing until a backup is complete.".to_owned(),
+    }];
+    if store.gaps > 0 {
+        lines.push(format!("Gaps in the archive: {}. For all windows: xenoncli backup list", store.gaps));
+    }
+    if let Some(backup) = &store.last_backup {
+        let drill = store.last_drill.as_ref().map(|drill| {
+            let result = if drill.error.is_none() { "passed" } else { "FAILED" };
+            format!(" Last drill: {result} {}.", second(drill.unix_ms))
+        });
+        lines.push(format!("Last backup: {}.{}", second(backup.unix_ms), drill.unwrap_or_default()));
+    }
+    lines
+}
