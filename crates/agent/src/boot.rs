@@ -180,6 +180,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         events.push(EventKind::Warning, clients::unavailable_warning(&error));
         None
     });
+    crate::io::store::scheduler::start(&context);
     let start = Start {
         id,
         has_program: process::options(&config).mysqld.is_file(),

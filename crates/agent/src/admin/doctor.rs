@@ -1,7 +1,7 @@
 //! `doctor`: this node checks its server, its host, and its connections to every other node.
 
 use super::checks::{self, CheckContext, Findings};
-use super::{address, busy, host_facts, next_start, preflight, replication_tls, reverse_dns};
+use super::{address, backup_store, busy, host_facts, next_start, preflight, replication_tls, reverse_dns};
 use crate::io::{Context, address as service_address};
 use crate::storage::events::{blocking_with_timeout, unix_ms};
 use futures_util::StreamExt;
@@ -86,12 +86,13 @@ pub(super) async fn check_up(
 impl DoctorRun {
     async fn execute(self) -> CheckUp {
         let witness = self.context.config.raft.witness;
-        let (settings, local_grants, peers) = tokio::join!(
+        let (settings, local_grants, peers, (store_findings, backup_store)) = tokio::join!(
             async {
                 if witness { None } else { Some(self.context.mysql_client.settings(SERVER_TIMEOUT).await) }
             },
             async { if witness { None } else { Some(self.local_grants().await) } },
             self.check_peers(),
+            backup_store::check(&self.context.config),
         );
         let check_context = CheckContext {
             leads: self.leads,
@@ -179,6 +180,7 @@ impl DoctorRun {
             found.0.extend(Box::pin(replication_tls::check(&self.context, settings)).await.0);
             reverse_dns::check(settings, &self.addresses, &mut found).await;
         }
+        found.0.extend(store_findings.0);
         checks::network_security(&self.context.config, &mut found);
         if let Some(settings) = service_address::settings(&self.context.config) {
             address::check(settings, &mut found).await;
@@ -194,7 +196,8 @@ impl DoctorRun {
             .into_iter()
             .map(|(check, level, text, hint)| Finding { node: node.clone(), check, level, text, hint })
             .collect();
-        CheckUp { node: self.context.me.clone(), facts: facts(known, &self.context.config), findings }
+        let facts = NodeFacts { backup_store, ..facts(known, &self.context.config) };
+        CheckUp { node: self.context.me.clone(), facts, findings }
     }
 
     async fn check_next_start(&self, settings: Option<&ServerSettings>, found: &mut Findings) {

@@ -5,6 +5,7 @@
 mod accounts;
 mod address;
 mod apparmor;
+mod backup_store;
 mod checks;
 mod doctor;
 mod formation;

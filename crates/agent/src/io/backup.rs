@@ -3,6 +3,7 @@
 
 use super::Context;
 use super::copy::{self, BackupEnd, BackupProgressReport};
+use super::store::upload;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -39,6 +40,14 @@ impl Backup {
 async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watch::Receiver<bool>) {
     let BackupRequest { number, to, throttle_mib_per_s, data_dir, cluster, possible_loss } = order;
     let report = |what| context.report(Input::Backup(Box::new(BackupEvent { number, what })));
+    let to_store = to.is_none();
+    let to = match to {
+        Some(to) => to,
+        None => match upload::prepare(&context, data_dir.clone()).await {
+            Ok(to) => to,
+            Err(error) => return report(BackupOutcome::Checked(Err(error.to_string()))).await,
+        },
+    };
     let order = xenon_backup::BackupRequest {
         mysqld: context.mysqld_options(data_dir),
         mysql_client: context.mysql_client.clone(),
@@ -69,7 +78,12 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
         return;
     }
     let (progress_tx, mut progress_rx) = mpsc::channel(QUEUE_CAPACITY);
-    let mut taking = std::pin::pin!(copy::take_backup(&order, cancelled, progress_tx));
+    let mut taking = Box::pin(async {
+        match to_store {
+            true => Box::pin(upload::back_up(&context, &order, cancelled, progress_tx)).await,
+            false => copy::take_backup(&order, cancelled, progress_tx).await,
+        }
+    });
     let end = loop {
         tokio::select! {
             end = &mut taking => break end,
@@ -78,6 +92,9 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
             }
         }
     };
+    if to_store {
+        upload::remove_copy(&context, &order.to).await;
+    }
     remove_note(&note).await;
     report(match end {
         BackupEnd::Done { bytes, files, executed } => BackupOutcome::Done { bytes, files, executed },
@@ -93,6 +110,7 @@ pub(super) async fn remove(context: Arc<Context>, number: u64, to: PathBuf) {
         Ok(()) => "the agent ended before it was done".to_owned(),
         Err(why) => format!("its incomplete files could not be removed: {why}"),
     };
+    upload::remove_copy(&context, &to).await;
     remove_note(&context.meta_dir().join(NOTE)).await;
     context.report(Input::Backup(Box::new(BackupEvent { number, what: BackupOutcome::Failed(why) }))).await;
 }

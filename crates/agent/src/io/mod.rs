@@ -22,6 +22,7 @@ pub(crate) mod rebuild;
 mod rescue;
 mod rescue_server;
 pub(crate) mod sessions;
+pub(crate) mod store;
 mod throttle;
 
 pub(crate) use context::Context;
@@ -172,6 +173,7 @@ impl Io {
             }
             Action::Backup(request) => self.backup.begin(context, request),
             Action::Archive(round) => self.archiver.begin(context, round),
+            Action::Drill { data_dir } => drop(tokio::spawn(store::drill::run(context, data_dir))),
             Action::CancelBackup => self.backup.cancel(),
             Action::RemoveBackup { number, to } => drop(tokio::spawn(backup::remove(context, number, to))),
             Action::DescribeDonor { request, caller } => {

@@ -63,6 +63,10 @@ impl Rebuild {
         }
         self.auto.next_check = Some(now + CHECK_INTERVAL);
         if self.backups.is_active() {
+            // The store must not get this data, and an upload would delay the repair for hours.
+            if self.backups.goes_to_store() && self.need_of_rebuild(cx).is_some() {
+                out.act(crate::Action::CancelBackup);
+            }
             return;
         }
         if let Some(maintenance) = maintenance {

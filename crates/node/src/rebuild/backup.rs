@@ -35,9 +35,13 @@ impl Backups {
         self.job.as_ref().is_some_and(|job| job.status.is_active())
     }
 
+    pub(super) fn goes_to_store(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.to_store)
+    }
+
     /// Returns whether a backup to a directory is running. The archive holds the binary logs for one to the store.
     pub(super) fn holds_binlogs(&self) -> bool {
-        self.job.as_ref().is_some_and(|job| job.status.is_active() && !job.to_store)
+        self.is_active() && !self.goes_to_store()
     }
 
     /// Returns the last backup's start time in Unix milliseconds, and its state.

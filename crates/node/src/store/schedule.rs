@@ -48,6 +48,8 @@ pub fn worker(status: &NodeStatus, leader: &NodeStatus) -> Worker {
         backs_up: backup.is_some_and(|job| job.is_active()),
         runs_drill: status.runs_drill,
         backup_error: backup.filter(|job| job.state == JobState::Failed).map(|job| job.last_error.clone()),
-        backup_cancelled: backup.is_some_and(|job| job.state == JobState::Cancelled),
+        // A node that needs a rebuild cancels its own backup.
+        backup_cancelled: fitness != Fitness::Unfit
+            && backup.is_some_and(|job| job.state == JobState::Cancelled),
     }
 }
