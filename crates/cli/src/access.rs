@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use xenon_config::Name;
 
 /// The environment variable that names a context.
-const ENVIRONMENT: &str = "XENON_CONTEXT";
+pub(crate) const ENVIRONMENT: &str = "XENON_CONTEXT";
 
 /// The global options that select a cluster and a node.
 #[derive(Debug, Clone, Default, clap::Args)]

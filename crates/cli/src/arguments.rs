@@ -1,6 +1,7 @@
 //! The command line.
 
 mod admin;
+mod backup;
 mod cluster;
 mod daily;
 mod mysql;
@@ -9,6 +10,10 @@ mod rolling;
 pub(crate) use admin::{
     DoctorArguments, GrantArguments, NewAccountArguments, PasswordArguments, PerfCommand, Shell,
     TopArguments, YesNo,
+};
+pub(crate) use backup::{
+    BackupCommand, BackupGroup, DumpArguments, LogArguments, PointArguments, ReadingArguments,
+    StoreArguments, TemporaryArguments,
 };
 pub(crate) use cluster::{
     AddArguments, ChangeArguments, ClusterCommand, ForceArguments, SwitchoverArguments,
@@ -98,13 +103,13 @@ pub(crate) enum Command {
         xenoncli events --since 1h --kind trouble\n\n\
         --output json prints one object per line: {seq, unix_ms, node, kind, text, since_start_ms}")]
     Events(EventsArguments),
-    /// Back up this host's data into a directory, and verify the backup.
+    /// Back up this host's data into a directory, or work with the backup store.
     #[command(after_help = "Example:\n  \
         xenoncli backup --to=/backup/2026-11-28\n\n\
         The server stays online. DIR must be outside the data directory, and be new, empty or an older backup of this \
         cluster. Details: xenoncli mysql backup --help")]
-    Backup(BackupArguments),
-    /// Replace this host's data with a backup.
+    Backup(Box<BackupGroup>),
+    /// Replace this host's data with a backup, or with a point in time from the backup store.
     #[command(after_help = "Example:\n  \
         xenoncli restore --from=/backup/2026-11-28\n\n\
         Restore on a fresh node, then add it with xenoncli cluster add. Details: xenoncli mysql restore --help")]
@@ -359,6 +364,7 @@ mod tests {
             "cluster set --rejoin ask",
             "mysql rebuildme",
             "mysql backup --to=/backup/1",
+            "backup --to=/backup/1 --throttle=5 --detach",
             "mysql cancelbackup",
             "mysql restore --from /backup/1 --force",
             "mysql rebuildme --from=10.0.0.1:8801 --force",
@@ -385,6 +391,7 @@ mod tests {
             2
         );
         for line in [
+            "backup",
             "maintenance",
             "maintenance --for 2h --end",
             "cluster pause --for 2h --until 15:00",

@@ -33,7 +33,6 @@ use arguments::{Arguments, Command};
 use exit::Exit;
 use failure::{Failure, Outcome};
 use output::Output;
-use session::Session;
 use std::process::Termination;
 
 /// Runs the program with the arguments of this process.
@@ -105,11 +104,10 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
             commands::switchover::run(it.command, asks, access, output).await
         }
         Command::Events(options) => commands::events::run(options, access, output).await,
-        Command::Backup(options) => {
-            commands::backup::backup(&Session::open_node(access).await?, options, output).await
-        }
+        Command::Backup(options) => Box::pin(commands::store::run(*options, access, output)).await,
         Command::Restore(it) => {
-            commands::backup::restore_confirmed(it, &Session::open_node(access).await?, output).await
+            let asks = it.asks();
+            commands::backup::restore(it.command, asks, access, output).await
         }
         Command::Rebuild(it) => commands::rebuild::run_confirmed(it, access, output).await,
         Command::Context { command } => commands::context::run(command, access, output).await,

@@ -7,6 +7,7 @@ const GUIDES: &[(&str, &str)] = &[
     ("status", "../status.md"),
     ("switchover", "../switchover.md"),
     ("backup", "../backup.md"),
+    ("backup dump", "../recover-table.md"),
     ("restore", "../restore.md"),
     ("rebuild", "../rebuild.md"),
     ("rolling restart", "../rolling.md"),

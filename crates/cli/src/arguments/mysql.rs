@@ -1,6 +1,6 @@
 //! `xenoncli mysql`: this host's server, its accounts, and copies of its data.
 
-use super::{GrantArguments, NewAccountArguments, PasswordArguments};
+use super::{GrantArguments, NewAccountArguments, PasswordArguments, PointArguments, ReadingArguments};
 use clap::{Args, Subcommand, ValueEnum, ValueHint};
 
 #[derive(Debug, Subcommand)]
@@ -150,8 +150,8 @@ pub(crate) struct BackupArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArguments {
-    /// The backup's directory.
-    #[arg(long, value_name = "DIR")]
+    /// The backup's directory, or a backup store: a directory or s3://BUCKET/PREFIX.
+    #[arg(long, value_name = "DIR|URL")]
     pub(crate) from: String,
     /// Replace existing data. The old data is moved aside and kept.
     #[arg(long)]
@@ -159,6 +159,10 @@ pub(crate) struct RestoreArguments {
     /// Return once the restore has started.
     #[arg(long)]
     pub(crate) detach: bool,
+    #[command(flatten)]
+    pub(crate) point: PointArguments,
+    #[command(flatten)]
+    pub(crate) reading: ReadingArguments,
 }
 
 /// Arguments of `xenoncli rebuild`.

@@ -1,7 +1,9 @@
 //! `backup` and `restore`: start the job on the agent and show its progress.
 
-use crate::arguments::{BackupArguments, Confirmed, RestoreArguments};
+use crate::access::Access;
+use crate::arguments::{BackupArguments, RestoreArguments};
 use crate::commands::rebuild::watch;
+use crate::commands::store;
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
 use crate::session::{self, Session};
@@ -18,25 +20,29 @@ pub(crate) async fn backup(session: &Session, options: BackupArguments, output: 
     begin(session, request, JobKind::Backup, detach, output).await
 }
 
-pub(crate) async fn restore(session: &Session, options: RestoreArguments, output: Output) -> Outcome {
-    let RestoreArguments { from, force, detach } = options;
-    let from = absolute_if_local(session, from);
-    let request = Request::Restore(RestoreOptions { from, force });
+/// Restores, after a confirmation if `asks` is set.
+pub(crate) async fn restore(
+    options: RestoreArguments,
+    asks: bool,
+    access: &Access,
+    output: Output,
+) -> Outcome {
+    if store::reads_store(&options) {
+        return Box::pin(store::restore(options, asks, access, output)).await;
+    }
+    let RestoreArguments { from, force, detach, .. } = options;
+    let session = &Session::open_node(access).await?;
+    if asks {
+        confirm_restore(session, &from).await?;
+    }
+    let request = Request::Restore(RestoreOptions { from: absolute_if_local(session, from), force });
     begin(session, request, JobKind::Restore, detach, output).await
 }
 
-/// Restores after asking for confirmation on a terminal.
-pub(crate) async fn restore_confirmed(
-    options: Confirmed<RestoreArguments>,
-    session: &Session,
-    output: Output,
-) -> Outcome {
-    if options.asks() {
-        let names = session.names().await;
-        let (node, from) = (names.full(session.local()), &options.command.from);
-        names.confirm(&format!("This stops mysqld on {node} and replaces its data with {from}. Go on"))?;
-    }
-    restore(session, options.command, output).await
+pub(super) async fn confirm_restore(session: &Session, from: &str) -> Outcome {
+    let names = session.names().await;
+    let node = names.full(session.local());
+    names.confirm(&format!("This stops mysqld on {node} and replaces its data with {from}. Go on"))
 }
 
 /// Makes a local path absolute, because the agent has another working directory. A path on a remote node is left for
@@ -46,7 +52,13 @@ fn absolute_if_local(session: &Session, dir: String) -> String {
     absolute.and_then(|path| path.into_os_string().into_string().ok()).unwrap_or(dir)
 }
 
-async fn begin(session: &Session, request: Request, kind: JobKind, detach: bool, output: Output) -> Outcome {
+pub(super) async fn begin(
+    session: &Session,
+    request: Request,
+    kind: JobKind,
+    detach: bool,
+    output: Output,
+) -> Outcome {
     let node = session.local();
     let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
         Response::Done { message, .. } => message,

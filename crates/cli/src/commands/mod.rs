@@ -21,6 +21,7 @@ pub(crate) mod rebuild;
 pub(crate) mod rolling;
 pub(crate) mod shell;
 pub(crate) mod status;
+pub(crate) mod store;
 pub(crate) mod switchover;
 pub(crate) mod top;
 pub(crate) mod version;

@@ -36,7 +36,7 @@ pub(crate) async fn run(command: MysqlCommand, access: &Access, wanted: Option<O
         MysqlCommand::Cancelrebuild => Request::CancelRebuild,
         MysqlCommand::Backup(options) => return backup::backup(&session, options, output).await,
         MysqlCommand::Cancelbackup => Request::CancelBackup,
-        MysqlCommand::Restore(options) => return backup::restore(&session, options, output).await,
+        MysqlCommand::Restore(options) => return backup::restore(options, false, access, output).await,
         MysqlCommand::Sysvar { statement } => Request::SetGlobals {
             assignments: parse_set(&statement).map_err(|why| {
                 Failure::new(format!("the statement is not accepted: {why}"))

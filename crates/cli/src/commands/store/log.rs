@@ -1,0 +1,69 @@
+//! `backup log`: lists archived transactions.
+
+use super::source::Source;
+use super::workspace;
+use crate::access::Access;
+use crate::arguments::LogArguments;
+use crate::failure::Outcome;
+use crate::output::{self, Output, advise, printable};
+use crate::views::Object;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde_json::{Value, json};
+use xenon_restore::{LogEntry, LogFilter, read_log};
+
+pub(super) async fn run(arguments: LogArguments, access: &Access, output: Output) -> Outcome {
+    let LogArguments { since, until, table, ddl, limit, store } = arguments;
+    let source = Source::open(access, &store).await?;
+    let filter = LogFilter { since, until, table, only_ddl: ddl, within: None, limit: limit as usize };
+    workspace::using(workspace::for_reading(None).await?, async |workspace| {
+        let entries =
+            read_log(&source.archive, source.history.as_deref(), &filter, &workspace.logs()).await?;
+        if entries.len() == filter.limit {
+            advise(&format!("These are the newest {limit} matches. For older ones, use --until or --limit."));
+        }
+        let zone = TimeZone::system();
+        match output {
+            Output::Table if entries.is_empty() => output::print("no archived transaction matches"),
+            Output::Table => output::print(&lines(&entries, &zone).join("\n")),
+            Output::Json => output::json(&Object::new(vec![("transactions", to_json(&entries, &zone))])),
+        }
+    })
+    .await
+}
+
+/// Formats a time so that `--until` accepts it.
+pub(super) fn time_text(time: Timestamp, zone: &TimeZone) -> String {
+    let digits = if time.subsec_nanosecond() == 0 { 0 } else { 6 };
+    format!("{:.digits$}", time.display_with_offset(zone.to_offset(time)))
+}
+
+fn tables(entry: &LogEntry) -> Vec<String> {
+    let names = entry.tables.iter().map(|(schema, name)| format!("{schema}.{name}"));
+    names.chain(entry.has_unknown_tables.then(|| "?".to_owned())).collect()
+}
+
+pub(super) fn lines(entries: &[LogEntry], zone: &TimeZone) -> Vec<String> {
+    let line = |entry: &LogEntry| {
+        let (time, kind) = (time_text(entry.time, zone), entry.statement.as_deref().unwrap_or("rows"));
+        printable(
+            format!("{time}  {}  {:>8} B  {kind} {}", entry.gtid, entry.bytes, tables(entry).join(", "))
+                .trim_end(),
+        )
+    };
+    entries.iter().map(line).collect()
+}
+
+pub(super) fn to_json(entries: &[LogEntry], zone: &TimeZone) -> Value {
+    let object = |entry: &LogEntry| {
+        json!({
+            "gtid": printable(&entry.gtid.to_string()),
+            "time": time_text(entry.time, zone),
+            "unix_us": entry.time.as_microsecond(),
+            "bytes": entry.bytes,
+            "statement": entry.statement,
+            "tables": tables(entry),
+        })
+    };
+    entries.iter().map(object).collect()
+}

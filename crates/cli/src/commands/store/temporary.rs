@@ -1,0 +1,142 @@
+//! `backup dump`, `open`, `extract` and `drill`: use a temporary server, and leave the cluster alone.
+
+use super::source::Source;
+use super::{preview, progress, workspace};
+use crate::access::Access;
+use crate::arguments::{DumpArguments, TemporaryArguments};
+use crate::failure::{Failure, Outcome};
+use crate::output::{self, Output, note};
+use crate::views::Object;
+use serde_json::{Value, json};
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+use xenon_restore::{Plan, RestoreError, RestoredServer, Workspace};
+
+async fn with_server(
+    arguments: &TemporaryArguments,
+    access: &Access,
+    output: Output,
+    work: impl AsyncFnOnce(RestoredServer, &Plan<'_>, &Workspace) -> Outcome,
+) -> Outcome {
+    let TemporaryArguments { store, point, basedir, defaults_file } = arguments;
+    let source = Source::open(access, store).await?;
+    if point.dry_run {
+        return preview::run(&source, point, output).await;
+    }
+    let workspace = Workspace::create(&source.work_parent(point), "xenon-temp").await?;
+    workspace::using(workspace, async |workspace| {
+        let mysqld = source.mysqld(basedir.as_deref(), defaults_file.as_deref(), workspace)?;
+        let plan = source.plan(point, workspace).await?;
+        work(progress::start_server(&plan, &mysqld, workspace).await?, &plan, workspace).await
+    })
+    .await
+}
+
+fn done(output: Output, message: &str, details: Vec<(&'static str, Value)>) -> Outcome {
+    match output {
+        Output::Table => output::print(message),
+        Output::Json => output::json(&Object::new(
+            [vec![("ok", json!(true)), ("message", json!(message))], details].concat(),
+        )),
+    }
+}
+
+/// Checks that `path` is unused, and returns its directory.
+fn parent_of_new(path: &Path) -> Outcome<PathBuf> {
+    if path.symlink_metadata().is_ok() {
+        return Err(Failure::new(format!("{} exists", path.display())).hint("give --to a new name"));
+    }
+    let parent = std::path::absolute(path)?.parent().filter(|parent| parent.is_dir()).map(Path::to_owned);
+    parent.ok_or_else(|| Failure::new(format!("the directory of {} does not exist", path.display())))
+}
+
+pub(super) async fn dump(arguments: DumpArguments, access: &Access, output: Output) -> Outcome {
+    let DumpArguments { table, into, to, server } = arguments;
+    if output == Output::Json && to.is_none() && !server.point.dry_run {
+        return Err(Failure::new("--output json needs --to for the SQL").usage());
+    }
+    // The file gets its name only when it is complete.
+    let file =
+        to.as_deref().map(parent_of_new).transpose()?.map(tempfile::NamedTempFile::new_in).transpose()?;
+    with_server(&server, access, output, async |server, _, _| {
+        let write = async |out: &mut dyn Write| -> Outcome<u64> {
+            let mut out = BufWriter::new(out);
+            let rows =
+                Box::pin(xenon_backup::dump_tables(server.client(), &table, into.as_deref(), &mut out)).await;
+            out.flush()?;
+            Ok(rows.map_err(RestoreError::Copy)?)
+        };
+        let Some((mut file, to)) = file.zip(to) else {
+            note(&format!("  dumped {} row(s)", write(&mut std::io::stdout()).await?));
+            return Ok(());
+        };
+        let rows = write(&mut file).await?;
+        file.persist_noclobber(&to).map_err(std::io::Error::from)?.sync_all()?;
+        let message = format!("wrote {rows} row(s) to {}; import the file on the primary", to.display());
+        done(output, &message, vec![("rows", json!(rows))])
+    })
+    .await
+}
+
+pub(super) async fn open(arguments: TemporaryArguments, access: &Access, output: Output) -> Outcome {
+    with_server(&arguments, access, output, async |server, plan, _| {
+        let stop = workspace::stop_signal()?;
+        let message = format!(
+            "the temporary server runs until you press Ctrl-C; connect with:\n  mysql --defaults-file={}",
+            server.client_file.display()
+        );
+        let details = vec![
+            ("socket", json!(server.socket.to_string_lossy())),
+            ("defaults_file", json!(server.client_file.to_string_lossy())),
+            ("gtid_executed", json!(plan.executed)),
+            ("replay_ms", json!(server.replay.as_millis())),
+        ];
+        done(output, &message, details)?;
+        tokio::select! {
+            () = stop => Ok(()),
+            () = server.exited() => Err(Failure::new("the temporary server has exited")),
+        }
+    })
+    .await
+}
+
+pub(super) async fn extract(
+    to: &Path,
+    mut arguments: TemporaryArguments,
+    access: &Access,
+    output: Output,
+) -> Outcome {
+    let parent = parent_of_new(to)?;
+    arguments.point.work_dir = Some(parent.clone());
+    with_server(&arguments, access, output, async |server, plan, workspace| {
+        progress::make_backup(server).await?;
+        std::fs::rename(workspace.backup(), to)?;
+        xenon_host::sync_dir(&parent)?;
+        let message = format!("the backup {} is complete and verified", to.display());
+        done(output, &message, vec![("gtid_executed", json!(plan.executed))])
+    })
+    .await
+}
+
+pub(super) async fn drill(arguments: TemporaryArguments, access: &Access, output: Output) -> Outcome {
+    let begun = Instant::now();
+    with_server(&arguments, access, output, async |server, plan, _| {
+        let (backup, tables) = (plan.backup_id(), server.check_tables().await?);
+        let message = format!(
+            "the drill passed in {:.1} s: restored backup {backup}, replayed {} transaction(s), checked {tables} table(s)",
+            begun.elapsed().as_secs_f64(),
+            server.transactions
+        );
+        let details = vec![
+            ("backup", json!(backup)),
+            ("transactions", json!(server.transactions)),
+            ("tables", json!(tables)),
+            ("gtid_executed", json!(plan.executed)),
+            ("replay_ms", json!(server.replay.as_millis())),
+            ("total_ms", json!(begun.elapsed().as_millis())),
+        ];
+        done(output, &message, details)
+    })
+    .await
+}

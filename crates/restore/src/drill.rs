@@ -1,0 +1,77 @@
+//! The restore drill: restores onto a temporary server, and checks every table.
+
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+use xenon_archive::Archive;
+use xenon_gtid::GtidSet;
+use xenon_mysql::link::text;
+use xenon_mysql::literal::identifier;
+use xenon_mysqld::MysqldOptions;
+
+use crate::error::Result;
+use crate::replay::{LONG_STATEMENT_TIMEOUT, STATEMENT_TIMEOUT};
+use crate::{Plan, Progress, RestoreError, RestoredServer, Selection, Target, Workspace};
+
+const WHAT: &str = "checking the restored tables";
+const TABLES: &str = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
+     WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') \
+     AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')";
+
+/// The result of a successful drill.
+#[derive(Debug, Clone)]
+pub struct DrillReport {
+    /// The ID of the backup that was used.
+    pub backup: String,
+    /// The number of replayed transactions.
+    pub transactions: u64,
+    /// The number of checked tables.
+    pub tables: u64,
+    /// The GTID set of the restored data.
+    pub executed: GtidSet,
+    /// The duration of the replay.
+    pub replay: Duration,
+    /// The duration of the whole drill.
+    pub total: Duration,
+}
+
+/// Restores the latest point in a directory below `parent`, checks it, and removes it. Dropping the future cancels it.
+pub async fn drill(archive: &Archive, mysqld: &MysqldOptions, parent: &Path) -> Result<DrillReport> {
+    let begun = Instant::now();
+    let workspace = Workspace::create(parent, "xenon-drill").await?;
+    let report = Box::pin(async {
+        let plan = Plan::new(archive, Selection::default(), Target::Latest, &workspace.logs()).await?;
+        let progress = watch::Sender::new(Progress::default());
+        let server = Box::pin(RestoredServer::start(&plan, mysqld, &workspace, &progress)).await?;
+        Ok(DrillReport {
+            backup: plan.backup_id(),
+            transactions: server.transactions,
+            tables: server.check_tables().await?,
+            executed: plan.executed,
+            replay: server.replay,
+            total: begun.elapsed(),
+        })
+    })
+    .await;
+    let removed = workspace.remove().await;
+    report.and_then(|report| removed.map(|()| report))
+}
+
+impl RestoredServer {
+    /// Runs `CHECK TABLE` on every table outside the system schemas, and returns their number.
+    pub async fn check_tables(&self) -> Result<u64> {
+        let tables = self.client().query_once(WHAT, |_| TABLES.to_owned(), STATEMENT_TIMEOUT).await?.concat();
+        for row in &tables {
+            let table = [0, 1].map(|column| identifier(&text(row, column).unwrap_or_default())).join(".");
+            let check = format!("CHECK TABLE {table}");
+            let messages = self.client().query_once(WHAT, |_| check, LONG_STATEMENT_TIMEOUT).await?.concat();
+            let is_error = |row: &&_| text(row, 2).is_some_and(|kind| kind.eq_ignore_ascii_case("error"));
+            if let Some(error) = messages.iter().find(is_error) {
+                return Err(RestoreError::Table { table, why: text(error, 3).unwrap_or_default() });
+            }
+        }
+        Ok(tables.len() as u64)
+    }
+}

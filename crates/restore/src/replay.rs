@@ -1,0 +1,138 @@
+//! Applies batches of transactions through the rescue channel, and verifies each batch.
+
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+use xenon_backup::Scratch;
+use xenon_dialect::Dialect;
+use xenon_mysql::{Applied, Control, RescueFiles};
+
+use crate::batch::{self, Batch};
+use crate::error::{Result, blocking, io_error};
+use crate::{Phase, Plan, Progress, RestoreError, Workspace};
+
+pub(crate) const STATEMENT_TIMEOUT: Duration = Duration::from_secs(300);
+/// One `ALTER TABLE` can take hours.
+pub(crate) const LONG_STATEMENT_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Applies the plan's transactions, and returns their number. The next batch is downloaded while one is applied.
+pub(crate) async fn replay(
+    plan: &Plan<'_>,
+    server: &Scratch,
+    server_id: u32,
+    workspace: &Workspace,
+    progress: &watch::Sender<Progress>,
+) -> Result<u64> {
+    // The backup of a replica has that replica's channels, but not their relay logs.
+    let reset = |dialect: &Dialect| format!("RESET {} ALL", dialect.keywords().replica);
+    server
+        .mysql_client()
+        .query_once("removing the backup's replication channels", reset, STATEMENT_TIMEOUT)
+        .await?;
+    progress.send_replace(Progress { phase: Phase::Replay, done: 0, total: batch::bytes_of(&plan.pieces) });
+    let logs = workspace.logs();
+    let mut groups = batch::split(&plan.pieces).into_iter();
+    let mut executed = plan.backup.info.executed.clone();
+    let (mut ready, mut applied) = (None::<Batch>, 0);
+    for number in 0.. {
+        let group = groups.next();
+        let build = async {
+            let Some(pieces) = group else { return Ok(None) };
+            workspace.require_space(2 * batch::bytes_of(pieces)).await?;
+            Batch::build(plan, pieces, executed.clone(), &logs, number).await.map(Some)
+        };
+        let apply = async {
+            let Some(batch) = &ready else { return Ok(()) };
+            if batch.server_ids.contains(&server_id) {
+                return Err(RestoreError::Replay(format!(
+                    "the random server_id {server_id} is in use; try again"
+                )));
+            }
+            Box::pin(apply(batch, server, workspace)).await?;
+            applied += batch.transactions;
+            progress.send_modify(|progress| progress.done += batch.piece_bytes);
+            Ok(())
+        };
+        (ready, ()) = tokio::try_join!(Box::pin(build), apply)?;
+        let Some(batch) = &ready else { break };
+        executed.clone_from(&batch.executed);
+    }
+    plan.require_target(&executed)?;
+    Ok(applied)
+}
+
+async fn apply(batch: &Batch, server: &Scratch, workspace: &Workspace) -> Result {
+    if batch.transactions == 0 {
+        return Ok(());
+    }
+    let files = control(server).await?.rescue_files(STATEMENT_TIMEOUT).await?;
+    install(&batch.path, &files, server.data()).await?;
+    control(server).await?.start_rescue_applier(&files, STATEMENT_TIMEOUT).await?;
+    let deadline = Instant::now() + LONG_STATEMENT_TIMEOUT;
+    while !is_applied(batch, server).await? {
+        if let Some(error) = control(server).await?.rescue_error(STATEMENT_TIMEOUT).await? {
+            return Err(RestoreError::Replay(worker_error(server).await.unwrap_or(error)));
+        }
+        if Instant::now() > deadline {
+            return Err(RestoreError::Replay(
+                "a batch of transactions was not applied within a day".to_owned(),
+            ));
+        }
+        workspace.require_space(0).await?;
+    }
+    let mut control = control(server).await?;
+    if let Some(count) = control.rescued_count(STATEMENT_TIMEOUT).await?
+        && count < batch.transactions
+    {
+        return Err(RestoreError::Replay(format!(
+            "the server applied only {count} of {} transactions",
+            batch.transactions
+        )));
+    }
+    control.forget_rescue(STATEMENT_TIMEOUT).await?;
+    Ok(())
+}
+
+async fn control(server: &Scratch) -> Result<Control> {
+    Ok(server.mysql_client().control(STATEMENT_TIMEOUT).await?)
+}
+
+async fn is_applied(batch: &Batch, server: &Scratch) -> Result<bool> {
+    match control(server).await?.wait_applied(&batch.executed, CHECK_INTERVAL).await {
+        // The statement's own deadline is tight, and a server under this load can answer late.
+        Err(xenon_plan::SqlError::Timeout { .. }) => Ok(false),
+        outcome => Ok(outcome? == Applied::Applied),
+    }
+}
+
+/// Returns the error number and transaction of a failed MySQL worker, which the channel's own message omits.
+async fn worker_error(server: &Scratch) -> Option<String> {
+    let sql = "SELECT CONCAT('error ', LAST_ERROR_NUMBER, ': ', SUBSTRING_INDEX(LAST_ERROR_MESSAGE, ' Query: ', 1)) \
+         FROM performance_schema.replication_applier_status_by_worker WHERE LAST_ERROR_NUMBER <> 0 \
+         ORDER BY LAST_ERROR_TIMESTAMP";
+    let client = server.mysql_client();
+    let sets =
+        client.query_once("reading the applier's error", |_| sql.to_owned(), STATEMENT_TIMEOUT).await.ok()?;
+    xenon_mysql::link::text(sets.first()?.first()?, 0)
+}
+
+/// Makes `relay_log` the only file of the rescue channel.
+async fn install(relay_log: &Path, files: &RescueFiles, data: &Path) -> Result {
+    use std::os::unix::fs::MetadataExt;
+    let (relay_log, files, data) = (relay_log.to_owned(), files.clone(), data.to_owned());
+    blocking(move || {
+        let install = || {
+            std::fs::rename(&relay_log, files.file(1))?;
+            std::fs::write(&files.index, files.list(1))?;
+            let owner = data.metadata()?;
+            [&files.file(1), &files.index]
+                .iter()
+                .try_for_each(|path| xenon_host::set_owner(path, owner.uid(), owner.gid()))
+        };
+        install().map_err(io_error(&data))
+    })
+    .await
+}
