@@ -11,7 +11,7 @@
 //!
 //! A copy never overwrites data: [`Swap`] renames the old directory, and [`WorkDir`] removes only its own files (W4).
 
-mod archive;
+mod backup_dir;
 mod clone;
 mod data_dir;
 mod donor;
@@ -25,12 +25,12 @@ mod swap;
 mod task;
 mod work_dir;
 
-pub use archive::check::BackupDestination;
-pub use archive::manifest::{BackupFile, BackupOrigin, Manifest};
-pub use archive::method::backup_method;
-pub use archive::reseal::reseal_backup;
-pub use archive::restore::{check_backup, copy_backup, read_backup};
-pub use archive::take::{
+pub use backup_dir::check::BackupDestination;
+pub use backup_dir::manifest::{BackupFile, BackupOrigin, Manifest};
+pub use backup_dir::method::backup_method;
+pub use backup_dir::reseal::reseal_backup;
+pub use backup_dir::restore::{check_backup, copy_backup, read_backup};
+pub use backup_dir::take::{
     BackupPhase, BackupProgress, BackupRequest, abandon_backup, check_backup_source, check_backup_target,
     take_backup,
 };

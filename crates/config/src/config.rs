@@ -255,6 +255,8 @@ section! {
         "s3-access-key" s3_access_key: Option<String> = None,
         /// The secret of that access key.
         "s3-secret-key" s3_secret_key: Option<Secret> = None,
+        /// A file with that secret, instead of `s3-secret-key`.
+        "s3-secret-key-file" s3_secret_key_file: Option<PathBuf> = None,
         /// Allows fetching credentials from the cloud's metadata service if no access key is set.
         "s3-instance-credentials" s3_instance_credentials: bool = false,
         /// Accepted from files of the Go tool, not used: the kernel reports the end of mysqld at once.

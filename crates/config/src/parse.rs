@@ -101,6 +101,7 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
         &mut client.tls_key,
         &mut webhook.token_file,
         &mut config.backup.key_file,
+        &mut config.backup.s3_secret_key_file,
         &mut config.backup.work_dir,
         &mut config.mysql.passwd_file,
         &mut config.replication.passwd_file,

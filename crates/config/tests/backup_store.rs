@@ -22,6 +22,7 @@ fn rejects_invalid_values_without_showing_secrets() {
         ("archive-interval", "5"),
         ("s3-endpoint", "'https://user:hush@host'"),
         ("s3-secret-key", "'hush'"),
+        ("s3-secret-key-file", "'secret'"),
     ] {
         let findings =
             parse(&format!("{{backup: {{'{key}': {value}}}}}"), Path::new("f")).unwrap_err().to_string();

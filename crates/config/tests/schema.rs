@@ -189,6 +189,7 @@ backup.s3-endpoint=
 backup.s3-region=
 backup.s3-access-key=
 backup.s3-secret-key=
+backup.s3-secret-key-file=
 backup.s3-instance-credentials=false
 backup.mysqld-monitor-interval=1000
 backup.max-allowed-local-trx-count=0

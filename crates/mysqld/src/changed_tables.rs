@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use ruzstd::decoding::StreamingDecoder;
 use xenon_binlog::{ChangedTables, CompressedPayload, Transaction, TransactionKind};
 
 use crate::BinlogTail;
@@ -59,7 +58,7 @@ impl TableCollector {
                 file.seek(SeekFrom::Start(transaction.start + packed.start))?;
                 let bytes = Read::by_ref(&mut file).take(packed.end - packed.start);
                 let inside = match packed.zstd {
-                    true => self.see(StreamingDecoder::new(bytes).map_err(io::Error::other)?)?,
+                    true => self.see(zstd::Decoder::new(bytes)?.single_frame())?,
                     false => self.see(bytes)?,
                 };
                 self.complete &= inside.is_empty();

@@ -24,14 +24,13 @@ impl Check<'_> {
         {
             self.error("backup.s3-endpoint", "is not a URL without a login", "write https://host:port");
         }
-        if backup.s3_access_key.is_some() != backup.s3_secret_key.is_some() {
-            let key =
-                if backup.s3_access_key.is_some() { "backup.s3-access-key" } else { "backup.s3-secret-key" };
-            self.error(
-                key,
-                "is half of a key pair",
-                "set both backup.s3-access-key and backup.s3-secret-key",
-            );
-        }
+        let key = match (&backup.s3_access_key, &backup.s3_secret_key, &backup.s3_secret_key_file) {
+            (Some(_), None, None) => "backup.s3-access-key",
+            (None, Some(_), None) => "backup.s3-secret-key",
+            (None, _, Some(_)) | (_, Some(_), Some(_)) => "backup.s3-secret-key-file",
+            _ => return,
+        };
+        let hint = "set backup.s3-access-key, and either backup.s3-secret-key or backup.s3-secret-key-file";
+        self.error(key, "is not part of one key pair", hint);
     }
 }
