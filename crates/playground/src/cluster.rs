@@ -8,7 +8,7 @@ use crate::guard::Guard;
 use crate::installation::{Executables, Installation};
 use crate::node::{Account, Node};
 use crate::reaper::Reaper;
-use crate::state::State;
+use crate::state::{BACKUP_DIR, State};
 use crate::template::DataTemplate;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::collections::BTreeMap;
@@ -211,6 +211,17 @@ impl Cluster {
         phase.clone_into(&mut state.phase);
         state.ready = ready;
         state.write(&self.dir)
+    }
+
+    /// Creates [`BACKUP_DIR`], which is later removed with the cluster's other files.
+    ///
+    /// # Errors
+    /// The directory or the state file cannot be written.
+    pub fn create_backup_dir(&self) -> Result<()> {
+        let mut state = lock(&self.state);
+        state.has_backups = true;
+        state.write(&self.dir)?;
+        create_private_dir(&self.dir.join(BACKUP_DIR))
     }
 
     /// Starts the agents of all nodes.

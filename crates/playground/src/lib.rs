@@ -25,7 +25,7 @@ pub use files::{Accounts, Settings, own_tmpdir, random_text};
 pub use installation::{Executables, Installation};
 pub use node::{Account, Node};
 pub use process::{Process, Signal};
-pub use state::{LOG_FILE, STATE_FILE, State};
+pub use state::{BACKUP_DIR, LOG_FILE, STATE_FILE, State};
 pub use template::{DataTemplate, Logins, REDO_CAPACITY};
 pub use wait::{Waited, wait_until};
 pub use xenon_dialect::Flavor;

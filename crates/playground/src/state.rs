@@ -34,6 +34,9 @@ pub struct State {
     pub ready: bool,
     /// Whether to keep the data after shutdown.
     pub keep: bool,
+    /// Whether the cluster owns [`BACKUP_DIR`].
+    #[serde(default)]
+    pub(crate) has_backups: bool,
     /// Base directory of its servers.
     pub basedir: PathBuf,
     /// The nodes.
@@ -50,6 +53,7 @@ impl State {
             phase: "begun".to_owned(),
             ready: false,
             keep,
+            has_backups: false,
             basedir: basedir.to_owned(),
             nodes: Vec::new(),
             accounts,
@@ -169,6 +173,9 @@ impl State {
                 remove(fs::remove_dir_all(&node.dir), &node.dir)?;
             }
         }
+        if self.has_backups {
+            remove(fs::remove_dir_all(dir.join(BACKUP_DIR)), &dir.join(BACKUP_DIR))?;
+        }
         // Remove the state file last, because it lists what else to remove.
         for file in [LOG_FILE, STATE_FILE] {
             remove(fs::remove_file(dir.join(file)), &dir.join(file))?;
@@ -176,6 +183,9 @@ impl State {
         Ok(())
     }
 }
+
+/// The backup store of a playground, in its directory.
+pub const BACKUP_DIR: &str = "backups";
 
 /// The log of a detached playground.
 pub const LOG_FILE: &str = "playground.log";

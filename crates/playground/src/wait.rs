@@ -107,6 +107,21 @@ impl Cluster {
         .await
     }
 
+    /// Waits until the leader reports a restorable window, and no node is still taking a backup.
+    ///
+    /// # Errors
+    /// The timeout expires.
+    pub async fn wait_for_backup(&self, timeout: Duration) -> Result<Waited<()>> {
+        self.wait_until(timeout, "the store has a usable backup", async || {
+            let statuses = self.statuses().await;
+            let store = statuses.get(writable_leader(&statuses)?)?.as_ref()?.backups.as_ref()?;
+            let is_idle = |status: &NodeStatus| status.job.as_ref().is_none_or(|job| !job.is_active());
+            let all_idle = statuses.iter().all(|status| status.as_ref().is_some_and(is_idle));
+            (all_idle && !store.windows.is_empty()).then_some(())
+        })
+        .await
+    }
+
     /// Returns the leader's index if exactly `followers` nodes replicate from it.
     pub async fn followed_by(&self, followers: usize) -> Option<usize> {
         let statuses = self.statuses().await;

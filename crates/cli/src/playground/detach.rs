@@ -47,6 +47,9 @@ fn spawn(dir: &Path, arguments: &StartArguments, basedir: &Path) -> Outcome<(Chi
     if arguments.keep {
         command.arg("--keep");
     }
+    if arguments.backups {
+        command.arg("--backups");
+    }
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);
     Ok((command.spawn()?, read))
 }

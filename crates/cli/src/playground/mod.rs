@@ -47,6 +47,9 @@ struct StartArguments {
     /// Keep the data when the playground stops.
     #[arg(long)]
     keep: bool,
+    /// Take a backup and archive all transactions, to try point-in-time recovery.
+    #[arg(long)]
+    backups: bool,
     /// Server type.
     #[arg(long, value_enum, default_value_t)]
     server: Server,

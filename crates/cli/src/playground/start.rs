@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use xenon_playground::{
-    Cluster, Executables, Flavor, Installation, Node, Options, Settings, State, random_text,
+    BACKUP_DIR, Cluster, Executables, Flavor, Installation, Node, Options, Settings, State, random_text,
 };
 
 /// The file with the agents' tokens for the HTTP API, beside their configuration.
@@ -68,7 +68,7 @@ pub(super) fn prepare(dir: &Path, arguments: &StartArguments) -> Outcome<Options
         Some(basedir) => of_flavor(flavor, Installation::at(basedir)?)?,
         None => Installation::from_environment(flavor)?.ok_or_else(|| server_not_found(flavor))?,
     };
-    let settings = Settings {
+    let mut settings = Settings {
         has_client_ports: true,
         cluster_name: Some("playground".to_owned()),
         // Enable each node's dashboard, which listens on the node's loopback address.
@@ -78,6 +78,11 @@ pub(super) fn prepare(dir: &Path, arguments: &StartArguments) -> Outcome<Options
         ],
         ..Settings::default()
     };
+    if arguments.backups {
+        let keys =
+            [("to", dir.join(BACKUP_DIR).display().to_string().into()), ("archive-interval", 1_000.into())];
+        settings.agent.extend(keys.map(|(key, value)| ("backup".to_owned(), key.to_owned(), value)));
+    }
     Ok(Options { dir: dir.to_owned(), keep: arguments.keep, base, bins: Executables::find()?, settings })
 }
 
@@ -122,7 +127,7 @@ pub(super) fn dashboard(node: &Node) -> String {
 }
 
 async fn live(cluster: &Cluster, mut progress: Progress, arguments: &StartArguments) -> Outcome {
-    start_cluster(cluster, &mut progress).await?;
+    start_cluster(cluster, &mut progress, arguments.backups).await?;
     drop(progress);
     let nodes = cluster.nodes();
     let session = session(&nodes)?;
@@ -133,7 +138,7 @@ async fn live(cluster: &Cluster, mut progress: Progress, arguments: &StartArgume
     Stream::begin(&nodes, session).await.run(cluster).await
 }
 
-async fn start_cluster(cluster: &Cluster, progress: &mut Progress) -> Outcome {
+async fn start_cluster(cluster: &Cluster, progress: &mut Progress, has_backups: bool) -> Outcome {
     let nodes = cluster.nodes();
     let mut step = |what: &str| -> Outcome {
         progress.step(what);
@@ -141,6 +146,9 @@ async fn start_cluster(cluster: &Cluster, progress: &mut Progress) -> Outcome {
     };
     step("starting the agents, which start the servers")?;
     write_tokens(&nodes)?;
+    if has_backups {
+        cluster.create_backup_dir()?;
+    }
     cluster.start_agents()?;
     cluster.wait_for_agents(START_TIMEOUT).await?;
     step("forming the cluster (xenoncli cluster add)")?;
@@ -152,6 +160,10 @@ async fn start_cluster(cluster: &Cluster, progress: &mut Progress) -> Outcome {
     cluster.wait_all_following(nodes.len().saturating_sub(1), START_TIMEOUT).await?;
     if nodes.len() > 1 {
         cluster.wait_for_successor(START_TIMEOUT).await?;
+    }
+    if has_backups {
+        step("taking the first backup")?;
+        cluster.wait_for_backup(START_TIMEOUT).await?;
     }
     progress.finish();
     Ok(cluster.set_phase("serving", true)?)
