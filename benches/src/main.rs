@@ -2,6 +2,7 @@
 //!
 //! The benchmark writes its results to a Markdown file, and a chart into the same directory.
 
+mod archive;
 mod chart;
 mod client_port;
 mod commit_cost;
@@ -30,7 +31,7 @@ use std::path::{Path, PathBuf};
 use xenon_testkit::{Executables, Flavor, Options};
 
 /// The sections that follow the fault tables, in page order.
-const SECTIONS: [&str; 12] = [
+const SECTIONS: [&str; 13] = [
     "saturation-mariadb",
     "saturation-switchover",
     "flow-targets",
@@ -42,6 +43,7 @@ const SECTIONS: [&str; 12] = [
     "client-port",
     "sysbench",
     "rejoin",
+    "archive",
     "status",
 ];
 
@@ -76,6 +78,12 @@ struct Arguments {
     /// Planned switchovers of `sysbench`, through the client port and again through HAProxy.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     switchovers: u32,
+    /// Seconds per round of load in `archive`.
+    #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=600))]
+    archive_seconds: u64,
+    /// Megabytes of rows in the smaller backup of `archive`. The larger one has ten times as much.
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    backup_mb: u32,
     /// CPU-bound background threads per core during all measurements.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=64))]
     busy: u32,
@@ -158,6 +166,7 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
             "client-port" => client_port::measure(&mut page, arguments.runs, options).await,
             "sysbench" => sysbench::measure(&mut page, arguments.switchovers, options).await,
             "rejoin" => Box::pin(rejoin::measure(&mut page, arguments.only == ["rewind"])).await,
+            "archive" => Box::pin(archive::measure(&mut page, arguments, options)).await,
             _ => status_latency::measure(&mut page, options).await,
         };
         page.keep(name, done);

@@ -125,7 +125,12 @@ fn ticks(process: &Process) -> Result<f64> {
 }
 
 pub(crate) fn resident_kib(process: &Process) -> Result<f64> {
+    memory_kib(process, "VmRSS:")
+}
+
+/// Reads a size from the process's status file.
+pub(crate) fn memory_kib(process: &Process, label: &'static str) -> Result<f64> {
     let text = std::fs::read_to_string(format!("/proc/{}/status", process.pid))?;
-    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("VmRSS")?;
+    let line = text.lines().find_map(|line| line.strip_prefix(label)).context(label)?;
     line.trim().trim_end_matches(" kB").parse().context("a number of KiB")
 }

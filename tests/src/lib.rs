@@ -1,5 +1,6 @@
 //! The harness of the end-to-end tests: a running cluster, writing clients, and the final consistency check.
 
+pub mod archive;
 mod cli;
 mod four_positions;
 mod hosts;
@@ -408,6 +409,22 @@ pub fn options_of_release(version: &str, nodes: usize) -> Result<Option<Options>
     }
     let base = Installation::at(Path::new(String::from_utf8(output.stdout)?.trim()))?;
     Ok(Some(Options::new(nodes, base, Executables::find()?)))
+}
+
+/// Waits until `attempt` succeeds.
+///
+/// # Errors
+/// The wait times out. The error includes the last failure and the logs.
+pub async fn wait_for_success<T>(
+    cluster: &LocalCluster,
+    bound: Duration,
+    what: &str,
+    attempt: impl AsyncFn() -> Result<T>,
+) -> Result<T> {
+    let mut last_error = String::new();
+    let succeeded = async || attempt().await.map_err(|error| last_error = format!("{error:#}")).ok();
+    let waited = cluster.wait_until(bound, what, succeeded).await;
+    Ok(waited.context(last_error)?.value)
 }
 
 /// Sends a signal to a process, and returns the time.

@@ -24,8 +24,16 @@ impl Story {
     /// The cluster does not come up; with the logs.
     pub async fn quiet_on(cluster: LocalCluster) -> Result<(Self, usize)> {
         let leader = cluster.serve(COMES_UP).await?;
+        Ok((Self::without_clients(cluster)?, leader))
+    }
+
+    /// Starts only the split-brain monitor on a running cluster.
+    ///
+    /// # Errors
+    /// The monitor does not start.
+    pub fn without_clients(cluster: LocalCluster) -> Result<Self> {
         let watch = WriterWatch::start(&cluster)?;
-        Ok((Self { clients: Vec::new(), watch, cluster, delays: Vec::new(), without_agent: false }, leader))
+        Ok(Self { clients: Vec::new(), watch, cluster, delays: Vec::new(), without_agent: false })
     }
 
     /// Waits until a node's status satisfies `holds`, and returns that status.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use xenon_api::Request;
 use xenon_testkit::{Check, Inserter, InserterOptions, LocalCluster, check, wait_until};
 
-pub(super) const WORKLOAD: Workload =
+pub(crate) const WORKLOAD: Workload =
     Workload { name: "oltp_write_only", threads: 32, options: &["--tables=4", "--table-size=20000"] };
 pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(600);
 

@@ -63,19 +63,20 @@ pub(super) enum Outcome {
     Unknown,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Entry {
     pub(super) operation: Operation,
     pub(super) outcome: Outcome,
     pub(super) error: Option<String>,
     node: usize,
     begun: SystemTime,
+    ended: Option<SystemTime>,
 }
 
 impl Entry {
     /// Describes the entry, with the node and the time at which to look in the logs.
     pub(super) fn describe(&self, id: usize) -> String {
-        let Self { operation, outcome, error, node, begun } = self;
+        let Self { operation, outcome, error, node, begun, .. } = self;
         let time = begun.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
         let error = error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
         format!("#{id} {operation:?} on node{} at Unix time {time:.3}: {outcome:?}{error}", node + 1)
@@ -103,6 +104,7 @@ impl Journal {
             error: None,
             node,
             begun: SystemTime::now(),
+            ended: None,
         });
         id
     }
@@ -110,8 +112,31 @@ impl Journal {
     pub(super) fn finish(&mut self, id: usize, outcome: Outcome, error: Option<String>) {
         if let Some(entry) = self.entries.get_mut(id) {
             entry.outcome = outcome;
+            entry.ended = Some(SystemTime::now());
             entry.error = error.or(entry.error.take());
         }
+    }
+
+    /// Returns the journal that data restored to `time` must match. Operations that began later count as refused, and
+    /// so do unanswered transfers that the cluster did not keep. Operations in flight at that time count as unknown.
+    pub(super) fn as_of(&self, time: SystemTime, was_kept: impl Fn(usize) -> bool) -> Self {
+        let mut entries = self.entries.clone();
+        for (id, entry) in entries.iter_mut().enumerate() {
+            let was_discarded = matches!(entry.operation, Operation::Transfer(_)) && !was_kept(id);
+            entry.outcome = match entry.outcome {
+                _ if entry.begun >= time || was_discarded => Outcome::Refused,
+                Outcome::Refused => Outcome::Refused,
+                Outcome::Acknowledged if entry.ended.is_some_and(|ended| ended < time) => {
+                    Outcome::Acknowledged
+                }
+                _ => Outcome::Unknown,
+            };
+        }
+        Self { entries, recovered: 0 }
+    }
+
+    pub(super) fn count(&self, outcome: Outcome) -> usize {
+        self.entries.iter().filter(|entry| entry.outcome == outcome).count()
     }
 
     pub(super) fn has_acknowledged(&self, method: Method, first_id: usize) -> bool {
@@ -153,12 +178,12 @@ impl Journal {
         };
         format!(
             "{} transactions acknowledged ({} two-phase, {} large, {} DDL), {} refused, {} unknown; {} XA branches recovered",
-            with(Outcome::Acknowledged).count(),
+            self.count(Outcome::Acknowledged),
             acknowledged(Some(Method::Xa)),
             acknowledged(Some(Method::Large)),
             acknowledged(None),
-            with(Outcome::Refused).count(),
-            with(Outcome::Unknown).count(),
+            self.count(Outcome::Refused),
+            self.count(Outcome::Unknown),
             self.recovered,
         )
     }

@@ -16,14 +16,14 @@ pub use client::Job;
 use crate::HEALS;
 use anyhow::{Context, Result, ensure};
 use client::{Client, Shared};
-use journal::Method;
+use journal::{Method, Outcome};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::task::JoinSet;
-use xenon_testkit::{Account, LocalCluster, random_text};
+use xenon_testkit::{Account, LocalCluster, Sql, random_text};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -43,6 +43,8 @@ pub struct Workload {
     shared: Arc<Shared>,
     random: StdRng,
     clients: JoinSet<()>,
+    /// The primary's ledger at the last check.
+    ledger: snapshot::Entries,
     _xa_recovery: JoinSet<()>,
 }
 
@@ -57,7 +59,13 @@ impl Workload {
         let shared = Arc::new(Shared::new(cluster.nodes(), account));
         let mut random = StdRng::seed_from_u64(seed);
         let recovery = JoinSet::from_iter([Client::new(&shared, random.random()).run_xa_recovery()]);
-        let mut workload = Self { shared, random, clients: JoinSet::new(), _xa_recovery: recovery };
+        let mut workload = Self {
+            shared,
+            random,
+            clients: JoinSet::new(),
+            ledger: snapshot::Entries::new(),
+            _xa_recovery: recovery,
+        };
         workload.resume();
         Ok(workload)
     }
@@ -113,6 +121,7 @@ impl Workload {
             ended?;
         }
         let (primary, snapshots) = snapshot::of_all_nodes(cluster, bound).await?;
+        self.ledger.clone_from(&snapshots.get(primary).context("the primary's snapshot")?.ledger);
         Ok(checker::check(&self.shared.journal(), &snapshots, primary))
     }
 
@@ -130,5 +139,25 @@ impl Workload {
             cluster.diagnostics().await
         );
         Ok(format!("{}; all nodes are equal", self.shared.journal().summary()))
+    }
+
+    /// Compares a server that was restored to `time` with the journal, and returns a summary. Call [`Workload::check`]
+    /// first, which establishes the fate of unanswered transfers.
+    ///
+    /// # Errors
+    /// The data is wrong or cannot be read.
+    pub async fn check_restored(&self, sql: &mut Sql, time: SystemTime) -> Result<String> {
+        let mut snapshot = snapshot::read(sql).await?;
+        // A restore can stop between the two phases. A branch that should have been committed is reported as lost.
+        snapshot.prepared.clear();
+        let journal = self.shared.journal().as_of(time, |id| self.ledger.contains_key(&id));
+        let found: Vec<_> =
+            checker::check(&journal, &[snapshot], 0).iter().map(ToString::to_string).collect();
+        ensure!(found.is_empty(), "the restored data is wrong:\n{}", found.join("\n"));
+        let [present, absent, unknown] =
+            [Outcome::Acknowledged, Outcome::Refused, Outcome::Unknown].map(|outcome| journal.count(outcome));
+        Ok(format!(
+            "{present} earlier transactions present, {absent} later or refused absent, {unknown} in flight or unanswered"
+        ))
     }
 }

@@ -1,6 +1,7 @@
 //! Reads the workload's data from every node, once nothing changes it any more.
 
 use super::STATEMENT_TIMEOUT;
+use crate::wait_for_success;
 use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -40,26 +41,15 @@ pub(super) struct Snapshot {
 pub(super) async fn of_all_nodes(cluster: &LocalCluster, bound: Duration) -> Result<(usize, Vec<Snapshot>)> {
     let settled = async || write_barrier(cluster).await;
     let (primary, barrier) =
-        wait_for(cluster, bound, "the workload's last transactions end", settled).await?;
+        wait_for_success(cluster, bound, "the workload's last transactions end", settled).await?;
     let mut snapshots = Vec::new();
     for node in 0..cluster.nodes().len() {
-        let caught_up = async || read(&mut cluster.admin(node).await?, barrier).await;
-        snapshots.push(wait_for(cluster, bound, &format!("node{} catches up", node + 1), caught_up).await?);
+        let caught_up = async || read_after(&mut cluster.admin(node).await?, barrier).await;
+        snapshots.push(
+            wait_for_success(cluster, bound, &format!("node{} catches up", node + 1), caught_up).await?,
+        );
     }
     Ok((primary, snapshots))
-}
-
-/// Waits until `attempt` succeeds, and reports its last error otherwise.
-async fn wait_for<T>(
-    cluster: &LocalCluster,
-    bound: Duration,
-    what: &str,
-    attempt: impl AsyncFn() -> Result<T>,
-) -> Result<T> {
-    let mut last_error = String::new();
-    let succeeded = async || attempt().await.map_err(|error| last_error = format!("{error:#}")).ok();
-    let waited = cluster.wait_until(bound, what, succeeded).await;
-    Ok(waited.context(last_error)?.value)
 }
 
 /// Writes a row after the workload's last commit. Replicas preserve the commit order, so the row arrives last.
@@ -80,8 +70,12 @@ pub(super) async fn prepared_branches(sql: &mut Sql) -> Result<Vec<String>> {
     Ok(rows.into_iter().map(|(.., xid)| xid).collect())
 }
 
-async fn read(sql: &mut Sql, barrier: u64) -> Result<Snapshot> {
+async fn read_after(sql: &mut Sql, barrier: u64) -> Result<Snapshot> {
     sql.row::<u64>(&format!("SELECT id FROM bank.barriers WHERE id = {barrier}"), STATEMENT_TIMEOUT).await?;
+    read(sql).await
+}
+
+pub(super) async fn read(sql: &mut Sql) -> Result<Snapshot> {
     let mut snapshot = Snapshot {
         balances: BTreeMap::from_iter(
             sql.rows("SELECT id, balance FROM bank.accounts", STATEMENT_TIMEOUT).await?,

@@ -4,6 +4,7 @@ use crate::{Account, Node};
 use anyhow::{Context, Result, anyhow};
 use mysql_async::prelude::{FromRow, Queryable};
 use mysql_async::{Conn, Opts, OptsBuilder};
+use std::path::Path;
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,6 +26,20 @@ impl Sql {
         Self::connect_within(node, account, CONNECT_TIMEOUT)
             .await
             .with_context(|| format!("connecting to {}", node.name))
+    }
+
+    /// Connects to a server's Unix socket.
+    ///
+    /// # Errors
+    /// The server is unreachable, rejects the account, or does not answer in time.
+    pub async fn connect_socket(socket: &Path, account: &Account, bound: Duration) -> Result<Self> {
+        let name = socket.display().to_string();
+        let options = OptsBuilder::default()
+            .socket(Some(&name))
+            .user(Some(&account.user))
+            .pass(Some(&account.password));
+        let conn = tokio::time::timeout(bound, Conn::new(options)).await?;
+        Ok(Self { conn: Some(conn.with_context(|| format!("connecting to {name}"))?), name })
     }
 
     pub(crate) async fn connect_within(

@@ -6,6 +6,7 @@
 mod cluster;
 mod excuse;
 mod report;
+mod restores;
 mod run;
 mod schedule;
 
@@ -17,6 +18,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use xenon_testkit::Network;
+use xenon_tests::archive::Store;
 
 /// Breaks a cluster of real servers in every way, for some minutes, and checks that nothing is lost.
 ///
@@ -42,6 +44,9 @@ struct Arguments {
     /// No faults with one of these words in their names.
     #[arg(long, value_delimiter = ',')]
     without: Vec<String>,
+    /// Archive to a directory. At the end, delete all nodes and check restores to five random times.
+    #[arg(long)]
+    archive: bool,
     /// Where a run leaves its logs: a directory of its own in this one.
     #[arg(long, default_value = "target/chaos")]
     logs: PathBuf,
@@ -66,23 +71,36 @@ fn begin(arguments: &Arguments) -> Result<()> {
     }
     let seed = arguments.seed.unwrap_or_else(rand::random);
     let server = xenon_tests::options(1)?.base.flavor.to_string().to_lowercase();
-    let again = format!("make chaos XENON_SERVER={server} MINUTES={} SEED={seed}", arguments.minutes);
+    let flags = if arguments.archive { " ARGS=--archive" } else { "" };
+    let again = format!("make chaos XENON_SERVER={server} MINUTES={} SEED={seed}{flags}", arguments.minutes);
     println!("seed {seed}; the same faults again: {again}");
     let rounds = schedule::Schedule::new(seed, usize::from(arguments.nodes), |name| arguments.wants(name));
     let rounds = (1..).zip(rounds).skip(arguments.from.saturating_sub(1));
     let network = Arc::new(Network::create().context("hosts of their own")?);
     let dir = arguments.logs.join(format!("{server}-seed-{seed}"));
     network.clone().run_client(async || {
-        let cluster = cluster::create(usize::from(arguments.nodes), network)?;
+        let store = arguments.archive.then(Store::directory).transpose()?;
+        let cluster = cluster::create(usize::from(arguments.nodes), network, store.as_ref())?;
         let report = Report::begin();
         let time = Duration::from_secs(arguments.minutes * 60);
-        match run::run(&cluster, seed, rounds, time, &report).await {
+        let outcome = async {
+            let (workload, begun) =
+                run::run(&cluster, seed, rounds, time, arguments.archive, &report).await?;
+            let Some(store) = &store else { return Ok(()) };
+            // Save the logs before the nodes are deleted.
+            report.leave(&dir, &cluster, None)?;
+            restores::check(&cluster, store, &workload, begun, seed, &report).await
+        };
+        match Box::pin(outcome).await {
             Ok(()) => {
                 report.leave(&dir, &cluster, None)?;
                 println!("PASSED; logs: {}", dir.display());
                 cluster.end()
             }
             Err(error) => {
+                if let Some(store) = store {
+                    println!("the backup store is kept in {}", store.keep().display());
+                }
                 let diagnostics = cluster.diagnostics().await;
                 report.leave(&dir, &cluster, Some(&format!("{error:#}\n\n{diagnostics}")))?;
                 // The first lines say what is wrong; the rest is in the file.

@@ -4,6 +4,7 @@ use crate::excuse::Excuses;
 use crate::report::Report;
 use crate::schedule::{Round, Settle};
 use anyhow::{Context, Result, bail, ensure};
+use jiff::Timestamp;
 use std::time::{Duration, Instant};
 use xenon_api::{NodeState, NodeStatus, Request};
 use xenon_testkit::{
@@ -31,15 +32,19 @@ const FAILED_SWITCHOVERS_MAX: usize = 5;
 /// A check of everything after so many rounds.
 const CHECK_EVERY: usize = 10;
 
-/// Breaks the cluster until the time is over, then checks everything.
+/// Breaks the cluster until the time is over, then checks everything. Returns the workload and its start time.
 pub(crate) async fn run(
     cluster: &LocalCluster,
     seed: u64,
     rounds: impl Iterator<Item = (usize, Round)>,
     time: Duration,
+    archives: bool,
     report: &Report,
-) -> Result<()> {
+) -> Result<(Workload, Timestamp)> {
     let leader = cluster.serve(COMES_UP).await?;
+    if archives {
+        xenon_tests::archive::wait_for_first_backup(cluster).await?;
+    }
     let options = InserterOptions {
         every: Duration::from_millis(25),
         search_every: Duration::from_millis(25),
@@ -60,7 +65,7 @@ pub(crate) async fn run(
         gaps: Vec::new(),
     };
     report.line(0, "begin", &format!("node{} leads {} nodes", leader + 1, cluster.nodes().len()));
-    let until = Instant::now() + time;
+    let (begun, until) = (Timestamp::now(), Instant::now() + time);
     for (number, round) in rounds {
         if Instant::now() >= until {
             break;
@@ -69,7 +74,8 @@ pub(crate) async fn run(
         let doing = format!("round {}", chaos.round);
         chaos.play(&round).await.context(doing)?;
     }
-    chaos.end().await
+    chaos.end().await?;
+    Ok((chaos.workload, begun))
 }
 
 struct Chaos<'a> {
@@ -297,7 +303,7 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    async fn end(mut self) -> Result<()> {
+    async fn end(&mut self) -> Result<()> {
         self.serves(Instant::now()).await?;
         self.whole().await?;
         let sightings = self.watch.take().map_or(Ok(Vec::new()), WriterWatch::finish)?;
