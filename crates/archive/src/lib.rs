@@ -2,7 +2,8 @@
 //!
 //! `docs/reference/archive-format.md` specifies the format. Writers take no lock: each object that orders events is
 //! created only if it does not exist, and a record is written after the data that it describes. Every request has a
-//! deadline, and any future may be dropped.
+//! deadline, and any future may be dropped. A call on a hung mount keeps its blocking thread after the deadline, so the
+//! agent uses the store from separate runtimes.
 
 mod backup;
 mod blob;
@@ -33,17 +34,12 @@ use objects::Objects;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 const FORMAT: u32 = 1;
 const IDENTITY: &str = "store.json";
 /// A record's first read. Only a very long GTID set needs a second one.
 const RECORD_BYTES: u64 = 16 << 10;
 const PROBE_WRITERS: usize = 8;
-
-/// A call on a hung mount keeps its thread after the deadline. Callers reopen the store after an error, so this limit
-/// keeps their retries from using up the runtime's blocking threads.
-static OPENING: Semaphore = Semaphore::const_new(4);
 
 #[derive(Serialize, Deserialize)]
 struct Identity {
@@ -80,11 +76,8 @@ impl Archive {
 
     async fn connect(location: &Location, may_create: bool) -> Result<Self> {
         let owned = location.clone();
-        let permit = objects::with_deadline(&location.url, OPENING.acquire()).await?;
-        let connect = move || {
-            let _permit = permit;
-            Ok((Codec::load(owned.key_file.as_deref())?, Objects::connect(&owned, may_create)?))
-        };
+        let connect =
+            move || Ok((Codec::load(owned.key_file.as_deref())?, Objects::connect(&owned, may_create)?));
         let (codec, objects) = objects::with_deadline(&location.url, blocking(connect)).await??;
         let mut stored = objects.get(IDENTITY, None).await?;
         if stored.is_none() && may_create {

@@ -1,0 +1,61 @@
+//! Stores of format 1 stay readable, with and without Xenon. Never regenerate the files in `format-1/`.
+
+use crate::support::{KEY, Store, header, large, read_backup, read_piece, windows};
+use anyhow::Result;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use xenon_archive::{Archive, Location};
+
+const PYTHON: &str = "/usr/bin/python3";
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/samples/extract-store.py");
+
+#[tokio::test]
+async fn reads_format_1() -> Result<()> {
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format-1");
+    for (name, key_file) in [("plain", None), ("encrypted", Some(fixtures.join("key")))] {
+        let url = fixtures.join(name).display().to_string();
+        let archive = Archive::open(&Location { url, key_file, ..Location::default() }).await?;
+        let catalog = archive.catalog("1").await?;
+        assert_eq!(windows(&archive).await?, [(5, 10)]);
+        assert_eq!((catalog.gaps[0].reason.as_str(), catalog.complete_until_ms), ("purged", 99));
+        assert_eq!(archive.entry("1", 1).await?.map(|entry| entry.header), Some(header(1, 0)));
+        assert!(read_piece(&archive, 1).await? == large(1));
+        assert_eq!(read_backup(&archive, &catalog.backups[0]).await?, b"rows");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn sample_script_extracts_a_store_and_stops_at_a_gap() -> Result<()> {
+    let has_tools = Command::new(PYTHON).args(["-c", "import cryptography, zstandard"]).output();
+    if !has_tools.is_ok_and(|output| output.status.success()) {
+        xenon_skip::missing_package("python3-cryptography and python3-zstandard");
+        return Ok(());
+    }
+    for key in [None, Some(KEY)] {
+        let store = Store::new(key).await?;
+        for number in 1..=3 {
+            store.append(number.into(), &large(number)).await?;
+        }
+        store.back_up("1", 15, 15, &large(9)).await?;
+        let extract = |to| {
+            let key = key.map(|_| "--key-file=key");
+            Command::new(PYTHON).current_dir(&store.dir).args([SCRIPT, "store", to]).args(key).output()
+        };
+        let output = extract("out")?;
+        assert!(output.status.success(), "{output:?}");
+        let out = store.dir.path().join("out");
+        assert!(fs::read(out.join("data/table"))? == large(9));
+        assert!(fs::read(out.join("log/000000000002"))? == large(2));
+        assert_eq!(fs::read_dir(out.join("log"))?.count(), 2);
+
+        fs::remove_file(store.entry_path(2))?;
+        let output = extract("incomplete")?;
+        assert!(
+            !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("gap"),
+            "{output:?}"
+        );
+    }
+    Ok(())
+}
