@@ -60,8 +60,7 @@ fn kept_schedules_are_clean() {
 /// The seed limit per mutant. Most are caught within a hundred.
 const MUTANT_SEEDS: u64 = 1_000;
 /// The mutants that are caught within that limit.
-const QUICK_MUTANTS: [&str; 9] = [
-    "archive-waiting-commits",
+const QUICK_MUTANTS: [&str; 8] = [
     "write-passes-read-only",
     "freeze-before-vote",
     "compare-positions",
@@ -98,6 +97,12 @@ const RESCUE_TIMEOUT: &str = "seed 2 nodes 3 length 20000
 const CUT_OFF: &str = "seed 3 nodes 3 mariadb 1 length 15000
     6000 split n1 all 5000";
 
+/// MariaDB: the primary is lost with commits that no replica has received.
+const WAITING_COMMITS: &str = "seed 3 nodes 3 mariadb 1 length 15000
+    8000 cut n1 n2 servers 5000
+    8000 cut n1 n3 servers 5000
+    9800 leader-lost";
+
 /// This mutant violates no invariant, because a leader with stuck commits eventually steps down.
 #[test]
 fn commits_that_nobody_releases_cost_a_failover() {
@@ -118,6 +123,7 @@ fn fixed_schedules_catch_rare_mutants() {
         ("marker-waits-for-ever", COPY_BESIDE_A_MARKER, "I8"),
         ("chosen-node-leads", include_str!("../schedules/all-may-lack-rows.txt"), "I8"),
         ("rescue-with-a-hole", RESCUE_TIMEOUT, "W2"),
+        ("archive-waiting-commits", WAITING_COMMITS, "I9"),
         ("kill-hard", CUT_OFF, "I2"),
         ("pass-over-own", CUT_OFF, "I6"),
         ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),

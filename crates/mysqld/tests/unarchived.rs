@@ -120,6 +120,19 @@ fn a3_purged_transactions_are_missing() {
 }
 
 #[test]
+fn a3_an_incident_at_the_end_of_a_file_causes_one_gap() {
+    let mut logs = Logs::new("mariadb-10.11/bin");
+    let mut file = fs::read(logs.dir.path().join("1")).unwrap();
+    let count = transactions(&file).len();
+    // Changes the type and the checksum of the closing Rotate event.
+    file[5718] = 26;
+    file[5751..].copy_from_slice(&0xfa21_d386_u32.to_le_bytes());
+    logs.write("1", &file);
+    assert!(matches!(logs.find(count, 100), Ok(Unarchived::Broken(Discontinuity::Missing))));
+    assert!(matches!(logs.find(count + 1, 100), Ok(Unarchived::Piece(_))));
+}
+
+#[test]
 fn encrypted_logs_are_an_error_until_encryption_is_switched_off() {
     let mut logs = Logs::new("binlog");
     logs.write("2", b"\xfdbin");

@@ -26,8 +26,9 @@ impl World {
     pub(crate) fn archive_commits(&mut self, at: usize) {
         let Some(agent) = &self.nodes[at].agent else { return };
         let Some(committed) = agent.node.committed() else { return };
+        let is_current = agent.core().is_open_leader() && agent.core().record().term == committed.term;
         let position = match (self.setup.mutant, agent.node.server()) {
-            (Some(Mutant::ArchiveWaitingCommits), Some(server)) => &server.executed,
+            (Some(Mutant::ArchiveWaitingCommits), Some(server)) if is_current => &server.executed,
             _ => &committed.executed,
         };
         let archive = &mut self.history.archive;

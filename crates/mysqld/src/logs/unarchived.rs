@@ -79,12 +79,17 @@ impl LogCursor {
     ) -> Result<Unarchived, DiskError> {
         let budget = Budget::new(LIMITS);
         let Some(index) = &paths.binlog_index else { return Ok(Unarchived::Broken(Discontinuity::Missing)) };
-        let mut is_last = true;
-        for path in read_index(index, &paths.data_dir)?.iter().rev() {
+        let (files, mut is_last, mut unread) = (read_index(index, &paths.data_dir)?, true, Vec::new());
+        for path in files.iter().rev() {
             let before = match previous(LogKind::Binlog, path, &budget) {
                 Ok(Some(before)) => before,
                 Ok(None) => continue,
-                Err(error) if !is_last && is_gone(&error) => break,
+                Err(DiskError::Io { source, .. }) if !is_last && source.kind() == io::ErrorKind::NotFound => {
+                    break;
+                }
+                Err(DiskError::Unreadable { .. }) if !is_last => {
+                    return Ok(Unarchived::Broken(Discontinuity::Missing));
+                }
                 Err(error) => return Err(error),
             };
             if archived.contains_set(&committed.executed) {
@@ -94,21 +99,31 @@ impl LogCursor {
                 break;
             }
             if archived.contains_set(&before) {
-                let selection = Selection::new(archived, &committed.executed, before);
-                return self.read(path, selection, is_last, &budget);
+                // Start in the file of the last archived transaction, because a change without a GTID may follow it.
+                let has_archived = !before.union(&committed.purged).contains_set(archived);
+                unread.push((path, Selection::new(archived, &committed.executed, before), is_last));
+                if has_archived {
+                    break;
+                }
             }
             is_last = false;
+        }
+        for (path, selection, is_last) in unread.into_iter().rev() {
+            if let Some(found) = self.read(path, selection, is_last, &budget)? {
+                return Ok(found);
+            }
         }
         Ok(Unarchived::Broken(Discontinuity::Missing))
     }
 
+    /// Searches one file. Returns `None` if the search continues in the next one.
     fn read(
         &mut self,
         path: &Path,
         mut selection: Selection,
         is_last: bool,
         budget: &Budget,
-    ) -> Result<Unarchived, DiskError> {
+    ) -> Result<Option<Unarchived>, DiskError> {
         let io = |source| DiskError::Io { path: path.to_owned(), source };
         let unreadable = |source| DiskError::Unreadable { path: path.to_owned(), source };
         let file = File::open(path).map_err(io)?;
@@ -130,7 +145,13 @@ impl LogCursor {
             check_deadline(budget)?;
             buffer.truncate(usize::try_from(file_bytes - at).unwrap_or(CHUNK_BYTES));
             file.read_exact_at(&mut buffer, at).map_err(io)?;
-            scan.feed(&buffer, |transaction| selection.offer(transaction)).map_err(unreadable)?;
+            match scan.feed(&buffer, |transaction| selection.offer(transaction)) {
+                // A gap can lead past a closed file. MariaDB closes the file after an Incident event, which the scan rejects.
+                Err(_) if !is_last => {
+                    (selection.broken, selection.is_closed) = (Some(Discontinuity::Missing), true)
+                }
+                result => result.map_err(unreadable)?,
+            }
             at += buffer.len() as u64;
         }
         let Selection { range, logged, after, transactions, commit_us, broken, is_closed, .. } = selection;
@@ -140,7 +161,7 @@ impl LogCursor {
             path: path.to_owned(),
             offsets: [(range.end, logged), start],
         };
-        Ok(match broken {
+        Ok(Some(match broken {
             _ if transactions > 0 => Unarchived::Piece(Box::new(LogPiece {
                 file,
                 preamble,
@@ -151,15 +172,9 @@ impl LogCursor {
             })),
             Some(why) => Unarchived::Broken(why),
             None if is_last || is_closed => Unarchived::Pending,
-            None => Unarchived::Broken(Discontinuity::Missing),
-        })
+            None => return Ok(None),
+        }))
     }
-}
-
-/// Returns whether an older file will never be readable.
-fn is_gone(error: &DiskError) -> bool {
-    error.is_encrypted()
-        || matches!(error, DiskError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
 }
 
 fn read_preamble(file: &File) -> io::Result<Vec<u8>> {

@@ -3,7 +3,6 @@
 use super::mariadb_options;
 use super::shop::Shop;
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
 use xenon_api::{ArchiveCause, ArchiveStatus};
 use xenon_testkit::{Flavor, LocalCluster, Minio};
 use xenon_tests::archive::{self, Catalog, Store};
@@ -22,7 +21,7 @@ async fn member_supplies_what_a_rebuilt_leader_lacks(shop: &mut Shop, minio: &mu
     let replica = 1 - shop.primary().await?;
     minio.kill();
     shop.add_orders().await?;
-    command(shop, replica, &["mysql", "rebuildme", "--yes"]).await?;
+    command(shop, replica, &["mysql", "rebuildme"]).await?;
     command(shop, replica, &["switchover", &shop.cluster.node(replica)?.endpoint, "--yes"]).await?;
     // The old leader must not finish an upload that it began in its own term.
     shop.cluster.kill_agent(1 - replica)?;
@@ -87,13 +86,17 @@ async fn warns_about_encrypted_binary_logs() -> Result<()> {
         "encrypt_binlog=ON".to_owned(),
     ]);
     let (story, _) = Story::quiet_on(LocalCluster::create(Shop::options(options, &store))?).await?;
-    story.wait_for_output(0, &["status"], "the server encrypts its binary logs").await.map(drop)
+    wait_for_archive(&story, "the encryption is reported", |archive| {
+        archive.problem.as_ref().is_some_and(|it| it.cause == ArchiveCause::EncryptedLogs)
+    })
+    .await
 }
 
 /// Repeats a command until the cluster accepts it.
 async fn command(shop: &Shop, node: usize, arguments: &[&str]) -> Result<()> {
-    let run = async || archive::run::<Value>(&shop.cluster, node, arguments).await;
-    wait_for_success(&shop.cluster, REBUILT, &arguments.join(" "), run).await.map(drop)
+    let run =
+        async || shop.xenoncli(node, arguments).await?.status.success().then_some(()).context("it fails");
+    wait_for_success(&shop.cluster, REBUILT, &arguments.join(" "), run).await
 }
 
 async fn wait_for_archive(story: &Story, what: &str, holds: impl Fn(&ArchiveStatus) -> bool) -> Result<()> {
