@@ -142,6 +142,7 @@ nightly: ## Run nightly-packages, nightly-tests, servers and 50 minutes of chaos
 		$(MAKE) --no-print-directory $$part ARGS= || failed="$$failed $$part"; \
 	done; \
 	$(MAKE) --no-print-directory chaos MINUTES=$(if $(filter file,$(origin MINUTES)),50,$(MINUTES)) || failed="$$failed chaos"; \
+	$(MAKE) --no-print-directory chaos MINUTES=5 ARGS=--archive || failed="$$failed chaos-archive"; \
 	[ -z "$$failed" ] || { echo "Failed:$$failed" >&2; exit 1; }
 
 nightly-tests: setup ## Run the tests named nightly_…, in four shards of at most 55 minutes (SHARDS=2 runs one)

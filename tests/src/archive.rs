@@ -18,7 +18,7 @@ use xenon_testkit::LocalCluster;
 
 /// The timeout of a command, which allows for replaying a long chaos run.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
-const BACKUP_TIMEOUT: Duration = Duration::from_secs(180);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A transaction in the output of `xenoncli backup log`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -103,14 +103,20 @@ pub async fn log(cluster: &LocalCluster, table: &str, since: &str) -> Result<Vec
 /// Commits a transaction, and waits until the archive has it.
 ///
 /// # Errors
-/// The wait times out.
+/// The wait times out, or the transaction falls into a gap or before the start of a history.
 pub async fn mark(cluster: &LocalCluster) -> Result<Transaction> {
     let table = format!("app.mark_{}", rand::random::<u64>());
     let since = (jiff::Timestamp::now() - Duration::from_secs(2)).to_string();
-    let mut sql = cluster.admin(cluster.wait_for_leader(HEALS).await?.value).await?;
+    let primary = cluster.wait_for_leader(HEALS).await?.value;
+    let mut sql = cluster.admin(primary).await?;
     sql.run(&format!("CREATE TABLE {table} (id INT PRIMARY KEY)"), STATEMENT_TIMEOUT).await?;
-    let find = async || log(cluster, &table, &since).await?.pop().context("the log does not list it");
-    crate::wait_for_success(cluster, BACKUP_TIMEOUT, &format!("{table} is archived"), find).await
+    let committed_ms = jiff::Timestamp::now().as_millisecond().cast_unsigned();
+    let has_passed = async || {
+        let archive = cluster.status(primary).await.ok()?.archive?;
+        (archive.until_unix_ms? > committed_ms).then_some(())
+    };
+    cluster.wait_until(BACKUP_TIMEOUT, &format!("{table} is archived"), has_passed).await?;
+    log(cluster, &table, &since).await?.pop().with_context(|| format!("the archive lacks {table}"))
 }
 
 /// Waits for the backup that a cluster takes when its store has none.

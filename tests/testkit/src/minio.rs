@@ -12,6 +12,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use xenon_playground::AddressBlock;
 
+/// The start of 4,096 ports below the ephemeral range.
+const FIRST_PORT: u16 = 19_000;
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -40,8 +42,12 @@ impl Minio {
         let block = AddressBlock::on_loopback()?;
         let directory = tempfile::Builder::new().prefix("xenon-minio-").tempdir()?;
         fs::create_dir_all(directory.path().join("data").join(Self::BUCKET))?;
+        // MinIO also listens on 127.0.0.1, so the port must be as exclusive as the block of 16 addresses.
+        let host = block.address(0)?;
+        let [.., high, low] = host.octets();
+        let port = FIRST_PORT + u16::from_be_bytes([high, low]) / 16;
         let mut minio = Self {
-            address: (block.address(0)?, block.mysql_port).into(),
+            address: (host, port).into(),
             keys: Account { user: random_text(20), password: random_text(40) },
             program: program.to_owned(),
             child: None,

@@ -62,21 +62,23 @@ async fn survives_drop_table_and_loss_of_all_hosts(options: Options, store: &Sto
 
 async fn open_binlog_is_archived_without_rotation(shop: &mut Shop) -> Result<()> {
     let primary = shop.primary().await?;
-    let files = shop.binlogs(primary).await?;
+    let file = shop.binlogs(primary).await?.pop();
     shop.add_orders().await?;
     shop.expect_each_order_archived_once().await?;
-    ensure!(shop.binlogs(primary).await? == files, "the binary log was rotated");
+    ensure!(shop.binlogs(primary).await?.pop() == file, "the binary log was rotated");
     Ok(())
 }
 
 /// Rotates the primary's binary log more often than the replicas', and returns the primary's file names.
 async fn rotate_at_different_transactions(shop: &mut Shop) -> Result<Vec<String>> {
     let primary = shop.primary().await?;
+    let mut files = Vec::new();
     for offset in [0, 0, 1, 0, 0, 2, 0, 0] {
+        files.extend(shop.binlogs(primary).await?);
         shop.run_on((primary + offset) % 3, "FLUSH LOCAL BINARY LOGS").await?;
         shop.add_orders().await?;
     }
-    shop.binlogs(primary).await
+    Ok(files)
 }
 
 async fn lose_primary_with_unacknowledged_commit(shop: &Shop) -> Result<()> {
@@ -114,7 +116,10 @@ async fn lose_primary_with_unacknowledged_commit(shop: &Shop) -> Result<()> {
 
 async fn repeated_file_names_do_not_stall_the_archive(shop: &mut Shop, old_files: &[String]) -> Result<()> {
     let files = shop.binlogs(shop.primary().await?).await?;
-    ensure!(files.iter().all(|file| old_files.contains(file)), "{files:?} do not repeat {old_files:?}");
+    ensure!(
+        files.last().is_some_and(|file| old_files.contains(file)),
+        "{files:?} do not repeat {old_files:?}"
+    );
     shop.add_orders().await?;
     shop.expect_each_order_archived_once().await
 }

@@ -26,6 +26,8 @@ async fn store_outage_neither_blocks_commits_nor_fills_the_disk() -> Result<()> 
 async fn archive_catches_up_after_the_store_hung(shop: &mut Shop, minio: &Minio) -> Result<()> {
     minio.process()?.signal(Signal::STOP)?;
     write_several_binlogs(shop).await?;
+    shop.wait_for_status(0, "a purge round keeps the unarchived logs", |status| status.purge.files >= 5)
+        .await?;
     minio.process()?.signal(Signal::CONT)?;
     shop.expect_each_order_archived_once().await
 }
@@ -61,7 +63,7 @@ async fn long_outage_releases_binlogs_and_records_a_gap(shop: &mut Shop, minio: 
 }
 
 async fn write_several_binlogs(shop: &mut Shop) -> Result<()> {
-    for _ in 0..4 {
+    for _ in 0..5 {
         shop.run_on(0, "FLUSH LOCAL BINARY LOGS").await?;
         shop.add_orders().await?;
     }
