@@ -806,3 +806,18 @@ test('the page', { concurrency: 4 }, async (t) => {
   const wanted = new RegExp(process.env.XENON_TEST_ONLY ?? '');
   await Promise.all(stories.filter(([name]) => wanted.test(name)).map(([name, run]) => t.test(name, run)));
 });
+
+story('the primary shows the restorable window, gaps and a failed drill', async (t) => {
+  const scene = healthy();
+  const noon = Date.UTC(2026, 5, 15, 12);
+  scene.cluster.nodes[0].status.backups = {
+    windows: [{ from_unix_ms: noon, until_unix_ms: noon + 60_000 }],
+    gaps: 2,
+    last_backup: { id: 'b', unix_ms: noon, bytes: 1 << 20 },
+    last_drill: { node: ids()[1], unix_ms: noon, duration_ms: 9, error: 'damaged' },
+  };
+  const { page } = await shown(t, scene);
+  for (const text of [/2026-06-1.* to 2026-06-1/, '2 gaps', 'Last backup', /^FAILED/]) {
+    await card(page, ids()[0]).getByText(text).waitFor();
+  }
+});

@@ -386,3 +386,33 @@ fn c3_the_account_waits_for_the_history_but_not_for_the_end_of_a_lag() {
         assert_eq!(names(&follow("new"), &seen).contains(&"ensure-account"), ensures, "leader at {leader}");
     }
 }
+
+#[test]
+fn f4_never_starts_or_repoints_a_held_applier() {
+    for case in 0..64 {
+        let [is_mariadb, applies, receives, has_until, has_backlog, has_new_leader] =
+            [0, 1, 2, 3, 4, 5].map(|bit| case >> bit & 1 == 1);
+        let mut held = replica_of(if has_new_leader { "old" } else { "new" });
+        held.applier_hold = xenon_plan::ApplierHold::Until;
+        server_of(&mut held).repoint_drops_relay_logs = is_mariadb;
+        let replication = replication_of(&mut held);
+        (replication.applier_running, replication.has_until) = (applies, has_until);
+        replication.receiver = if receives { ReceiverState::Running } else { ReceiverState::Stopped };
+        if has_backlog {
+            replication.retrieved = set("b:5-12");
+        }
+        let planned = steps(&follow("new"), &held);
+        let is_unsafe = |step: &Step| match step {
+            Step::StartApplier | Step::Repoint { .. } | Step::WaitApplied { .. } => true,
+            Step::ResetSource { .. } => has_backlog,
+            _ => false,
+        };
+        assert!(!planned.iter().any(is_unsafe), "{case}: {planned:?}");
+        assert!(xenon_plan::unfit(&held).is_some() && xenon_plan::cannot_apply(&held));
+        let refetches = xenon_plan::relay_logs_block_following(&address("new"), &held);
+        assert!(
+            !has_new_leader || refetches || !planned.is_empty(),
+            "{case}: it would never follow the leader"
+        );
+    }
+}

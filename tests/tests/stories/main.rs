@@ -91,6 +91,7 @@ mod restarts;
 mod restore;
 mod rewind;
 mod rolling;
+mod scheduled_backups;
 mod secret_rotation;
 mod separate_binlogs;
 mod series_upgrade;

@@ -92,7 +92,7 @@ impl DoctorRun {
             },
             async { if witness { None } else { Some(self.local_grants().await) } },
             self.check_peers(),
-            backup_store::check(&self.context.config),
+            backup_store::check(&self.context.config, self.status.cluster.is_some()),
         );
         let check_context = CheckContext {
             leads: self.leads,

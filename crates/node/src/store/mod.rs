@@ -1,6 +1,6 @@
 //! The node's share of scheduled backups: the leader's summary of the store, its warnings, and the local drill.
 
-pub mod schedule;
+pub(crate) mod schedule;
 mod warnings;
 
 use crate::{Action, Context, Out};

@@ -1,6 +1,7 @@
 //! Scheduled backups and restore drills.
 
 pub(super) mod drill;
+mod retention;
 pub(crate) mod scheduler;
 mod summary;
 pub(super) mod upload;

@@ -1,14 +1,14 @@
 //! The leader's loop: collects the members' statuses and the store's summary, and starts the tasks that
 //! [`xenon_plan::backup_schedule`] chooses.
 
-use super::{demand, drill, status_of, summary};
+use super::{demand, drill, retention, status_of, summary};
 use crate::io::Context;
 use crate::storage::events::unix_ms;
 use futures_util::StreamExt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use xenon_api::{ArchiveStatus, NodeStatus, Request, StoreStatus};
+use xenon_api::{ArchiveCause, ArchiveStatus, NodeStatus, Request, StoreStatus};
 use xenon_election::NodeId;
 use xenon_node::{Input, backup_worker};
 use xenon_plan::backup_schedule::{Attempts, Fitness, RETRY_MAX_MS, Task, Worker};
@@ -33,9 +33,16 @@ pub(crate) fn start(context: &Arc<Context>) {
 
 async fn run(context: Arc<Context>) {
     let mut scheduler: Option<Scheduler> = None;
+    let mut last_retention: Option<Instant> = None;
     loop {
         let mut pause = BUSY_INTERVAL;
         if let Ok(own) = status_of(&context, &context.me).await {
+            if may_be_full(&own) && last_retention.is_none_or(|at| at.elapsed() > LIST_INTERVAL) {
+                // A failure to reach the store already has a warning.
+                let _ = retention::apply(Arc::clone(&context)).await;
+                last_retention = Some(Instant::now());
+                scheduler.iter_mut().for_each(|scheduler| scheduler.listed = None);
+            }
             // Only the leader knows the history.
             let history = own.archive.as_ref().and_then(|archive| archive.history.as_ref());
             if scheduler
@@ -54,6 +61,13 @@ async fn run(context: Arc<Context>) {
     }
 }
 
+/// Returns whether writes to the store fail. Retention normally follows a successful backup, which a full store prevents.
+fn may_be_full(own: &NodeStatus) -> bool {
+    let problem = own.archive.as_ref().and_then(|archive| archive.problem.as_ref());
+    problem.is_some_and(|problem| problem.cause == ArchiveCause::Store)
+        || own.backups.as_ref().is_some_and(|store| store.backup_error.is_some())
+}
+
 /// The last answer of a member.
 struct Member {
     worker: Worker,
@@ -70,6 +84,7 @@ struct Scheduler {
     members: BTreeMap<NodeId, Member>,
     summary: StoreStatus,
     gaps_seen: u64,
+    archive_fails: bool,
     /// The time of the last listing, or `None` if the store may have changed since.
     listed: Option<Instant>,
     backup: Attempts,
@@ -85,6 +100,7 @@ impl Scheduler {
             members: BTreeMap::new(),
             summary: StoreStatus { history: history.to_owned(), ..StoreStatus::default() },
             gaps_seen: 0,
+            archive_fails: false,
             listed: None,
             backup: Attempts::new(Task::Backup),
             drill: Attempts::new(Task::Drill),
@@ -95,6 +111,10 @@ impl Scheduler {
     async fn round(&mut self, own: &NodeStatus, archive: &ArchiveStatus) -> Duration {
         // The members come first: a task that ends after the listing would otherwise look like a failure.
         let workers = self.poll_members(own).await;
+        // The store may have been emptied or replaced during a failure.
+        if std::mem::replace(&mut self.archive_fails, archive.problem.is_some()) != self.archive_fails {
+            self.listed = None;
+        }
         if self.gaps_seen != archive.gaps || self.listed.is_none_or(|at| at.elapsed() > LIST_INTERVAL) {
             match summary::read(Arc::clone(&self.context), self.summary.history.clone()).await {
                 Ok(summary) => {

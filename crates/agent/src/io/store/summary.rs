@@ -5,17 +5,13 @@ use crate::io::Context;
 use anyhow::Result;
 use std::sync::Arc;
 use xenon_api::{LastBackup, RestorableWindow, StoreStatus};
-use xenon_archive::{ArchiveError, Catalog};
+use xenon_archive::Catalog;
 use xenon_plan::backup_schedule::next_due;
 
 pub(super) async fn read(context: Arc<Context>, history: String) -> Result<StoreStatus> {
     isolated(Box::pin(async move {
         let archive = open(&context).await?;
-        let last_drill = match archive.note(drill::NOTE).await {
-            // The next drill replaces the note, and backups must not stop for it.
-            Err(ArchiveError::Damaged { .. }) => None,
-            note => note?,
-        };
+        let last_drill = archive.note(drill::NOTE).await?;
         Ok(StoreStatus { last_drill, ..summarize(&archive.catalog(&history).await?, &context.config.backup) })
     }))
     .await

@@ -1,6 +1,6 @@
 //! Makes a backup in a temporary directory, uploads it once the archive covers it, and applies the retention period.
 
-use super::{isolated, open, status_of};
+use super::{isolated, open, retention, status_of};
 use crate::io::Context;
 use crate::io::copy::{self, BackupEnd, BackupProgressReport};
 use crate::storage::events::unix_ms;
@@ -184,19 +184,9 @@ async fn upload(
         "the backup {} was stored, but the archive lacks the transactions that follow it",
         backup.id
     );
-    match archive.expire(unix_ms(), context.config.backup.keep.ms).await {
-        Ok(expired) if expired.backups + expired.entries == 0 => {}
-        Ok(expired) => context.events.push(
-            EventKind::Job,
-            format!(
-                "{} backup(s) and {} archive entries expired (backup.keep)",
-                expired.backups, expired.entries
-            ),
-        ),
-        // The backup is complete, and the next one repeats the deletion.
-        Err(error) => {
-            context.events.push(EventKind::Warning, format!("expired backups were not deleted: {error}"))
-        }
+    // The backup is complete, and the next one repeats a failed deletion.
+    if let Err(error) = retention::apply(Arc::clone(&context)).await {
+        context.events.push(EventKind::Warning, format!("expired backups were not deleted: {error}"));
     }
     Ok(())
 }
