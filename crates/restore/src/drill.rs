@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use xenon_archive::Archive;
-use xenon_gtid::GtidSet;
+use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysql::link::text;
 use xenon_mysql::literal::identifier;
 use xenon_mysqld::MysqldOptions;
@@ -37,12 +37,19 @@ pub struct DrillReport {
     pub total: Duration,
 }
 
-/// Restores the latest point in a directory below `parent`, checks it, and removes it. Dropping the future cancels it.
-pub async fn drill(archive: &Archive, mysqld: &MysqldOptions, parent: &Path) -> Result<DrillReport> {
+/// Restores the cluster's latest point below `parent`, checks it, and removes it. Dropping the future cancels it.
+pub async fn drill(
+    archive: &Archive,
+    cluster: Option<Uuid>,
+    mysqld: &MysqldOptions,
+    parent: &Path,
+) -> Result<DrillReport> {
     let begun = Instant::now();
     let workspace = Workspace::create(parent, "xenon-drill").await?;
     let report = Box::pin(async {
-        let plan = Plan::new(archive, Selection::default(), Target::Latest, &workspace.logs()).await?;
+        let own = archive.histories().await?.into_iter().rfind(|history| Some(history.cluster) == cluster);
+        let selection = Selection { history: own.as_ref().map(|history| history.id.as_str()), backup: None };
+        let plan = Plan::new(archive, selection, Target::Latest, &workspace.logs()).await?;
         let progress = watch::Sender::new(Progress::default());
         let server = Box::pin(RestoredServer::start(&plan, mysqld, &workspace, &progress)).await?;
         Ok(DrillReport {

@@ -10,6 +10,11 @@ pub enum RestoreError {
     /// The archive does not cover the requested point.
     #[error("this point cannot be restored: {0}; xenoncli backup list shows the restorable periods")]
     Unreachable(String),
+    /// Two clusters have written to the store at the same time.
+    #[error(
+        "the histories {0} and {1} are of two clusters that ran at the same time; choose one with --history"
+    )]
+    Ambiguous(String, String),
     /// A piece has a valid checksum, but not the expected transactions.
     #[error("piece {piece} of the archive is damaged: {why}; restore to an earlier point")]
     Damaged { piece: u64, why: String },

@@ -11,7 +11,7 @@ use xenon_mysqld::{Table, tables_changed_by};
 
 use crate::error::{Result, blocking, io_error};
 use crate::piece_file::{CONCURRENT_DOWNLOADS, PieceFile};
-use crate::target::timestamp_of;
+use crate::target::{timestamp_of, timestamp_of_ms};
 use crate::timeline::{HEADERS_PER_READ, Timeline};
 
 /// The part of a transaction that is searched for a statement.
@@ -91,19 +91,31 @@ pub(crate) enum Take {
     Newest,
 }
 
-/// Returns the newest matching transactions of a history, in commit order. `dir` holds temporary files.
+/// Returns the newest matching transactions of a history, in commit order, and notes on the periods that the history
+/// lacks. `dir` holds temporary files.
 pub async fn read_log(
     archive: &Archive,
     history: Option<&str>,
     filter: &LogFilter,
     dir: &Path,
-) -> Result<Vec<LogEntry>> {
+) -> Result<(Vec<LogEntry>, Vec<String>)> {
     let timeline = Timeline::read(archive, history, crate::Target::Latest).await?;
     let first = match filter.since {
         Some(since) => timeline.count_before(since).await?,
         None => 0,
     };
-    search(&timeline, &timeline.catalog.numbers[first..], filter, Take::Newest, dir).await
+    let (catalog, mut notes) = (&timeline.catalog, Vec::new());
+    let begun = timestamp_of_ms(catalog.history.unix_ms);
+    if let Some(parent) = catalog.history.parent.as_ref().filter(|_| filter.overlaps(Timestamp::MIN, begun)) {
+        notes.push(format!("for the transactions before {begun}, add --history {parent}"));
+    }
+    for gap in &catalog.gaps {
+        let [from, until] = [gap.from_unix_ms, gap.until_unix_ms].map(timestamp_of_ms);
+        notes.extend(
+            filter.overlaps(from, until).then(|| format!("the archive has a gap from {from} to {until}")),
+        );
+    }
+    Ok((search(&timeline, &catalog.numbers[first..], filter, Take::Newest, dir).await?, notes))
 }
 
 pub(crate) async fn search(

@@ -49,7 +49,7 @@ pub(crate) async fn find(timeline: &Timeline<'_>, target: Target) -> Result<(Bac
             }
         }
     }
-    let why = format!("history {} has no backup from before it", timeline.id());
+    let why = format!("history {} has no backup from before it (--history selects another)", timeline.id());
     Err(failed.map_or(RestoreError::Unreachable(why), |(_, error)| error))
 }
 

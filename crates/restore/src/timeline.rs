@@ -1,7 +1,7 @@
 //! Selects a history, and reads the headers of its pieces on demand. A history can have hundreds of thousands.
 
 use jiff::Timestamp;
-use xenon_archive::{Archive, Catalog, Entry, Header, Position};
+use xenon_archive::{Archive, Catalog, Entry, Header, History, Position};
 use xenon_gtid::{Gtid, GtidSet};
 
 use crate::error::Result;
@@ -73,6 +73,9 @@ async fn histories_with(archive: &Archive, target: Target) -> Result<Vec<String>
             Target::Until(time) => timestamp_of_ms(history.unix_ms) <= time,
             Target::Before(_) | Target::Latest => true,
         };
+        if has_target && ids.is_empty() {
+            require_no_rival(archive, &histories, history, target).await?;
+        }
         ids.extend(has_target.then(|| history.id.clone()));
     }
     if ids.is_empty() {
@@ -81,6 +84,56 @@ async fn histories_with(archive: &Archive, target: Target) -> Result<Vec<String>
     Ok(ids)
 }
 
+/// Refuses to guess if an older cluster kept archiving, as production does beside a staging copy of it.
+async fn require_no_rival(
+    archive: &Archive,
+    histories: &[History],
+    chosen: &History,
+    target: Target,
+) -> Result {
+    let time = match target {
+        Target::Latest => timestamp_of_ms(chosen.unix_ms),
+        Target::Until(time) => time,
+        Target::Before(_) => return Ok(()),
+    };
+    for other in histories.iter().take_while(|other| other.id != chosen.id) {
+        if other.cluster != chosen.cluster
+            && timestamp_of_ms(Box::pin(archive.catalog(&other.id)).await?.complete_until_ms) > time
+        {
+            return Err(RestoreError::Ambiguous(other.id.clone(), chosen.id.clone()));
+        }
+    }
+    Ok(())
+}
+
 pub(crate) fn is_between(gtid: Gtid, before: &GtidSet, after: &GtidSet) -> bool {
     after.contains(&gtid) && !Position::of(before).contains(gtid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use xenon_archive::Location;
+    use xenon_gtid::Uuid;
+
+    #[tokio::test]
+    async fn chooses_the_history_by_time_unless_two_clusters_overlap() {
+        let dir = tempfile::tempdir().unwrap();
+        let location = Location::new(dir.path().to_str().unwrap(), &Default::default());
+        let archive = Archive::open_or_create(&location).await.unwrap();
+        for (id, unix_ms) in [(1, 1_000), (2, 5_000)] {
+            let history =
+                History { id: id.to_string(), cluster: Uuid([id; 16]), unix_ms, ..History::default() };
+            archive.create_history(&history).await.unwrap();
+        }
+        let chosen = async |target| histories_with(&archive, target).await.map(|ids| ids[0].clone());
+        let at = |unix_ms| Target::Until(timestamp_of_ms(unix_ms));
+        assert_eq!(chosen(Target::Latest).await.unwrap(), "2");
+        archive.put_idle("1", &GtidSet::new(), 7_000).await.unwrap();
+        assert_eq!(chosen(at(4_000)).await.unwrap(), "1");
+        assert_eq!(chosen(at(8_000)).await.unwrap(), "2");
+        for target in [Target::Latest, at(6_000)] {
+            assert!(matches!(chosen(target).await, Err(RestoreError::Ambiguous(..))));
+        }
+    }
 }

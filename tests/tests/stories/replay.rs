@@ -21,7 +21,7 @@ const ITEMS: &str = "SELECT CONCAT_WS(' ', id, f * 1e0, HEX(b), twice) FROM shop
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replays_every_kind_of_transaction() -> Result<()> {
-    Box::pin(replays(options(1)?)).await
+    Box::pin(replays(options(1)?, &Store::directory()?)).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,20 +31,21 @@ async fn replays_every_kind_of_transaction_on_mariadb() -> Result<()> {
     else {
         return Ok(());
     };
-    Box::pin(replays(options)).await
+    let store = Store::directory()?;
+    let story = Box::pin(replays(options, &store)).await?;
+    drills_and_extracts(&story.cluster).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_replays_every_kind_of_transaction_on_older_mysql() -> Result<()> {
     for release in ["5.7.20", "8.0"] {
         let Some(options) = options_of_release(release, 1)? else { continue };
-        Box::pin(replays(options)).await.context(release)?;
+        Box::pin(replays(options, &Store::directory()?)).await.context(release)?;
     }
     Ok(())
 }
 
-async fn replays(mut options: Options) -> Result<()> {
-    let store = Store::directory()?;
+async fn replays(mut options: Options, store: &Store) -> Result<Story> {
     store.configure(&mut options);
     options.agent_keys.push(("backup".to_owned(), "archive-interval".to_owned(), 200.into()));
     let (story, _) = Story::quiet_on(LocalCluster::create(options)?).await?;
@@ -62,7 +63,20 @@ async fn replays(mut options: Options) -> Result<()> {
     );
     let before = log.last().context("a transaction")?.before();
     restores_despite_replication_filters(&story, &before, &items).await?;
-    imports_a_dump_made_without_a_configuration(&story, &store, &before, &items).await
+    imports_a_dump_made_without_a_configuration(&story, store, &before, &items).await?;
+    Ok(story)
+}
+
+async fn drills_and_extracts(cluster: &LocalCluster) -> Result<()> {
+    let before = archive::mark(cluster).await?.before();
+    let drill: Value = archive::run(cluster, 0, &["backup", "drill", &before]).await?;
+    ensure!(drill["transactions"].as_u64() > Some(0) && drill["tables"].as_u64() > Some(0), "{drill}");
+    let to = cluster.node(0)?.dir.join("extracted");
+    archive::run::<Value>(cluster, 0, &["backup", "extract", &before, &format!("--to={}", to.display())])
+        .await?;
+    let manifest: Value = serde_json::from_slice(&std::fs::read(to.join("manifest.json"))?)?;
+    ensure!(["gtid_executed", "tables"].iter().all(|key| manifest[key] == drill[key]), "{drill}: {manifest}");
+    Ok(())
 }
 
 async fn write_transactions(story: &Story) -> Result<()> {
@@ -130,7 +144,10 @@ async fn imports_a_dump_made_without_a_configuration(
         .env_remove("XENON_CONFIG")
         .timeout(5 * HEALS)
         .ok()?;
-    ensure!(String::from_utf8(dump.stderr)?.contains("X'32'"), "the prepared branch is not named");
+    ensure!(
+        String::from_utf8(dump.stderr)?.contains("XA transaction '2'"),
+        "the prepared branch is not named"
+    );
     assert_cmd::Command::new(cluster.base().client("mysql"))
         .arg(format!("--defaults-file={}", node.admin_login().display()))
         .write_stdin(dump.stdout)

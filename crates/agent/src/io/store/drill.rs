@@ -1,6 +1,6 @@
 //! Runs a scheduled restore drill, and records its result in the store for this and later leaders.
 
-use super::{isolated, open};
+use super::{isolated, open, status_of};
 use crate::io::{Context, error_text};
 use crate::storage::events::unix_ms;
 use anyhow::Result;
@@ -22,9 +22,14 @@ pub(crate) async fn run(context: Arc<Context>, data_dir: Option<PathBuf>) {
 
 async fn drill_and_record(context: Arc<Context>, data_dir: Option<PathBuf>) -> Result<String> {
     let (began, archive) = (Instant::now(), open(&context).await?);
-    let report =
-        xenon_restore::drill(&archive, &context.mysqld_options(data_dir), context.config.backup_work_dir())
-            .await;
+    let cluster = status_of(&context, &context.me).await?.cluster;
+    let report = xenon_restore::drill(
+        &archive,
+        cluster,
+        &context.mysqld_options(data_dir),
+        context.config.backup_work_dir(),
+    )
+    .await;
     let result = DrillResult {
         node: context.me.to_string(),
         unix_ms: unix_ms(),

@@ -17,8 +17,9 @@ pub(super) async fn run(arguments: LogArguments, access: &Access, output: Output
     let source = Source::open(access, &store).await?;
     let filter = LogFilter { since, until, table, only_ddl: ddl, within: None, limit: limit as usize };
     workspace::using(workspace::for_reading(None).await?, async |workspace| {
-        let entries =
+        let (entries, notes) =
             read_log(&source.archive, source.history.as_deref(), &filter, &workspace.logs()).await?;
+        notes.iter().for_each(|text| output::note(&format!("Note: {text}")));
         if entries.len() == filter.limit {
             advise(&format!("These are the newest {limit} matches. For older ones, use --until or --limit."));
         }

@@ -43,6 +43,13 @@ impl Source {
         let selection = Selection { history: self.history.as_deref(), backup: point.backup.as_deref() };
         let plan = Box::pin(Plan::new(&self.archive, selection, target, &workspace.logs())).await?;
         plan.notes.iter().for_each(|text| note(&format!("  {text}")));
+        if target != Target::Latest && !point.dry_run {
+            // This may read pieces that the restore does not need, so an error is left to the replay.
+            let last = Box::pin(plan.last_applied(1, &workspace.logs())).await.unwrap_or_default();
+            for line in super::log::lines(&last, &jiff::tz::TimeZone::system()) {
+                note(&format!("  last transaction: {line}"));
+            }
+        }
         Ok(plan)
     }
 
