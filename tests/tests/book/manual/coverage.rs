@@ -21,6 +21,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ),
     ("chown ", "needs the user that the package makes: packaging/test looks at the owners"),
     ("export PATH", "is for a person's shell; tests name their programs"),
+    ("export MYSQL_BASEDIR", "make test sets it in the same way"),
     ("kubectl ", "needs Kubernetes"),
     (
         "make ",
@@ -210,6 +211,10 @@ fn every_command_is_run_or_has_a_reason() -> Result<()> {
     let (mut wrong, mut used) = (Vec::new(), BTreeSet::new());
     for (path, text) in documents(root)? {
         let name = path.strip_prefix(root)?.display().to_string();
+        // tests/tests/stories/recovery/without_xenon.rs runs the commands of this page.
+        if name == "docs/reference/archive-format.md" {
+            continue;
+        }
         wrong.extend(untested(&text, &run, &mut used).into_iter().map(|shown| format!("{name}:{shown}")));
     }
     let help = examples_of_help(&Executables::find()?.xenoncli, &[])?;

@@ -13,8 +13,10 @@ fn usage_error(program: &Path, command: &Invocation) -> Result<Option<String>> {
     let output = Command::new(program).args(command.words.iter().skip(1)).arg("--help").output()?;
     let error = String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or_default().to_owned();
     // An incomplete command may omit a value or have a placeholder for it.
-    let is_excused =
-        command.is_partial && ["invalid value", "value is required"].iter().any(|text| error.contains(text));
+    let has_variable = error.contains("invalid value '$");
+    let is_excused = has_variable
+        || command.is_partial
+            && ["invalid value", "value is required"].iter().any(|text| error.contains(text));
     Ok((!output.status.success() && !is_excused).then_some(error))
 }
 
