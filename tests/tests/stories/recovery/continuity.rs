@@ -54,7 +54,7 @@ async fn forced_majority_leaves_the_degraded_primarys_history(shop: &mut Shop) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn covers_idle_time_and_reports_imports_and_other_clusters() -> Result<()> {
+async fn covers_idle_time_and_reports_imports() -> Result<()> {
     let store = Store::directory()?;
     let mut shop = Shop::start(options_of(Flavor::MySql, 1)?, &store).await?;
     shop.run_on(0, "SET GLOBAL gtid_purged = '+aaaaaaaa-0000-0000-0000-000000000001:1-9'").await?;
@@ -63,13 +63,25 @@ async fn covers_idle_time_and_reports_imports_and_other_clusters() -> Result<()>
 
     shop.add_orders().await?;
     let idle = format!("--until={}", shop.next_second().await?);
-    command(&shop, 0, &["backup", "drill", "--dry-run", &idle]).await?;
+    command(&shop, 0, &["backup", "drill", "--dry-run", &idle]).await
+}
 
+/// The empty cluster has the same server ID and a later term, so its GTID set contains the archived one.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_cluster_does_not_take_over_the_store() -> Result<()> {
     let Some(options) = mariadb_options(1) else { return Ok(()) };
-    let (other, _) = Story::quiet_on(LocalCluster::create(Shop::options(options, &store))?).await?;
+    let store = Store::directory()?;
+    let options = Shop::options(options, &store);
+    let (lost, _) = Story::quiet_on(LocalCluster::create(options.clone())?).await?;
+    wait_for_archive(&lost, "the history begins", |archive| archive.history.is_some()).await?;
+    lost.cluster.kill_node(0)?;
+
+    let (other, _) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    other.cluster.kill_node(0)?;
+    other.cluster.start_agent(0)?;
     wait_for_archive(&other, "another cluster is refused", |archive| {
         archive.history.is_none()
-            && archive.problem.as_ref().is_some_and(|it| it.cause == ArchiveCause::OtherCluster)
+            && archive.problem.as_ref().is_some_and(|it| it.detail.contains("unrelated cluster"))
     })
     .await
 }

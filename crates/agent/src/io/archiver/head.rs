@@ -1,9 +1,14 @@
 //! A4: finds the end of the history that a cluster appends to, or begins a new history.
 
 use super::Failure;
-use xenon_archive::{Archive, Header, History};
-use xenon_gtid::GtidSet;
-use xenon_plan::archive::Committed;
+use std::time::Duration;
+use xenon_archive::{Archive, Header, History, Position};
+use xenon_gtid::{GtidSet, mariadb};
+use xenon_mysqld::{DiskError, gtids_before_file, log_files};
+use xenon_node::ArchiveRound;
+use xenon_plan::LogPaths;
+
+const DISK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The last known entry of a history.
 pub(super) struct Head {
@@ -29,16 +34,17 @@ impl Head {
     /// counts as stopped when it has not written for `silence_ms`.
     pub(super) async fn find(
         store: &Archive,
-        committed: &Committed,
+        round: &ArchiveRound,
         abandoned: Option<&str>,
         silence_ms: u64,
     ) -> Result<Head, Failure> {
+        let committed = &round.committed;
         let mut histories = store.histories().await?;
         loop {
             let parent = match histories.iter().rfind(|history| history.cluster == committed.cluster) {
                 Some(own) if abandoned != Some(&own.id) => return Head::read(store, own).await,
                 Some(own) => Some(own.id.clone()),
-                None => ancestor(store, &histories, committed, silence_ms).await?,
+                None => ancestor(store, &histories, round, silence_ms).await?,
             };
             let history = History {
                 id: History::id_after(histories.last()),
@@ -71,9 +77,16 @@ impl Head {
 async fn ancestor(
     store: &Archive,
     histories: &[History],
-    committed: &Committed,
+    round: &ArchiveRound,
     silence_ms: u64,
 ) -> Result<Option<String>, Failure> {
+    let Some(newest) = histories.last() else { return Ok(None) };
+    let committed = &round.committed;
+    // MariaDB's GTIDs do not identify a cluster, but the logs of a restored server begin at a position of the history.
+    let origin = match mariadb::last_term(&committed.executed) {
+        Some(_) => Some(log_origin(&round.paths).await.map_err(Failure::Logs)?),
+        None => None,
+    };
     let mut active = None;
     for history in histories.iter().rev() {
         let last = Head::read(store, history).await?.last;
@@ -81,9 +94,19 @@ async fn ancestor(
         if committed.unix_ms.saturating_sub(written_ms) < silence_ms {
             active = Some(Failure::ActiveCluster(history.cluster));
         }
-        if committed.descends_from(&history.start, &last.after) {
+        let is_within =
+            |origin| Position::of(origin).covers(&history.start) && Position::of(&last.after).covers(origin);
+        if committed.descends_from(&history.start, &last.after) && origin.as_ref().is_none_or(is_within) {
             return active.map_or(Ok(Some(history.id.clone())), Err);
         }
     }
-    histories.last().map_or(Ok(None), |newest| Err(Failure::UnrelatedCluster(newest.cluster)))
+    Err(Failure::UnrelatedCluster(newest.cluster))
+}
+
+/// Returns the position before the server's oldest binary log.
+async fn log_origin(paths: &LogPaths) -> Result<GtidSet, DiskError> {
+    let Some(index) = &paths.binlog_index else { return Ok(GtidSet::new()) };
+    let files = log_files(index, &paths.data_dir, DISK_TIMEOUT).await?;
+    let Some(oldest) = files.first() else { return Ok(GtidSet::new()) };
+    Ok(gtids_before_file(&oldest.path, DISK_TIMEOUT).await?.unwrap_or_default())
 }

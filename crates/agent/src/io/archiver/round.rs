@@ -58,7 +58,7 @@ impl Writer {
             None => {
                 self.awaited = None;
                 let store = Archive::open_or_create(&self.location()).await?;
-                Head::find(&store, &round.committed, None, self.silence_ms()).await?
+                Head::find(&store, round, None, self.silence_ms()).await?
             }
         };
         let result = self.lead(&mut head, round, members).await;
@@ -105,8 +105,7 @@ impl Writer {
                     return Ok(Some(committed.unix_ms));
                 }
                 Ok(Unarchived::Broken(Discontinuity::Diverged)) => {
-                    *head =
-                        Head::find(&head.store, committed, Some(&head.history), self.silence_ms()).await?;
+                    *head = Head::find(&head.store, round, Some(&head.history), self.silence_ms()).await?;
                     self.awaited = None;
                 }
                 Ok(Unarchived::Pending) if self.may_wait(committed) => return Ok(None),
