@@ -96,7 +96,7 @@ async fn ancestor(
         }
         let is_within =
             |origin| Position::of(origin).covers(&history.start) && Position::of(&last.after).covers(origin);
-        if committed.descends_from(&history.start, &last.after) && origin.as_ref().is_none_or(is_within) {
+        if committed.executed.intersects(&last.after) && origin.as_ref().is_none_or(is_within) {
             return active.map_or(Ok(Some(history.id.clone())), Err);
         }
     }
