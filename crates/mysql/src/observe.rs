@@ -228,8 +228,8 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
         left_out: describe_filters(|name| named(row, &[name]), &FILTERS),
         // Old servers say NULL before the applier has ever run.
         delay_s: named(row, &["SQL_Delay"]).and_then(|text| text.parse().ok()).unwrap_or(0),
-        // The server uses SQL_AFTER_MTS_GAPS for its own recovery.
-        has_until: !matches!(get(&["Until_Condition"]).as_str(), "" | "None" | "SQL_AFTER_MTS_GAPS"),
+        // The server uses SQL_AFTER_MTS_GAPS for its own recovery, and shows DONE afterwards.
+        has_until: !matches!(get(&["Until_Condition"]).as_str(), "" | "None" | "SQL_AFTER_MTS_GAPS" | "DONE"),
         source_log_file: get(&["Source_Log_File", "Master_Log_File"]),
         read_source_log_pos: number(row, &["Read_Source_Log_Pos", "Read_Master_Log_Pos"])?,
     };

@@ -7,6 +7,10 @@ use xenon_plan::backup_hold::{BackupHold, has_room};
 use xenon_plan::disk::Disk;
 use xenon_plan::purge::PurgeAnswer;
 
+/// The free space must be this multiple of the logs. The hold is routine, so it must leave room for a rebuild or the next
+/// backup.
+const FREE_SPACE_FACTOR: u64 = 4;
+
 /// Updates the hold for one purge round, and returns the transactions to which it limits the purge.
 pub(crate) fn update(
     hold: &mut BackupHold,
@@ -18,12 +22,17 @@ pub(crate) fn update(
     let (cluster, purged) = (cx.core.cluster()?, &cx.server.observed()?.purged);
     let before = hold.clone();
     hold.on_reports(cluster, answers.values().filter_map(|answer| answer.backup.as_ref()));
-    if hold.limit(purged).is_some() && !has_room_for(cx, log_bytes) {
+    let is_old =
+        hold.newest().is_some_and(|it| cx.unix_ms.saturating_sub(it.unix_ms) > cx.config.backup.keep.ms);
+    if hold.limit(purged).is_some()
+        && (is_old || !has_room_for(cx, log_bytes.saturating_mul(FREE_SPACE_FACTOR)))
+    {
         hold.release();
-        out.log_warning(
-            "this node has no room to keep the binary logs since the newest backup, so they can no longer roll that \
-             backup forward; make a new backup",
-        );
+        let cause = if is_old { "it is older than backup.keep" } else { "they need too much disk space" };
+        out.log_warning(format!(
+            "this node no longer keeps the binary logs that roll the newest backup forward, because {cause}; make a \
+             new backup"
+        ));
     }
     if *hold != before {
         save(hold, out);

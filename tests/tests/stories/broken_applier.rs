@@ -129,13 +129,19 @@ async fn respects_an_operators_until(flavor: Flavor) -> Result<()> {
     story.unfit(held, "SOURCE_DELAY is 3600 s", Instant::now(), HEALS).await?;
 
     run(cluster, primary, "INSERT INTO app.orders VALUES (1, '')").await?;
-    let (query, condition) = match flavor {
-        Flavor::MariaDb => ("SELECT @@global.gtid_current_pos", "master_gtid_pos"),
-        _ => ("SELECT @@global.gtid_executed", "SQL_AFTER_GTIDS"),
-    };
-    let before_drop: String = cluster.admin(primary).await?.row(query, STATEMENT_TIMEOUT).await?;
+    let mut sql = cluster.admin(primary).await?;
+    let position =
+        if flavor == Flavor::MariaDb { "@@global.gtid_current_pos" } else { "@@global.gtid_executed" };
+    let before: String = sql.row(&format!("SELECT {position}"), STATEMENT_TIMEOUT).await?;
     run(cluster, primary, "DROP TABLE app.orders").await?;
-    let until = format!("{}; START REPLICA {threads} UNTIL {condition} = '{before_drop}'", set_delay(0));
+    let condition = if flavor == Flavor::MariaDb {
+        format!("master_gtid_pos = '{before}'")
+    } else {
+        let later: String =
+            sql.row(&format!("SELECT GTID_SUBTRACT({position}, '{before}')"), STATEMENT_TIMEOUT).await?;
+        format!("SQL_BEFORE_GTIDS = '{later}'")
+    };
+    let until = format!("{}; START REPLICA {threads} UNTIL {condition}", set_delay(0));
     run(cluster, held, &until).await?;
     let only_receives = |status: &NodeStatus| {
         let replication = status.mysql.replication.as_ref();

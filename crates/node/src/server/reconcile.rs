@@ -197,6 +197,7 @@ impl Server {
 
     /// Starts an operation; one that is under way is abandoned (the agent ends its statement first).
     pub(crate) fn start_op(&mut self, cx: &ServerContext, out: &mut Out, op: Op) {
+        self.until.on_operation(&op);
         let kind = match &op {
             Op::Steps(steps, _) => {
                 // Claim `offline_mode` now, because an aborted step may still take effect.

@@ -1,9 +1,9 @@
 //! F4: keeps the owner of the applier's `UNTIL` condition in a state file.
 
 use super::Server;
-use crate::{Action, Out, ServerContext, StateFile, StateWrite};
+use crate::{Action, Op, Out, ServerContext, StateFile, StateWrite};
 use xenon_plan::observation::ServerState;
-use xenon_plan::{ApplierHold, UntilOwner, UntilWatch};
+use xenon_plan::{ApplierHold, Planned, Step, UntilOwner, UntilWatch};
 
 pub(super) struct Until {
     pub(super) watch: UntilWatch,
@@ -20,6 +20,19 @@ impl Until {
             watch.observe(0, replication);
         }
         Until { watch, saved, is_in_use: false }
+    }
+
+    /// Skips the wait for an operator's next statement if the agent itself stops replication.
+    pub(super) fn on_operation(&mut self, op: &Op) {
+        let stops = |it: &Planned| matches!(it.step, Step::StopReplication | Step::ForgetOwn { .. });
+        if matches!(op, Op::RefetchRelayLogs) || matches!(op, Op::Steps(steps, _) if steps.iter().any(stops))
+        {
+            self.end_grace();
+        }
+    }
+
+    fn end_grace(&mut self) {
+        self.watch = UntilWatch::new(self.watch.owner());
     }
 
     pub(super) fn observe(&mut self, cx: &ServerContext, state: &ServerState) {
@@ -40,6 +53,8 @@ impl Server {
         self.until.is_in_use = compares_tables || self.is_repairing(cx);
         if self.until.is_in_use {
             self.until.watch = UntilWatch::new(Some(UntilOwner::Agent));
+        } else if !self.is_running() {
+            self.until.end_grace();
         } else if self.local.role_is_primary() && self.observed().is_some_and(|it| it.replication.is_none()) {
             self.until.watch = UntilWatch::default();
         }
