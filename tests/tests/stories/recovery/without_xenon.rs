@@ -12,7 +12,8 @@ use xenon_tests::{REBUILT, options, wait_for_success};
 
 const PAGE: &str = include_str!("../../../../docs/reference/archive-format.md");
 const SCRIPT: &str = include_str!("../../../../docs/samples/extract-store.py");
-const SELECT: &str = r#""$CLIENT" --defaults-file="$LOGIN" --protocol=socket --socket=restored/socket -NBe"#;
+const SELECT: &str =
+    r#""$CLIENT" --defaults-file="$LOGIN" --host=localhost --protocol=socket --socket=restored/socket -NBe"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restores_with_standard_tools_on_mariadb() -> Result<()> {
@@ -69,12 +70,15 @@ fn block(start: &str) -> Result<&'static str> {
 
 fn shell(shop: &Shop, store: &Store, dir: &Path, script: &str) -> Result<Command> {
     let (base, mut command) = (shop.cluster.base(), Command::new("bash"));
+    // Only root can log in through the socket. It has the administrator's password.
+    let login = dir.join("login.cnf");
+    fs::write(&login, fs::read_to_string(shop.cluster.node(0)?.admin_login())? + "\nuser=root\n")?;
     command
         .args(["-euo", "pipefail", "-c", script])
         .current_dir(dir)
         .env("PATH", format!("{}/bin:/usr/bin:/bin", base.dir.display()))
         .env("CLIENT", base.client("mysql"))
-        .env("LOGIN", shop.cluster.node(0)?.admin_login())
+        .env("LOGIN", login)
         .env("STORE", &store.url)
         .env("KEY_FILE", store.key_file())
         .kill_on_drop(true);
