@@ -31,6 +31,8 @@ pub struct Backup {
     #[serde(flatten)]
     pub info: BackupInfo,
     pub(crate) data: Blob,
+    #[serde(skip)]
+    pub(crate) lacks_parts: bool,
 }
 
 impl Backup {
@@ -78,11 +80,11 @@ impl Archive {
             self.discard_parts(&data.prefix, data.objects()).await;
             return Err(error);
         }
+        let backup = Backup { id, info, data, lacks_parts: false };
         // Retention deletes the parts of an upload that has stalled for hours.
-        if self.uploads(&info.history).await?.get(&id).map_or(0, |upload| upload.parts) < data.objects() {
-            return Err(ArchiveError::Missing(format!("a part of backup {id}")));
+        if self.lacks_parts(&backup).await? {
+            return Err(ArchiveError::Missing(format!("a part of backup {}", backup.id)));
         }
-        let backup = Backup { id, info, data };
         let object = [self.codec.encode_record(&backup.name(), &backup)?, first_part].concat();
         self.objects.put(&backup.name(), object).await?;
         Ok(backup)
@@ -109,13 +111,22 @@ impl Archive {
             backups.extend(self.intact_record::<Backup>(&format!("{history}/backups/{id}")).await?);
         }
         backups.sort_by_key(|backup| backup.info.unix_ms);
+        // Listing the parts of all backups would take thousands of requests for a large database.
+        if let Some(newest) = backups.last_mut() {
+            newest.lacks_parts = self.lacks_parts(newest).await?;
+        }
         Ok(backups)
     }
 
-    /// Lists a history's backup parts by backup ID.
-    pub(crate) async fn uploads(&self, history: &str) -> Result<BTreeMap<String, Upload>> {
+    async fn lacks_parts(&self, backup: &Backup) -> Result<bool> {
+        let uploads = self.uploads(&backup.info.history, &backup.id).await?;
+        Ok(uploads.get(&backup.id).map_or(0, |upload| upload.parts) < backup.data.objects())
+    }
+
+    /// Lists a history's backup parts by backup ID, beginning with the ID `from`.
+    pub(crate) async fn uploads(&self, history: &str, from: &str) -> Result<BTreeMap<String, Upload>> {
         let (dir, mut uploads) = (format!("{history}/backup-parts"), BTreeMap::<String, Upload>::new());
-        let mut listing = self.objects.listing(&dir);
+        let mut listing = self.objects.listing_after(&dir, from);
         while let Some((name, modified_ms)) = listing.next().await? {
             if let Some((id, _index)) = name.split_once('.') {
                 let upload = uploads.entry(id.to_owned()).or_default();

@@ -13,6 +13,8 @@ use std::io::{Read, Write};
 use tokio::sync::mpsc;
 
 const CONCURRENT_PARTS: usize = 3;
+/// Larger streams are downloaded one at a time.
+const SMALL_STREAM_BYTES: u64 = 1 << 20;
 
 /// Receives the number of uncompressed bytes transferred so far.
 pub(crate) type Progress<'a> = &'a (dyn Fn(u64) + Sync);
@@ -105,17 +107,25 @@ impl Archive {
         mut sink: Box<dyn Write + Send>,
         progress: Progress<'_>,
     ) -> Result {
+        let _permit =
+            if blob.bytes > SMALL_STREAM_BYTES { self.large_downloads.acquire().await.ok() } else { None };
         let read = |index| self.read_part(record, blob, index);
         let mut parts = stream::iter(0..blob.parts).map(read).buffered(CONCURRENT_PARTS).boxed();
         let (mut digest, mut done) = (Context::new(&SHA256), 0);
-        while let Some(data) = parts.try_next().await? {
-            done += data.len() as u64;
-            (sink, digest) = blocking(move || {
+        let mut data = Vec::with_capacity(PART_BYTES.min(blob.bytes.try_into().unwrap_or(PART_BYTES)));
+        while let Some((index, part)) = parts.try_next().await? {
+            let (codec, name) = (self.codec.clone(), blob.part_name(index));
+            let decode = blocking(move || {
+                codec.decode_part(&name, part, &mut data)?;
                 digest.update(&data);
                 sink.write_all(&data)?;
-                Ok((sink, digest))
-            })
-            .await?;
+                Ok((sink, digest, data))
+            });
+            (sink, digest, data) = match decode.await {
+                Err(ArchiveError::Damaged { why, .. }) if index == 0 => return Err(damaged(record, why)),
+                outcome => outcome?,
+            };
+            done += data.len() as u64;
             progress(done);
         }
         match hex(digest.finish().as_ref()) == blob.sha256 {
@@ -124,18 +134,13 @@ impl Archive {
         }
     }
 
-    async fn read_part(&self, record: &str, blob: &Blob, index: u64) -> Result<Vec<u8>> {
-        let (codec, name) = (self.codec.clone(), blob.part_name(index));
-        let object = if index == 0 { record } else { &name }.to_owned();
-        let bytes = self.objects.require(&object).await?;
-        let part = if index == 0 {
-            codec.decode_record::<IgnoredAny>(record, &bytes)?.1.to_vec()
-        } else {
-            bytes.into()
-        };
-        match blocking(move || codec.decode_part(&name, part)).await {
-            Err(ArchiveError::Damaged { why, .. }) => Err(damaged(&object, why)),
-            outcome => outcome,
+    async fn read_part(&self, record: &str, blob: &Blob, index: u64) -> Result<(u64, Vec<u8>)> {
+        if index > 0 {
+            return Ok((index, self.objects.require(&blob.part_name(index)).await?));
         }
+        let mut object = self.objects.require(record).await?;
+        let header_bytes = object.len() - self.codec.decode_record::<IgnoredAny>(record, &object)?.1.len();
+        object.drain(..header_bytes);
+        Ok((index, object))
     }
 }

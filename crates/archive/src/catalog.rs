@@ -62,7 +62,9 @@ struct Run {
 impl Run {
     fn continues(&self, backup: &Backup) -> bool {
         let executed = &backup.info.executed;
-        Position::of(executed).covers(&self.start) && Position::of(&self.end).covers(executed)
+        !backup.lacks_parts
+            && Position::of(executed).covers(&self.start)
+            && Position::of(&self.end).covers(executed)
     }
 
     fn window(&self, backups: &[Backup]) -> Option<Window> {
@@ -143,7 +145,7 @@ impl Archive {
         let markers = self.objects.numbers(&format!("{id}/gaps")).await?;
         // Without its last header, the archive would seem to end earlier, and a restore would silently lose data.
         if let Some(last) = numbers.last() {
-            self.require_entry(id, *last).await?;
+            self.require_last_entry(id, *last).await?;
         }
         let mut spans = Vec::new();
         for chunk in consecutive(&numbers, &markers) {

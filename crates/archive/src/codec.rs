@@ -68,7 +68,8 @@ impl Codec {
         Ok(part)
     }
 
-    pub(crate) fn decode_part(&self, name: &str, mut part: Vec<u8>) -> Result<Vec<u8>> {
+    /// Replaces the content of `data`, whose capacity limits the size.
+    pub(crate) fn decode_part(&self, name: &str, mut part: Vec<u8>, data: &mut Vec<u8>) -> Result {
         let mut frame = part.as_mut_slice();
         if self.is_encrypted {
             let (sealed, nonce) =
@@ -78,7 +79,11 @@ impl Codec {
                 .open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), sealed)
                 .map_err(|_| damaged(name, "it fails authentication"))?;
         }
-        zstd::bulk::decompress(frame, PART_BYTES).map_err(|why| damaged(name, why))
+        data.clear();
+        zstd::bulk::Decompressor::new()?
+            .decompress_to_buffer(frame, data)
+            .map(drop)
+            .map_err(|why| damaged(name, why))
     }
 
     fn cipher(&self, name: &str) -> Result<LessSafeKey> {

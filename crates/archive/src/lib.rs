@@ -34,6 +34,7 @@ use objects::Objects;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 const FORMAT: u32 = 1;
 const IDENTITY: &str = "store.json";
@@ -54,6 +55,8 @@ struct Identity {
 pub struct Archive {
     objects: Objects,
     codec: Arc<Codec>,
+    /// Bounds the memory of concurrent downloads.
+    large_downloads: Arc<Semaphore>,
     id: String,
 }
 
@@ -96,7 +99,12 @@ impl Archive {
             (Some(_), None) => Err(ArchiveError::KeyRequired),
             (None, Some(_)) => Err(ArchiveError::NotEncrypted),
             (stored, own) if stored != own => Err(ArchiveError::WrongKey),
-            _ => Ok(Self { objects, codec: Arc::new(codec), id: identity.id }),
+            _ => Ok(Self {
+                objects,
+                codec: Arc::new(codec),
+                large_downloads: Arc::new(Semaphore::new(1)),
+                id: identity.id,
+            }),
         }
     }
 

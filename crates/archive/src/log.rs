@@ -141,14 +141,21 @@ impl Archive {
         self.record(&entry_name(history, number)).await
     }
 
-    pub(crate) async fn require_entry(&self, history: &str, number: u64) -> Result<Entry> {
-        self.entry(history, number).await?.ok_or_else(|| ArchiveError::Missing(entry_name(history, number)))
+    pub(crate) async fn require_last_entry(&self, history: &str, number: u64) -> Result<Entry> {
+        match self.entry(history, number).await {
+            Err(ArchiveError::Damaged { name, why }) => {
+                let why =
+                    format!("{why}; move it out of the store to use the archive without its last entry");
+                Err(ArchiveError::Damaged { name, why })
+            }
+            outcome => outcome?.ok_or_else(|| ArchiveError::Missing(entry_name(history, number))),
+        }
     }
 
     /// Reads a history's last entry.
     pub async fn last_entry(&self, history: &str) -> Result<Option<Entry>> {
         let Some(last) = self.objects.last_number(&format!("{history}/log")).await? else { return Ok(None) };
-        self.require_entry(history, last).await.map(Some)
+        self.require_last_entry(history, last).await.map(Some)
     }
 
     /// Reads the headers of these entries. Omits missing and damaged ones, which leaves a break between the GTID sets.

@@ -2,19 +2,23 @@
 
 use crate::error::{ArchiveError, Result, blocking, unavailable};
 use crate::{Location, directory};
-use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
-use object_store::{Error, GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
+use object_store::{
+    Error, GetOptions, GetResult, GetResultPayload, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode,
+};
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The deadline of a request, including its retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
+/// No valid object is this large, so a longer file is cut off and then fails verification.
+const FILE_BYTES_MAX: u64 = 32 << 20;
 const DELETE_BATCH: usize = 1000;
 /// The number of names that one step of [`Objects::last_number`] reads.
 const SEARCH_NAMES: u64 = 100;
@@ -62,15 +66,15 @@ impl Objects {
     }
 
     /// Reads an object, or at most its first `limit` bytes.
-    pub(crate) async fn get(&self, name: &str, limit: Option<u64>) -> Result<Option<Bytes>> {
+    pub(crate) async fn get(&self, name: &str, limit: Option<u64>) -> Result<Option<Vec<u8>>> {
         let options = GetOptions { range: limit.map(|limit| (0..limit).into()), ..GetOptions::default() };
         let read = Box::pin(async {
             let path = name.into();
             match self.store.get_opts(&path, options).await {
-                Ok(object) => object.bytes().await,
+                Ok(object) => read_body(object).await,
                 // An empty object has no valid range.
                 Err(error @ Error::Generic { .. }) if limit.is_some() => match self.store.head(&path).await {
-                    Ok(object) if object.size == 0 => Ok(Bytes::new()),
+                    Ok(object) if object.size == 0 => Ok(Vec::new()),
                     _ => Err(error),
                 },
                 Err(error) => Err(error),
@@ -82,7 +86,7 @@ impl Objects {
         }
     }
 
-    pub(crate) async fn require(&self, name: &str) -> Result<Bytes> {
+    pub(crate) async fn require(&self, name: &str) -> Result<Vec<u8>> {
         if let Some(bytes) = self.get(name, None).await? {
             return Ok(bytes);
         }
@@ -114,8 +118,19 @@ impl Objects {
     }
 
     /// Begins to list the objects in `dir`, in no particular order.
-    pub(crate) fn listing<'a>(&self, dir: &'a str) -> Listing<'a> {
+    fn listing<'a>(&self, dir: &'a str) -> Listing<'a> {
         Listing { dir, objects: self.store.list(Some(&dir.into())) }
+    }
+
+    /// Begins to list the objects in `dir` whose names sort after `name`.
+    pub(crate) fn listing_after<'a>(&self, dir: &'a str, name: &str) -> Listing<'a> {
+        if name.is_empty() {
+            return self.listing(dir);
+        }
+        Listing {
+            dir,
+            objects: self.store.list_with_offset(Some(&dir.into()), &format!("{dir}/{name}").into()),
+        }
     }
 
     /// Parses the names of the objects in `dir`, and sorts the results.
@@ -143,9 +158,8 @@ impl Objects {
         }
         let (mut last, mut skip) = (None, 0);
         loop {
-            let offset = format!("{dir}/{:012}", last.unwrap_or(0) + skip);
-            let objects = self.store.list_with_offset(Some(&dir.into()), &offset.into());
-            let (mut listing, mut count, known) = (Listing { dir, objects }, 0, last);
+            let offset = format!("{:012}", last.unwrap_or(0) + skip);
+            let (mut listing, mut count, known) = (self.listing_after(dir, &offset), 0, last);
             while count < SEARCH_NAMES
                 && let Some((name, _)) = listing.next().await?
             {
@@ -202,6 +216,15 @@ impl Objects {
             _ => Ok(()),
         }
     }
+}
+
+/// Allocates on the calling thread. The allocator would keep several freed parts for each of the blocking threads.
+async fn read_body(object: GetResult) -> object_store::Result<Vec<u8>> {
+    let GetResultPayload::File(file, _) = object.payload else { return object.bytes().await.map(Vec::from) };
+    let length = object.range.end.min(FILE_BYTES_MAX);
+    let mut body = Vec::with_capacity(length.try_into().unwrap_or_default());
+    let read = blocking(move || Ok(file.take(length).read_to_end(&mut body).map(|_| body)?));
+    read.await.map_err(|error| Error::Generic { store: "directory", source: error.into() })
 }
 
 pub(crate) struct Listing<'a> {

@@ -20,22 +20,23 @@ pub struct Expired {
 
 impl Archive {
     /// Keeps the newest usable backup that is older than `keep_ms`, and everything after it. Deletes an earlier history
-    /// once a later one reaches back that far. An interrupted run is completed by the next one.
+    /// once a later one of the same cluster reaches back that far. An interrupted run is completed by the next one.
     pub async fn expire(&self, now_ms: u64, keep_ms: u64) -> Result<Expired> {
         let (cutoff_ms, abandoned_ms) =
             (now_ms.saturating_sub(keep_ms), now_ms.saturating_sub(ABANDONED_AFTER_MS));
-        let (mut expired, mut is_superseded) = (Expired::default(), false);
+        let (mut expired, mut covered_clusters) = (Expired::default(), Vec::new());
         for history in self.histories().await?.into_iter().rev() {
             let id = &history.id;
             self.objects.delete_unfinished(id, abandoned_ms).await?;
             let catalog = self.catalog(id).await?;
-            if is_superseded && catalog.complete_until_ms < cutoff_ms {
+            // Another cluster may have started empty, so its backups do not replace the last one of this cluster.
+            if covered_clusters.contains(&history.cluster) && catalog.complete_until_ms < cutoff_ms {
                 self.delete_history(id).await?;
                 expired.backups += catalog.backups.len();
                 expired.entries += catalog.numbers.len();
                 continue;
             }
-            let uploads = self.uploads(id).await?;
+            let uploads = self.uploads(id, "").await?;
             let base = base_backup(&catalog, &uploads, cutoff_ms);
             let (old, kept): (Vec<&Backup>, Vec<&Backup>) = catalog
                 .backups
@@ -57,7 +58,7 @@ impl Archive {
             };
             self.objects.delete_where(&format!("{id}/backup-parts"), &is_garbage).await?;
             if base.is_some() {
-                is_superseded = true;
+                covered_clusters.push(history.cluster);
                 expired.backups += old.len();
                 expired.entries += self.delete_entries_before(&catalog, &kept).await?;
             }

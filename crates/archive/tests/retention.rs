@@ -6,7 +6,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeSet;
 use std::fs;
-use xenon_archive::{Archive, Expired};
+use xenon_archive::{Archive, Expired, History};
+use xenon_gtid::Uuid;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -99,6 +100,8 @@ async fn incomplete_backup_does_not_replace_a_complete_one() -> Result<()> {
     let complete = store.back_up("1", 0, 1, b"rows").await?;
     store.back_up("1", 0, 2, &large(1)).await?;
     fs::remove_file(&store.files("1/backup-parts")[0])?;
+    let catalog = store.archive.catalog("1").await?;
+    assert!(!catalog.is_usable(&catalog.backups[1]));
     store.archive.expire(DAY_MS, 1).await?;
     assert_eq!(read_backup(&store.archive, &complete).await?, b"rows");
     Ok(())
@@ -116,6 +119,19 @@ async fn keeps_a_history_until_its_successor_has_a_backup() -> Result<()> {
     assert!(
         ["1/backups", "1/backup-parts", "1/log", "1/log-parts"].iter().all(|dir| store.files(dir).is_empty())
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn keeps_the_last_backup_of_an_earlier_cluster() -> Result<()> {
+    let store = Store::new(None).await?;
+    store.back_up("1", 0, 1, b"").await?;
+    let last = store.back_up("1", 0, 2, b"rows").await?;
+    let successor = History { id: "2".to_owned(), cluster: Uuid::from_bytes([2; 16]), ..History::default() };
+    store.archive.create_history(&successor).await?;
+    store.back_up("2", 0, 3, b"").await?;
+    store.archive.expire(DAY_MS, 1).await?;
+    assert_eq!(store.archive.backups("1").await?, [last]);
     Ok(())
 }
 
