@@ -206,11 +206,11 @@ fn every_key_can_be_given() {
         "replication.passwd-file",
         "replication.ssl-ca",
         "replication.ssl-fallback",
-        "backup.s3-secret-key-file",
         "backup.ssh-host",
         "backup.ssh-user",
         "backup.ssh-passwd",
         "backup.ssh-port",
+        "backup.s3-secret-key-file",
     ];
     assert_eq!(absent, left_out);
 
