@@ -12,7 +12,7 @@ fn batch(from: u64, count: u64, subject: Subject) -> Batch {
 }
 
 #[test]
-fn i1_to_i8_hold_in_some_hundred_runs() {
+fn i1_to_i9_hold_in_some_hundred_runs() {
     let summary = batch(1, SEEDS, Subject::real()).run(&|line| println!("{line}"));
     assert_eq!(summary.failures, []);
     assert!(summary.elections > SEEDS && summary.acknowledged > SEEDS * 100, "{summary:?}");
@@ -97,6 +97,12 @@ const RESCUE_TIMEOUT: &str = "seed 2 nodes 3 length 20000
 const CUT_OFF: &str = "seed 3 nodes 3 mariadb 1 length 15000
     6000 split n1 all 5000";
 
+/// MariaDB: the primary is lost with commits that no replica has received.
+const WAITING_COMMITS: &str = "seed 3 nodes 3 mariadb 1 length 15000
+    8000 cut n1 n2 servers 5000
+    8000 cut n1 n3 servers 5000
+    9800 leader-lost";
+
 /// This mutant violates no invariant, because a leader with stuck commits eventually steps down.
 #[test]
 fn commits_that_nobody_releases_cost_a_failover() {
@@ -117,6 +123,7 @@ fn fixed_schedules_catch_rare_mutants() {
         ("marker-waits-for-ever", COPY_BESIDE_A_MARKER, "I8"),
         ("chosen-node-leads", include_str!("../schedules/all-may-lack-rows.txt"), "I8"),
         ("rescue-with-a-hole", RESCUE_TIMEOUT, "W2"),
+        ("archive-waiting-commits", WAITING_COMMITS, "I9"),
         ("kill-hard", CUT_OFF, "I2"),
         ("pass-over-own", CUT_OFF, "I6"),
         ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),

@@ -180,6 +180,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         events.push(EventKind::Warning, clients::unavailable_warning(&error));
         None
     });
+    crate::io::store::scheduler::start(&context);
     let start = Start {
         id,
         has_program: process::options(&config).mysqld.is_file(),
@@ -267,6 +268,8 @@ async fn load_previous_state(dir: &Path, events: &Events) -> (xenon_node::SavedS
         planned: planned.or_else(damaged),
         maintenance: notes::read(dir, StateFile::Maintenance),
         fencing: notes::read(dir, StateFile::Fencing),
+        until: notes::read(dir, StateFile::Until),
+        backup_hold: notes::read(dir, StateFile::BackupHold),
         pause_end: notes::read(dir, StateFile::PauseEnd),
         rewind: rewind.as_ref().map(|rewind| binlog::known(rewind, (0, 0))),
         rebuild: left,

@@ -174,6 +174,10 @@ pub enum Request {
     CancelRebuild,
     /// Back up this node's data into a directory, and verify the backup.
     Backup(BackupOptions),
+    /// Back up this node's data into the store of `backup.to`.
+    BackupToStore,
+    /// Between agents: start a restore drill on this node.
+    Drill,
     /// Cancel the backup, or the restore as long as this node's own data is untouched.
     CancelBackup,
     /// Cancel a job of this kind only: another job that runs here continues.
@@ -212,6 +216,15 @@ pub enum Request {
     },
     /// Events by time and kind, also from disk; returns at once.
     FindEvents(EventQuery),
+    /// Between agents: archive the committed transactions that the leader's binary logs lack.
+    ExtendArchive {
+        /// The ID of the leader's history.
+        history: String,
+        /// The position at the end of that history.
+        archived: GtidSet,
+        /// The leader's committed position.
+        committed: Box<xenon_plan::archive::Committed>,
+    },
     /// Between agents: add information about the former primary to the leader's failover report.
     #[serde(rename = "aftermath")]
     FollowUp {
@@ -328,6 +341,8 @@ impl Request {
             Request::Rebuild(_) => "mysql rebuildme",
             Request::CancelRebuild | Request::CancelJob { kind: JobKind::Rebuild } => "mysql cancelrebuild",
             Request::Backup(_) => "mysql backup",
+            Request::BackupToStore => "backup now",
+            Request::Drill => "backup drill",
             Request::CancelBackup | Request::CancelJob { .. } => "mysql cancelbackup",
             Request::Restore(_) => "mysql restore",
             Request::DonorFacts { .. } => "donor facts",
@@ -335,6 +350,7 @@ impl Request {
             Request::Copies { .. } => "copies",
             Request::Events { .. } | Request::FindEvents(_) => "events",
             Request::FollowUp { .. } => "aftermath",
+            Request::ExtendArchive { .. } => "extend archive",
             Request::Reports => "failover list",
             Request::Report { .. } => "failover show",
             Request::History => "history",
@@ -422,6 +438,7 @@ impl Request {
                 | Request::Events { .. }
                 | Request::FindEvents(_)
                 | Request::FollowUp { .. }
+                | Request::ExtendArchive { .. }
                 | Request::Reports
                 | Request::Report { .. }
                 | Request::History

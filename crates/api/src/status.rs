@@ -43,6 +43,15 @@ pub struct NodeStatus {
     pub mysql: MysqlStatus,
     /// Backups.
     pub backup: BackupStatus,
+    /// The continuous archive, if this node has `backup.to`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<Box<crate::ArchiveStatus>>,
+    /// On the leader: the restorable windows, the last backup in the store and the last drill.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<Box<crate::StoreStatus>>,
+    /// This node is running a scheduled restore drill.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub runs_drill: bool,
     /// The long job (rebuild, backup, restore) under way, or the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<JobStatus>,
@@ -365,6 +374,12 @@ pub struct PurgeStatus {
     pub keeps_younger_s: Option<u64>,
     /// Members for which files are kept.
     pub held_by: Vec<PurgeHold>,
+    /// The newest backup of any member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_backup: Option<xenon_plan::backup_hold::NewestBackup>,
+    /// This node keeps the binary logs since that backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub held_for_backup: bool,
 }
 
 /// A member for which binary logs are kept.

@@ -176,6 +176,9 @@ fn every_key_can_be_given() {
         client: {listen: ':6446', 'read-listen': '0.0.0.0:6447', 'read-lag': 1000, wait: 5000, 'max-connections': 100,
             'tls-cert': 'c.pem', 'tls-key': 'c.key', 'proxy-protocol': true, drain: 500, 'allow-node-accounts': true},
         backup: {backupdir: '/d', 'xtrabackup-bindir': '/x', 'backup-iops-limits': 1, 'backup-use-memory': '1M',
+            to: 's3://b/p', 'key-file': 'k', 'archive-interval': 200, every: '6h', at: '03:00', keep: '1d',
+            'drill-every': '7d', 'work-dir': '/w', 's3-endpoint': 'https://h', 's3-region': 'r', 's3-access-key': 'a',
+            's3-secret-key': 's', 's3-instance-credentials': true,
             'backup-parallel': 1, 'throttle-mib-s': 50, 'mysqld-monitor-interval': 1, 'max-allowed-local-trx-count': 0},
         rpc: {'request-timeout': 1}, log: {level: 'warning', format: 'JSON'},
         webhook: {url: 'https://h/x', events: ['job'], 'token-file': 'token', body: {text: '{text}'},
@@ -207,6 +210,7 @@ fn every_key_can_be_given() {
         "backup.ssh-user",
         "backup.ssh-passwd",
         "backup.ssh-port",
+        "backup.s3-secret-key-file",
     ];
     assert_eq!(absent, left_out);
 

@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use ruzstd::decoding::StreamingDecoder;
 use xenon_binlog::{ChangedTables, CompressedPayload, Transaction, TransactionKind};
 
 use crate::BinlogTail;
@@ -31,6 +30,13 @@ pub(crate) fn changed_tables(tail: &BinlogTail) -> (BTreeSet<Table>, bool) {
     (all.tables, all.complete)
 }
 
+/// Returns the tables whose rows one transaction of a log file changes, and whether the list is complete. Blocking.
+pub fn tables_changed_by(path: &Path, transaction: &Transaction) -> io::Result<(BTreeSet<Table>, bool)> {
+    let mut all = TableCollector { left: u64::MAX, tables: BTreeSet::new(), complete: true };
+    all.scan_file(path, std::iter::once(transaction))?;
+    Ok((all.tables, all.complete))
+}
+
 struct TableCollector {
     left: u64,
     tables: BTreeSet<Table>,
@@ -52,7 +58,7 @@ impl TableCollector {
                 file.seek(SeekFrom::Start(transaction.start + packed.start))?;
                 let bytes = Read::by_ref(&mut file).take(packed.end - packed.start);
                 let inside = match packed.zstd {
-                    true => self.see(StreamingDecoder::new(bytes).map_err(io::Error::other)?)?,
+                    true => self.see(zstd::Decoder::new(bytes)?.single_frame())?,
                     false => self.see(bytes)?,
                 };
                 self.complete &= inside.is_empty();

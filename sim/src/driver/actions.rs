@@ -160,8 +160,10 @@ impl World {
             | Action::UnwatchDisk(_)
             | Action::SetMaxConnections(_)
             | Action::AbortRebuild
+            | Action::Archive(_)
             | Action::Backup(_)
             | Action::CancelBackup
+            | Action::Drill { .. }
             | Action::RemoveBackup { .. } => {}
         }
     }

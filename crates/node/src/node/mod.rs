@@ -11,6 +11,7 @@ mod streams;
 pub(crate) mod view;
 
 use crate::address::ServiceAddress;
+use crate::archive::Archive;
 use crate::clock::Clock;
 use crate::context::{Agent, context, server_context};
 use crate::fencing::Fencing;
@@ -30,6 +31,7 @@ use crate::server::locks::kill_failed_warning;
 use crate::server::observation::{configured_unfit, server_view, wish};
 use crate::server::process::on_kill_failed;
 use crate::start::Start;
+use crate::store::StoreWatch;
 use crate::switchover::Switchover;
 use crate::switchover::drain::Drain;
 use crate::{Action, Input, Op, Out};
@@ -38,6 +40,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use xenon_config::Config;
 use xenon_election::{Election, Event, LocalView, Record};
+use xenon_plan::archive::Committed;
 use xenon_plan::is_promoted;
 use xenon_plan::observation::ServerState;
 
@@ -86,6 +89,8 @@ pub struct Node {
     address: ServiceAddress,
     fencing: Fencing,
     purge: Purge,
+    store: StoreWatch,
+    archive: Archive,
     tasks: PrimaryTaskWatch,
     flow: Flow,
     reports: Reports,
@@ -116,6 +121,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     Node::recover_dead_server,
     |node| node.server.check_harmless(&server_context!(node), &mut node.out),
     Node::drive_rebuild,
+    Node::save_until_owner,
     Node::repair_relay_log,
     |node| node.fencing.check(&context!(node), &mut node.out),
     Node::replan,
@@ -125,6 +131,8 @@ const CHECKS: &[fn(&mut Node)] = &[
         node.flow.check(&context!(node), &mut node.out, target, exits);
     },
     |node| node.recovery.comparisons.check(&context!(node), &mut node.out),
+    // A comparison that has just begun sets a condition of its own.
+    Node::save_until_owner,
     |node| node.purge.check(&context!(node), &mut node.out),
     |node| node.tasks.check(&context!(node), &mut node.out),
     |node| node.server.run_due_queries(&server_context!(node), &mut node.out),
@@ -183,7 +191,15 @@ impl Node {
             core,
             pending: Pending::default(),
             clock: Clock::new(config.timers()),
-            server: Server::new(now, &config, server, primary_of_term, notes.logs, notes.history),
+            server: Server::new(
+                now,
+                &config,
+                server,
+                primary_of_term,
+                notes.logs,
+                notes.history,
+                notes.until,
+            ),
             recovery: Recovery::new(notes.rewind),
             rebuild: Rebuild::default(),
             switchover: Switchover::new(notes.planned.transpose(), notes.pause_end),
@@ -194,7 +210,9 @@ impl Node {
             formation: Formation::default(),
             address: ServiceAddress::new(&address, primary_of_term),
             fencing: Fencing::new(&config, notes.fencing),
-            purge: Purge::new(now, &config),
+            archive: Archive::new(&config),
+            purge: Purge::new(now, &config, notes.backup_hold),
+            store: StoreWatch::default(),
             tasks: PrimaryTaskWatch::new(now, notes.tasks),
             flow: Flow::new(notes.throttle),
             reports: Reports::new(now, notes.last_promotion),
@@ -293,6 +311,16 @@ impl Node {
         self.server.observed()
     }
 
+    /// Tracks the committed position even without an archive, for checks of invariants.
+    pub fn watch_commits(&mut self) {
+        self.archive.watch_commits();
+    }
+
+    /// A1: returns the newest position that this node may archive as the leader.
+    pub fn committed(&self) -> Option<&Committed> {
+        self.archive.committed()
+    }
+
     fn run_timers(&mut self) {
         while self.timers_due && !self.is_saving() {
             match self.clock.pop(self.now) {
@@ -367,8 +395,9 @@ impl Node {
             Input::Compared(result) => self.recovery.comparisons.on_compared(cx, out, result),
             Input::PurgeAnswers(answers) => {
                 let own_hold = self.rebuild.holds_binlogs();
-                self.purge.on_answers(cx, out, answers, own_hold);
+                self.purge.on_answers(cx, out, answers, own_hold, &mut self.archive);
             }
+            Input::Archive(event) => self.archive.on_event(out, *event),
             Input::Purged(result) => self.purge.on_purged(cx.now_ms(), out, *result),
             Input::StartupPersisted(result) => self.server.on_startup_persisted(out, result),
             Input::SemiSyncReplicas { began, result } => {
@@ -387,7 +416,14 @@ impl Node {
                 let effect = self.rebuild.on_phase_event(cx, out, *outcome);
                 self.apply_rebuild_effect(effect);
             }
-            Input::Backup(outcome) => self.rebuild.on_backup_event(cx, out, *outcome),
+            Input::Backup(outcome) => {
+                if let Some(backup) = self.rebuild.finished_backup(&outcome) {
+                    self.purge.on_backup(out, backup);
+                }
+                self.rebuild.on_backup_event(cx, out, *outcome);
+            }
+            Input::StoreSummary { summary, gaps_seen } => self.store.on_summary(summary, gaps_seen),
+            Input::DrillEnded(result) => self.store.on_drill_ended(out, result),
             Input::Fence(attempt, event) => self.fencing.on_event(cx, out, attempt, event),
             Input::Hook { up, result } => self.address.on_hook(cx, out, up, result),
             Input::Address(outcome) => self.address.on_event(cx, out, *outcome),

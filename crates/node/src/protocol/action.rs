@@ -209,6 +209,11 @@ pub enum Action {
     Backup(BackupRequest),
     /// Cancel the backup, and remove its files.
     CancelBackup,
+    /// Run a restore drill, and record its result in the store.
+    Drill {
+        /// The data directory that the server reported.
+        data_dir: Option<PathBuf>,
+    },
     /// Remove the files of an interrupted backup.
     RemoveBackup {
         /// The number under which the removal is reported.
@@ -285,6 +290,8 @@ pub enum Action {
     },
     /// Ask the other members what they have executed.
     PollForPurge(Box<GroupConfig>),
+    /// Extend the archive of committed transactions.
+    Archive(Box<super::ArchiveRound>),
     /// Purge binlogs that no member needs.
     Purge {
         /// The GTIDs that may be purged. With `None`, only the server's own expiry is disabled.
@@ -415,6 +422,10 @@ pub enum StateFile {
     Address,
     /// The former leaders that may need fencing.
     Fencing,
+    /// The owner of the applier's `UNTIL` condition.
+    Until,
+    /// The newest backup, for which binary logs are kept.
+    BackupHold,
 }
 
 /// A state file to write. A newer version may supersede it before it is written.

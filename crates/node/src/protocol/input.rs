@@ -156,6 +156,8 @@ pub enum Input {
     Compared(Result<Comparison, String>),
     /// The executed GTID sets of the other members that answered.
     PurgeAnswers(BTreeMap<String, PurgeAnswer>),
+    /// The archiver reports on its round.
+    Archive(Box<super::ArchiveEvent>),
     /// A round of purging binlogs has ended.
     Purged(Box<Result<Purged, SqlError>>),
     /// L5: the result of persisting the settings for a read-only start.
@@ -188,6 +190,15 @@ pub enum Input {
     Rebuild(Box<PhaseEvent>),
     /// A backup reports.
     Backup(Box<BackupEvent>),
+    /// The scheduler's summary of the backup store.
+    StoreSummary {
+        /// The summary, or `None` after this node has stopped leading.
+        summary: Option<Box<xenon_api::StoreStatus>>,
+        /// The archive's gap counter before the store was listed.
+        gaps_seen: u64,
+    },
+    /// The report or the error of a restore drill.
+    DrillEnded(Result<String, String>),
     /// The fencing attempt with this number reports.
     Fence(u64, crate::FenceEvent),
     /// A hook has ended.

@@ -109,6 +109,8 @@ codes! {
     // Replication and data
     /// The applier stopped with an error.
     ApplierStopped "applier-stopped" Critical;
+    /// An operator holds the applier with `START REPLICA UNTIL`.
+    ApplierHeld "applier-held" Warning;
     /// The receiver stopped with an error.
     ReceiverStopped "receiver-stopped" Critical;
     /// The receiver cannot connect to the primary.
@@ -141,6 +143,16 @@ codes! {
     RebuildBlocked "rebuild-blocked" Critical;
     /// An agent repairs its server's data.
     Repairing "repairing" Warning;
+
+    // The backup store
+    /// Committed transactions do not reach the archive.
+    ArchiveFailing "archive-failing" Warning;
+    /// The archive has a gap that no backup follows yet, or is about to get one.
+    ArchiveGap "archive-gap" Warning;
+    /// A scheduled backup has failed or is overdue.
+    BackupFailing "backup-failing" Warning;
+    /// The last scheduled restore drill has failed.
+    DrillFailed "drill-failed" Warning;
 
     // Members and elections
     /// Commits wait for no replica.

@@ -21,6 +21,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ),
     ("chown ", "needs the user that the package makes: packaging/test looks at the owners"),
     ("export PATH", "is for a person's shell; tests name their programs"),
+    ("export MYSQL_BASEDIR", "make test sets it in the same way"),
     ("kubectl ", "needs Kubernetes"),
     (
         "make ",
@@ -57,6 +58,17 @@ const NOT_RUN: &[(&str, &str)] = &[
         "xenoncli raft trytoleader --with-errant",
         "is for a primary that is gone for good: tests/tests/stories/no_candidate.rs takes it away",
     ),
+    ("xenoncli backup now", "needs a backup store: tests/tests/stories/recovery/retention.rs runs it"),
+    ("xenoncli backup list", "needs a backup store: tests/tests/stories/recovery.rs runs it"),
+    ("xenoncli backup log --since", "needs a backup store: tests/tests/stories/recovery.rs runs it"),
+    (
+        "xenoncli backup dump --table shop.orders",
+        "needs a backup store: tests/tests/stories/replay.rs runs it",
+    ),
+    ("xenoncli backup open", "needs a backup store: tests/tests/stories/replay.rs runs it"),
+    ("xenoncli backup extract", "needs a backup store: tests/tests/stories/replay.rs runs it"),
+    ("xenoncli backup drill", "needs a backup store: tests/tests/stories/replay.rs runs it"),
+    ("xenoncli restore --from s3://", "needs a backup store: tests/tests/stories/recovery.rs runs it"),
     ("xenoncli mysql restore", "is an alias of `xenoncli restore`, which the guides run"),
     ("xenoncli playground --nodes", "tests/tests/stories/playground.rs runs it"),
     ("xenoncli playground stop --remove", "tests/tests/stories/playground.rs runs it"),
@@ -199,6 +211,10 @@ fn every_command_is_run_or_has_a_reason() -> Result<()> {
     let (mut wrong, mut used) = (Vec::new(), BTreeSet::new());
     for (path, text) in documents(root)? {
         let name = path.strip_prefix(root)?.display().to_string();
+        // tests/tests/stories/recovery/without_xenon.rs runs the commands of this page.
+        if name == "docs/reference/archive-format.md" {
+            continue;
+        }
         wrong.extend(untested(&text, &run, &mut used).into_iter().map(|shown| format!("{name}:{shown}")));
     }
     let help = examples_of_help(&Executables::find()?.xenoncli, &[])?;
