@@ -45,6 +45,8 @@ pub struct Cluster {
     pub waits_for_one: bool,
     /// W2: this node receives and acknowledges, but cannot apply and so never campaigns.
     pub broken_applier: Option<usize>,
+    /// V2: all servers start with the marker of term 1, as after a restore of another MariaDB cluster's data.
+    pub inherits_marker: bool,
     /// Heartbeats and their replies may be reordered. Otherwise a newer one replaces an older one.
     pub overtaking: bool,
 }
@@ -192,6 +194,7 @@ impl Cluster {
             overtaking: false,
             waits_for_one: false,
             broken_applier: None,
+            inherits_marker: false,
             prepares_handovers: false,
         }
     }
@@ -395,6 +398,7 @@ impl fmt::Display for Cluster {
             (self.prepares_handovers, "handover prepared"),
             (self.waits_for_one, "one acknowledgement"),
             (self.broken_applier.is_some(), "a broken applier"),
+            (self.inherits_marker, "an inherited marker"),
             (self.comes_late, "nobody waits for the primary"),
         ];
         for (_, what) in modes.into_iter().filter(|(enabled, _)| *enabled) {

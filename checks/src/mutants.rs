@@ -5,7 +5,7 @@ use crate::cluster::{Change, Cluster, Elections};
 use crate::model::Action;
 use crate::runs::{
     alone, alone_with_a_tail, crash_behind_a_backlog, election_behind_a_handover, five_after_relay_log_loss,
-    fourth_that_waits_for_one, rewound_too_far, three_left_of_seven,
+    fourth_that_waits_for_one, restored, rewound_too_far, three_left_of_seven,
 };
 use crate::search::Run;
 use std::time::Duration;
@@ -66,6 +66,7 @@ fn election_mutants() -> Vec<Run> {
         ),
         mutant("S3 leads without rows", Rule::NoticeLostRows, plain().row_losses(1), "I2"),
         mutant("V2 stands before its receiver stops", Rule::FreezeBeforeCampaign, plain(), "I2"),
+        mutant("V2 reuses an inherited term", Rule::SkipUsedTerms, restored(), "V2 unused term"),
         mutant("V3 counts votes of another term", Rule::VotesOfThisTerm, three().terms(3), "I1"),
         mutant("V3 votes twice in a term", Rule::OneVoteATerm, plain(), "I1"),
         mutant("V3 votes before its receiver stops", Rule::FreezeBeforeVote, plain(), "I2"),

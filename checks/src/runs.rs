@@ -34,6 +34,11 @@ fn three() -> Cluster {
     Cluster::of_voters(3)
 }
 
+/// V2: a cluster that is formed on data with another cluster's marker.
+pub(crate) fn restored() -> Cluster {
+    Cluster { inherits_marker: true, ..three().terms(3).writes(1).once().only_candidates(&[0, 1]) }
+}
+
 /// C5: the primary of a pair has acknowledged a write alone, for its replica was down, and then died.
 pub(crate) fn alone_with_a_tail() -> Cluster {
     let degraded = vec![
@@ -189,6 +194,7 @@ fn test() -> Vec<Named> {
         ("voters freeze early", three().writes(1).slow().freezes_early().once().only_candidates(&[1])),
         ("an agent crashes", three().restarts(1).once().only_candidates(&[1])),
         ("a message arrives twice", three().writes(1).repeats(1)),
+        ("restored data", restored()),
         ("with pre-votes", three().writes(1).elections(Elections::PreVotes).only_candidates(&[0, 1])),
         ("with leases", three().beats(1).once().elections(Elections::Timed).only_candidates(&[1])),
         ("a config change", three().changes(&[Change::Remove(2)]).once()),

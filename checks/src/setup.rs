@@ -3,7 +3,7 @@
 use crate::cluster::{AutoActions, Cluster};
 use crate::history::History;
 use crate::model::{Action, Spent};
-use crate::mysqld::{CLUSTER, Mysqld};
+use crate::mysqld::{CLUSTER, Item, Mysqld};
 use crate::network::{Envelope, Network};
 use crate::state::{State, name};
 use stateright::Model;
@@ -27,7 +27,9 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
     };
     let nodes = cluster.slots.iter().enumerate().map(|(at, slot)| {
         let record = Record { config: slot.map(|_| config.clone()), ..Record::default() };
-        cluster.start(at, record, Mysqld::new(at), LocalView::default(), 0).0
+        let mut mysqld = Mysqld::new(at);
+        mysqld.log.extend(cluster.inherits_marker.then_some(Item::Marker(1)));
+        cluster.start(at, record, mysqld, LocalView::default(), 0).0
     });
     let mut state = State {
         nodes: nodes.map(Arc::new).collect(),

@@ -30,6 +30,9 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     if cluster.elections == Elections::Timed {
         properties.push(Property::always("I5", |_, state: &State| i5_address::holds(state)));
     }
+    if cluster.inherits_marker {
+        properties.push(Property::always("V2 unused term", |_, state: &State| !leads(state, 1)));
+    }
     if cluster.takes_over() {
         properties.push(Property::always("C4 set up", |cluster: &Cluster, state: &State| {
             !state.nodes.iter().any(|node| cluster.takes_set_up_for_errant(node))
@@ -78,7 +81,7 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
     }
     let from_the_start = cluster.prelude.actions.is_empty();
     // An existing topology elects no leader in term 1, because replicas first classify their local transactions.
-    if cluster.bounds.writes > 0 && from_the_start && !cluster.takes_over() {
+    if cluster.bounds.writes > 0 && from_the_start && !cluster.takes_over() && !cluster.inherits_marker {
         properties.push(Property::sometimes("a write acknowledged in term 1", |_, state: &State| {
             acknowledged_write(state, 1)
         }));

@@ -194,7 +194,9 @@ impl Election {
 
     /// Starts the campaign of a node that is known to be eligible.
     pub(crate) fn begin_campaign(&mut self, why: String, nominated: bool, out: &mut Out) {
-        let term = self.record.term + 1;
+        // MariaDB data from another cluster keeps that cluster's markers, and a leader must write a new one (L2).
+        let position = self.position_hint().filter(|_| self.rules.keep(Rule::SkipUsedTerms));
+        let term = self.record.term.max(position.map_or(0, |position| position.marker)) + 1;
         self.adopt_term(term, &why, out);
         self.record.vote = Some(self.id.clone());
         out.note(Note::Standing { term, why });

@@ -12,6 +12,8 @@ pub struct Rules {
 pub enum Rule {
     /// V2: a candidate reads its position only after its receiver has stopped.
     FreezeBeforeCampaign,
+    /// V2: a candidate skips the terms whose markers are already in its data.
+    SkipUsedTerms,
     /// V3: a vote counts in the term that it was given in.
     VotesOfThisTerm,
     /// V3: a voter votes for one candidate a term.

@@ -184,7 +184,9 @@ async fn new_cluster_has_every_transaction(
     archive::run::<Value>(&cluster, 0, &["cluster", "add", &cluster.node(1)?.endpoint]).await?;
     let shop = Shop { story: Story::without_clients(cluster)?, orders };
     shop.wait_for_count(1, "app.tail", 0).await?;
-    shop.cluster.wait_all_following(1, HEALS).await?;
+    let leader = shop.cluster.wait_all_following(1, HEALS).await?.value;
+    let what = "the restored data has no marker of a later term";
+    shop.wait_for_status(leader, what, |status| status.mysql.marker == status.view_id).await?;
     for node in 0..2 {
         shop.expect_orders_on(node).await?;
     }
