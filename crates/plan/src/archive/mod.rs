@@ -53,12 +53,6 @@ impl Committed {
             Succession::Continue
         }
     }
-
-    /// Returns whether the data can come from a backup of another cluster's history, which spans these two positions.
-    pub fn descends_from(&self, start: &GtidSet, end: &GtidSet) -> bool {
-        // Unrelated MariaDB clusters can use the same server IDs, but a restored one is always in a later term.
-        self.executed.intersects(end) && mariadb::last_term(start).is_none_or(|term| term < self.term)
-    }
 }
 
 /// The reason why a server's logs cannot extend the archive.

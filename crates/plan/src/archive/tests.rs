@@ -24,17 +24,6 @@ fn a4_only_the_latest_leader_forks() {
 }
 
 #[test]
-fn a4_a_fresh_cluster_descends_from_no_history() {
-    let descends = |term, executed, start: &GtidSet| {
-        Committed { term, executed, ..Committed::default() }.descends_from(start, start)
-    };
-    assert!(descends(1, set(5), &set(3)));
-    assert!(!descends(1, "00000000-0000-0000-0000-000000000002:1-9".parse().unwrap(), &set(3)));
-    assert!(descends(2, position(2, 0), &position(1, 3)));
-    assert!(!descends(1, position(1, 9), &position(1, 3)));
-}
-
-#[test]
 fn a2_a_mariadb_marker_must_follow_the_archived_end() {
     let check = |logged, next| check_continuity(&logged, next, &position(1, 20));
     assert_eq!(check(position(1, 20), gtid(2, 0)), Ok(()));
