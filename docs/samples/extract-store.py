@@ -109,7 +109,8 @@ def main():
     parser.add_argument("--backup", help="a name in STORE/HISTORY/backups; the newest by default")
     args = parser.parse_args()
 
-    store = Store(args.store, args.key_file.read_bytes().strip(b" \t\n\r\f") if args.key_file else b"")
+    secret = args.key_file.read_bytes() if args.key_file else b""
+    store = Store(args.store, secret.removeprefix(b"\xef\xbb\xbf").strip(b" \t\n\r\f"))
     history = args.history or max(store.names("histories"), key=int, default="1")
     backups = store.names(f"{history}/backups") or sys.exit(f"history {history} has no backup")
     backup = f"{history}/backups/{args.backup or backups[-1]}"

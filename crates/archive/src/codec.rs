@@ -97,12 +97,14 @@ impl Codec {
 fn read_secret(path: &Path) -> Result<Vec<u8>> {
     let invalid = |why| ArchiveError::Settings(format!("the key file {} {why}", path.display()));
     let content = std::fs::read(path).map_err(|error| invalid(format!("cannot be read: {error}")))?;
-    if content.trim_ascii().len() < KEY_BYTES_MIN {
+    // An editor can add a byte order mark to a copy of the key.
+    let secret = content.strip_prefix(b"\xef\xbb\xbf").unwrap_or(content.as_slice()).trim_ascii();
+    if secret.len() < KEY_BYTES_MIN {
         return Err(invalid(format!(
             "has fewer than {KEY_BYTES_MIN} bytes; create one with: openssl rand -hex 32"
         )));
     }
-    Ok(content.trim_ascii().to_vec())
+    Ok(secret.to_vec())
 }
 
 /// Returns the JSON line, the checksum line and the remaining bytes.

@@ -17,6 +17,8 @@ async fn distinguishes_key_errors() -> Result<()> {
     assert!(matches!(open(&encrypted, None).await, Err(ArchiveError::KeyRequired)));
     fs::write(&key, "too short")?;
     assert!(matches!(open(&encrypted, Some(key.clone())).await, Err(ArchiveError::Settings(_))));
+    fs::write(&key, format!("\u{feff}{}\r\n", KEY.trim()))?;
+    open(&encrypted, Some(key.clone())).await?;
     fs::write(&key, KEY.to_uppercase())?;
     assert!(matches!(open(&encrypted, Some(key.clone())).await, Err(ArchiveError::WrongKey)));
     assert!(matches!(open(&plain, Some(key)).await, Err(ArchiveError::NotEncrypted)));
