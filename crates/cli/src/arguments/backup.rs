@@ -144,18 +144,50 @@ pub(crate) struct LogArguments {
     pub(crate) store: StoreArguments,
 }
 
+/// Parses `DB.TABLE`. Either name can be quoted as in SQL.
 fn table(text: &str) -> Result<Table, String> {
-    let parts = text.split_once("`.").or_else(|| text.split_once('.'));
-    let names =
-        parts.map(|(schema, name)| (schema.trim_matches('`').to_owned(), name.trim_matches('`').to_owned()));
-    names
+    let mut is_quoted = false;
+    let parts = text.split_once(|character: char| {
+        is_quoted ^= character == '`';
+        character == '.' && !is_quoted
+    });
+    parts
+        .map(|(schema, name)| (unquote(schema), unquote(name)))
         .filter(|(schema, name)| !schema.is_empty() && !name.is_empty())
         .ok_or_else(|| "expected a database and a table, such as shop.orders".to_owned())
+}
+
+fn unquote(name: &str) -> String {
+    match name.strip_prefix('`').and_then(|rest| rest.strip_suffix('`')) {
+        Some(inner) => inner.replace("``", "`"),
+        None => name.to_owned(),
+    }
 }
 
 fn age_or_time(text: &str) -> Result<Timestamp, String> {
     match xenon_duration::parse(text) {
         Some(age) => Ok(Timestamp::now().checked_sub(age).unwrap_or(Timestamp::MIN)),
         None => parse_time(text).map(|time| time.timestamp()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::table;
+
+    #[test]
+    fn parses_quoted_table_names() {
+        for (text, schema, name) in [
+            ("shop.*", "shop", "*"),
+            ("shop.a.b", "shop", "a.b"),
+            ("shop.`.b`", "shop", ".b"),
+            ("`a.b`.订单", "a.b", "订单"),
+            ("`a``.b`.`c```", "a`.b", "c`"),
+        ] {
+            assert_eq!(table(text), Ok((schema.to_owned(), name.to_owned())), "{text}");
+        }
+        for text in ["orders", "shop.", "shop.``", "`shop.orders`"] {
+            assert!(table(text).is_err(), "{text}");
+        }
     }
 }

@@ -39,8 +39,18 @@ pub(super) fn time_text(time: Timestamp, zone: &TimeZone) -> String {
     format!("{:.digits$}", time.display_with_offset(zone.to_offset(time)))
 }
 
+/// Formats the name of a database or table so that `--table` accepts it.
+fn name_text(name: &str) -> String {
+    if name.contains(['.', '`', ',', ' ']) {
+        format!("`{}`", name.replace('`', "``"))
+    } else {
+        name.to_owned()
+    }
+}
+
 fn tables(entry: &LogEntry) -> Vec<String> {
-    let names = entry.tables.iter().map(|(schema, name)| format!("{schema}.{name}"));
+    let names =
+        entry.tables.iter().map(|(schema, name)| format!("{}.{}", name_text(schema), name_text(name)));
     names.chain(entry.has_unknown_tables.then(|| "?".to_owned())).collect()
 }
 
@@ -67,4 +77,16 @@ pub(super) fn to_json(entries: &[LogEntry], zone: &TimeZone) -> Value {
         })
     };
     entries.iter().map(object).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::name_text;
+
+    #[test]
+    fn quotes_only_ambiguous_names() {
+        for (name, text) in [("订单", "订单"), ("*", "*"), ("a.b", "`a.b`"), ("a`b", "`a``b`")] {
+            assert_eq!(name_text(name), text);
+        }
+    }
 }
