@@ -7,7 +7,9 @@ import hmac
 import json
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
+from typing import IO, Any
 
 import zstandard
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -16,7 +18,7 @@ MARIADB_PREFIX = "6d617269-6164-6200-"
 
 
 class Store:
-    def __init__(self, root, secret):
+    def __init__(self, root: Path, secret: bytes) -> None:
         self.root, self.secret = root, secret
         identity = json.loads((root / "store.json").read_text())
         if identity["format"] != 1:
@@ -24,20 +26,20 @@ class Store:
         if identity["key_fingerprint"] != (self.mac(b"fingerprint").hex() if secret else None):
             sys.exit("the key is missing or wrong")
 
-    def mac(self, message):
+    def mac(self, message: bytes) -> bytes:
         return hmac.digest(self.secret, message, "sha256")
 
-    def names(self, directory):
+    def names(self, directory: str) -> list[str]:
         return sorted(path.name for path in (self.root / directory).glob("*") if "#" not in path.name)
 
-    def record(self, name):
+    def record(self, name: str) -> Any:
         with open(self.root / name, "rb") as file:
             line, checksum = file.readline().rstrip(), file.readline().rstrip()
         if checksum != self.mac(f"record {name}\n".encode() + line).hex().encode():
             sys.exit(f"{name} has a damaged header")
         return json.loads(line)
 
-    def copy(self, name, output):
+    def copy(self, name: str, output: IO[bytes]) -> None:
         data, digest = self.record(name)["data"], hashlib.sha256()
         for index in range(data["parts"]):
             part_name = f"{data['prefix']}.{index:08}"
@@ -54,7 +56,7 @@ class Store:
             sys.exit(f"{name} has damaged data")
 
 
-def intervals(gtid_set):
+def intervals(gtid_set: str) -> Iterator[tuple[str, int, int]]:
     """Yields (source, first, last). MariaDB positions compare by domain, so their source omits the server ID."""
     for item in filter(None, gtid_set.split(",")):
         uuid, *fields = item.split(":")
@@ -67,14 +69,14 @@ def intervals(gtid_set):
                 source = f"{uuid}:{field}"
 
 
-def covers(outer, inner):
+def covers(outer: str, inner: str) -> bool:
     return all(
         any(source == other and low <= first and last <= high for other, low, high in intervals(outer))
         for source, first, last in intervals(inner)
     )
 
 
-def mariadb_position(gtid_set):
+def mariadb_position(gtid_set: str) -> str:
     gtids = []
     for item in gtid_set.split(","):
         if item.startswith(MARIADB_PREFIX):
@@ -83,7 +85,7 @@ def mariadb_position(gtid_set):
     return ",".join({domain: f"{domain}-{server}-{last}" for last, domain, server in sorted(gtids)}.values())
 
 
-def extract_logs(store, history, executed, directory):
+def extract_logs(store: Store, history: str, executed: str, directory: Path) -> None:
     directory.mkdir()
     previous = None
     for number in store.names(f"{history}/log"):
@@ -100,7 +102,7 @@ def extract_logs(store, history, executed, directory):
         previous = entry["after"]
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("store", type=Path, help="the store's directory, or a copy of its bucket")
     parser.add_argument("output", type=Path, help="a new directory")
@@ -117,6 +119,7 @@ def main():
     executed = store.record(backup)["executed"]
     args.output.mkdir(mode=0o700)
     with subprocess.Popen(["tar", "-xif", "-", "--no-overwrite-dir", "-C", args.output], stdin=subprocess.PIPE) as tar:
+        assert tar.stdin is not None
         store.copy(backup, tar.stdin)
     if tar.returncode != 0:
         sys.exit(f"tar could not unpack {backup}")
