@@ -33,7 +33,19 @@ async fn replays_every_kind_of_transaction_on_mariadb() -> Result<()> {
     };
     let store = Store::directory()?;
     let story = Box::pin(replays(options, &store)).await?;
-    drills_and_extracts(&story.cluster).await
+    drills_and_extracts(&story.cluster).await?;
+    dump_reports_labels_that_the_server_cannot_print(&story).await
+}
+
+async fn dump_reports_labels_that_the_server_cannot_print(story: &Story) -> Result<()> {
+    story.run_on(0, "CREATE TABLE app.mood (face ENUM('a', X'F09F9881') CHARACTER SET utf8mb4)").await?;
+    story.run_on(0, "INSERT INTO app.mood VALUES (2)").await?;
+    archive::mark(&story.cluster).await?;
+    let dump = story.xenoncli(0, &["backup", "dump", "--table=app.mood"]).await?;
+    let is_named = String::from_utf8_lossy(&dump.stderr).contains('\u{1F601}');
+    let has_rows = String::from_utf8_lossy(&dump.stdout).contains("VALUES (2)");
+    ensure!(!dump.status.success() && is_named && has_rows, "{dump:?}");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

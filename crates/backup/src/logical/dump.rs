@@ -2,6 +2,7 @@
 //!
 //! The script sets no GTIDs, keeps the binary log on and drops nothing, so an import replicates like any other write.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
 
@@ -26,7 +27,8 @@ const DELIMITER: &str = ";;;";
 /// triggers, which could change the original tables.
 ///
 /// # Errors
-/// Nothing is written if a table does not exist.
+/// Nothing is written if a table does not exist. If the server cannot print a label that rows use, the script is
+/// complete, and the error says what to correct in it.
 pub async fn dump_tables(
     client: &MysqlClient,
     tables: &[Table],
@@ -34,7 +36,7 @@ pub async fn dump_tables(
     out: &mut dyn Write,
 ) -> Result<u64, CopyError> {
     let mut connection = Server::of(client).await?.connect().await?;
-    let mut rows = 0;
+    let (mut rows, mut misprinted) = (0, Vec::new());
     for (schema, name) in resolve(&mut connection, tables).await? {
         connection.what = format!("dumping {schema}.{name}");
         connection.run(format!("USE {}", identifier(&schema))).await?;
@@ -44,10 +46,20 @@ pub async fn dump_tables(
             "{SESSION};\nCREATE DATABASE IF NOT EXISTS {target} COLLATE {collation};\nUSE {target};\n"
         );
         write(out, &[header.as_bytes()])?;
-        rows += dump_table(&mut connection, &identifier(&name), out).await?;
+        let (count, lost) = dump_table(&mut connection, &identifier(&name), out).await?;
+        rows += count;
+        misprinted.extend((!lost.is_empty()).then(|| format!("{lost} in {schema}.{name}")));
         if into.is_none() {
             dump_triggers(&mut connection, &name, out).await?;
         }
+    }
+    if !misprinted.is_empty() {
+        let why = format!(
+            "the server prints ? for these characters of ENUM or SET labels: {}. Take the script from standard output \
+             (without --to), and correct its CREATE TABLE statements before you import it",
+            misprinted.join(", ")
+        );
+        return Err(CopyError::impossible("an exact dump", why));
     }
     Ok(rows)
 }
@@ -78,13 +90,20 @@ async fn resolve(connection: &mut Connection, wanted: &[Table]) -> Result<Vec<Ta
     Ok(tables)
 }
 
-async fn dump_table(connection: &mut Connection, table: &str, out: &mut dyn Write) -> Result<u64, CopyError> {
+/// Returns the number of rows, and the four-byte characters of their labels that the table's definition lacks.
+async fn dump_table(
+    connection: &mut Connection,
+    table: &str,
+    out: &mut dyn Write,
+) -> Result<(u64, String), CopyError> {
     let definition = connection.row(format!("SHOW CREATE TABLE {table}")).await?;
-    write_statement(out, &without_archive_counter(bytes(&definition, 1).unwrap_or_default()))?;
+    let definition = bytes(&definition, 1).unwrap_or_default();
+    write_statement(out, &without_archive_counter(definition))?;
     let format = RowFormat::read(connection, table).await?;
-    let (mut rows, mut insert) = (0, Vec::new());
+    let (mut rows, mut insert, mut wide) = (0, Vec::new(), BTreeSet::new());
     let encode = async |row| {
         rows += 1;
+        wide.extend(format.labels(&row).flat_map(str::chars).filter(|it| it.len_utf8() == 4));
         format.append(&row, &mut insert);
         if insert.len() >= STATEMENT_BYTES {
             write_statement(out, &std::mem::take(&mut insert))?;
@@ -95,7 +114,8 @@ async fn dump_table(connection: &mut Connection, table: &str, out: &mut dyn Writ
     if !insert.is_empty() {
         write_statement(out, &insert)?;
     }
-    Ok(rows)
+    let definition = String::from_utf8_lossy(definition);
+    Ok((rows, wide.into_iter().filter(|it| !definition.contains(*it)).collect()))
 }
 
 async fn dump_triggers(

@@ -87,6 +87,11 @@ impl RowFormat {
         format!("SELECT SQL_NO_CACHE {} FROM {}", expressions.join(","), self.table)
     }
 
+    /// Returns the ENUM and SET labels of a selected row that are valid UTF-8.
+    pub(super) fn labels<'a>(&self, row: &'a Row) -> impl Iterator<Item = &'a str> {
+        (self.columns.len()..row.len()).filter_map(|index| str::from_utf8(bytes(row, index)?).ok())
+    }
+
     /// Appends a row to an INSERT statement, and begins the statement if `sql` is empty.
     pub(super) fn append(&self, row: &Row, sql: &mut Vec<u8>) {
         let inserted = || self.columns.iter().enumerate().filter(|(_, column)| !column.generated);
