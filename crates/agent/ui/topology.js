@@ -292,11 +292,11 @@ function facts(node) {
   else if (flow?.delay_us) say('Throttling', `commits wait ${(flow.delay_us / 1000).toFixed(1)} ms`);
   const store = status.backups;
   if (store) {
-    const newest = store.windows.at(-1);
-    say('Restorable', newest ? `${minute(newest.from_unix_ms)} to ${minute(newest.until_unix_ms)}` : 'nothing yet');
-    if (store.gaps > 0) say('Archive', counted(store.gaps, 'gap'));
-    if (store.last_backup) say('Last backup', `${ago(store.last_backup.unix_ms)}, ${bytes(store.last_backup.bytes)}`);
-    if (store.last_drill) say('Last drill', `${store.last_drill.error ? 'FAILED' : 'passed'} ${ago(store.last_drill.unix_ms)}`);
+    const newest = store.windows?.at(-1);
+    say('Restorable', newest ? `${minute(newest.from_unix_ms ?? 0)} to ${minute(newest.until_unix_ms ?? 0)}` : 'nothing yet');
+    if (store.gaps) say('Archive', counted(store.gaps, 'gap'));
+    if (store.last_backup) say('Last backup', `${ago(store.last_backup.unix_ms ?? 0)}, ${bytes(store.last_backup.bytes)}`);
+    if (store.last_drill) say('Last drill', `${store.last_drill.error ? 'FAILED' : 'passed'} ${ago(store.last_drill.unix_ms ?? 0)}`);
   }
   return out;
 }
