@@ -14,7 +14,7 @@ fn says(explained: &Explained, node: &str, words: &str) {
 
 #[test]
 fn leader_explains_every_member() {
-    let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4*"), "n1:1-3,M:2");
+    let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4*"), "n1:1-3");
     node.reply("n2", 1, "n1:1-3,M:2");
     let report = Report { unfit: Some("its disk is full".to_owned()), ..Report::default() };
     let config = node.core.record().config.as_ref().unwrap().id;
@@ -46,7 +46,7 @@ fn a_fourth_member_does_not_vote_where_commits_wait_for_one() {
 
 #[test]
 fn counts_missing_transactions() {
-    let mut node = Node::leader(2, three(), "n1:1-9,M:2");
+    let mut node = Node::leader(2, three(), "n1:1-9");
     node.reply("n2", 1, "n1:1-4,M:2").reply("n3", 1, "n1:1-9,M:1");
     let explained = node.core.explain();
     says(&explained, "n2", "it lacks 5 transaction(s) that the leader had");
