@@ -28,6 +28,12 @@ fn elections_and_writes() {
 }
 
 #[test]
+fn restored_data() {
+    holds("restored data");
+    are_found(&["V2 reuses an inherited term"]);
+}
+
+#[test]
 fn with_pre_votes() {
     holds("with pre-votes");
 }

@@ -9,6 +9,7 @@ use crate::position::{Position, Recency};
 use crate::rescue::Rescue;
 use crate::rules::Rule;
 use std::collections::BTreeSet;
+use xenon_gtid::mariadb::last_term;
 
 /// A node that asks for votes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -196,7 +197,9 @@ impl Election {
     pub(crate) fn begin_campaign(&mut self, why: String, nominated: bool, out: &mut Out) {
         // MariaDB data from another cluster keeps that cluster's markers, and a leader must write a new one (L2).
         let position = self.position_hint().filter(|_| self.rules.keep(Rule::SkipUsedTerms));
-        let term = self.record.term.max(position.map_or(0, |position| position.marker)) + 1;
+        // An observation from before the cluster was formed shows those terms only in its sequence numbers.
+        let used = position.map_or(0, |it| it.marker.max(last_term(&it.data).unwrap_or(0)));
+        let term = self.record.term.max(used) + 1;
         self.adopt_term(term, &why, out);
         self.record.vote = Some(self.id.clone());
         out.note(Note::Standing { term, why });
