@@ -115,6 +115,7 @@ fn the_wait_policy_retries_until_the_operator_skips_fencing() {
         let new = await_command(cluster);
         cluster.run_for(90 * SECOND);
         assert!(cluster.leader() == new && !cluster.is_open(new) && attempts(cluster) > 2);
+        assert!(cluster.logged(new, "allow the agent's own writes") < 20, "a step is repeated while waiting");
         let warning = status(cluster, new).warning(Code::FencingBlocked);
         assert_eq!(warning.and_then(|it| it.command), Some(Command::SkipFencing));
         ask(cluster, new, Request::SkipFencing);

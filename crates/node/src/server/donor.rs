@@ -10,7 +10,7 @@ use super::local::Local;
 use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::{Code, Warning};
-use xenon_plan::{DesiredRole, Planned, Step, lost_rows};
+use xenon_plan::{DesiredRole, Planned, lost_rows};
 
 /// How long waiting commits must block a copy before mysqld is restarted.
 const BLOCKED_TIMEOUT: Duration = Duration::from_secs(5);
@@ -132,10 +132,8 @@ impl Server {
 
     /// Removes the opening from a plan while new commits would block the copy again.
     pub(super) fn postpone_opening(&self, steps: &mut Vec<Planned>) {
-        if matches!(self.donor, DonorState::Restarting { .. } | DonorState::ReadOnly)
-            && let Some(open) = steps.iter().position(|planned| planned.step == Step::Open)
-        {
-            steps.truncate(open);
+        if matches!(self.donor, DonorState::Restarting { .. } | DonorState::ReadOnly) {
+            super::reconcile::stop_before_opening(steps);
         }
     }
 

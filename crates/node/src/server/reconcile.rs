@@ -317,14 +317,9 @@ impl Server {
         }
         let Plan { mut steps, mut warnings } = plan;
         self.postpone_opening(&mut steps);
-        if cx.awaits_fencing
-            && let Some(open) = steps.iter().position(|planned| planned.step == Step::Open)
-        {
-            steps.truncate(open);
-            if steps.is_empty() {
-                // Fencing has its own deadline and failure policy.
-                self.local.stuck_since = now;
-            }
+        if cx.awaits_fencing && stop_before_opening(&mut steps) && steps.is_empty() {
+            // Fencing has its own deadline and failure policy.
+            self.local.stuck_since = now;
         }
         warnings.extend(self.donor_warning(cx));
         let is_starting =
@@ -471,4 +466,13 @@ fn role_of(directive: Directive, markers: Uuid) -> DesiredRole {
         }
         Directive::Invalid { errant } => DesiredRole::Invalid { errant },
     }
+}
+
+/// Removes the step that opens the server, and those after it. Returns whether the plan had that step.
+pub(super) fn stop_before_opening(steps: &mut Vec<Planned>) -> bool {
+    let Some(open) = steps.iter().position(|planned| planned.step == Step::Open) else { return false };
+    steps.truncate(open);
+    // No write follows this step. It changes nothing on MariaDB, so it would be repeated without a pause.
+    steps.pop_if(|planned| planned.step == Step::AllowOwnWrites);
+    true
 }
