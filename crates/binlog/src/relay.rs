@@ -17,18 +17,14 @@ pub fn has_checksums(preamble: &[u8]) -> Option<bool> {
     Some(format::read(body)?.checksummed)
 }
 
-/// Returns the events that must precede the transactions of a binary log in a relay log. `index` counts the binary logs
-/// in the relay log, from 0. Returns `None` if the preamble is malformed.
-///
-/// The last event is a Rotate. The logical timestamps for parallel apply restart in each binary log, and MySQL 8.0 stops
-/// with error 1755 unless a Rotate announces that.
+/// Returns the events that must precede the transactions of a binary log in a relay log. Returns `None` if the
+/// preamble is malformed. The last event is a Rotate, because parallel appliers need the name of a source log.
 #[must_use]
-pub fn relay_preamble(preamble: &[u8], index: usize) -> Option<Vec<u8>> {
+pub fn relay_preamble(preamble: &[u8]) -> Option<Vec<u8>> {
     let description = format_description(preamble)?;
     let server_id = Header::of(description.first_chunk()?)?.server_id;
     let checksummed = has_checksums(preamble)?;
-    let name = format!("xenon-replay.{:06}", index + 1);
-    let body = [&FIRST_EVENT.to_le_bytes(), name.as_bytes()].concat();
+    let body = [&FIRST_EVENT.to_le_bytes(), "xenon-replay.000001".as_bytes()].concat();
     let length =
         u32::try_from(HEADER_BYTES + body.len()).ok()? + if checksummed { CHECKSUM_BYTES } else { 0 };
     let (timestamp, end_position) = ([0; 4], [0; 4]);
@@ -45,5 +41,5 @@ pub fn relay_preamble(preamble: &[u8], index: usize) -> Option<Vec<u8>> {
     if checksummed {
         rotate.extend(crc32fast::hash(&rotate).to_le_bytes());
     }
-    Some([if index == 0 { preamble } else { description }, &rotate].concat())
+    Some([preamble, &rotate].concat())
 }

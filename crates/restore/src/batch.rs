@@ -1,11 +1,14 @@
-//! Joins pieces into one relay log that holds exactly the transactions to apply.
+//! Joins pieces into relay logs that hold exactly the transactions to apply.
 //!
 //! Cutting the bytes works alike on all servers. MariaDB has no `UNTIL` for a GTID in a relay log, and would apply the
 //! backup's own transactions again.
+//!
+//! A relay log holds pieces of one binary log only. Internal XIDs repeat after a restart or a failover, and MySQL (seen on
+//! 9.7) silently truncates a relay log at a repeated XID when it creates the channel.
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -41,7 +44,6 @@ pub(crate) fn bytes_of(pieces: &[Entry]) -> u64 {
 }
 
 /// A relay log file. Dropping it removes the file, unless the server has taken it over.
-#[derive(Default)]
 pub(crate) struct Batch {
     pub(crate) path: PathBuf,
     pub(crate) transactions: u64,
@@ -50,31 +52,50 @@ pub(crate) struct Batch {
     pub(crate) server_ids: BTreeSet<u32>,
     /// The server's GTID set after this batch.
     pub(crate) executed: GtidSet,
-    /// The preamble of the last binary log, and the number of binary logs so far.
-    source: (Vec<u8>, usize),
+    /// The preamble of the binary log that the pieces come from.
+    preamble: Vec<u8>,
 }
 
 impl Batch {
-    /// Builds the batch for a server that has the transactions `executed`.
+    /// Builds one batch for each binary log in `pieces`, for a server that has the transactions `executed`.
     pub(crate) async fn build(
         plan: &Plan<'_>,
         pieces: &[Entry],
         executed: GtidSet,
         dir: &Path,
         number: usize,
-    ) -> Result<Self> {
-        let mut batch = Self::default();
-        (batch.path, batch.executed, batch.piece_bytes) =
-            (dir.join(format!("batch-{number}")), executed, bytes_of(pieces));
+    ) -> Result<Vec<Self>> {
+        let mut batches: Vec<Self> = Vec::new();
         for pieces in pieces.chunks(CONCURRENT_DOWNLOADS) {
-            let (files, target) =
-                (PieceFile::download(&plan.timeline, pieces, dir).await?, plan.executed.clone());
-            batch = blocking(move || {
-                files.iter().try_for_each(|file| batch.append(file, &target)).map(|()| batch)
+            let files = PieceFile::download(&plan.timeline, pieces, dir).await?;
+            let sizes: Vec<u64> = pieces.iter().map(Entry::bytes).collect();
+            let (target, executed, dir) = (plan.executed.clone(), executed.clone(), dir.to_owned());
+            batches = blocking(move || {
+                for (file, bytes) in files.iter().zip(sizes) {
+                    let preamble = file.preamble()?;
+                    let mut batch = match batches.pop_if(|last| last.preamble == preamble) {
+                        Some(batch) => batch,
+                        None => {
+                            let path = dir.join(format!("batch-{number}-{}", batches.len()));
+                            let executed = batches.last().map_or(&executed, |last| &last.executed);
+                            Self::begin(path, file, preamble, executed.clone())?
+                        }
+                    };
+                    batch.append(file, &target)?;
+                    batch.piece_bytes += bytes;
+                    batches.push(batch);
+                }
+                Ok(batches)
             })
             .await?;
         }
-        Ok(batch)
+        Ok(batches)
+    }
+
+    fn begin(path: PathBuf, piece: &PieceFile, preamble: Vec<u8>, executed: GtidSet) -> Result<Self> {
+        let head = relay_preamble(&preamble).ok_or_else(|| piece.damaged("its format is unknown"))?;
+        std::fs::write(&path, head).map_err(io_error(&path))?;
+        Ok(Self { path, transactions: 0, piece_bytes: 0, server_ids: BTreeSet::new(), executed, preamble })
     }
 
     fn append(&mut self, piece: &PieceFile, target: &GtidSet) -> Result {
@@ -92,18 +113,11 @@ impl Batch {
                 _ => ranges.push(transaction.start..transaction.end),
             }
         })?;
-        let (preamble, mut head) = (piece.preamble()?, Vec::new());
-        if preamble != self.source.0 {
-            head = relay_preamble(&preamble, self.source.1)
-                .ok_or_else(|| piece.damaged("its format is unknown"))?;
-            self.source = (preamble, self.source.1 + 1);
-        }
-        self.write(&head, &piece.open()?, &ranges).map_err(io_error(&self.path))
+        self.write(&piece.open()?, &ranges).map_err(io_error(&self.path))
     }
 
-    fn write(&self, head: &[u8], mut piece: &File, ranges: &[Range<u64>]) -> io::Result<()> {
-        let mut relay_log = File::options().create(true).append(true).open(&self.path)?;
-        relay_log.write_all(head)?;
+    fn write(&self, mut piece: &File, ranges: &[Range<u64>]) -> io::Result<()> {
+        let mut relay_log = File::options().append(true).open(&self.path)?;
         for range in ranges {
             piece.seek(SeekFrom::Start(range.start))?;
             io::copy(&mut piece.take(range.end - range.start), &mut relay_log)?;

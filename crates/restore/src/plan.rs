@@ -88,9 +88,10 @@ impl<'a> Plan<'a> {
     pub async fn verify(&self, dir: &Path) -> Result<u64> {
         let (mut executed, mut transactions) = (self.backup.info.executed.clone(), 0);
         for pieces in batch::split(&self.pieces) {
-            let batch = Batch::build(self, pieces, executed, dir, 0).await?;
-            transactions += batch.transactions;
-            executed = batch.executed.clone();
+            for batch in Batch::build(self, pieces, executed.clone(), dir, 0).await? {
+                transactions += batch.transactions;
+                executed.clone_from(&batch.executed);
+            }
         }
         self.require_target(&executed).map(|()| transactions)
     }

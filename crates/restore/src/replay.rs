@@ -36,28 +36,29 @@ pub(crate) async fn replay(
     let logs = workspace.logs();
     let mut groups = batch::split(&plan.pieces).into_iter();
     let mut executed = plan.backup.info.executed.clone();
-    let (mut ready, mut applied) = (None::<Batch>, 0);
+    let (mut ready, mut applied) = (Vec::<Batch>::new(), 0);
     for number in 0.. {
         let group = groups.next();
         let build = async {
-            let Some(pieces) = group else { return Ok(None) };
+            let Some(pieces) = group else { return Ok(Vec::new()) };
             workspace.require_space(2 * batch::bytes_of(pieces)).await?;
-            Batch::build(plan, pieces, executed.clone(), &logs, number).await.map(Some)
+            Batch::build(plan, pieces, executed.clone(), &logs, number).await
         };
         let apply = async {
-            let Some(batch) = &ready else { return Ok(()) };
-            if batch.server_ids.contains(&server_id) {
-                return Err(RestoreError::Replay(format!(
-                    "the random server_id {server_id} is in use; try again"
-                )));
+            for batch in &ready {
+                if batch.server_ids.contains(&server_id) {
+                    return Err(RestoreError::Replay(format!(
+                        "the random server_id {server_id} is in use; try again"
+                    )));
+                }
+                Box::pin(apply(batch, server, workspace)).await?;
+                applied += batch.transactions;
+                progress.send_modify(|progress| progress.done += batch.piece_bytes);
             }
-            Box::pin(apply(batch, server, workspace)).await?;
-            applied += batch.transactions;
-            progress.send_modify(|progress| progress.done += batch.piece_bytes);
             Ok(())
         };
         (ready, ()) = tokio::try_join!(Box::pin(build), apply)?;
-        let Some(batch) = &ready else { break };
+        let Some(batch) = ready.last() else { break };
         executed.clone_from(&batch.executed);
     }
     plan.require_target(&executed)?;
@@ -70,7 +71,15 @@ async fn apply(batch: &Batch, server: &Scratch, workspace: &Workspace) -> Result
     }
     let files = control(server).await?.rescue_files(STATEMENT_TIMEOUT).await?;
     install(&batch.path, &files, server.data()).await?;
+    // The server deletes the file once it is applied.
+    let length = async || tokio::fs::metadata(files.file(1)).await.ok().map(|file| file.len());
+    let written = length().await;
     control(server).await?.start_rescue_applier(&files, STATEMENT_TIMEOUT).await?;
+    if length().await.is_some_and(|bytes| Some(bytes) < written) {
+        return Err(RestoreError::Replay(
+            "the server truncated a relay log that it considers damaged".to_owned(),
+        ));
+    }
     let deadline = Instant::now() + LONG_STATEMENT_TIMEOUT;
     while !is_applied(batch, server).await? {
         if let Some(error) = control(server).await?.rescue_error(STATEMENT_TIMEOUT).await? {

@@ -57,6 +57,27 @@ async fn nightly_replays_every_kind_of_transaction_on_older_mysql() -> Result<()
     Ok(())
 }
 
+/// A server numbers its internal XIDs from the start again after each restart.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_replays_binary_logs_with_equal_xids() -> Result<()> {
+    let (store, mut options) = (Store::directory()?, options(1)?);
+    store.configure(&mut options);
+    options.agent_keys.push(("backup".to_owned(), "archive-interval".to_owned(), 200.into()));
+    let (story, _) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    archive::wait_for_first_backup(&story.cluster).await?;
+    for round in 0..3 {
+        story.cluster.kill_node(0)?;
+        story.cluster.start_agent(0)?;
+        story.cluster.wait_for_leader(HEALS).await?;
+        story.insert_ids(0, 500 * round..500 * (round + 1)).await?;
+        archive::mark(&story.cluster).await?;
+    }
+    let mut server = RestoredServer::open(&story.cluster, &[]).await?;
+    let rows: u64 = server.sql.row("SELECT COUNT(*) FROM app.t", STATEMENT_TIMEOUT).await?;
+    ensure!(rows == 1500, "{rows} rows were restored");
+    server.stop().await
+}
+
 async fn replays(mut options: Options, store: &Store) -> Result<Story> {
     store.configure(&mut options);
     options.agent_keys.push(("backup".to_owned(), "archive-interval".to_owned(), 200.into()));
