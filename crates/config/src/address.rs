@@ -1,7 +1,7 @@
 //! Addresses: the endpoint that names a node, and where the HTTP API listens.
 
 use crate::field::{Field, Mismatch, text};
-use crate::tree::{Node, quoted};
+use crate::tree::{Node, Value, quoted};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use std::borrow::Cow;
 use std::fmt;
@@ -45,6 +45,11 @@ impl Endpoint {
     /// Returns whether the host is a loopback address, which no other node can reach.
     pub fn is_loopback(&self) -> bool {
         is_loopback(&self.host)
+    }
+
+    /// Returns whether the host is an IP address other than a loopback address.
+    pub(crate) fn is_remote_address(&self) -> bool {
+        self.host.parse::<IpAddr>().is_ok_and(|address| !address.is_loopback())
     }
 }
 
@@ -265,3 +270,19 @@ macro_rules! address_field {
 
 address_field!(Endpoint, "Endpoint", "192.168.0.11:8801");
 address_field!(ListenAddress, "ListenAddress", ":6060");
+
+impl Field for Vec<Endpoint> {
+    fn read(node: &Node) -> Result<Self, Vec<Mismatch>> {
+        let Value::List(items) = &node.value else {
+            return Err(Mismatch::new(
+                format!("expected a list of endpoints, found {}", node.kind()),
+                r#"write it like ["db1:8801", "db2:8801", "db3:8801"]"#,
+            ));
+        };
+        items.iter().map(Endpoint::read).collect()
+    }
+
+    fn show(&self) -> serde_json::Value {
+        self.iter().map(Field::show).collect()
+    }
+}

@@ -1,5 +1,6 @@
 //! Validates ranges and the relations between keys: timeouts, port conflicts, accounts and secrets.
 
+mod bootstrap;
 mod store;
 
 use crate::address::{check_host_without_port, is_loopback};
@@ -23,6 +24,8 @@ const TIME_MAX_MS: u64 = 86_400_000;
 const INTERVAL_MAX_MS: u64 = 31 * TIME_MAX_MS;
 /// The longest drain of the client ports.
 const DRAIN_MAX_MS: u64 = 5000;
+/// A service manager would kill an agent that delays its stop for longer.
+const STOP_DELAY_MAX_MS: u64 = 60_000;
 /// Replicas do not measure their backlog precisely enough for a lower target.
 const FLOW_TARGET_MIN_MS: u64 = 500;
 const SERVICE_ADDRESSES_MAX: usize = 8;
@@ -40,6 +43,8 @@ pub(crate) fn check(config: &mut Config, given: &ExplicitKeys, findings: &mut Fi
     check.raft(config);
     check.address(config);
     check.mysql(config);
+    check.members(config);
+    check.bootstrap(config);
     check.replication(config);
     check.flow_control(config);
     check.ssl_fallback(config);
@@ -166,6 +171,7 @@ impl Check<'_> {
         for (key, file) in [
             ("mysql.passwd", &config.mysql.passwd_file),
             ("replication.passwd", &config.replication.passwd_file),
+            ("bootstrap.admin-passwd", &config.bootstrap.admin_passwd_file),
         ] {
             if file.is_some() && self.gives(key) {
                 self.error(&format!("{key}-file"), format!("given together with {key}"), "keep one of them");
@@ -462,13 +468,21 @@ impl Check<'_> {
 
     fn client(&mut self, config: &Config) {
         let client = &config.client;
+        if client.stop_delay_ms > STOP_DELAY_MAX_MS {
+            let what = format!("{} ms is more than a minute", client.stop_delay_ms);
+            self.error("client.stop-delay", what, format!("give at most {STOP_DELAY_MAX_MS}"));
+        }
         if client.drain_ms > DRAIN_MAX_MS {
             let what =
                 format!("{} ms does not fit into the 10 s that a switchover may take", client.drain_ms);
             self.error("client.drain", what, format!("give at most {DRAIN_MAX_MS}"));
         }
         if client.listen.is_none() && client.read_listen.is_none() {
-            if self.gives("client") && self.is_valid("client.listen") && self.is_valid("client.read-listen") {
+            if self.gives("client")
+                && client.stop_delay_ms == 0
+                && self.is_valid("client.listen")
+                && self.is_valid("client.read-listen")
+            {
                 self.warn("client", "has no effect without client.listen", "give it, or remove the section");
             }
             return;

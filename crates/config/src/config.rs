@@ -14,7 +14,8 @@ use std::path::PathBuf;
 section! {
     /// The agent itself: its name, its HTTP API, and how agents know each other.
     Server = "server" {
-        /// `host:port` where this agent listens for other agents. It also identifies the node.
+        /// `host:port` where this agent listens for other agents. It also identifies the node. Defaults to the entry
+        /// of `raft.members` that belongs to this host.
         "endpoint" endpoint: Endpoint = Endpoint::default(),
         /// A unique short name for this node, such as `db1`: letters, digits, `-`, `_` and `.`.
         "name" name: Option<String> = None,
@@ -51,6 +52,9 @@ section! {
 section! {
     /// Elections and what happens around them.
     Raft = "raft" {
+        /// The endpoints of all nodes, the same on every node. With this list, the nodes form their cluster without
+        /// `xenoncli cluster add`.
+        "members" members: Vec<Endpoint> = Vec::new(),
         /// Directory of the agent's durable record.
         "meta-datadir" meta_datadir: PathBuf = PathBuf::from("."),
         /// Interval between the leader's heartbeats, milliseconds. When only `election-timeout` is given: a fifth of
@@ -138,6 +142,30 @@ section! {
         "slave-sysvars" slave_sysvars: SysVars = SysVars::default(),
         /// Never start mysqld; something else does.
         "monitor-disabled" monitor_disabled: bool = false,
+        /// Shut mysqld down before the agent exits. An agent that is process 1 always does.
+        "stop-with-agent" stop_with_agent: bool = false,
+    }
+}
+
+section! {
+    /// The creation of a new node and of a new cluster.
+    Bootstrap = "bootstrap" {
+        /// Initialise an empty or missing data directory. At every start, pass the recommended options, a `server_id`
+        /// and `report_host` to mysqld, unless the option file sets them.
+        "initialize" initialize: bool = false,
+        /// The administrator account for people, at host `%`. Initialisation creates it only if it has a password.
+        "admin-user" admin_user: String = "admin".to_owned(),
+        /// Password of `admin-user`.
+        "admin-passwd" admin_passwd: Option<Secret> = None,
+        /// A file that holds the password instead of `admin-passwd`. Relative to the directory of xenon.json.
+        "admin-passwd-file" admin_passwd_file: Option<PathBuf> = None,
+        /// The store from which a new cluster takes its data: a directory, or `s3://bucket/prefix` with the
+        /// `backup.s3-*` settings. It is ignored once the cluster exists.
+        "restore-from" restore_from: Option<String> = None,
+        /// The point in time to restore, as for `xenoncli restore --until`. Defaults to the end of the archive.
+        "restore-until" restore_until: Option<String> = None,
+        /// A file with the key of that store. Defaults to `backup.key-file`. Relative to the directory of xenon.json.
+        "restore-key-file" restore_key_file: Option<PathBuf> = None,
     }
 }
 
@@ -189,6 +217,9 @@ section! {
         /// How long a planned switchover or a stopping agent waits for open transactions at the client ports,
         /// milliseconds, at most 5000. New transactions are held meanwhile. A switchover uses the leader's value.
         "drain" drain_ms: u64 = 2000,
+        /// How long a stopping agent reports that it is not ready but still accepts clients, so that load balancers
+        /// notice, milliseconds, at most 60000.
+        "stop-delay" stop_delay_ms: u64 = 0,
         /// Maximum number of connections, for both ports together.
         "max-connections" max_connections: u32 = 2000,
         /// PEM file with the certificate for clients; together with `tls-key`. By default the agent generates one at
@@ -253,6 +284,8 @@ section! {
         "s3-region" s3_region: Option<String> = None,
         /// The ID of the access key for the bucket.
         "s3-access-key" s3_access_key: Option<String> = None,
+        /// A file with that ID, instead of `s3-access-key`.
+        "s3-access-key-file" s3_access_key_file: Option<PathBuf> = None,
         /// The secret of that access key.
         "s3-secret-key" s3_secret_key: Option<Secret> = None,
         /// A file with that secret, instead of `s3-secret-key`.
@@ -290,6 +323,8 @@ section! {
     Webhook = "webhook" {
         /// Where messages go, `http://…` or `https://…`. Only the host is ever shown, since the rest may be a secret.
         "url" url: Option<WebhookUrl> = None,
+        /// A file that holds the URL instead of `url`. Relative to the directory of xenon.json.
+        "url-file" url_file: Option<PathBuf> = None,
         /// Events to send: `primary` (a new one), `trouble` (warnings and their end), or any other kind of event.
         "events" events: Vec<WebhookEvent> = vec![WebhookEvent::PRIMARY, WebhookEvent::TROUBLE],
         /// A file with a token that is sent along as `Authorization: Bearer …`. Readable by the agent's user only. Relative
@@ -303,6 +338,8 @@ section! {
         "proxy" proxy: Option<WebhookUrl> = None,
         /// `user:password` for a proxy that requires basic authentication.
         "proxy-login" proxy_login: Option<Secret> = None,
+        /// A file that holds the login instead of `proxy-login`. Relative to the directory of xenon.json.
+        "proxy-login-file" proxy_login_file: Option<PathBuf> = None,
     }
 }
 
@@ -359,6 +396,8 @@ pub struct Config {
     pub address: Address,
     /// The mysqld beside this agent.
     pub mysql: Mysql,
+    /// The creation of a new node and of a new cluster.
+    pub bootstrap: Bootstrap,
     /// The account and address that nodes replicate from each other with.
     pub replication: Replication,
     /// Throttling of commits while replicas fall behind, which keeps failovers short.
@@ -390,6 +429,11 @@ pub struct Config {
 }
 
 impl Config {
+    /// Returns the file with the key of the store `bootstrap.restore-from`.
+    pub fn restore_key_file(&self) -> Option<&std::path::Path> {
+        self.bootstrap.restore_key_file.as_deref().or(self.backup.key_file.as_deref())
+    }
+
     /// Returns the directory for the temporary copies of scheduled backups and drills.
     pub fn backup_work_dir(&self) -> &std::path::Path {
         self.backup.work_dir.as_deref().unwrap_or(&self.raft.meta_datadir)
@@ -445,6 +489,7 @@ impl Config {
             .chain(of(&self.raft))
             .chain(of(&self.address))
             .chain(of(&self.mysql))
+            .chain(of(&self.bootstrap))
             .chain(of(&self.replication))
             .chain(of(&self.flow_control))
             .chain(of(&self.client))

@@ -214,6 +214,10 @@ fn read_passwords(loaded: &mut Loaded) {
     {
         loaded.config.replication.passwd = password;
     }
+    if let Some(path) = loaded.config.bootstrap.admin_passwd_file.clone() {
+        loaded.config.bootstrap.admin_passwd =
+            read_secret_file(&path, "bootstrap.admin-passwd-file", IF_EMPTY, loaded);
+    }
 }
 
 fn read_webhook_token(loaded: &mut Loaded) {

@@ -38,8 +38,8 @@ mod webhook;
 
 pub use address::{AddressError, Endpoint, ListenAddress};
 pub use config::{
-    Address, Backup, Client, Config, Failover, FlowControl, Log, Mha, Mysql, Raft, Replication, Rpc, Server,
-    Webhook,
+    Address, Backup, Bootstrap, Client, Config, Failover, FlowControl, Log, Mha, Mysql, Raft, Replication,
+    Rpc, Server, Webhook,
 };
 pub use explain::{Origin, Setting, explain, schema};
 pub use file::{load, read_text};

@@ -28,16 +28,17 @@ fn key_list<S: Section>() -> KeyList {
 }
 
 /// All sections, in the order of the documentation.
-pub(crate) fn sections() -> [KeyList; 13] {
+pub(crate) fn sections() -> [KeyList; 14] {
     use crate::config::{
-        Address, Backup, Client, Failover, FlowControl, Log, Mha, Mysql, Raft, Replication, Rpc, Server,
-        Webhook,
+        Address, Backup, Bootstrap, Client, Failover, FlowControl, Log, Mha, Mysql, Raft, Replication, Rpc,
+        Server, Webhook,
     };
     [
         key_list::<Server>(),
         key_list::<Raft>(),
         key_list::<Address>(),
         key_list::<Mysql>(),
+        key_list::<Bootstrap>(),
         key_list::<Replication>(),
         key_list::<FlowControl>(),
         key_list::<Client>(),
@@ -123,6 +124,7 @@ impl Reader<'_> {
             "raft" => self.section(member, &mut config.raft),
             "address" => self.section(member, &mut config.address),
             "mysql" => self.section(member, &mut config.mysql),
+            "bootstrap" => self.section(member, &mut config.bootstrap),
             "replication" => self.section(member, &mut config.replication),
             "flow-control" => self.section(member, &mut config.flow_control),
             "client" => self.section(member, &mut config.client),

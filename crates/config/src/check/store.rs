@@ -4,16 +4,20 @@ use super::Check;
 use crate::Backup;
 
 impl Check<'_> {
+    pub(super) fn store_location(&mut self, key: &str, location: &str) {
+        let bucket = location.strip_prefix("s3://").and_then(|rest| rest.split('/').next());
+        let is_s3 = bucket.is_some_and(|bucket| !bucket.is_empty() && !bucket.contains(['@', ':']));
+        if !is_s3 && !location.starts_with('/') {
+            self.error(key, "is not a store", "give an absolute path, or s3://bucket/prefix");
+        }
+    }
+
     pub(super) fn backup_store(&mut self, backup: &Backup) {
         if !(100..=3_600_000).contains(&backup.archive_interval_ms) {
             self.error("backup.archive-interval", "is out of range", "give 100 to 3600000 milliseconds");
         }
         if let Some(to) = &backup.to {
-            let bucket = to.strip_prefix("s3://").and_then(|rest| rest.split('/').next());
-            let is_s3 = bucket.is_some_and(|bucket| !bucket.is_empty() && !bucket.contains(['@', ':']));
-            if !is_s3 && !to.starts_with('/') {
-                self.error("backup.to", "is not a store", "give an absolute path, or s3://bucket/prefix");
-            }
+            self.store_location("backup.to", to);
         } else if let Some(key) =
             ["backup.every", "backup.at", "backup.drill-every"].iter().find(|key| self.gives(key))
         {
