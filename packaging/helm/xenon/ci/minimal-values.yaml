@@ -1,0 +1,3 @@
+# The only required value.
+image:
+  repository: example/xenon

@@ -1,0 +1,9 @@
+# The member list is outside the pod template, so that scaling restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "xenon.name" . }}-members
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{- include "xenon.labels" . | nindent 4 }}
+data:
+  members: {{ include "xenon.members" . | quote }}

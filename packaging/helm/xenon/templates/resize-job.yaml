@@ -1,0 +1,72 @@
+{{- $name := include "xenon.name" . -}}
+# Changes the membership before Helm changes the number of pods. Members are also added now, as learners: a pod that returns with
+# its old volume is unready until it is a member again, and `helm --wait` runs post-upgrade hooks only when all pods are ready.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-resize
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{- include "xenon.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  activeDeadlineSeconds: {{ add .Values.resize.timeoutSeconds 60 }}
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata:
+      labels:
+        {{- include "xenon.releaseLabels" . | nindent 8 }}
+        app.kubernetes.io/component: resize
+      annotations:
+        # The Job has its own configuration, because the deployed one may be what the upgrade repairs.
+        xenon.json: |
+          {"server": {"secret-file": "/etc/xenon/cluster-secret"}}
+        {{- with .Values.resize.podAnnotations }}
+        {{- include "xenon.stringMap" . | nindent 8 }}
+        {{- end }}
+    spec:
+      {{- include "xenon.podSettings" . | nindent 6 }}
+      restartPolicy: Never
+      {{- with .Values.nodeAffinity }}
+      affinity:
+        nodeAffinity: {{- toYaml . | nindent 10 }}
+      {{- end }}
+      containers:
+        - name: resize
+          image: {{ include "xenon.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command:
+            - /usr/local/bin/xenoncli
+            - --config=/etc/xenon/xenon.json
+            - cluster
+            - resize
+            - {{ include "xenon.members" . | quote }}
+            - --yes
+            - --wait={{ int .Values.resize.timeoutSeconds }}
+            # The ConfigMap still has the old list. If the lists are equal, a broken cluster does not fail the Job.
+            - --deployed=/etc/xenon/members
+          env:
+            - {name: USER, value: helm}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext: {{- include "xenon.containerSecurityContext" . | nindent 12 }}
+          resources: {{- toYaml .Values.resize.resources | nindent 12 }}
+          volumeMounts:
+            - {name: config, mountPath: /etc/xenon, readOnly: true}
+      volumes:
+        - name: config
+          projected:
+            defaultMode: 0440
+            sources:
+              - downwardAPI:
+                  items:
+                    - {path: xenon.json, fieldRef: {fieldPath: "metadata.annotations['xenon.json']"}}
+              # These two objects may be missing after a failed installation.
+              - configMap: {name: {{ $name }}-members, optional: true}
+              - secret:
+                  name: {{ include "xenon.secretName" . | quote }}
+                  optional: true
+                  items:
+                    - {key: cluster-secret, path: cluster-secret}
