@@ -70,13 +70,23 @@ pub fn main() -> ExitCode {
         }
     };
     let file = arguments.check.as_ref().or(arguments.config.as_ref()).cloned().unwrap_or_default();
-    let loaded = match xenon_config::load(&file) {
+    let environment = xenon_config::Environment {
+        overrides: xenon_host::config_overrides(),
+        local_hosts: xenon_host::local_hosts,
+    };
+    let loaded = match xenon_config::load_in(&file, &environment) {
         Ok(loaded) => loaded,
         Err(findings) => {
             eprintln!("{findings}");
             return ExitCode::from(1);
         }
     };
+    // At host shutdown, mysqld must be stopped even if names no longer resolve.
+    if let Some(error) = loaded.config.endpoint_error.as_ref().filter(|_| !arguments.stop_mysqld) {
+        let place = loaded.place_of("raft.members");
+        eprintln!("{place}: raft.members: {error}; set server.endpoint or XENON_SERVER__ENDPOINT");
+        return ExitCode::from(1);
+    }
     if arguments.check.is_some() {
         return check(&loaded);
     }

@@ -33,6 +33,14 @@ pub(crate) enum Found {
     Context(Name, Context),
 }
 
+/// Returns this process's overrides of the configuration, and the means to find this host in a member list.
+pub(crate) fn environment() -> xenon_config::Environment {
+    xenon_config::Environment {
+        overrides: xenon_host::config_overrides(),
+        local_hosts: xenon_host::local_hosts,
+    }
+}
+
 impl Access {
     /// Resolves the cluster. The order of precedence is the command line, the environment, a configuration in a default
     /// location, and the context selected by `context use`.

@@ -286,3 +286,18 @@ impl Field for Vec<Endpoint> {
         self.iter().map(Field::show).collect()
     }
 }
+
+impl Field for IpAddr {
+    fn read(node: &Node) -> Result<Self, Vec<Mismatch>> {
+        text(node)?.trim().parse().map_err(|_| {
+            Mismatch::new(
+                format!("{} is not an IP address", node.describe()),
+                "write one without port or brackets",
+            )
+        })
+    }
+
+    fn show(&self) -> serde_json::Value {
+        self.to_string().into()
+    }
+}

@@ -103,12 +103,15 @@ impl Check<'_> {
 
     fn server(&mut self, config: &Config) {
         let server = &config.server;
-        if !self.gives("server.endpoint") {
+        if !self.gives("server.endpoint") && config.raft.members.is_empty() && self.is_valid("raft.members") {
             let what =
                 format!("not given, so this node is {}, which no other host can reach", server.endpoint);
             self.warn("server.endpoint", what, "write this host's address, like \"192.168.0.11:8801\"");
         }
-        if self.is_valid("server.endpoint") && server.peer_address.collides(&server.endpoint) {
+        if self.is_valid("server.endpoint")
+            && config.endpoint_error.is_none()
+            && server.peer_address.collides(&server.endpoint)
+        {
             let port = server.endpoint.port();
             let what = format!("port {port} is the port of server.endpoint too");
             let severity = if server.enable_apis { Severity::Error } else { Severity::Warning };
@@ -168,12 +171,16 @@ impl Check<'_> {
     }
 
     fn secrets(&mut self, config: &Config) {
-        for (key, file) in [
-            ("mysql.passwd", &config.mysql.passwd_file),
-            ("replication.passwd", &config.replication.passwd_file),
-            ("bootstrap.admin-passwd", &config.bootstrap.admin_passwd_file),
+        let Config { mysql, replication, bootstrap, backup, webhook, .. } = config;
+        for (key, is_set, file) in [
+            ("mysql.passwd", self.gives("mysql.passwd"), &mysql.passwd_file),
+            ("replication.passwd", self.gives("replication.passwd"), &replication.passwd_file),
+            ("bootstrap.admin-passwd", bootstrap.admin_passwd.is_some(), &bootstrap.admin_passwd_file),
+            ("backup.s3-access-key", backup.s3_access_key.is_some(), &backup.s3_access_key_file),
+            ("webhook.url", webhook.url.is_some(), &webhook.url_file),
+            ("webhook.proxy-login", webhook.proxy_login.is_some(), &webhook.proxy_login_file),
         ] {
-            if file.is_some() && self.gives(key) {
+            if is_set && file.is_some() {
                 self.error(&format!("{key}-file"), format!("given together with {key}"), "keep one of them");
             }
         }
@@ -539,12 +546,12 @@ impl Check<'_> {
 
     fn webhook(&mut self, config: &Config) {
         let webhook = &config.webhook;
-        let Some(url) = &webhook.url else {
+        if webhook.url.is_none() && webhook.url_file.is_none() {
             if self.gives("webhook") && self.is_valid("webhook.url") {
                 self.warn("webhook", "sends nothing without webhook.url", "give it, or remove the section");
             }
             return;
-        };
+        }
         if webhook.proxy.as_ref().is_some_and(|proxy| proxy.is_tls || proxy.has_path()) {
             self.error(
                 "webhook.proxy",
@@ -559,7 +566,9 @@ impl Check<'_> {
                 "name kinds of events, or remove the key",
             );
         }
-        if webhook.token_file.is_some() && !url.is_tls && !is_loopback(&url.host) {
+        if webhook.token_file.is_some()
+            && webhook.url.as_ref().is_some_and(|url| !url.is_tls && !is_loopback(&url.host))
+        {
             self.warn("webhook.token-file", "the token is sent unencrypted", "give a URL with https");
         }
     }

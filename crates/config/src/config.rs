@@ -17,6 +17,9 @@ section! {
         /// `host:port` where this agent listens for other agents. It also identifies the node. Defaults to the entry
         /// of `raft.members` that belongs to this host.
         "endpoint" endpoint: Endpoint = Endpoint::default(),
+        /// The IP address on which the agent listens for other agents, instead of the one that the host of `endpoint`
+        /// resolves to. Set it where addresses change, as in containers.
+        "bind-address" bind_address: Option<std::net::IpAddr> = None,
         /// A unique short name for this node, such as `db1`: letters, digits, `-`, `_` and `.`.
         "name" name: Option<String> = None,
         /// A short name for the cluster, such as `shop`, the same on every node.
@@ -26,7 +29,7 @@ section! {
         /// Where the HTTP API listens: `host:port`, or `:port` for every address of the host.
         "peer-address" peer_address: ListenAddress = ListenAddress::default(),
         /// A file with tokens for the HTTP API, one per line: role (`read` or `operate`), token, owner. Readable by the
-        /// agent's user only. Relative to the directory of xenon.json.
+        /// agent's user only, or by root and the agent's group. Relative to the directory of xenon.json.
         "api-tokens-file" api_tokens_file: Option<PathBuf> = None,
         /// PEM file with the HTTP API's certificate; together with `api-tls-key`. Relative to the directory of xenon.json.
         "api-tls-cert" api_tls_cert: Option<PathBuf> = None,
@@ -426,6 +429,10 @@ pub struct Config {
     /// The contents of `webhook.token-file`.
     #[schemars(skip)]
     pub webhook_token: Option<Secret>,
+    /// The reason why `raft.members` could not supply a missing `server.endpoint`. No agent can run with such a
+    /// configuration, but a client can.
+    #[schemars(skip)]
+    pub endpoint_error: Option<crate::LocalMemberError>,
 }
 
 impl Config {

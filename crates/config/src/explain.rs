@@ -13,12 +13,15 @@ pub enum Origin {
     Default,
     /// The file sets the key on this line, counted from 1.
     Line(usize),
+    /// An environment variable sets the key.
+    Environment,
 }
 
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Origin::Default => f.write_str("default"),
+            Origin::Environment => f.write_str("environment"),
             Origin::Line(line) => write!(f, "line {line}"),
         }
     }
@@ -40,7 +43,11 @@ pub fn explain(loaded: &Loaded) -> Vec<Setting> {
     let settings = loaded.config.show().into_iter();
     settings
         .map(|(key, value)| {
-            let origin = loaded.source.place(&key).map_or(Origin::Default, |place| Origin::Line(place.line));
+            let origin = match loaded.source.place(&key) {
+                Some(place) => Origin::Line(place.line),
+                None if loaded.source.gives(&key) => Origin::Environment,
+                None => Origin::Default,
+            };
             Setting { key, value: display_value(&value), origin }
         })
         .collect()

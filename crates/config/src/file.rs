@@ -1,13 +1,14 @@
 //! Reads xenon.json and the secret files that it names, and checks their permissions.
 
+use crate::environment::Environment;
 use crate::finding::{Finding, Findings, Place, Severity};
-use crate::parse::{Loaded, TEXT_LIMIT_BYTES, parse, too_large};
+use crate::parse::{Loaded, TEXT_LIMIT_BYTES, inline_secret, parse_in, too_large};
 use crate::secret::Secret;
-use crate::tokens::parse_tokens;
+use crate::tokens::{ApiToken, parse_tokens};
 use crate::webhook::WebhookUrl;
 use std::fs::{File, Metadata};
 use std::io::{self, ErrorKind, Read};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// The longest shared secret in a file of its own, bytes.
@@ -18,8 +19,16 @@ const TOKENS_LIMIT_BYTES: u64 = 128 << 10;
 /// Reads, checks and completes the configuration in a file, including `server.secret-file`.
 ///
 /// # Errors
-/// The file or the secret's file cannot be read (why, as which user, what to do), or see [`parse`].
+/// The file or the secret's file cannot be read (why, as which user, what to do), or see [`crate::parse`].
 pub fn load(path: &Path) -> Result<Loaded, Findings> {
+    load_in(path, &Environment::default())
+}
+
+/// Loads a configuration with the overrides of an environment, and finds this host in `raft.members`.
+///
+/// # Errors
+/// See [`load`].
+pub fn load_in(path: &Path, environment: &Environment) -> Result<Loaded, Findings> {
     let (bytes, metadata) = match read_bytes(path, TEXT_LIMIT_BYTES as u64) {
         Ok(read) => read,
         Err(finding) => {
@@ -29,7 +38,7 @@ pub fn load(path: &Path) -> Result<Loaded, Findings> {
         }
     };
     let (text, remark) = decoded(bytes);
-    let mut loaded = match parse(&text, path) {
+    let mut loaded = match parse_in(&text, path, environment) {
         Ok(loaded) => loaded,
         Err(mut findings) => {
             remark.into_iter().for_each(|remark| findings.push(remark));
@@ -38,11 +47,12 @@ pub fn load(path: &Path) -> Result<Loaded, Findings> {
         }
     };
     remark.into_iter().for_each(|remark| loaded.warnings.push(remark));
-    check_permissions(&metadata, &mut loaded);
+    check_permissions(&text, &metadata, &mut loaded);
     read_secret(&mut loaded);
     read_passwords(&mut loaded);
     read_tokens(&mut loaded);
     read_webhook_token(&mut loaded);
+    read_webhook_url(&mut loaded);
     loaded.warnings.sort();
     if loaded.warnings.has_errors() { Err(loaded.warnings) } else { Ok(loaded) }
 }
@@ -145,29 +155,46 @@ fn user_name() -> String {
     }
 }
 
+/// The access that other users have to a configuration file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exposure {
+    /// Only the owner has access.
+    OwnerOnly,
+    /// Other users can neither change the file nor read a secret in it.
+    Harmless,
+    /// Other users can read its secrets, by this mode.
+    Readable(u32),
+    /// Other users can change it, by this mode.
+    Writable(u32),
+}
+
+/// Rates the permissions of a configuration file. A file that cannot be read or parsed counts as holding secrets.
+///
+/// # Errors
+/// The file is missing or inaccessible.
+pub fn exposure(path: &Path) -> io::Result<Exposure> {
+    let metadata = std::fs::metadata(path)?;
+    let has_no_secret = || read_text(path).is_ok_and(|text| inline_secret(&text) == Ok(None));
+    Ok(match metadata.mode() & 0o777 {
+        mode if mode & 0o077 == 0 => Exposure::OwnerOnly,
+        mode if readable(&metadata).is_some() && !has_no_secret() => Exposure::Readable(mode),
+        mode if mode & 0o022 != 0 => Exposure::Writable(mode),
+        _ => Exposure::Harmless,
+    })
+}
+
 /// Warns if other users can read the file's secrets or change the commands that the agent runs.
-fn check_permissions(metadata: &Metadata, loaded: &mut Loaded) {
-    let mode = metadata.permissions().mode() & 0o777;
-    let config = &loaded.config;
-    let secrets = [
-        ("server.secret", config.server.secret.as_ref().is_some_and(|secret| !secret.is_empty())),
-        ("mysql.passwd", !config.mysql.passwd.is_empty()),
-        ("replication.passwd", loaded.source.gives("replication.passwd")),
-        ("backup.ssh-passwd", !config.backup.ssh_passwd.is_empty()),
-        ("backup.s3-secret-key", config.backup.s3_secret_key.is_some()),
-        ("webhook.proxy-login", config.webhook.proxy_login.is_some()),
-        ("webhook.url", config.webhook.url.as_ref().is_some_and(WebhookUrl::has_path)),
-    ];
+fn check_permissions(text: &str, metadata: &Metadata, loaded: &mut Loaded) {
+    let mode = metadata.mode() & 0o777;
     let file = loaded.source.path.display().to_string();
-    if let Some((key, _)) = secrets.iter().find(|(_, present)| *present)
-        && let Some((severity, what)) = readable(mode)
+    if let Some((severity, what)) = readable(metadata)
+        && let Ok(Some((key, place))) = inline_secret(text)
     {
-        let place = loaded.source.place(key);
         let hint = format!("chmod 600 {file}");
         loaded.warnings.push(Finding::new(
             severity,
             place,
-            *key,
+            key,
             format!("a secret in a file that {what}"),
             hint,
         ));
@@ -180,10 +207,14 @@ fn check_permissions(metadata: &Metadata, loaded: &mut Loaded) {
 }
 
 /// Rates a file mode: world-readable is a warning; group-readable may be intended and is only a note.
-fn readable(mode: u32) -> Option<(Severity, String)> {
+///
+/// Root's files may be group-readable, because that is how an agent gets secrets that it must not change. Kubernetes
+/// mounts them in this way.
+fn readable(metadata: &Metadata) -> Option<(Severity, String)> {
+    let mode = metadata.mode() & 0o777;
     if mode & 0o004 != 0 {
         Some((Severity::Warning, format!("everybody on this host can read (mode {mode:04o})")))
-    } else if mode & 0o040 != 0 {
+    } else if mode & 0o040 != 0 && metadata.uid() != 0 {
         Some((Severity::Note, format!("its group can read (mode {mode:04o})")))
     } else {
         None
@@ -218,6 +249,27 @@ fn read_passwords(loaded: &mut Loaded) {
         loaded.config.bootstrap.admin_passwd =
             read_secret_file(&path, "bootstrap.admin-passwd-file", IF_EMPTY, loaded);
     }
+    if let Some(path) = loaded.config.webhook.proxy_login_file.clone() {
+        loaded.config.webhook.proxy_login =
+            read_secret_file(&path, "webhook.proxy-login-file", "write user:password into it", loaded);
+    }
+    if let Some(path) = loaded.config.backup.s3_access_key_file.clone() {
+        let id = read_secret_file(&path, "backup.s3-access-key-file", "write the key's ID into it", loaded);
+        loaded.config.backup.s3_access_key = id.map(|id| id.expose().trim().to_owned());
+    }
+}
+
+fn read_webhook_url(loaded: &mut Loaded) {
+    const KEY: &str = "webhook.url-file";
+    let Some(path) = loaded.config.webhook.url_file.clone() else { return };
+    let Some(text) = read_secret_file(&path, KEY, "write the URL into it", loaded) else { return };
+    match text.expose().trim().parse::<WebhookUrl>() {
+        Ok(url) => loaded.config.webhook.url = Some(url),
+        Err(error) => {
+            let what = format!("{}: {error}", path.display());
+            loaded.warnings.push(Finding::new(Severity::Error, loaded.source.place(KEY), KEY, what, ""));
+        }
+    }
 }
 
 fn read_webhook_token(loaded: &mut Loaded) {
@@ -242,54 +294,63 @@ fn read_secret_file(path: &Path, key: &str, if_empty: &str, loaded: &mut Loaded)
     let mut report = |severity, what: String, hint: String| {
         loaded.warnings.push(Finding::new(severity, place, key, what, hint));
     };
-    let (text, metadata) = match read(path, SECRET_LIMIT_BYTES) {
-        Ok(read) => read,
-        Err(problem) => {
-            let hint = if problem.what == "no such file" {
-                "make it, or correct the path".to_owned()
-            } else {
-                problem.hint
-            };
-            report(Severity::Error, format!("{name}: {}", problem.what), hint);
-            return None;
-        }
-    };
-    // Strip the newline that editors and `echo` add, so that the secret equals its inline form.
-    let secret = Secret::from(text.trim_end_matches(['\n', '\r']));
+    let (secret, metadata) =
+        secret_in(path).map_err(|what| report(Severity::Error, what, String::new())).ok()?;
     if secret.is_empty() {
         report(Severity::Error, format!("{name}: is empty"), if_empty.to_owned());
         return None;
     }
-    if let Some((severity, what)) = readable(metadata.permissions().mode() & 0o777) {
+    if let Some((severity, what)) = readable(&metadata) {
         report(severity, format!("{name}: a file that {what}"), format!("chmod 600 {name}"));
     }
     Some(secret)
 }
 
-/// Loads the HTTP API's tokens. They allow operating the cluster, so the file must be readable by its owner only. The
-/// secret file, in contrast, may be shared with a group.
+/// Loads a file that holds one secret.
+///
+/// # Errors
+/// The file is unreadable or empty. The message names it.
+pub fn load_secret(path: &Path) -> Result<Secret, String> {
+    let (secret, _) = secret_in(path)?;
+    if secret.is_empty() { Err(format!("{}: is empty", path.display())) } else { Ok(secret) }
+}
+
+/// Strips the newline that editors and `echo` add, so that the secret equals its inline form.
+fn secret_in(path: &Path) -> Result<(Secret, Metadata), String> {
+    let (text, metadata) = read_named(path, SECRET_LIMIT_BYTES)?;
+    Ok((Secret::from(text.trim_end_matches(['\n', '\r'])), metadata))
+}
+
+/// Reads a file that the configuration names. The error includes the path.
+fn read_named(path: &Path, limit: u64) -> Result<(String, Metadata), String> {
+    read(path, limit).map_err(|problem| match path.try_exists() {
+        Ok(false) => format!("{}: no such file; make it, or correct the path", path.display()),
+        _ => format!("{}: {problem}", path.display()),
+    })
+}
+
 fn read_tokens(loaded: &mut Loaded) {
     const KEY: &str = "server.api-tokens-file";
-    let Some(path) = loaded.config.server.api_tokens_file.clone() else { return };
-    let place = loaded.source.place(KEY);
-    let name = path.display();
-    let mut refuse = |what: String, hint: String| {
-        loaded.warnings.push(Finding::new(Severity::Error, place, KEY, format!("{name}: {what}"), hint));
-    };
-    let (text, metadata) = match read(&path, TOKENS_LIMIT_BYTES) {
-        Ok(read) => read,
-        Err(problem) if problem.what == "no such file" => {
-            return refuse(problem.what, "make it, or correct the path".to_owned());
+    match loaded.config.server.api_tokens_file.as_deref().map(load_tokens) {
+        Some(Ok(tokens)) => loaded.config.api_tokens = tokens,
+        Some(Err(what)) => {
+            loaded.warnings.push(Finding::new(Severity::Error, loaded.source.place(KEY), KEY, what, ""))
         }
-        Err(problem) => return refuse(problem.what, problem.hint),
-    };
-    if let Some((_, what)) = readable(metadata.permissions().mode() & 0o777) {
-        return refuse(format!("tokens in a file that {what}"), format!("chmod 600 {name}"));
+        None => {}
     }
-    match parse_tokens(&text) {
-        Ok(tokens) => loaded.config.api_tokens = tokens,
-        Err((line, what, hint)) => refuse(format!("line {line} {what}"), hint),
+}
+
+/// Loads the HTTP API's tokens.
+///
+/// # Errors
+/// The file is unreadable or invalid, or other users can read it. The message names the file and a remedy.
+pub fn load_tokens(path: &Path) -> Result<Vec<ApiToken>, String> {
+    let name = path.display();
+    let (text, metadata) = read_named(path, TOKENS_LIMIT_BYTES)?;
+    if let Some((_, what)) = readable(&metadata) {
+        return Err(format!("{name}: tokens in a file that {what}; chmod 600 {name}"));
     }
+    parse_tokens(&text).map_err(|(line, what, hint)| format!("{name}: line {line} {what}; {hint}"))
 }
 
 impl Loaded {

@@ -1,5 +1,7 @@
 //! Findings: what is wrong with a configuration file, where, and what to do about it.
 
+use crate::environment::variable_name;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -98,11 +100,13 @@ pub struct Findings {
     /// The configuration file.
     pub file: PathBuf,
     list: Vec<Finding>,
+    /// The keys that the environment sets.
+    pub(crate) overridden: BTreeSet<String>,
 }
 
 impl Findings {
     pub(crate) fn new(file: &Path) -> Self {
-        Findings { file: file.to_owned(), list: Vec::new() }
+        Findings { file: file.to_owned(), list: Vec::new(), overridden: BTreeSet::new() }
     }
 
     pub(crate) fn push(&mut self, finding: Finding) {
@@ -124,10 +128,13 @@ impl Findings {
         self.list.iter().filter(move |finding| finding.severity == severity)
     }
 
-    /// Formats a finding with its file, line and column.
+    /// Formats a finding with its file, line and column, or with its environment variable.
     pub fn line_of(&self, finding: &Finding) -> String {
         match finding.place() {
             Some(Place { line, column }) => format!("{}:{line}:{column}: {finding}", self.file.display()),
+            None if self.overridden.contains(&finding.key) => {
+                format!("{}: {finding}", variable_name(&finding.key))
+            }
             None => format!("{}: {finding}", self.file.display()),
         }
     }

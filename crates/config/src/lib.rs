@@ -1,7 +1,8 @@
 //! Reads and validates the configuration file xenon.json.
 //!
 //! [`load`] reads a file, and [`parse`] reads a text without IO. Both return the complete [`Config`] with its warnings,
-//! or all problems at once, each with a position and a hint ([`Findings`]).
+//! or all problems at once, each with a position and a hint ([`Findings`]). The two programs call [`load_in`], which
+//! also applies their [`Environment`].
 //!
 //! Files for the Go version of Xenon load unchanged, with their comments, key spellings and defaults. An unknown key
 //! causes a warning, because the Go tool ignored it. A likely typo of a key that the Go tool never had is an error.
@@ -11,6 +12,7 @@
 mod address;
 mod check;
 mod config;
+mod environment;
 mod explain;
 mod field;
 mod file;
@@ -18,6 +20,7 @@ mod finding;
 mod keywords;
 mod legacy;
 mod legacy_peers;
+mod local_member;
 mod locate;
 mod name;
 mod parse;
@@ -41,11 +44,13 @@ pub use config::{
     Address, Backup, Bootstrap, Client, Config, Failover, FlowControl, Log, Mha, Mysql, Raft, Replication,
     Rpc, Server, Webhook,
 };
+pub use environment::{Environment, variable_name};
 pub use explain::{Origin, Setting, explain, schema};
-pub use file::{load, read_text};
+pub use file::{Exposure, exposure, load, load_in, load_secret, load_tokens, read_text};
 pub use finding::{Finding, Findings, Place, Severity};
 pub use keywords::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
 pub use legacy_peers::{LegacyPeers, LegacyPeersError, legacy_peers};
+pub use local_member::LocalMemberError;
 pub use locate::{DEFAULT_PATH, ENVIRONMENT, LocateError, POINTER, locate};
 pub use name::{Name, NameError};
 pub use parse::{Loaded, Source, TEXT_LIMIT_BYTES, parse};

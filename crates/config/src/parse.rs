@@ -2,6 +2,7 @@
 
 use crate::check;
 use crate::config::Config;
+use crate::environment::{self, Environment};
 use crate::finding::{Finding, Findings, Place, Severity};
 use crate::positions::places;
 use crate::read::{ExplicitKeys, read};
@@ -13,7 +14,7 @@ use std::path::{Path, PathBuf};
 pub const TEXT_LIMIT_BYTES: usize = 1 << 20;
 
 /// The deepest nesting that is read; a configuration has three.
-const DEPTH_LIMIT: usize = 32;
+pub(crate) const DEPTH_LIMIT: usize = 32;
 
 /// A valid configuration with its warnings.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,7 +36,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// Whether the file sets this key (`section.key`) or section.
+    /// Whether the file or the environment sets this key (`section.key`) or section.
     pub fn gives(&self, key: &str) -> bool {
         self.given.contains_key(key)
     }
@@ -51,6 +52,10 @@ impl Source {
 /// # Errors
 /// Returns all errors, warnings and notes, or only the first syntax error if the text is not JSON5.
 pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
+    parse_in(text, path, &Environment::default())
+}
+
+pub(crate) fn parse_in(text: &str, path: &Path, environment: &Environment) -> Result<Loaded, Findings> {
     let mut findings = Findings::new(path);
     let fail = |mut findings: Findings, finding: Finding| {
         findings.push(finding);
@@ -68,7 +73,7 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
             Finding::new(Severity::Error, places.deepest, "", what, "a configuration has three levels");
         return fail(findings, finding);
     }
-    let root = match Node::parse(text, &places) {
+    let mut root = match Node::parse(text, &places) {
         Ok(root) => root,
         Err(_) if is_mha_file(text) => {
             let what = "this is a configuration file of MHA";
@@ -78,7 +83,14 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
         Err(error) => return fail(findings, syntax::finding(&error, &places)),
     };
 
+    environment::apply(&environment.overrides, &mut root, &mut findings);
     let (mut config, given) = read(&root, &mut findings);
+    if !given.contains_key("server.endpoint") && !config.raft.members.is_empty() {
+        match environment.local_member(&config.raft.members) {
+            Ok(own) => config.server.endpoint = own,
+            Err(error) => config.endpoint_error = Some(error),
+        }
+    }
     // If the root is not an object, further findings would be noise.
     if matches!(root.value, Value::Object(_)) {
         check::check(&mut config, &given, &mut findings);
@@ -117,6 +129,29 @@ pub fn parse(text: &str, path: &Path) -> Result<Loaded, Findings> {
         *file = directory.join(&*file);
     }
     Ok(Loaded { config, warnings: findings, source: Source { path: path.to_owned(), given } })
+}
+
+/// Returns the key and the place of a secret that the text itself holds, even if the environment overrides it. Returns
+/// an error if the text cannot be parsed.
+pub(crate) fn inline_secret(text: &str) -> Result<Option<(&'static str, Option<Place>)>, ()> {
+    let places = places(text);
+    if places.depth > DEPTH_LIMIT {
+        return Err(());
+    }
+    let root = Node::parse(text, &places).map_err(drop)?;
+    let (config, given) = read(&root, &mut Findings::new(Path::new("")));
+    let secrets = [
+        ("server.secret", config.server.secret.is_some()),
+        ("mysql.passwd", !config.mysql.passwd.is_empty()),
+        ("replication.passwd", given.contains_key("replication.passwd")),
+        ("bootstrap.admin-passwd", config.bootstrap.admin_passwd.is_some()),
+        ("backup.ssh-passwd", !config.backup.ssh_passwd.is_empty()),
+        ("backup.s3-secret-key", config.backup.s3_secret_key.is_some()),
+        ("webhook.proxy-login", config.webhook.proxy_login.is_some()),
+        ("webhook.url", config.webhook.url.is_some_and(|url| url.has_path())),
+    ];
+    let key = secrets.into_iter().find_map(|(key, is_present)| is_present.then_some(key));
+    Ok(key.map(|key| (key, given.get(key).and_then(|given| given.key))))
 }
 
 /// MHA's sections are `[server default]`, `[server1]` and so on. A plain `[server]` belongs to a MySQL option file.

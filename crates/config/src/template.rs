@@ -1,5 +1,6 @@
 //! A fresh xenon.json with comments, for `xenoncli init`.
 
+use crate::address::Endpoint;
 use crate::name::Name;
 use crate::secret::Secret;
 use crate::vip::Vip;
@@ -44,6 +45,10 @@ pub struct InitOptions {
     pub meta_datadir: PathBuf,
     /// `raft.priority`, unless the default applies.
     pub priority: Option<u32>,
+    /// `raft.members`. An empty list leaves the key out.
+    pub members: Vec<Endpoint>,
+    /// `server.bind-address`, if the endpoint's host does not resolve to a usable address.
+    pub bind_address: Option<std::net::IpAddr>,
     /// Further sections, as JSON objects by name.
     pub extra_sections: Vec<(&'static str, serde_json::Value)>,
 }
@@ -69,6 +74,8 @@ impl Default for InitOptions {
             secret: Secret::default(),
             meta_datadir: PathBuf::from("/var/lib/xenon"),
             priority: None,
+            members: Vec::new(),
+            bind_address: None,
             extra_sections: Vec::new(),
         }
     }
@@ -86,6 +93,9 @@ pub fn template(options: &InitOptions) -> String {
     let service = service_address(options);
     let priority =
         options.priority.map_or(String::new(), |priority| format!("\n    \"priority\": {priority},"));
+    let bind_address = options
+        .bind_address
+        .map_or(String::new(), |address| format!(",\n    \"bind-address\": \"{address}\""));
     let extra_sections: String = options
         .extra_sections
         .iter()
@@ -114,12 +124,12 @@ pub fn template(options: &InitOptions) -> String {
 {{
   "server": {{
     // The address at which other agents reach this one. It differs on every node.
-    "endpoint": {endpoint}{names}{secret}
+    "endpoint": {endpoint}{bind_address}{names}{secret}
   }},
 
   "raft": {{
     // The agent's election state. Keep it on a disk that survives a reboot.
-    "meta-datadir": {meta_datadir},{priority}
+    "meta-datadir": {meta_datadir},{members}{priority}
     // The leader's heartbeat interval. After election-timeout without a heartbeat, an election starts.
     "heartbeat-timeout": 200,
     "election-timeout": 1000,
@@ -158,6 +168,7 @@ pub fn template(options: &InitOptions) -> String {
 "#,
         endpoint = json(&endpoint),
         names = names(options),
+        members = members(&options.members),
         meta_datadir = json_path(&options.meta_datadir),
         admin = json(&options.admin),
         admin_password = json(options.admin_password.expose()),
@@ -175,6 +186,17 @@ fn json(text: &str) -> String {
 
 fn json_path(path: &std::path::Path) -> String {
     json(&path.to_string_lossy())
+}
+
+fn members(members: &[Endpoint]) -> String {
+    if members.is_empty() {
+        return String::new();
+    }
+    let list: Vec<String> = members.iter().map(|member| json(&member.to_string())).collect();
+    format!(
+        "\n    // All nodes. They form the cluster by themselves.\n    \"members\": [{}],",
+        list.join(", ")
+    )
 }
 
 /// Formats the node and cluster names that are set, each with a leading comma.

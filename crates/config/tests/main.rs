@@ -11,6 +11,7 @@ mod reference;
 mod schema;
 mod secrets;
 mod service_address;
+mod shared_file;
 mod sysvars;
 mod template;
 mod timers;

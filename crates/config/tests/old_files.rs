@@ -160,21 +160,23 @@ fn null_is_absent_and_comment_keys_are_comments() {
 #[test]
 fn every_key_can_be_given() {
     let text = r#"{
-        server: {endpoint: '[fd00::1]:8801', name: 'db1', 'cluster-name': 'shop', 'enable-apis': true, 'peer-address': '0.0.0.0:6060', 'secret-file': 'key',
+        server: {endpoint: '[fd00::1]:8801', 'bind-address': '::', name: 'db1', 'cluster-name': 'shop', 'enable-apis': true, 'peer-address': '0.0.0.0:6060', 'secret-file': 'key',
             'api-tokens-file': 'tokens', 'api-tls-cert': 'api.pem', 'api-tls-key': 'api.key',
             'tls-ca': 'ca.pem', 'tls-cert': '/etc/cert.pem', 'tls-key': 'key.pem'},
         raft: {'meta-datadir': '/m', 'heartbeat-timeout': 100, 'election-timeout': 500, 'purge-binlog-interval': 1000,
             'purge-binlog-disabled': true, 'purge-binlog-wait': 5000, 'super-idle': true, 'witness': false, 'leader-start-command': 'up', 'leader-stop-command': 'down',
-            'hook-timeout': 5000, priority: 0},
+            'hook-timeout': 5000, priority: 0, members: ['[fd00::1]:8801', 'db2:8801']},
         address: {'service-address': ['10.0.0.100/24', 'fd00::100/64'], 'service-interface': 'eth0'},
         mysql: {admin: 'a', passwd: 'b', host: 'h', port: 1, socket: '/s', version: 'mysql84', basedir: '/b',
             mysqld: '/b/mysqld', 'mysqld-args': ['--x', '--y=1'], user: 'mysql', 'defaults-file': '/d', 'ping-timeout': 300,
             'admit-defeat-ping-count': 3, 'semi-sync-timeout-for-two-nodes': 1, 'master-sysvars': 'a=1', 'slave-sysvars': 'a=2',
-            'monitor-disabled': true},
+            'monitor-disabled': false, 'stop-with-agent': true},
+        bootstrap: {initialize: true, 'admin-user': 'dba', 'admin-passwd': 'c', 'restore-from': 's3://b/old',
+            'restore-until': '2026-01-01 00:00:00', 'restore-key-file': 'old.key'},
         replication: {user: 'r', passwd: 'p', 'gtid-purged': 'x:1', ssl: false, host: '10.0.0.9'},
         'flow-control': {enabled: false, target: 2000},
         client: {listen: ':6446', 'read-listen': '0.0.0.0:6447', 'read-lag': 1000, wait: 5000, 'max-connections': 100,
-            'tls-cert': 'c.pem', 'tls-key': 'c.key', 'proxy-protocol': true, drain: 500, 'allow-node-accounts': true},
+            'tls-cert': 'c.pem', 'tls-key': 'c.key', 'proxy-protocol': true, drain: 500, 'stop-delay': 1, 'allow-node-accounts': true},
         backup: {backupdir: '/d', 'xtrabackup-bindir': '/x', 'backup-iops-limits': 1, 'backup-use-memory': '1M',
             to: 's3://b/p', 'key-file': 'k', 'archive-interval': 200, every: '6h', at: '03:00', keep: '1d',
             'drill-every': '7d', 'work-dir': '/w', 's3-endpoint': 'https://h', 's3-region': 'r', 's3-access-key': 'a',
@@ -203,6 +205,7 @@ fn every_key_can_be_given() {
         "raft.admit-defeat-hearbeat-count",
         "raft.candidate-wait-for-2nodes",
         "mysql.passwd-file",
+        "bootstrap.admin-passwd-file",
         "replication.passwd-file",
         "replication.ssl-ca",
         "replication.ssl-fallback",
@@ -210,7 +213,10 @@ fn every_key_can_be_given() {
         "backup.ssh-user",
         "backup.ssh-passwd",
         "backup.ssh-port",
+        "backup.s3-access-key-file",
         "backup.s3-secret-key-file",
+        "webhook.url-file",
+        "webhook.proxy-login-file",
     ];
     assert_eq!(absent, left_out);
 

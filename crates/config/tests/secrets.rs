@@ -12,6 +12,10 @@ const GOOD: &str = "f3a9c1d47be8025613fa9d0e84c7b265";
 fn file(dir: &Path, name: &str, text: &str, mode: u32) {
     fs::write(dir.join(name), text).unwrap();
     fs::set_permissions(dir.join(name), Permissions::from_mode(mode)).unwrap();
+    // Root's files are rated differently, so the tests must not depend on who runs them.
+    if rustix::process::geteuid().is_root() {
+        std::os::unix::fs::chown(dir.join(name), Some(1), None).unwrap();
+    }
 }
 
 fn config(server: &str) -> String {
@@ -306,4 +310,43 @@ fn passwords_are_read_from_their_own_files() {
     assert_eq!(config.replication.passwd.expose(), "second secret");
     assert!(load_with("'passwd-file': 'missing'").unwrap_err().contains("no such file"));
     assert!(load_with("'passwd-file': 'admin', passwd: 'x'").unwrap_err().contains("keep one of them"));
+}
+
+/// Kubernetes mounts each secret as a link to a file of root, with mode 0440 and the pod's group.
+#[test]
+fn reads_every_secret_from_a_kubernetes_volume() {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, data) = (dir.path().join("xenon.json"), dir.path().join("..data"));
+    let is_root = rustix::process::geteuid().is_root();
+    fs::create_dir(&data).unwrap();
+    for (name, prefix) in [("key", ""), ("tokens", "read "), ("url", "https://chat/")] {
+        file(&data, name, &format!("{prefix}{GOOD}\n"), if is_root { 0o440 } else { 0o400 });
+        if is_root {
+            std::os::unix::fs::chown(data.join(name), Some(0), Some(999)).unwrap();
+        }
+        std::os::unix::fs::symlink(data.join(name), dir.path().join(name)).unwrap();
+    }
+    let text = "{server: {endpoint: 'h:1', 'secret-file': 'key', 'api-tokens-file': 'tokens'},
+        mysql: {'passwd-file': 'key'}, replication: {'passwd-file': 'key'},
+        bootstrap: {initialize: true, 'admin-passwd-file': 'key'},
+        backup: {'s3-access-key-file': 'key', 's3-secret-key-file': 'key'},
+        webhook: {'url-file': 'url', 'token-file': 'key', 'proxy-login-file': 'key'}}";
+    file(dir.path(), "xenon.json", text, 0o644);
+    let Loaded { config, warnings, .. } = load(&path).unwrap();
+    assert_eq!(warnings.to_string(), "");
+    assert_eq!(config.bootstrap.admin_passwd.unwrap().expose(), GOOD);
+    assert_eq!(config.webhook.proxy_login.unwrap().expose(), GOOD);
+    assert_eq!(config.backup.s3_access_key.unwrap(), GOOD);
+    assert!(config.webhook.url.is_some() && config.api_tokens.len() == 1);
+
+    use xenon_config::Exposure::{Harmless, Readable, Writable};
+    for (text, mode, wanted) in [
+        (text, 0o644, Harmless),
+        (text, 0o666, Writable(0o666)),
+        ("{bootstrap: {'admin-passwd': 'x'}}", 0o644, Readable(0o644)),
+        ("{not JSON", 0o644, Readable(0o644)),
+    ] {
+        file(dir.path(), "xenon.json", text, mode);
+        assert_eq!(xenon_config::exposure(&path).unwrap(), wanted, "{text}");
+    }
 }

@@ -1,9 +1,13 @@
-//! Linux helpers that several crates share: durable file changes, and facts from `/proc`. Every function blocks.
+//! Linux helpers that several crates share: durable file changes, and facts about this host. Every function blocks.
 
+mod environment;
 mod file;
+mod network;
 mod proc;
 mod stat;
 
+pub use environment::{config_overrides, hide_config_overrides};
 pub use file::{AtomicWrite, remove_if_exists, replace_file, set_owner, sync_dir};
+pub use network::{local_hosts, resolve_all};
 pub use proc::{boot_id, hostname, processes};
 pub use stat::{Stat, StatFile, read_stat};

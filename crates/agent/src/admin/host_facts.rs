@@ -42,7 +42,7 @@ pub(super) struct Host {
     /// Files that the agent may open; `None` = without a limit, or not known.
     pub(super) open_files: Option<u64>,
     /// Mode of xenon.json; `None` = it is not accessible.
-    pub(super) config_mode: Option<u32>,
+    pub(super) config_exposure: Option<xenon_config::Exposure>,
     /// The socket path of a running server, if the file is missing.
     pub(super) lost_socket: Option<PathBuf>,
     /// Options of the section `mysqld_safe` that have no effect, since the agent starts mysqld without that script.
@@ -106,7 +106,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
     Host {
         places,
         open_files: open_files(&limits),
-        config_mode: std::fs::metadata(&at.config).ok().map(|meta| meta.mode() & 0o777),
+        config_exposure: xenon_config::exposure(&at.config).ok(),
         ignored_wrapper_options: at.mysqld.as_ref().map(ignored_mysqld_safe_options).unwrap_or_default(),
         lost_socket: at.socket.clone().filter(|path| !path.exists()),
         services: services(Path::new("/etc/systemd/system")),
@@ -198,7 +198,7 @@ mod tests {
         };
         let host = read(&at);
         assert!(host.places[0].on_root && host.places[0].space.is_ok() && host.places[1].space.is_err());
-        assert!(host.unresolved.is_empty() && host.config_mode.is_none());
+        assert!(host.unresolved.is_empty() && host.config_exposure.is_none());
         assert_eq!(host.lost_socket, Some(PathBuf::from("/nowhere")));
     }
 }

@@ -78,6 +78,7 @@ impl ToolProcess {
             .env(WORK_DIR_VARIABLE, job_dir)
             .env("LC_ALL", "C")
             .env_remove("NOTIFY_SOCKET");
+        xenon_host::hide_config_overrides(command.as_std_mut());
         command.stdin(stdin).stdout(stdout).stderr(Stdio::piped()).process_group(0).kill_on_drop(true);
         let run = |source| StreamError::Run { program: program.to_owned(), source };
         let mut child = command.spawn().map_err(run)?;

@@ -15,7 +15,13 @@ impl Session {
     /// Opens a session for a cluster-wide command.
     pub(crate) async fn open(access: &Access) -> Outcome<Self> {
         let mut session = match access.find()? {
-            Found::Config(path) => Self::from_config(path)?,
+            Found::Config(path) => {
+                let mut session = Self::from_config(path)?;
+                if let Source::Context { nodes, .. } = &session.source {
+                    session.local = session.first_to_answer(nodes).await?.id.to_string();
+                }
+                session
+            }
             Found::Context(name, context) => {
                 let mut session = Self::from_context(name.as_str(), &context)?;
                 let answer = session.first_to_answer(&context.nodes).await.map_err(|failure| {
@@ -57,7 +63,7 @@ impl Session {
         }
     }
 
-    /// Creates a session from this host's configuration.
+    /// Creates a session from this host's configuration. On a host that is not a node, `raft.members` acts as a context.
     pub(crate) fn from_config(path: PathBuf) -> Outcome<Self> {
         let config = configuration(&path)?;
         let server = &config.server;
@@ -73,11 +79,16 @@ impl Session {
         }
         .map_err(|error| Failure::new(error.to_string()))?;
         let members = config.raft.meta_datadir.join(MEMBERS_FILE);
+        let nodes: Vec<String> = config.raft.members.iter().map(ToString::to_string).collect();
+        let (local, source) = match (&config.endpoint_error, nodes.first().cloned()) {
+            (Some(_), Some(first)) => (first, Source::Context { name: "raft.members".to_owned(), nodes }),
+            _ => (server.endpoint.to_string(), Source::Host { config: path, members }),
+        };
         Ok(Self {
             client: Client::new(identity, ClientOptions::default()),
-            local: server.endpoint.to_string(),
+            local,
             is_named: false,
-            source: Source::Host { config: path, members },
+            source,
             who: who(),
         })
     }
@@ -122,7 +133,7 @@ impl Session {
 
 /// Loads a configuration file.
 pub(crate) fn configuration(path: &Path) -> Outcome<Config> {
-    let loaded = xenon_config::load(path).map_err(|findings| {
+    let loaded = xenon_config::load_in(path, &crate::access::environment()).map_err(|findings| {
         let list: Vec<String> = findings
             .of(xenon_config::Severity::Error)
             .map(|finding| format!("\n  {}", findings.line_of(finding)))

@@ -28,10 +28,11 @@ impl Check<'_> {
         {
             self.error("backup.s3-endpoint", "is not a URL without a login", "write https://host:port");
         }
-        let key = match (&backup.s3_access_key, &backup.s3_secret_key, &backup.s3_secret_key_file) {
-            (Some(_), None, None) => "backup.s3-access-key",
-            (None, Some(_), None) => "backup.s3-secret-key",
-            (None, _, Some(_)) | (_, Some(_), Some(_)) => "backup.s3-secret-key-file",
+        let has_id = backup.s3_access_key.is_some() || backup.s3_access_key_file.is_some();
+        let key = match (has_id, &backup.s3_secret_key, &backup.s3_secret_key_file) {
+            (true, None, None) => "backup.s3-access-key",
+            (false, Some(_), None) => "backup.s3-secret-key",
+            (false, _, Some(_)) | (_, Some(_), Some(_)) => "backup.s3-secret-key-file",
             _ => return,
         };
         let hint = "set backup.s3-access-key, and either backup.s3-secret-key or backup.s3-secret-key-file";

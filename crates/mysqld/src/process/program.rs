@@ -51,6 +51,7 @@ pub fn spawn(
     NOT_INHERITED.iter().for_each(|name| {
         command.env_remove(name);
     });
+    xenon_host::hide_config_overrides(command.as_std_mut());
     if std::env::var_os(RESOLVER_OPTIONS.0).is_none() {
         command.env(RESOLVER_OPTIONS.0, RESOLVER_OPTIONS.1);
     }

@@ -4,7 +4,7 @@ use super::{CheckContext, Findings};
 use crate::admin::apparmor::{LOCAL, PROFILE};
 use crate::admin::host_facts::{Content, DiskUsage, Host};
 use xenon_api::Level;
-use xenon_config::{ClusterSecretSource, Config};
+use xenon_config::{ClusterSecretSource, Config, Exposure};
 
 /// A disk with less free space counts as nearly full.
 const FREE_PERCENT_WARN: u64 = 15;
@@ -15,13 +15,21 @@ const OPEN_FILES_MIN: u64 = 4096;
 const CERTIFICATE_WARNING_DAYS: i64 = 30;
 
 pub(in crate::admin) fn host(host: &Host, check_context: &CheckContext, found: &mut Findings) {
-    match host.config_mode {
-        Some(mode) if mode & 0o077 == 0 => found.ok("config-file", "only its owner can read xenon.json"),
-        Some(mode) => found.add(
+    let level = |mode| if mode & 0o007 == 0 { Level::Warn } else { Level::Error };
+    match host.config_exposure {
+        Some(Exposure::OwnerOnly) => found.ok("config-file", "only its owner can read xenon.json"),
+        Some(Exposure::Harmless) => found.ok("config-file", "xenon.json exposes no secret"),
+        Some(Exposure::Readable(mode)) => found.add(
             "config-file",
-            if mode & 0o007 == 0 { Level::Warn } else { Level::Error },
+            level(mode),
             format!("xenon.json holds passwords, and others can read it (mode {mode:03o})"),
             "chmod 600 it",
+        ),
+        Some(Exposure::Writable(mode)) => found.add(
+            "config-file",
+            level(mode),
+            format!("others can change xenon.json (mode {mode:03o})"),
+            "chmod go-w it",
         ),
         None => found.add(
             "config-file",

@@ -153,7 +153,7 @@ fn checks_host_facts() {
             place(Content::AgentState, 50 << 20),
         ],
         open_files: Some(1024),
-        config_mode: Some(0o644),
+        config_exposure: Some(xenon_config::Exposure::Readable(0o644)),
         ignored_wrapper_options: vec!["log-error".to_owned()],
         lost_socket: Some(PathBuf::from("/tmp/mysql.sock")),
         services: vec!["mysql.service".to_owned()],
