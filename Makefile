@@ -63,7 +63,7 @@ PREFIX ?= /usr/local
 WITH_MYSQL = MYSQL_BASEDIR=$$(scripts/mysql basedir) && export MYSQL_BASEDIR XENON_BIN_DIR='$(BIN_DIR)'
 
 .DEFAULT_GOAL := help
-.PHONY: help build install play check test servers guides nightly nightly-tests nightly-packages chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play check test test-kubernetes servers guides nightly nightly-tests nightly-packages chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -110,6 +110,13 @@ test: setup ## Run the main test suite, real servers included (`make nightly` ru
 	TMPDIR=$$(scripts/scratch) cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $(NEXTEST_PROFILE) \
 		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}" && \
 	scripts/skipped '$(TARGET)/nextest/$(NEXTEST_PROFILE)/junit.xml'
+
+test-kubernetes: ## Test the Helm chart in a temporary, contained Kubernetes (as root; XENON_SERVER=mariadb)
+	@scripts/setup kubernetes
+	@scripts/kubernetes/run --check
+	@server=$$(scripts/$(if $(filter mariadb,$(XENON_SERVER)),mariadb,mysql) basedir) && minio=$$(scripts/minio) && \
+	cargo build --profile $(PROFILE) --workspace --bin xenon --bin xenoncli --bin kubernetes && \
+	XENON_BIN_DIR='$(BIN_DIR)' SERVER_BASEDIR=$$server exec scripts/kubernetes/run '$(BIN_DIR)/kubernetes' --minio "$$minio" $(ARGS)
 
 servers: setup ## Repeat the main end-to-end tests on two MariaDB series and MySQL 8.0 and 8.4, then run `make guides` (SERVERS=…)
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
@@ -175,7 +182,7 @@ api-fuzz: ## Send generated requests to a real agent's HTTP API, and validate th
 lint: ## Lint the Rust code, scripts, dashboard and driver tests, and check that the pure crates do no IO
 	@scripts/setup lint
 	cargo fmt --all --check
-	shellcheck $$(grep -slE '^#!.*(bash|/sh)' scripts/* tests/tools/* packaging/* packaging/debian/* .ci/run)
+	shellcheck $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
 	scripts/check-purity --self-test
 	scripts/check-purity
 	scripts/weblint

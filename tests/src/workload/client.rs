@@ -9,11 +9,12 @@ use super::schema::ACCOUNTS;
 use super::snapshot::prepared_branches;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use xenon_testkit::{Account, Node, Sql};
+use xenon_testkit::{Account, Sql};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Migrations drop the oldest object when there are this many.
@@ -32,14 +33,14 @@ pub enum Job {
 }
 
 pub(super) struct Shared {
-    nodes: Vec<Node>,
+    nodes: Vec<SocketAddr>,
     account: Account,
     journal: Mutex<Journal>,
     pub(super) stopping: AtomicBool,
 }
 
 impl Shared {
-    pub(super) fn new(nodes: Vec<Node>, account: Account) -> Self {
+    pub(super) fn new(nodes: Vec<SocketAddr>, account: Account) -> Self {
         Self { nodes, account, journal: Mutex::default(), stopping: AtomicBool::new(false) }
     }
 
@@ -149,7 +150,7 @@ impl Client {
         for _ in 0..self.shared.nodes.len() {
             if self.connection.is_none() {
                 self.node = (self.node + 1) % self.shared.nodes.len();
-                self.connection = connect(self.shared.nodes.get(self.node)?, &self.shared.account).await;
+                self.connection = connect(*self.shared.nodes.get(self.node)?, &self.shared.account).await;
             }
         }
         self.connection.take()
@@ -235,8 +236,8 @@ impl Client {
     }
 }
 
-async fn connect(node: &Node, account: &Account) -> Option<Sql> {
-    let mut sql = Sql::connect(node, account).await.ok()?;
+async fn connect(address: SocketAddr, account: &Account) -> Option<Sql> {
+    let mut sql = Sql::connect_to(address, account).await.ok()?;
     require_writable(&mut sql).await?;
     for statement in ["USE bank", "SET lock_wait_timeout = 5, innodb_lock_wait_timeout = 5"] {
         sql.run(statement, PROBE_TIMEOUT).await.ok()?;

@@ -167,6 +167,26 @@ impl Journal {
         format!("the workload's last errors:\n{}\n", lines.join("\n"))
     }
 
+    pub(super) fn disruption_since(&self, time: SystemTime) -> String {
+        let ended =
+            || self.entries.iter().filter_map(|entry| Some((entry, entry.ended.filter(|end| *end > time)?)));
+        let acknowledged = ended().filter(|(entry, _)| entry.outcome == Outcome::Acknowledged);
+        let mut commits: Vec<SystemTime> = acknowledged.map(|(_, end)| end).chain([time]).collect();
+        commits.sort();
+        let pauses =
+            commits.windows(2).filter_map(|pair| Some((pair[1].duration_since(pair[0]).ok()?, pair[0])));
+        let (pause, start) = pauses.max().unwrap_or((time.elapsed().unwrap_or_default(), time));
+        let slowest = ended().filter_map(|(entry, end)| end.duration_since(entry.begun).ok()).max();
+        format!(
+            "longest write pause {:.2} s (from {:.1}), slowest operation {:.2} s, {} of {} operations got an error",
+            pause.as_secs_f64(),
+            jiff::Timestamp::try_from(start).unwrap_or_default(),
+            slowest.unwrap_or_default().as_secs_f64(),
+            ended().filter(|(entry, _)| entry.error.is_some()).count(),
+            ended().count(),
+        )
+    }
+
     pub(super) fn summary(&self) -> String {
         let with = |outcome| self.entries.iter().filter(move |entry| entry.outcome == outcome);
         let acknowledged = |wanted: Option<Method>| {

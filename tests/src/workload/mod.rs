@@ -6,12 +6,14 @@
 
 mod checker;
 mod client;
+mod deployment;
 mod journal;
 mod schema;
 mod snapshot;
 
 pub use checker::{Defect, Violation};
 pub use client::Job;
+pub use deployment::Deployment;
 
 use crate::HEALS;
 use anyhow::{Context, Result, ensure};
@@ -23,7 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 use tokio::task::JoinSet;
-use xenon_testkit::{Account, LocalCluster, Sql, random_text};
+use xenon_testkit::{Account, Sql, random_text};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -53,10 +55,10 @@ impl Workload {
     ///
     /// # Errors
     /// There is no primary, or it refuses the schema.
-    pub async fn start(cluster: &LocalCluster, seed: u64) -> Result<Self> {
+    pub async fn start(cluster: &impl Deployment, seed: u64) -> Result<Self> {
         let account = Account { user: "bank".to_owned(), password: random_text(20) };
         schema::create(cluster, &account).await.context("creating the workload's schema")?;
-        let shared = Arc::new(Shared::new(cluster.nodes(), account));
+        let shared = Arc::new(Shared::new(cluster.client_addresses(), account));
         let mut random = StdRng::seed_from_u64(seed);
         let recovery = JoinSet::from_iter([Client::new(&shared, random.random()).run_xa_recovery()]);
         let mut workload = Self {
@@ -88,34 +90,43 @@ impl Workload {
     ///
     /// # Errors
     /// The bound passes.
-    pub async fn wait_for_progress(&self, cluster: &LocalCluster, bound: Duration) -> Result<()> {
+    pub async fn wait_for_progress(&self, cluster: &impl Deployment, bound: Duration) -> Result<()> {
         let first = self.shared.journal().next_id();
         let progressed = async || {
             let journal = self.shared.journal();
-            TELLERS.iter().all(|method| journal.has_acknowledged(*method, first)).then_some(())
+            TELLERS
+                .iter()
+                .all(|method| journal.has_acknowledged(*method, first))
+                .then_some(())
+                .with_context(|| journal.last_errors())
         };
-        let waited = cluster.wait_until(bound, "every client of the workload commits", progressed).await;
-        waited.map(drop).with_context(|| self.shared.journal().last_errors())
+        cluster.eventually(bound, "every client of the workload commits", progressed).await
     }
 
     /// Waits until the journal has an acknowledged large transaction and acknowledged DDL.
     ///
     /// # Errors
     /// That takes longer than [`HEALS`].
-    pub async fn wait_for_coverage(&self, cluster: &LocalCluster) -> Result<()> {
+    pub async fn wait_for_coverage(&self, cluster: &impl Deployment) -> Result<()> {
         let covered = async || {
             let journal = self.shared.journal();
-            (journal.has_acknowledged(Method::Large, 0) && !journal.live_objects().is_empty()).then_some(())
+            (journal.has_acknowledged(Method::Large, 0) && !journal.live_objects().is_empty())
+                .then_some(())
+                .with_context(|| journal.last_errors())
         };
-        let waited = cluster.wait_until(HEALS, "a large transaction and DDL commit", covered).await;
-        waited.map(drop).with_context(|| self.shared.journal().last_errors())
+        cluster.eventually(HEALS, "a large transaction and DDL commit", covered).await
+    }
+
+    /// Describes the longest time without an acknowledged commit, the slowest operation and the errors since `time`.
+    pub fn disruption_since(&self, time: SystemTime) -> String {
+        self.shared.journal().disruption_since(time)
     }
 
     /// Stops the clients, waits for replication, and returns everything that is wrong on any node.
     ///
     /// # Errors
     /// Prepared branches stay on the primary, or a node does not catch up within the bound.
-    pub async fn violations(&mut self, cluster: &LocalCluster, bound: Duration) -> Result<Vec<Violation>> {
+    pub async fn violations(&mut self, cluster: &impl Deployment, bound: Duration) -> Result<Vec<Violation>> {
         self.shared.stopping.store(true, Ordering::Relaxed);
         while let Some(ended) = self.clients.join_next().await {
             ended?;
@@ -129,14 +140,14 @@ impl Workload {
     ///
     /// # Errors
     /// The data is wrong or cannot be read.
-    pub async fn check(&mut self, cluster: &LocalCluster, bound: Duration) -> Result<String> {
+    pub async fn check(&mut self, cluster: &impl Deployment, bound: Duration) -> Result<String> {
         let found: Vec<String> =
             self.violations(cluster, bound).await?.iter().map(ToString::to_string).collect();
         ensure!(
             found.is_empty(),
             "the workload's data is wrong:\n{}\n{}",
             found.join("\n"),
-            cluster.diagnostics().await
+            cluster.describe().await
         );
         Ok(format!("{}; all nodes are equal", self.shared.journal().summary()))
     }

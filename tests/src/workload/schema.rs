@@ -1,9 +1,9 @@
 //! The account, tables, trigger and procedures of the workload.
 
-use super::STATEMENT_TIMEOUT;
+use super::{Deployment, STATEMENT_TIMEOUT};
 use crate::HEALS;
 use anyhow::Result;
-use xenon_testkit::{Account, Flavor, LocalCluster};
+use xenon_testkit::Account;
 
 pub(super) const ACCOUNTS: u32 = 200;
 pub(super) const OPENING_BALANCE: i64 = 10_000;
@@ -28,7 +28,7 @@ const PROCEDURE: &str = "(transfer_id BIGINT, payer INT, payee INT, cents BIGINT
      INSERT INTO ledger (transfer, account, amount) VALUES (transfer_id, payer, -cents), (transfer_id, payee, cents); \
      COMMIT; END";
 
-pub(super) async fn create(cluster: &LocalCluster, account: &Account) -> Result<()> {
+pub(super) async fn create(cluster: &impl Deployment, account: &Account) -> Result<()> {
     let Account { user, password } = account;
     let rows =
         |count: u32, rest: &str| (0..count).map(|id| format!("({id}, {rest})")).collect::<Vec<_>>().join(",");
@@ -36,10 +36,9 @@ pub(super) async fn create(cluster: &LocalCluster, account: &Account) -> Result<
         "CREATE DATABASE bank".to_owned(),
         format!("CREATE USER {user} IDENTIFIED BY '{password}'"),
         format!("GRANT ALL ON bank.* TO {user}"),
+        // MariaDB and MySQL 5.7 lack this privilege, and skip the versioned comment.
+        format!("/*!80000 GRANT XA_RECOVER_ADMIN ON *.* TO {user} */"),
     ];
-    if cluster.base().flavor == Flavor::MySql && !cluster.base().is_57() {
-        statements.push(format!("GRANT XA_RECOVER_ADMIN ON *.* TO {user}"));
-    }
     statements.extend(TABLES.map(|table| format!("CREATE TABLE bank.{table}")));
     statements.extend([
         format!(
@@ -51,7 +50,9 @@ pub(super) async fn create(cluster: &LocalCluster, account: &Account) -> Result<
         format!("INSERT INTO bank.accounts VALUES {}", rows(ACCOUNTS, &OPENING_BALANCE.to_string())),
         format!("INSERT INTO bank.documents VALUES {}", rows(DOCUMENTS, "0, ''")),
     ]);
-    let mut admin = cluster.admin(cluster.wait_for_leader(HEALS).await?.value).await?;
+    let primary =
+        cluster.eventually(HEALS, "a node accepts writes", async || cluster.primary().await).await?;
+    let mut admin = cluster.admin(primary).await?;
     for statement in statements {
         // Unlike `run`, `ask` does not quote the statement, and with it the password, in its error.
         admin.ask::<mysql_async::Row>(&statement, STATEMENT_TIMEOUT).await?;

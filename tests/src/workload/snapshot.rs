@@ -1,11 +1,10 @@
 //! Reads the workload's data from every node, once nothing changes it any more.
 
-use super::STATEMENT_TIMEOUT;
-use crate::wait_for_success;
-use anyhow::{Context, Result, ensure};
+use super::{Deployment, STATEMENT_TIMEOUT};
+use anyhow::{Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use xenon_testkit::{LocalCluster, Sql};
+use xenon_testkit::Sql;
 
 /// Account and amount of each entry, by the id of its transfer.
 pub(super) type Entries = BTreeMap<usize, Vec<(u32, i64)>>;
@@ -38,23 +37,24 @@ pub(super) struct Snapshot {
 }
 
 /// Returns the index of the primary and a snapshot of each node.
-pub(super) async fn of_all_nodes(cluster: &LocalCluster, bound: Duration) -> Result<(usize, Vec<Snapshot>)> {
+pub(super) async fn of_all_nodes(
+    cluster: &impl Deployment,
+    bound: Duration,
+) -> Result<(usize, Vec<Snapshot>)> {
     let settled = async || write_barrier(cluster).await;
     let (primary, barrier) =
-        wait_for_success(cluster, bound, "the workload's last transactions end", settled).await?;
+        cluster.eventually(bound, "the workload's last transactions end", settled).await?;
     let mut snapshots = Vec::new();
-    for node in 0..cluster.nodes().len() {
+    for node in 0..cluster.size() {
         let caught_up = async || read_after(&mut cluster.admin(node).await?, barrier).await;
-        snapshots.push(
-            wait_for_success(cluster, bound, &format!("node{} catches up", node + 1), caught_up).await?,
-        );
+        snapshots.push(cluster.eventually(bound, &format!("node{} catches up", node + 1), caught_up).await?);
     }
     Ok((primary, snapshots))
 }
 
 /// Writes a row after the workload's last commit. Replicas preserve the commit order, so the row arrives last.
-async fn write_barrier(cluster: &LocalCluster) -> Result<(usize, u64)> {
-    let primary = cluster.leader().await.context("there is no primary")?;
+async fn write_barrier(cluster: &impl Deployment) -> Result<(usize, u64)> {
+    let primary = cluster.primary().await?;
     let mut sql = cluster.admin(primary).await?;
     let running: Vec<String> = sql.rows(RUNNING, STATEMENT_TIMEOUT).await?;
     ensure!(running.is_empty(), "statements still run on the primary: {running:?}");

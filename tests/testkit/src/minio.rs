@@ -1,4 +1,4 @@
-//! A MinIO server on a loopback address, as S3-compatible backup storage.
+//! A local MinIO server, as S3-compatible backup storage.
 
 use crate::{Account, Process, random_text, wait_until};
 use anyhow::{Context, Result};
@@ -27,7 +27,7 @@ pub struct Minio {
     program: PathBuf,
     child: Option<Child>,
     directory: TempDir,
-    _block: AddressBlock,
+    _block: Option<AddressBlock>,
 }
 
 impl Minio {
@@ -40,19 +40,29 @@ impl Minio {
     /// The server does not start. The error includes its log.
     pub async fn start(program: &Path) -> Result<Self> {
         let block = AddressBlock::on_loopback()?;
-        let directory = tempfile::Builder::new().prefix("xenon-minio-").tempdir()?;
-        fs::create_dir_all(directory.path().join("data").join(Self::BUCKET))?;
         // MinIO also listens on 127.0.0.1, so the port must be as exclusive as the block of 16 addresses.
         let host = block.address(0)?;
         let [.., high, low] = host.octets();
         let port = FIRST_PORT + u16::from_be_bytes([high, low]) / 16;
+        let mut minio = Self::start_at(program, (host, port).into()).await?;
+        minio._block = Some(block);
+        Ok(minio)
+    }
+
+    /// Like [`Minio::start`], at an address in the caller's own network namespace.
+    ///
+    /// # Errors
+    /// See [`Minio::start`].
+    pub async fn start_at(program: &Path, address: SocketAddr) -> Result<Self> {
+        let directory = tempfile::Builder::new().prefix("xenon-minio-").tempdir()?;
+        fs::create_dir_all(directory.path().join("data").join(Self::BUCKET))?;
         let mut minio = Self {
-            address: (host, port).into(),
+            address,
             keys: Account { user: random_text(20), password: random_text(40) },
             program: program.to_owned(),
             child: None,
             directory,
-            _block: block,
+            _block: None,
         };
         minio.restart().await?;
         Ok(minio)

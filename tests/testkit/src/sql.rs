@@ -4,6 +4,7 @@ use crate::{Account, Node};
 use anyhow::{Context, Result, anyhow};
 use mysql_async::prelude::{FromRow, Queryable};
 use mysql_async::{Conn, Opts, OptsBuilder};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -28,6 +29,17 @@ impl Sql {
             .with_context(|| format!("connecting to {}", node.name))
     }
 
+    /// Connects to a server or a client port.
+    ///
+    /// # Errors
+    /// See [`Sql::connect`].
+    pub async fn connect_to(address: SocketAddr, account: &Account) -> Result<Self> {
+        let conn = tokio::time::timeout(CONNECT_TIMEOUT, Conn::new(options(address, account))).await;
+        let conn =
+            conn.unwrap_or_else(|_| Err(timed_out())).with_context(|| format!("connecting to {address}"))?;
+        Ok(Self { conn: Some(conn), name: address.to_string() })
+    }
+
     /// Connects to a server's Unix socket.
     ///
     /// # Errors
@@ -47,9 +59,10 @@ impl Sql {
         account: &Account,
         bound: Duration,
     ) -> mysql_async::Result<Self> {
-        let conn = tokio::time::timeout(bound, Conn::new(options(node, account)))
-            .await
-            .map_err(|_| timed_out())??;
+        let conn =
+            tokio::time::timeout(bound, Conn::new(options((node.address, node.mysql_port).into(), account)))
+                .await
+                .map_err(|_| timed_out())??;
         Ok(Self { conn: Some(conn), name: node.name.clone() })
     }
 
@@ -158,10 +171,10 @@ fn timed_out() -> mysql_async::Error {
 }
 
 /// Without TLS, whose handshake takes longer than a switchover.
-fn options(node: &Node, account: &Account) -> Opts {
+fn options(address: SocketAddr, account: &Account) -> Opts {
     OptsBuilder::default()
-        .ip_or_hostname(node.address.to_string())
-        .tcp_port(node.mysql_port)
+        .ip_or_hostname(address.ip().to_string())
+        .tcp_port(address.port())
         .user(Some(account.user.clone()))
         .pass(Some(account.password.clone()))
         .prefer_socket(false)
