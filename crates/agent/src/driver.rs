@@ -89,6 +89,10 @@ impl Driver {
                 self.callers.on_left(caller);
                 self.step(NodeInput::Disconnected(caller)).await;
             }
+            Input::Node(NodeInput::Stop) => {
+                self.io.context.bootstrap.stop();
+                self.step(NodeInput::Stop).await;
+            }
             Input::Node(input) => self.step(input).await,
             Input::Call { call, reply } => {
                 let Some((call, reply)) = self.answer_from_events(call, reply) else { return };

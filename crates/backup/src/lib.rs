@@ -7,6 +7,7 @@
 //! | Copy over SQL | [`Export`], [`Load`] |
 //! | Run a temporary server that receives or verifies a copy | [`Scratch`] |
 //! | Replace the data directory with a copy, or roll that back | [`Layout`], [`Swap`] |
+//! | Initialize an empty data directory | [`NewData`] |
 //! | Take, verify or restore a backup | [`take_backup`], [`check_backup`], [`copy_backup`] |
 //!
 //! A copy never overwrites data: [`Swap`] renames the old directory, and [`WorkDir`] removes only its own files (W4).
@@ -17,6 +18,7 @@ mod data_dir;
 mod donor;
 mod error;
 mod logical;
+mod new_data;
 mod old_data;
 pub mod rebuild_dir;
 mod scratch;
@@ -50,8 +52,9 @@ pub use logical::dump::dump_tables;
 pub use logical::export::Export;
 pub use logical::load::Load;
 pub use logical::support::logical_copy_obstacle;
+pub use new_data::NewData;
 pub use old_data::{OldData, quarantine_old_data};
-pub use scratch::{Scratch, ScratchOptions};
+pub use scratch::{Scratch, ScratchGuard, ScratchOptions};
 pub use stream::child::kill_tools_of;
 pub use stream::error::StreamError;
 pub use stream::finalize::{finalize_copy, remove_non_data_files};

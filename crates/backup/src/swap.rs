@@ -31,7 +31,7 @@ use crate::{CopyError, Layout, LogsOutside};
 /// The prefix of the agent's subdirectories in a data directory.
 const AGENT_PREFIX: &str = ".xenon-";
 /// Marks that all old files have been moved aside, so any file in their former location belongs to the new data.
-const ALL_ASIDE: &str = ".all-aside";
+pub(crate) const ALL_ASIDE: &str = ".all-aside";
 const STAMP_BYTES_MAX: usize = 64;
 
 /// The persistent plan for replacing a data directory.

@@ -14,6 +14,7 @@
 
 mod abandoned;
 mod accounts;
+mod administrators;
 mod applier_tables;
 mod client;
 mod client_activity;
@@ -53,6 +54,7 @@ mod space_waiters;
 mod wake;
 
 pub use accounts::{AccountError, AccountRights, AccountRow};
+pub use administrators::Administrator;
 pub use client::MysqlClient;
 pub use control::{
     Applied, Control, Ended, Frozen, MarkerWritten, ReadOnlyOutcome, RepairProgress, RescueFiles,

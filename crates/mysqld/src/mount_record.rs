@@ -52,7 +52,7 @@ pub fn disk_missing(options: &MysqldOptions) -> Option<PathBuf> {
 }
 
 /// Returns the last data directory, for when neither the option file nor the server names one. Blocking.
-pub(crate) fn recorded_data_dir(options: &MysqldOptions) -> Option<PathBuf> {
+pub fn recorded_data_dir(options: &MysqldOptions) -> Option<PathBuf> {
     read(&options.disk_path()).map(|record| record.data)
 }
 

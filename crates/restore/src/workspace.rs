@@ -3,7 +3,7 @@
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
-use xenon_backup::{Scratch, WorkDir};
+use xenon_backup::{Scratch, ScratchGuard, WorkDir};
 
 use crate::RestoreError;
 use crate::error::{Result, blocking, io_error};
@@ -85,11 +85,7 @@ impl Workspace {
 impl Drop for Workspace {
     fn drop(&mut self) {
         let Some(lock) = self.lock.take() else { return };
-        for server in xenon_mysqld::find_all_below(self.dir.path()) {
-            if let Err(error) = server.kill() {
-                tracing::warn!(%error, pid = server.pid(), "cannot kill the server of a cancelled restore");
-            }
-        }
+        drop(ScratchGuard(self.dir.path().to_owned()));
         let dir = self.dir.clone();
         std::thread::spawn(move || {
             if let Err(error) = dir.remove() {

@@ -178,6 +178,8 @@ impl DoctorRun {
         }
         if let Some(settings) = known {
             found.0.extend(Box::pin(replication_tls::check(&self.context, settings)).await.0);
+            let accounts = self.context.mysql_client.accounts_without_password(SERVER_TIMEOUT).await;
+            checks::passwords::check(accounts, &mut found);
             reverse_dns::check(settings, &self.addresses, &mut found).await;
         }
         found.0.extend(store_findings.0);

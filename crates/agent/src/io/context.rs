@@ -1,5 +1,6 @@
 //! State shared by all IO tasks: the config, clients for mysqld and other agents, and the channel to the node.
 
+use super::bootstrap::Bootstrap;
 use super::process;
 use crate::input::Input;
 use crate::storage::events::Events;
@@ -29,6 +30,7 @@ pub(crate) struct Context {
     pub(crate) mysql_client: MysqlClient,
     pub(crate) client: Client,
     pub(crate) events: Events,
+    pub(crate) bootstrap: Bootstrap,
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) replication_user: String,
     pub(crate) replication_password: Secret,
@@ -57,6 +59,7 @@ impl Context {
             mysql_client,
             client,
             events,
+            bootstrap: Bootstrap::default(),
             inputs,
             replication_user: config.replication.user.clone(),
             replication_password: config.replication.passwd.expose().into(),

@@ -6,6 +6,7 @@ mod agents;
 mod archiver;
 pub(crate) mod backup;
 pub(crate) mod binlog;
+pub(crate) mod bootstrap;
 mod commands;
 mod context;
 pub(crate) mod copy;
@@ -81,6 +82,7 @@ impl Io {
         dead: DeadServer,
         rebuild: Rebuild,
     ) -> Io {
+        tokio::spawn(bootstrap::remove_leftovers(Arc::clone(&context)));
         Io {
             process,
             address,

@@ -84,6 +84,14 @@ pub(crate) fn known(mysqld: &Mysqld) -> xenon_node::Mysqld {
 
 pub(super) async fn start(context: Arc<Context>, data_dir: Option<PathBuf>, agent_purges: bool) {
     let mut options = context.mysqld_options(data_dir);
+    match Box::pin(super::bootstrap::prepare_start(&context, &options)).await {
+        Ok(arguments) => options.extra_args.extend(arguments),
+        Err(error) => {
+            // The cause already quotes its own source.
+            let why: Vec<_> = error.chain().take(2).map(ToString::to_string).collect();
+            return context.report(NodeInput::StartFailed(why.join(": "))).await;
+        }
+    }
     if agent_purges {
         options.extra_args.push(NO_EXPIRY.to_owned());
     }

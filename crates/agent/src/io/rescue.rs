@@ -130,17 +130,14 @@ async fn write_file(
     inherit_owner(path).await
 }
 
-/// Gives a file the owner of its directory. The agent may run as root, but mysqld must read and delete the file.
+/// Gives a file the owner of its directory, if permitted. The agent may run as root, but mysqld must read and delete
+/// the file.
 async fn inherit_owner(path: &Path) -> Result<(), String> {
     let file = path.to_owned();
     let given = tokio::task::spawn_blocking(move || {
         let Some(dir) = file.parent() else { return Ok(()) };
-        let (of_dir, of_file) = (std::fs::metadata(dir)?, std::fs::metadata(&file)?);
-        let owner = (of_dir.uid(), of_dir.gid());
-        if owner == (of_file.uid(), of_file.gid()) {
-            return Ok(());
-        }
-        std::os::unix::fs::chown(&file, Some(owner.0), Some(owner.1))
+        let owner = std::fs::metadata(dir)?;
+        xenon_host::set_owner(&file, owner.uid(), owner.gid())
     });
     given.await.map_err(error_text)?.map_err(|error| cannot_write(path, &error))
 }

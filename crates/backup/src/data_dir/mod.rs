@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use xenon_host::{remove_if_exists, set_owner};
 
 use crate::CopyError;
+use crate::swap::steps::LOST_AND_FOUND;
 use crate::work_dir::sync_dir;
 
 const FILES_MAX: u64 = 5_000_000;
@@ -176,6 +177,10 @@ fn below(
     let entries = std::fs::read_dir(dir).map_err(|error| CopyError::io("cannot read", dir, error))?;
     for entry in entries {
         let path = entry.map_err(|error| CopyError::io("cannot read", dir, error))?.path();
+        // Only root can read this directory of a mount point.
+        if path.ends_with(LOST_AND_FOUND) {
+            continue;
+        }
         let meta = match std::fs::symlink_metadata(&path) {
             Ok(meta) => meta,
             // A running server may remove files during the walk.

@@ -12,7 +12,7 @@ use crate::task::blocking;
 use crate::{CopyError, Keyring};
 
 /// Options that must match the node's own for the data to be readable and for CLONE to work.
-const INHERITED_OPTIONS: [&str; 12] = [
+const INHERITED_OPTIONS: [&str; 13] = [
     "basedir",
     "plugin_dir",
     "lc_messages_dir",
@@ -25,6 +25,8 @@ const INHERITED_OPTIONS: [&str; 12] = [
     "collation_server",
     "early_plugin_load",
     "max_allowed_packet",
+    // The server does not start if its default directory is missing.
+    "secure_file_priv",
 ];
 /// Options without which MariaDB cannot read the data, or would rewrite it.
 const MARIADB_OPTIONS: [&str; 2] = ["innodb_log_file_size", "innodb_undo_tablespaces"];

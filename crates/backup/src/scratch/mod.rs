@@ -7,6 +7,7 @@
 pub(crate) mod arguments;
 mod initialize;
 mod replay;
+mod system_tables;
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -47,6 +48,20 @@ pub struct Scratch {
     mysqld: Mysqld,
     mysql_client: MysqlClient,
     data: PathBuf,
+}
+
+/// Kills the scratch servers below a directory when it is dropped, so that none outlives cancelled work.
+#[derive(Debug)]
+pub struct ScratchGuard(pub PathBuf);
+
+impl Drop for ScratchGuard {
+    fn drop(&mut self) {
+        for server in find_all_below(&self.0) {
+            if let Err(error) = server.kill() {
+                tracing::warn!(%error, pid = server.pid(), "cannot kill a scratch mysqld");
+            }
+        }
+    }
 }
 
 impl Scratch {

@@ -74,7 +74,7 @@ impl Scratch {
         // The prefix satisfies password validation plugins.
         let password = format!("XENON-plus_1+2:3{random:032x}");
         let init = format!(
-            "CREATE USER {USER}@localhost IDENTIFIED BY '{password}';\nGRANT ALL ON *.* TO {USER}@localhost;\n"
+            "CREATE USER {USER}@localhost IDENTIFIED BY '{password}';\nGRANT ALL ON *.* TO {USER}@localhost WITH GRANT OPTION;\n"
         );
         let client =
             format!("[client]\nuser={USER}\npassword={password}\nsocket={}\n", socket(options)?.display());

@@ -16,7 +16,7 @@ use crate::data_dir::node_files::PERSISTED;
 use crate::work_dir::sync_dir;
 
 /// This directory belongs to the file system and is never moved.
-const LOST_AND_FOUND: &str = "lost+found";
+pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 /// The errors that mean that RENAME_EXCHANGE is unsupported.
 const CANNOT_EXCHANGE: [Errno; 3] = [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP];
 

@@ -20,7 +20,7 @@ use crate::options::mysqld_safe::SafeSection;
 pub(crate) const PROGRAM_TIMEOUT: Duration = Duration::from_secs(10);
 /// Environment variables that would make mysqld assume a monitoring parent, notify systemd on the agent's behalf, or
 /// read other option files.
-pub(crate) const NOT_INHERITED: [&str; 10] = [
+pub const NOT_INHERITED: [&str; 10] = [
     "MYSQLD_PARENT_PID",
     "NOTIFY_SOCKET",
     "LISTEN_PID",

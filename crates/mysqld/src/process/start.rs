@@ -149,7 +149,7 @@ fn disables_read_only(text: &str) -> bool {
 
 /// Checks for the system tables, without which the server exits with a misleading error. Returns true if the directory
 /// is inaccessible.
-pub(super) fn holds_data(data_dir: &Path) -> bool {
+pub fn holds_data(data_dir: &Path) -> bool {
     let is_there = |name: &str| data_dir.join(name).try_exists().unwrap_or(true);
     is_there("mysql.ibd") || is_there("mysql")
 }

@@ -47,7 +47,12 @@ async fn open(context: &Context) -> Result<Archive> {
 }
 
 /// Sends a request to a member, which may be this node.
-async fn demand(context: &Context, node: &NodeId, request: Request, timeout: Duration) -> Result<Response> {
+pub(super) async fn demand(
+    context: &Context,
+    node: &NodeId,
+    request: Request,
+    timeout: Duration,
+) -> Result<Response> {
     let reply = if *node == context.me {
         let call = Call { version: PROTOCOL_VERSION, who: format!("agent of {node}"), request };
         let (reply, answer) = oneshot::channel();
@@ -62,7 +67,7 @@ async fn demand(context: &Context, node: &NodeId, request: Request, timeout: Dur
     }
 }
 
-async fn status_of(context: &Context, node: &NodeId) -> Result<Box<NodeStatus>> {
+pub(super) async fn status_of(context: &Context, node: &NodeId) -> Result<Box<NodeStatus>> {
     match demand(context, node, Request::Status, STATUS_TIMEOUT).await? {
         Response::Status(status) => Ok(status),
         _ => bail!("{node} did not answer with its status"),

@@ -1,0 +1,82 @@
+//! Creates the administrators of new or restored data, and finds accounts without a password.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use xenon_plan::SqlError;
+
+use crate::link::text;
+use crate::literal::quoted;
+use crate::{MysqlClient, Secret};
+
+const WITHOUT_PASSWORD: &str = "SELECT User, Host FROM mysql.user \
+     WHERE plugin IN ('mysql_native_password', 'caching_sha2_password', 'sha256_password') \
+     AND IFNULL(authentication_string, '') = '' AND account_locked = 'N' ORDER BY 1, 2";
+const WITHOUT_PASSWORD_MARIADB: &str = "SELECT User, Host FROM mysql.global_priv \
+     WHERE IFNULL(JSON_VALUE(Priv, '$.plugin'), '') IN ('', 'mysql_native_password', 'mysql_old_password') \
+     AND IFNULL(JSON_VALUE(Priv, '$.authentication_string'), '') = '' \
+     AND IFNULL(JSON_VALUE(Priv, '$.account_locked'), '0') IN ('0', 'false') \
+     AND IFNULL(JSON_VALUE(Priv, '$.is_role'), '0') IN ('0', 'false') ORDER BY 1, 2";
+
+/// A user with all privileges.
+#[derive(Debug, Clone)]
+pub struct Administrator {
+    /// The user name.
+    pub user: String,
+    /// The password.
+    pub password: Secret,
+    /// The host parts of the user's accounts.
+    pub hosts: &'static [&'static str],
+    /// Whether the accounts reject logins.
+    pub locked: bool,
+}
+
+impl MysqlClient {
+    /// Creates or updates the accounts, outside the binary log. Existing accounts of these users at other hosts get the
+    /// password too, because a login may match them first.
+    pub async fn set_administrators(
+        &self,
+        administrators: &[Administrator],
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
+        let what = "creating the administrator accounts";
+        let mut statements = vec!["SET SESSION sql_log_bin = 0".to_owned()];
+        for Administrator { user, password, hosts, locked } in administrators {
+            let (user, password) = (quoted(user), quoted(password.reveal()));
+            let listing = format!("SELECT Host FROM mysql.user WHERE User = {user} AND Host <> ''");
+            let rows = self.query_once(what, |_| listing, deadline).await?.concat();
+            let existing: BTreeSet<String> = rows.iter().filter_map(|row| text(row, 0)).collect();
+            for host in existing.iter().filter(|host| !hosts.contains(&host.as_str())) {
+                statements.push(format!("ALTER USER {user}@{} IDENTIFIED BY {password}", quoted(host)));
+            }
+            let lock = if *locked { "LOCK" } else { "UNLOCK" };
+            for host in *hosts {
+                let verb = if existing.contains(*host) { "ALTER" } else { "CREATE" };
+                let account = format!("{user}@{}", quoted(host));
+                statements.extend([
+                    format!(
+                        "{verb} USER {account} IDENTIFIED BY {password} PASSWORD EXPIRE NEVER ACCOUNT {lock}"
+                    ),
+                    format!("GRANT ALL ON *.* TO {account} WITH GRANT OPTION"),
+                ]);
+            }
+        }
+        // One session runs all statements, because they may change this client's own password.
+        self.query_once(what, |_| statements.join("; "), deadline).await.map(drop)
+    }
+
+    /// Lists the unlocked accounts that accept an empty password, as `'user'@'host'`.
+    pub async fn accounts_without_password(&self, deadline: Duration) -> Result<Vec<String>, SqlError> {
+        let sets = self
+            .query_once(
+                "listing accounts without a password",
+                |dialect| {
+                    if dialect.is_mariadb() { WITHOUT_PASSWORD_MARIADB } else { WITHOUT_PASSWORD }.to_owned()
+                },
+                deadline,
+            )
+            .await?;
+        let account = |row| [0, 1].map(|column| quoted(&text(row, column).unwrap_or_default())).join("@");
+        Ok(sets.iter().flatten().map(account).collect())
+    }
+}
