@@ -9,6 +9,7 @@ use crate::http::ApiHandle;
 use crate::input::Input;
 use crate::io::{Io, drain, sessions};
 use crate::metrics::AgentMetrics;
+use crate::stop_mysqld;
 use crate::storage::events::{Events, unix_ms};
 use crate::storage::notes::{Notes, failure_message};
 use crate::storage::record::Store;
@@ -71,10 +72,30 @@ impl Driver {
             }
         }
         self.supervisor.stopping();
-        if let Some(router) = self.router() {
-            // Sessions that are still open at the limit end with the process.
-            let limit = Duration::from_millis(self.io.context.config.client.drain_ms);
-            let _ = tokio::time::timeout(limit, router.shut_down()).await;
+        // Callers get an error at once instead of waiting for an answer.
+        drop(inbox);
+        if let Some(http) = &self.http {
+            http.publish_exit();
+        }
+        self.close_ports().await;
+        let config = &self.io.context.config;
+        if config.mysql.stop_with_agent && !config.raft.witness {
+            self.io.carry_out(Action::AbortOperation);
+            let context = &self.io.context;
+            let options = context.mysqld_options(None);
+            if let Err(error) = Box::pin(stop_mysqld::shut_down(&options, &context.mysql_client)).await {
+                self.events.push(EventKind::Warning, format!("mysqld could not be stopped: {error:#}"));
+            }
+        }
+    }
+
+    /// Closes the client ports. Sessions that are still in a transaction after `client.drain` end with the process.
+    fn close_ports(&self) -> impl Future<Output = ()> + use<> {
+        let (router, limit) = (self.router(), Duration::from_millis(self.io.context.config.client.drain_ms));
+        async move {
+            if let Some(router) = router {
+                let _ = tokio::time::timeout(limit, router.shut_down()).await;
+            }
         }
     }
 
@@ -214,6 +235,13 @@ impl Driver {
                 }
                 Action::AmendReport { node, follow_up, back } => {
                     tokio::spawn(self.events.clone().amend(node, follow_up, back));
+                }
+                Action::ClosePorts => {
+                    let (closed, context) = (self.close_ports(), self.io.context.clone());
+                    tokio::spawn(async move {
+                        closed.await;
+                        context.report(xenon_node::Input::PortsClosed).await;
+                    });
                 }
                 Action::AwaitDrain { caller, timeout } => {
                     tokio::spawn(drain::await_drain(self.io.context.clone(), self.router(), caller, timeout));

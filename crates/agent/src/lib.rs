@@ -14,6 +14,7 @@ mod log;
 mod metrics;
 mod peers;
 mod port;
+mod process_one;
 #[cfg(test)]
 mod reference;
 mod signals;
@@ -69,6 +70,9 @@ pub fn main() -> ExitCode {
             return if error.use_stderr() { ExitCode::from(1) } else { ExitCode::SUCCESS };
         }
     };
+    if std::process::id() == 1 && arguments.check.is_none() && !arguments.stop_mysqld {
+        return process_one::run().unwrap_or_else(|error| not_started(&error));
+    }
     let file = arguments.check.as_ref().or(arguments.config.as_ref()).cloned().unwrap_or_default();
     let environment = xenon_config::Environment {
         overrides: xenon_host::config_overrides(),

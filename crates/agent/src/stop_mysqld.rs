@@ -1,4 +1,4 @@
-//! `xenon --stop-mysqld`: shuts down the server that a stopped agent has left running, as the host goes down.
+//! Shuts mysqld down without releasing a waiting commit, for `xenon --stop-mysqld` and `mysql.stop-with-agent`.
 
 use crate::boot::mysql_client;
 use crate::io::process;
@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 use xenon_config::Config;
 use xenon_mysql::{MysqlClient, ReadOnlyOutcome};
-use xenon_mysqld::Mysqld;
+use xenon_mysqld::{Mysqld, MysqldOptions};
 use xenon_plan::SqlError;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -17,6 +17,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Flushing a large buffer pool takes minutes. The unit's `TimeoutStopSec` is the limit that operators adjust.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
+/// Shuts down the server that a stopped agent has left running, as the host goes down.
 pub(crate) async fn run(config: &Config) -> anyhow::Result<()> {
     if config.raft.witness || config.mysql.monitor_disabled {
         tracing::info!("the agent does not start mysqld on this node, so it does not stop it");
@@ -29,13 +30,17 @@ pub(crate) async fn run(config: &Config) -> anyhow::Result<()> {
             "the agent is running and would restart mysqld; stop the agent first, or run: xenoncli mysql shutdown"
         );
     }
-    let client = mysql_client(config);
-    let Some(mysqld) = Mysqld::find(&process::options(config), client.observe(QUERY_TIMEOUT)).await else {
+    shut_down(&process::options(config), &mysql_client(config)).await
+}
+
+/// Stops the server, and waits for it to exit. The caller must hold the lock on the agent's record.
+pub(crate) async fn shut_down(options: &MysqldOptions, client: &MysqlClient) -> anyhow::Result<()> {
+    let Some(mysqld) = Mysqld::find(options, client.observe(QUERY_TIMEOUT)).await else {
         tracing::info!("mysqld is not running");
         return Ok(());
     };
     let pid = mysqld.pid();
-    match drain_commits(&client, Path::new(&format!("/proc/{pid}/fd"))).await {
+    match drain_commits(client, Path::new(&format!("/proc/{pid}/fd"))).await {
         Ok(()) => {
             tracing::info!("shutting down mysqld (process {pid})");
             client.terminate(&mysqld)?;
@@ -60,8 +65,12 @@ async fn drain_commits(client: &MysqlClient, descriptors: &Path) -> anyhow::Resu
         observed => observed?.semi_sync_source,
     };
     if source.is_some_and(|source| source.enabled) {
-        let closed = client.control(QUERY_TIMEOUT).await?.set_read_only(CLOSE_TIMEOUT).await?;
+        let mut control = client.control(QUERY_TIMEOUT).await?;
+        let closed = control.set_read_only(CLOSE_TIMEOUT).await?;
         ensure!(closed == ReadOnlyOutcome::Done, "writes did not finish within {CLOSE_TIMEOUT:?}");
+        // XA statements and some routines can still write under read_only.
+        control.set_offline(true, QUERY_TIMEOUT).await?;
+        control.kill_sessions(QUERY_TIMEOUT).await?;
         let source = client.observe(QUERY_TIMEOUT).await?.semi_sync_source;
         ensure!(source.is_none_or(|source| source.waiting_sessions == 0), "commits wait for a replica");
     }

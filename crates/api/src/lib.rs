@@ -115,6 +115,12 @@ pub struct Envelope {
     /// With a heartbeat of an open leader: whether the replicas can take more writes. Older agents omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headroom: Option<bool>,
+    /// The sender is about to stop, together with its server.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopping: bool,
+    /// With a heartbeat: the leader asks the stopping recipient to stay, because commits would wait without it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needed: bool,
     /// The leaderships that the sender knows of. Empty unless it has a fencing command.
     #[serde(default, skip_serializing_if = "Leaderships::is_empty")]
     pub leaderships: Leaderships,

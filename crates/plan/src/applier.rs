@@ -6,7 +6,6 @@
 use crate::observation::ServerState;
 use crate::stopwatch::Stopwatch;
 use xenon_gtid::GtidSet;
-use xenon_gtid::mariadb::last_of_domains;
 
 /// Error-free progress for this long also clears a failure, because the backlog may never reach zero.
 const RECOVERED_AFTER_MS: u64 = 5_000;
@@ -153,16 +152,7 @@ impl HistoryWatch {
         // While the applier is stopped, the target advances, so that it includes the failed transaction.
         self.target.take_if(|(target_term, _)| *target_term != term || !is_applying);
         let (_, target) = self.target.get_or_insert_with(|| (term, history.union(&server.unapplied())));
-        self.is_applied = if server.has_ordered_gtids {
-            // A MariaDB replica that was set up from a position does not list the servers that wrote before it.
-            let executed = last_of_domains(&server.executed);
-            let wanted = last_of_domains(target);
-            wanted
-                .iter()
-                .all(|last| executed.iter().any(|it| it.domain == last.domain && it.number >= last.number))
-        } else {
-            server.executed.contains_set(target)
-        };
+        self.is_applied = server.reaches(&server.executed, target);
     }
 
     /// Returns whether the last observation showed the history applied.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use xenon_gtid::mariadb::applicable;
+use xenon_gtid::mariadb::last_of_domains;
 use xenon_gtid::{GtidSet, Uuid};
 
 /// One observation of a responsive server.
@@ -86,6 +87,18 @@ pub struct ServerState {
 const OUT_OF_ORDER: &str = "out-of-order sequence number";
 
 impl ServerState {
+    /// Returns whether `own`, one of this server's GTID sets, has reached `target`.
+    pub fn reaches(&self, own: &GtidSet, target: &GtidSet) -> bool {
+        if !self.has_ordered_gtids {
+            return own.contains_set(target);
+        }
+        // A MariaDB replica that was set up from a position does not list the servers that wrote before it.
+        let reached = last_of_domains(own);
+        last_of_domains(target)
+            .iter()
+            .all(|last| reached.iter().any(|it| it.domain == last.domain && it.number >= last.number))
+    }
+
     /// MariaDB: removes permanently rejected transactions from the retrieved set. Clears the applier's error if nothing
     /// else is left to apply.
     pub fn drop_rejected_transactions(&mut self) {

@@ -75,6 +75,7 @@ impl World {
                 let delay = if drain.term % 5 == 0 { timeout_ms * MS } else { 0 };
                 self.send_input(at, delay, Input::PortsDrained { drain, late: Vec::new() });
             }
+            Action::ClosePorts => self.send_input(at, 20 * MS, Input::PortsClosed),
             Action::AwaitDrain { .. } | Action::ListPinned { .. } | Action::DescribeSession { .. } => {}
             Action::AskSources { own, servers } => {
                 let answers = servers.into_iter().filter_map(|(id, ..)| {

@@ -94,6 +94,12 @@ pub(super) async fn health(app: App) -> Response {
     app.health_response(view, check, now)
 }
 
+pub(super) async fn live(app: App) -> Response {
+    let now = Instant::now();
+    let view = app.view();
+    app.health_response(view, view.is_live(now), now)
+}
+
 pub(super) async fn ready(app: App) -> Response {
     let now = Instant::now();
     let view = app.view();

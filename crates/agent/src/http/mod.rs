@@ -93,7 +93,6 @@ pub(crate) struct ApiHandle {
     publish_interval: Duration,
     published: Instant,
     known: LastLag,
-    witness: bool,
     guesses: FailedLogins,
     _thread: oneshot::Sender<()>,
 }
@@ -107,7 +106,12 @@ impl ApiHandle {
     /// Publishes a new view. The event loop calls this after every iteration.
     pub(crate) fn publish(&mut self, checks: &Checks) {
         self.published = Instant::now();
-        self.view.send_replace(View::of(checks, self.witness, &mut self.known, self.published));
+        self.view.send_replace(View::of(checks, &mut self.known, self.published));
+    }
+
+    /// Publishes the last view, after the event loop has ended.
+    pub(crate) fn publish_exit(&self) {
+        self.view.send_replace(View::exiting(Instant::now()));
     }
 
     /// Why the API is not served at present.
@@ -205,7 +209,6 @@ pub(crate) fn start(
         publish_interval,
         published: Instant::now(),
         known: LastLag::default(),
-        witness: config.raft.witness,
         guesses,
         _thread: thread,
     })

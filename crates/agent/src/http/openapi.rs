@@ -121,9 +121,15 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
         "GET /health" | "OPTIONS /health" => {
             of("200 when the agent runs and its mysqld answers", None, None, schema!(Health))
         }
-        "GET /ready" | "OPTIONS /ready" => {
-            of("200 when the node is ready in its current role", None, None, schema!(Health))
+        "GET /live" | "OPTIONS /live" => {
+            of("200 unless the agent's event loop hangs", None, None, schema!(Health))
         }
+        "GET /ready" | "OPTIONS /ready" => of(
+            "200 when the node has caught up since its start and is still in service",
+            None,
+            None,
+            schema!(Health),
+        ),
         "GET /headroom" | "OPTIONS /headroom" => {
             of("200 when the replicas keep up, so that batch jobs may write", None, None, schema!(Health))
         }

@@ -51,6 +51,8 @@ routes! {
     OPTIONS "/read-only" Probe health::read_only;
     GET "/health" Probe health::health;
     OPTIONS "/health" Probe health::health;
+    GET "/live" Probe health::live;
+    OPTIONS "/live" Probe health::live;
     GET "/ready" Probe health::ready;
     OPTIONS "/ready" Probe health::ready;
     GET "/headroom" Probe health::headroom;

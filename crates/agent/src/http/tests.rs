@@ -175,7 +175,7 @@ async fn health_checks_do_not_wait_for_the_event_loop() {
         state: "LEADER",
         primary: Ok(()),
         server: Ok(()),
-        joined: Ok(()),
+        ready: Ok(()),
         lease_until: Some(Instant::now() + Duration::from_secs(60)),
         ..View::unknown(Instant::now())
     };

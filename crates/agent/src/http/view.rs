@@ -8,6 +8,8 @@ use xenon_node::{Check, Checks};
 
 /// Lower bound for the staleness limit, because a busy machine delays the event loop.
 pub(super) const STALE_AFTER_MIN: Duration = Duration::from_millis(500);
+/// The event loop counts as hung after this long. A stalled disk blocks it for two seconds per write.
+const HUNG_AFTER: Duration = Duration::from_secs(10);
 /// How long a lag measurement counts as current. The server is observed once a second.
 const OBSERVATION_GRACE: Duration = Duration::from_secs(2);
 
@@ -26,10 +28,10 @@ pub(crate) struct View {
     pub(super) replica: Check,
     /// Time and value of the last lag measurement.
     pub(super) lag: Option<(Instant, Duration)>,
-    /// A witness has no server and needs none to be ready.
-    pub(super) witness: bool,
-    /// The node belongs to a cluster and knows its leader.
-    pub(super) joined: Check,
+    /// The event loop has ended as planned, so no further view follows.
+    pub(super) is_final: bool,
+    /// The node has caught up and is still in service.
+    pub(super) ready: Check,
     /// The replicas can take more writes.
     pub(super) headroom: Check,
 }
@@ -49,7 +51,7 @@ impl LastLag {
 }
 
 impl View {
-    pub(super) fn of(checks: &Checks, witness: bool, known: &mut LastLag, at: Instant) -> View {
+    pub(super) fn of(checks: &Checks, known: &mut LastLag, at: Instant) -> View {
         View {
             at,
             state: checks.state,
@@ -58,31 +60,43 @@ impl View {
             server: checks.server,
             replica: checks.replica,
             lag: known.lag(checks),
-            witness,
-            joined: checks.joined,
+            is_final: false,
+            ready: checks.ready,
             headroom: checks.headroom,
         }
     }
 
     /// Returns the initial view, in which all checks fail.
     pub(super) fn unknown(at: Instant) -> View {
-        const WHY: &str = "the agent is starting";
+        View::failing(at, "STARTING", "the agent is starting")
+    }
+
+    /// Returns the view of an agent that only waits for its last sessions and for mysqld to end.
+    pub(super) fn exiting(at: Instant) -> View {
+        View { is_final: true, ..View::failing(at, "STOPPED", "the agent is stopping") }
+    }
+
+    fn failing(at: Instant, state: &'static str, why: &'static str) -> View {
         View {
             at,
-            state: "STARTING",
+            state,
             lease_until: None,
-            primary: Err(WHY),
-            server: Err(WHY),
-            replica: Err(WHY),
+            primary: Err(why),
+            server: Err(why),
+            replica: Err(why),
             lag: None,
-            witness: false,
-            joined: Err(WHY),
-            headroom: Err(WHY),
+            is_final: false,
+            ready: Err(why),
+            headroom: Err(why),
         }
     }
 
+    pub(super) fn is_live(&self, now: Instant) -> Check {
+        self.fresh(now, HUNG_AFTER)
+    }
+
     fn fresh(&self, now: Instant, max_age: Duration) -> Check {
-        if now.saturating_duration_since(self.at) > max_age {
+        if now.saturating_duration_since(self.at) > max_age && !self.is_final {
             return Err("the agent has not updated its state for too long");
         }
         Ok(())
@@ -125,14 +139,9 @@ impl View {
         self.server
     }
 
-    /// Checks that the node is working as a primary, replica or witness.
     pub(super) fn is_ready(&self, now: Instant, max_age: Duration) -> Check {
-        self.is_healthy(now, max_age)?;
-        self.joined?;
-        if self.witness || self.is_primary(now, max_age).is_ok() {
-            return Ok(());
-        }
-        self.is_replica(now, max_age, None)
+        self.fresh(now, max_age)?;
+        self.ready
     }
 }
 
@@ -147,7 +156,7 @@ mod tests {
             state: "LEADER",
             primary: Ok(()),
             server: Ok(()),
-            joined: Ok(()),
+            ready: Ok(()),
             lease_until: Some(at + Duration::from_millis(600)),
             ..View::unknown(at)
         }
@@ -168,6 +177,16 @@ mod tests {
         assert!(view.is_ready(ms(801), AGE).is_err());
         let view = View { primary: Err("its server is read-only"), ..view };
         assert_eq!(view.is_primary(ms(1), AGE), Err("its server is read-only"));
+    }
+
+    #[test]
+    fn liveness_fails_only_for_a_hung_loop() {
+        let at = Instant::now();
+        assert_eq!(View::unknown(at).is_live(at + HUNG_AFTER), Ok(()));
+        assert!(view(at).is_live(at + 2 * HUNG_AFTER).is_err());
+        let later = at + Duration::from_secs(3600);
+        assert_eq!(View::exiting(at).is_live(later), Ok(()));
+        assert_eq!(View::exiting(at).is_ready(later, AGE), Err("the agent is stopping"));
     }
 
     #[test]

@@ -230,6 +230,7 @@ impl Io {
             | Action::BeginTrace { .. }
             | Action::StoreReport(_)
             | Action::AmendReport { .. }
+            | Action::ClosePorts
             | Action::AwaitDrain { .. }
             | Action::ListPinned { .. }
             | Action::DescribeSession { .. }

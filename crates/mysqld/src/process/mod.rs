@@ -11,6 +11,7 @@ pub(crate) mod mysql57;
 pub(crate) mod not_running;
 pub(crate) mod program;
 mod record;
+mod socket_lock;
 pub(crate) mod start;
 mod thread;
 pub(crate) mod watch;

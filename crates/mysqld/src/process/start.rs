@@ -61,6 +61,9 @@ impl Mysqld {
             // After a reboot, an unmounted disk can expose another server's data.
             return Err(StartError::NotMounted { data_dir, mounted_at });
         }
+        if let Some(socket) = prepared.defaults.path("socket").filter(|path| path.is_absolute()) {
+            super::socket_lock::remove_if_stale(socket).await;
+        }
         ensure_read_only_start(options, &dialect, &prepared.defaults, named.clone()).await?;
         let mut arguments = vec![path_option("--defaults-file=", &options.defaults_file)];
         // The server requires --defaults-* arguments to come first.

@@ -75,9 +75,13 @@ impl Node {
 
     /// Returns whether a stopping agent may exit, because the handover is complete or impossible.
     pub fn may_stop(&self) -> bool {
-        // Wait until a former primary replicates from the new one and has disconnected its clients. Being idle is not
-        // enough, because that work is postponed briefly after a handover.
-        let is_settled = || !self.address.is_moving() && self.server.is_settled(&server_context!(self));
+        let may_leave_server = || match self.config.mysql.stop_with_agent {
+            true => self.server.may_shut_down() && self.departure.stays_until(self.now).is_none(),
+            // Wait until a former primary replicates from the new one and has disconnected its clients. Being idle is not
+            // enough, because that work is postponed briefly after a handover.
+            false => self.server.is_settled(&server_context!(self)),
+        };
+        let is_settled = || !self.address.is_moving() && may_leave_server();
         let is_done = self.switchover.must_stop(self.now)
             || self.switchover.is_stopping() && self.core.state() != State::Leader && is_settled();
         is_done && self.flow.is_settled()

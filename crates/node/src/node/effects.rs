@@ -146,6 +146,8 @@ impl Node {
             version: PROTOCOL_VERSION,
             backlog,
             headroom,
+            stopping: self.departure.stops_server(&context!(self)),
+            needed: self.departure.needs(&context!(self), to),
             from,
             cluster,
             message,
@@ -163,6 +165,7 @@ impl Node {
         self.members.on_message(cx, out, &envelope);
         self.fencing.on_message(cx, &envelope);
         self.flow.on_message(cx, &envelope);
+        self.departure.on_message(cx, &envelope);
         self.reports.on_message(cx, out, &envelope);
         let Envelope { from, cluster, message, .. } = envelope;
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {

@@ -14,6 +14,7 @@ use crate::address::ServiceAddress;
 use crate::archive::Archive;
 use crate::clock::Clock;
 use crate::context::{Agent, context, server_context};
+use crate::departure::Departure;
 use crate::fencing::Fencing;
 use crate::flow::Flow;
 use crate::formation::{Formation, on_newcomers};
@@ -22,6 +23,7 @@ use crate::members::Members;
 use crate::members::peers::Peers;
 use crate::primary_tasks::PrimaryTaskWatch;
 use crate::purge::Purge;
+use crate::readiness::Readiness;
 use crate::rebuild::Rebuild;
 use crate::recovery::Recovery;
 use crate::report::Reports;
@@ -82,6 +84,8 @@ pub struct Node {
     rebuild: Rebuild,
     switchover: Switchover,
     drain: Drain,
+    departure: Departure,
+    readiness: Readiness,
     maintenance: MaintenanceWatch,
     peers: Peers,
     members: Members,
@@ -112,6 +116,11 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.switchover.answer_pause(&context!(node), &mut node.out),
     |node| node.server.unblock_copy(&server_context!(node), &mut node.out),
     Node::check_serving,
+    |node| {
+        if node.departure.check(&context!(node), &mut node.out) {
+            node.publish_view();
+        }
+    },
     Node::advance_stop,
     |node| {
         let request = node.switchover.advance_disable(&context!(node), &mut node.out);
@@ -149,6 +158,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.reports.flush_reports(&context!(node), &mut node.out),
     |node| node.members.roster.check(&context!(node), &mut node.out),
     |node| node.server.shut_down_after_handover(&server_context!(node), &mut node.out),
+    Node::update_readiness,
     |node| node.reports.count_turn(&context!(node), node.rebuild.outcomes()),
     |node| node.server.observe_if_wanted(&mut node.out),
 ];
@@ -204,6 +214,8 @@ impl Node {
             rebuild: Rebuild::default(),
             switchover: Switchover::new(notes.planned.transpose(), notes.pause_end),
             drain: Drain::default(),
+            departure: Departure::default(),
+            readiness: Readiness::new(),
             maintenance: MaintenanceWatch::new(notes.maintenance),
             peers: Peers::default(),
             members: Members::default(),
@@ -279,6 +291,7 @@ impl Node {
             self.address.wake_at(self.now),
             self.switchover.wake_at(self.now, self.unix_ms),
             self.drain.holds_until(),
+            self.departure.wake_at(self.now),
             self.maintenance.wake_at(self.now, self.unix_ms),
         ]
         .into_iter()
@@ -431,7 +444,16 @@ impl Node {
             Input::Throttled(outcome) => self.flow.on_throttled(self.now, outcome),
             Input::Sources { own, servers } => self.members.absent.on_sources(cx, own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),
-            Input::Stop => self.switchover.on_stop(cx, out),
+            Input::Stop => {
+                if self.departure.on_stop(cx, out) {
+                    self.switchover.on_stop(cx, out);
+                }
+            }
+            Input::PortsClosed => {
+                if self.departure.on_ports_closed(cx, out) {
+                    self.switchover.on_stop(cx, out);
+                }
+            }
         }
     }
 }

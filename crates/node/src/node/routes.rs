@@ -1,6 +1,7 @@
 //! Chooses the servers to which this node's client port routes sessions.
 
 use super::Node;
+use crate::context::context;
 use std::time::Duration;
 use xenon_election::{NodeId, Report, Term};
 
@@ -66,8 +67,7 @@ impl Node {
     }
 
     fn reads_are_fresh(&self) -> bool {
-        let checks = self.checks();
-        checks.replica.is_ok() && checks.lag.is_some_and(|(_, lag)| lag <= self.lag_max())
+        self.replica_check().is_ok() && self.checks().lag.is_some_and(|(_, lag)| lag <= self.lag_max())
     }
 
     /// Returns the replicas within the lag limit. Only the leader has this information.
@@ -87,6 +87,6 @@ impl Node {
             term: 0,
             opens: false,
         };
-        self.core.heard_reports().filter(is_fresh).map(server).collect()
+        self.departure.staying_members(&context!(self)).filter(is_fresh).map(server).collect()
     }
 }

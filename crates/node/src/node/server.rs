@@ -64,6 +64,7 @@ impl Node {
     fn local_view(&self) -> LocalView {
         let view = self.server.view(&server_context!(self));
         let unfit = view.unfit.or_else(|| self.rebuild.missing_data.need().map(|need| need.to_string()));
+        let unfit = unfit.or_else(|| self.departure.unfit_reason());
         LocalView { unfit: unfit.or_else(|| self.maintenance.unfit_reason(&context!(self))), ..view }
     }
 

@@ -26,8 +26,8 @@ pub struct Checks {
     pub server: Check,
     /// Whether its server serves reads of replicated data.
     pub replica: Check,
-    /// Whether the node belongs to a cluster and knows its leader.
-    pub joined: Check,
+    /// Whether the node has caught up and is still in service.
+    pub ready: Check,
     /// Whether the replicas can take more writes.
     pub headroom: Check,
     /// The observation time and the replication lag, while the node is in contact with a leader.
@@ -72,8 +72,11 @@ impl Node {
             lease_until: self.clock.lease_until(),
             primary: self.primary_check(),
             server: self.server_check(),
-            replica: self.replica_check(),
-            joined: self.joined_check(),
+            replica: match self.departure.stops_server(&context!(self)) {
+                true => Err("its server is about to shut down"),
+                false => self.replica_check(),
+            },
+            ready: self.readiness.verdict(),
             headroom: self.flow.headroom(&context!(self)),
             lag: self.server.observed_at().zip(lag),
             replicates: replication.is_some(),
@@ -153,7 +156,7 @@ impl Node {
         }
     }
 
-    fn replica_check(&self) -> Check {
+    pub(super) fn replica_check(&self) -> Check {
         if self.config.raft.witness {
             return Err("this node is a witness: it has no data");
         }
@@ -187,14 +190,37 @@ impl Node {
         }
     }
 
-    fn joined_check(&self) -> Check {
-        if self.core.record().config.is_none() {
-            return Err("this node belongs to no cluster");
+    pub(super) fn update_readiness(&mut self) {
+        let (in_service, in_role) = (self.service_check(), self.role_check());
+        self.readiness.update(&context!(self), in_service, in_role);
+    }
+
+    /// Fails for the conditions that an election does not cause.
+    fn service_check(&self) -> Check {
+        if self.departure.has_begun() {
+            return Err("the agent is stopping");
         }
+        self.server_check()?;
         match self.core.state() {
+            _ if self.core.config().is_none() => Err("this node belongs to no cluster"),
+            State::Leader => Ok(()),
             State::Stopped => Err("this node takes no part in the cluster (STOPPED)"),
-            _ if self.core.leader().is_none() => Err("no leader is known here"),
+            _ if self.is_rebuilding() => Err("this node is being rebuilt"),
+            _ if self.maintenance.is_on() && !self.config.raft.witness => Err("this node is in maintenance"),
+            _ if !self.core.record().errant.is_empty() => {
+                Err("this node has transactions that the leader lacks (INVALID)")
+            }
             _ => Ok(()),
+        }
+    }
+
+    /// Checks that the node works as the primary, a replica or a witness.
+    fn role_check(&self) -> Check {
+        match self.core.leader() {
+            None => Err("no leader is known here"),
+            Some(_) if self.config.raft.witness => Ok(()),
+            Some(leader) if leader == self.core.id() => self.primary_check(),
+            Some(_) => self.replica_check(),
         }
     }
 }

@@ -92,6 +92,9 @@ pub enum Action {
     },
     /// Abandon the operation under way: nothing of it may take effect later.
     AbortOperation,
+    /// Refuse new clients at the client ports, and end their sessions between transactions. Answered by
+    /// [`crate::Input::PortsClosed`].
+    ClosePorts,
     /// Query the server outside the regular observations.
     Query(Query),
     /// Start mysqld, read-only.

@@ -223,6 +223,8 @@ pub enum Input {
     },
     /// C6: the other members' answers after a loss of quorum.
     Survivors(ForceMajorityRequest, BTreeMap<NodeId, SurvivorAnswer>),
+    /// The client ports have no sessions left, or `client.drain` has passed.
+    PortsClosed,
     /// SIGTERM or SIGINT.
     Stop,
 }

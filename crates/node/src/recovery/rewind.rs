@@ -19,6 +19,8 @@ use xenon_plan::rewind::{Compared, Decision, Facts, HINT, NewLeader, Next, Waiti
 
 /// After this long, losing a leader no longer extends the wait.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(60);
+/// How long the agent of a restarted container waits for the first message of another member.
+const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The progress of recovery for a dead mysqld.
 #[derive(Default)]
@@ -27,6 +29,8 @@ pub(crate) struct CrashRecovery {
     since: Option<Instant>,
     /// The time when contact with the last leader was lost.
     alone_since: Option<Instant>,
+    /// The time at which the wait for the first message of another member ended.
+    first_contact: Option<Instant>,
     heard: Option<TrackedLeader>,
     compared: Option<(Compared, Box<Comparison>)>,
     pub(super) job: Option<Job>,
@@ -135,12 +139,19 @@ impl Recovery {
         if !self.prevent_gtid_reuse(cx, out, &paths) {
             return None;
         }
+        if awaits_first_contact(cx) {
+            (self.crash.first_contact, self.crash.alone_since) = (Some(now), Some(now));
+            return Some(RecoveryEffect::ShowActivity(format!(
+                "mysqld was the primary, and is not started before another member is heard or {} s have passed",
+                FIRST_CONTACT_TIMEOUT.as_secs()
+            )));
+        }
         let waiting = Waiting {
             waited_ms: millis(now - self.crash.alone_since.unwrap_or(since)),
             election_ms: millis(cx.clock.election()),
             primary_in: cx.server.history().primary_in(),
             leads: cx.core.state() == State::Leader,
-            needed: is_needed(cx, now),
+            needed: is_needed(cx, self.crash.first_contact.unwrap_or(cx.agent.began)),
             leader: self
                 .crash
                 .heard
@@ -302,19 +313,34 @@ impl Recovery {
     }
 }
 
+/// Returns whether the other containers may be starting too. Their agents are silent until their servers have recovered,
+/// and would then elect a leader while this server's recovery commits its tail.
+fn awaits_first_contact(cx: &Context) -> bool {
+    let others_can_elect = cx
+        .core
+        .config()
+        .is_some_and(|it| it.is_voter(cx.core.id()) && it.data_voters().count() > it.majority());
+    cx.config.mysql.stop_with_agent
+        && cx.server.history().primary_in().is_some()
+        && others_can_elect
+        && !cx.core.is_paused()
+        && cx.peers.heard().is_empty()
+        && cx.now - cx.agent.began < FIRST_CONTACT_TIMEOUT
+}
+
 /// Returns whether the cluster needs this server to elect a leader or acknowledge commits. A newly started agent first
 /// allows time for its peers' messages.
-fn is_needed(cx: &Context, now: Instant) -> bool {
+fn is_needed(cx: &Context, listening_since: Instant) -> bool {
     let Some(config) = cx.core.config() else { return true };
     if let Some((_, info)) = cx.core.followed() {
         // T5: a leader with a backlog yields as soon as this server is back.
         return info.reserves == Reserves::All || info.applying.is_some();
     }
     let lately = cx.clock.election() * 2;
-    if cx.now - cx.agent.began < lately {
+    if cx.now - listening_since < lately {
         return false;
     }
-    let heard = |id: &&NodeId| cx.peers.heard().get(*id).is_some_and(|at| now - *at < lately);
+    let heard = |id: &&NodeId| cx.peers.heard().get(*id).is_some_and(|at| cx.now - *at < lately);
     config.voters().filter(|id| *id != cx.core.id()).filter(heard).count() < config.majority()
 }
 

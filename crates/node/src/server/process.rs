@@ -10,9 +10,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::{CauseCode, EventKind};
 use xenon_election::{Election, LeaderInfo, Reserves};
-use xenon_plan::RestartDecision;
 use xenon_plan::health::{Probe, Verdict};
 use xenon_plan::observation::ServerState;
+use xenon_plan::{DesiredRole, RestartDecision};
 
 /// How often a primary's process is checked: a death is seen before the kernel has freed its memory.
 const PRIMARY_WATCH_INTERVAL: Duration = Duration::from_millis(20);
@@ -223,7 +223,15 @@ impl Server {
     /// Returns whether the agent restarts a mysqld that is down. A stopping agent only undoes its own kill, so that
     /// `kill mysqld; kill xenon` leaves both stopped.
     pub(super) fn restarts_mysqld(&self, cx: &ServerContext) -> bool {
-        self.local.monitor && (!cx.is_stopping || self.local.killed_while_stopping)
+        let undoes_kill = self.local.killed_while_stopping && !cx.config.mysql.stop_with_agent;
+        self.local.monitor && (!cx.is_stopping || undoes_kill)
+    }
+
+    /// T6: returns whether mysqld is neither being started nor being fenced.
+    pub(crate) fn may_shut_down(&self) -> bool {
+        let is_being_fenced = matches!(self.local.role, DesiredRole::Fenced { .. })
+            && self.observed().is_some_and(|server| !server.super_read_only || self.has_operation());
+        !self.is_in_transit() && !is_being_fenced
     }
 
     /// When a server that is down is to be started.

@@ -82,13 +82,24 @@ impl Switchover {
         let now = cx.now;
         let leads = cx.core.state() == State::Leader && !cx.core.is_handing_over();
         let stopping = self.stopping.as_mut().filter(|_| leads)?;
+        // T4: a paused leader cannot step down. The shutdown of its server closes writes instead.
+        let must_close = cx.config.mysql.stop_with_agent && !cx.core.is_paused();
+        if must_close && !cx.core.has_successor() && (cx.core.is_open_leader() || now >= stopping.wait_until)
+        {
+            // T6: the replicas still acknowledge, so the last commits drain.
+            return Some(step_down(cx, out, "its server must shut down"));
+        }
         if now >= stopping.wait_until {
             let may_be_cleared = stopping.begun && !stopping.cleared;
-            if !would_be_replaced(cx) {
+            if !would_be_replaced(cx) && !must_close {
                 self.leave_open(cx, out, TOO_LATE);
                 return None;
             }
-            return if may_be_cleared { self.kill_blocking_sessions(now) } else { Some(step_down(cx, out)) };
+            return if may_be_cleared {
+                self.kill_blocking_sessions(now)
+            } else {
+                Some(step_down(cx, out, TOO_LATE))
+            };
         }
         if now < stopping.next || cx.server.has_operation() {
             return None;
@@ -153,8 +164,9 @@ impl Switchover {
     }
 
     fn leave_open(&mut self, cx: &Context, out: &mut Out, why: &str) {
-        let text = format!("leadership cannot be handed over: {why}; mysqld stays as it is");
-        out.log_warning(text);
+        let outcome =
+            if cx.config.mysql.stop_with_agent { "is stopped regardless" } else { "stays as it is" };
+        out.log_warning(format!("leadership cannot be handed over: {why}; mysqld {outcome}"));
         if let Some(stopping) = &mut self.stopping {
             stopping.until = cx.now;
         }
@@ -173,8 +185,8 @@ fn would_be_replaced(cx: &Context) -> bool {
 
 /// Steps down, so that the server is fenced (D1 to D3) and another node campaigns (T2). Simply exiting would leave it
 /// writable, with commits that no replica acknowledges.
-fn step_down(cx: &Context, out: &mut Out) -> StopAction {
-    let reason = format!("the agent is asked to stop, and still leads: {TOO_LATE}");
+fn step_down(cx: &Context, out: &mut Out, why: &str) -> StopAction {
+    let reason = format!("the agent is asked to stop, and still leads: {why}");
     out.begin_trace(CauseCode::Other, None, &reason);
     let term = cx.core.record().term;
     StopAction::StepDown(Event::CannotServe { term, reason })
