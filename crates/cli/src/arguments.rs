@@ -16,7 +16,7 @@ pub(crate) use backup::{
     StoreArguments, TemporaryArguments,
 };
 pub(crate) use cluster::{
-    AddArguments, ChangeArguments, ClusterCommand, ForceArguments, SwitchoverArguments,
+    AddArguments, ChangeArguments, ClusterCommand, ForceArguments, ResizeArguments, SwitchoverArguments,
 };
 pub(crate) use daily::{Confirmed, StatusArguments};
 pub(crate) use mysql::{

@@ -1,4 +1,4 @@
-//! Cluster operations that need many requests: switchovers, rolling restarts and rolling changes of settings.
+//! Cluster operations that need many requests: switchovers, resizes, rolling restarts and rolling changes of settings.
 //! `xenoncli` and the HTTP API share this code, and each supplies its transport through [`Agents`].
 //!
 //! The caller may be interrupted at any time: the agents finish each step themselves, and every server keeps running.
@@ -8,6 +8,7 @@ mod executor;
 mod handover;
 mod order;
 mod plan;
+mod resize;
 mod switchover;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ mod versions;
 
 pub use handover::{WRITABLE_TIMEOUT, last_event, serves, wait_for_primary};
 pub use plan::{DryRun, Ended, Plan, Work};
+pub use resize::{Resize, ResizeStep, voters_max};
 pub use switchover::{SwitchedOver, plan_switchover, switch_over};
 
 use std::time::Duration;

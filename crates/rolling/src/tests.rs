@@ -3,6 +3,7 @@
 use super::Answer;
 use super::blocker::{self, Blocker, Settling, Unfit};
 use super::order::{self, Step};
+use super::resize::{Resize, ResizeStep};
 use xenon_api::{JobKind, JobStatus, Maintenance, NodeState, NodeStatus, ReplicationStatus};
 use xenon_election::{NodeId, Standing};
 
@@ -180,4 +181,45 @@ fn refuses_only_agents_of_the_first_release() {
     assert_eq!(super::versions::check(&answers, &[THIRD.to_owned()]), Ok(()));
     let failed = super::versions::check(&answers, &[SECOND, THIRD].map(str::to_owned)).expect_err("too old");
     assert!(failed.what.contains(SECOND) && !failed.what.contains(THIRD), "{failed:?}");
+}
+
+fn resize_step(answers: &[Answer], members: &[&str], remove_only: bool) -> Result<ResizeStep, String> {
+    let statuses: Vec<&NodeStatus> = answers.iter().filter_map(Answer::status).collect();
+    let goal = Resize { members: members.iter().copied().map(NodeId::from).collect(), remove_only };
+    goal.next_step(&statuses).map(|(_, step)| step)
+}
+
+#[test]
+fn resize_adds_then_switches_over_then_removes() {
+    const NEW: &str = "10.0.0.4:8801";
+    let healthy = cluster(0, |_| {});
+    assert_eq!(resize_step(&healthy, &[SECOND, NEW], false), Ok(ResizeStep::Add(vec![NEW.into()])));
+    assert_eq!(resize_step(&healthy, &[SECOND, NEW], true), Ok(ResizeStep::SwitchOver(SECOND.into())));
+    assert_eq!(resize_step(&healthy, &[FIRST], false), Ok(ResizeStep::Remove(SECOND.into())));
+    assert_eq!(resize_step(&healthy[..2], &[FIRST], false), Ok(ResizeStep::Remove(THIRD.into())));
+    assert_eq!(resize_step(&healthy, &[FIRST, SECOND, THIRD], false), Ok(ResizeStep::Done));
+}
+
+#[test]
+fn resize_waits_for_the_remaining_members() {
+    for (answers, obstacle) in [
+        (cluster(1, |it| it.mysql.alive = false), "mysqld that does not answer"),
+        (cluster(1, |it| it.mysql.replication = None), "does not replicate"),
+        (cluster(1, |it| it.state = NodeState::Invalid), "errant"),
+        (cluster(0, |it| it.members[1].standing = Standing::Joining), "not caught up"),
+        (cluster(0, |it| it.members[2].standing = Standing::Leaving), "still leaving"),
+        (cluster(0, |it| it.members.truncate(2)), "does not know the new membership"),
+        (cluster(0, |it| it.state = NodeState::Follower), "no leader"),
+    ] {
+        let step = resize_step(&answers, &[FIRST, SECOND], true);
+        assert!(step.as_ref().is_err_and(|text| text.contains(obstacle)), "{obstacle}: {step:?}");
+    }
+}
+
+#[test]
+fn harmless_resizes_need_no_healthy_cluster() {
+    let lone_replica = [there(replica(SECOND))];
+    assert_eq!(resize_step(&lone_replica, &[FIRST, SECOND, THIRD], true), Ok(ResizeStep::Done));
+    let growing = cluster(0, |it| it.members[2].standing = Standing::Joining);
+    assert_eq!(resize_step(&growing[..1], &[FIRST, SECOND], false), Ok(ResizeStep::Remove(THIRD.into())));
 }

@@ -87,6 +87,7 @@ mod replication_account;
 mod reports;
 mod rescue;
 mod reserves;
+mod resize;
 mod restarts;
 mod restore;
 mod rewind;

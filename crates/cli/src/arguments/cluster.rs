@@ -1,8 +1,9 @@
 //! Arguments of `xenoncli cluster …`.
 
-use super::{EndArguments, FormatArguments};
+use super::{Confirmed, EndArguments, FormatArguments};
 use crate::commands::events::{EventsArguments, LogArguments};
 use clap::{Args, Subcommand, ValueEnum, ValueHint};
+use std::path::PathBuf;
 use xenon_election::Rejoin;
 
 #[derive(Debug, Subcommand)]
@@ -23,6 +24,13 @@ pub(crate) enum ClusterCommand {
     /// Remove idle nodes from the cluster.
     #[command(after_help = "Example:\n  xenoncli cluster removeidle 192.168.0.14:8801")]
     Removeidle(ChangeArguments),
+    /// Add and remove nodes until the cluster has exactly the listed members.
+    #[command(after_help = "Example:\n  \
+        xenoncli cluster resize 192.168.0.11:8801,192.168.0.12:8801,192.168.0.13:8801\n\n\
+        Missing nodes are added first, even if they do not run yet. Unlisted members are removed one at a time, \
+        and only while the remaining members are healthy. An unlisted primary switches over first.\n\n\
+        The command is safe to repeat. It needs no local agent, but one listed node must be a running member.")]
+    Resize(Confirmed<ResizeArguments>),
     /// Force a primary after a permanent loss of quorum, or when every node may lack rows.
     #[command(after_help = "Example:\n  \
         xenoncli cluster force-majority\n\n\
@@ -213,4 +221,21 @@ pub(crate) struct ChangeArguments {
     /// Return once the change is accepted, without waiting for the nodes.
     #[arg(long)]
     pub(crate) no_wait: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ResizeArguments {
+    /// Endpoints of all wanted members, including idle nodes and a witness; current members also by name or host.
+    #[arg(required = true, value_name = "NODE,…", value_hint = ValueHint::Other)]
+    pub(crate) nodes: Vec<String>,
+    /// Remove the unlisted members, but add none.
+    #[arg(long)]
+    pub(crate) remove_only: bool,
+    /// Timeout for the whole change, including the wait for healthy members.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub(crate) wait: u64,
+    /// For deployment tools: a file with the endpoints that are deployed now. If it is missing or lists the same nodes,
+    /// the timeout is at most 10 s, and a failure is only a warning.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) deployed: Option<PathBuf>,
 }

@@ -15,8 +15,6 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay before the command reports what it is waiting for.
 const PROGRESS_DELAY: Duration = Duration::from_secs(1);
-/// Maximum number of data-bearing voters in a MariaDB cluster.
-const MARIADB_VOTERS_MAX: usize = 3;
 /// Grace period for agents that are still starting. Slower agents join later by themselves.
 const SILENT_GRACE: Duration = Duration::from_secs(3);
 
@@ -376,10 +374,7 @@ fn listed(nodes: &[NodeId]) -> String {
 /// (L4).
 fn future_voters(joining: &str, count: usize, leader: &NodeStatus) -> String {
     let voters = leader.members.iter().filter(|member| member.standing == Standing::Voter).count();
-    let limit = match xenon_dialect::Dialect::parse(&leader.mysql.version) {
-        Some(dialect) if !dialect.has_semi_sync_wait_count() => MARIADB_VOTERS_MAX,
-        _ => usize::MAX,
-    };
+    let limit = xenon_rolling::voters_max(leader);
     let why = "at most three members of a MariaDB cluster vote; the others replicate, and take over a vote when one \
          becomes free";
     match limit.saturating_sub(voters) {

@@ -3,7 +3,7 @@
 use crate::access::Access;
 use crate::arguments::{ClusterCommand, FormatArguments};
 use crate::commands::change::{self, Change};
-use crate::commands::{events, majority, switchover};
+use crate::commands::{events, majority, resize, switchover};
 use crate::failure::Outcome;
 use crate::output::{self, Output};
 use crate::session::{Answer, REQUEST_TIMEOUT, Session};
@@ -22,6 +22,7 @@ pub(crate) async fn run(command: ClusterCommand, access: &Access, output: Output
         ClusterCommand::Removeidle(options) => {
             return change::run(Change::RemoveIdle, options, access, output).await;
         }
+        ClusterCommand::Resize(options) => return resize::run(options, access, output).await,
         ClusterCommand::ForceMajority(options) => return majority::run(options, access, output).await,
         ClusterCommand::Switchover(options) => return switchover::run(options, false, access, output).await,
         ClusterCommand::Pause(end) => {

@@ -18,6 +18,7 @@ pub(crate) mod mysql;
 pub(crate) mod perf;
 pub(crate) mod raft;
 pub(crate) mod rebuild;
+pub(crate) mod resize;
 pub(crate) mod rolling;
 pub(crate) mod shell;
 pub(crate) mod status;

@@ -6,6 +6,7 @@
 mod admin;
 mod agent;
 mod changes;
+mod chart;
 mod contexts;
 mod daily;
 mod failures;

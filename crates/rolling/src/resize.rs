@@ -1,0 +1,152 @@
+//! Chooses the next step towards a given membership, from the nodes' statuses. Does no IO.
+
+use xenon_api::{MemberStatus, NodeState, NodeStatus};
+use xenon_diagnosis::text;
+use xenon_dialect::Dialect;
+use xenon_election::{NodeId, Standing};
+
+/// Maximum number of data-bearing voters in a MariaDB cluster.
+const MARIADB_VOTERS_MAX: usize = 3;
+
+/// The membership that a cluster should have.
+#[derive(Debug, Clone)]
+pub struct Resize {
+    /// The wanted members.
+    pub members: Vec<NodeId>,
+    /// Ignores the listed nodes that are not members.
+    pub remove_only: bool,
+}
+
+/// One step of a resize.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ResizeStep {
+    /// Adds these nodes as learners.
+    Add(Vec<NodeId>),
+    /// Makes this node the primary, because the leader is to be removed.
+    SwitchOver(NodeId),
+    /// Removes this member.
+    Remove(NodeId),
+    /// The cluster has the wanted membership.
+    Done,
+}
+
+impl Resize {
+    /// Returns the next step, and the status of the node that performs or confirms it. `statuses` come from the listed
+    /// nodes and the members that answer.
+    ///
+    /// # Errors
+    /// No step is safe now. The error describes the obstacle, which may pass.
+    pub fn next_step<'a>(&self, statuses: &[&'a NodeStatus]) -> Result<(&'a NodeStatus, ResizeStep), String> {
+        let members = || statuses.iter().copied().filter(|status| has_member(status, &status.id));
+        let newest = members()
+            .max_by_key(|status| (status.leads(), status.view_id, status.epoch_id))
+            .ok_or("no listed node is a member of a cluster")?;
+        if let Some(other) = members().find(|status| status.cluster != newest.cluster) {
+            return Err(format!("{} and {} belong to different clusters", newest.id, other.id));
+        }
+        let has_surplus = self.surplus(newest).next().is_some();
+        if !newest.leads() && (has_surplus || !self.remove_only) {
+            return Err("the cluster has no leader".to_owned());
+        }
+        let missing: Vec<NodeId> =
+            self.members.iter().filter(|id| !has_member(newest, id)).cloned().collect();
+        if !missing.is_empty() && !self.remove_only {
+            return Ok((newest, ResizeStep::Add(missing)));
+        }
+        let leaving = newest.members.iter().find(|member| member.standing == Standing::Leaving);
+        if let Some(leaving) = leaving.filter(|_| newest.leads()) {
+            return Err(format!("{} is still leaving the cluster", leaving.id));
+        }
+        if has_surplus {
+            return Ok((newest, self.next_removal(newest, statuses)?));
+        }
+        match statuses.iter().find(|status| has_member(newest, &status.id) && self.is_outdated(status)) {
+            Some(status) => Err(format!("{} does not know the new membership yet", status.id)),
+            None => Ok((newest, ResizeStep::Done)),
+        }
+    }
+
+    fn surplus<'a>(&self, status: &'a NodeStatus) -> impl Iterator<Item = &'a MemberStatus> {
+        status.members.iter().filter(|member| !self.members.contains(&member.id))
+    }
+
+    /// Returns whether this member has yet to learn of the change. A disabled agent takes no messages.
+    fn is_outdated(&self, status: &NodeStatus) -> bool {
+        if has_member(status, &status.id) {
+            status.state != NodeState::Stopped && self.surplus(status).next().is_some()
+        } else {
+            !self.remove_only
+        }
+    }
+
+    fn next_removal(&self, leader: &NodeStatus, statuses: &[&NodeStatus]) -> Result<ResizeStep, String> {
+        let status_of =
+            |member: &MemberStatus| statuses.iter().copied().find(|status| status.id == member.id);
+        let votes = |member: &MemberStatus| member.standing == Standing::Voter;
+        // Learners go first, or they would inherit a vote. Unreachable voters follow, to preserve the quorum.
+        let next = self
+            .surplus(leader)
+            .filter(|member| member.id != leader.id)
+            .min_by_key(|member| (votes(member), status_of(member).is_some()));
+        // An absent learner protects nothing, so a failed scale-up can be undone in an unhealthy cluster.
+        if let Some(absent) = next.filter(|member| !votes(member) && status_of(member).is_none()) {
+            return Ok(ResizeStep::Remove(absent.id.clone()));
+        }
+        let remaining = || leader.members.iter().filter(|member| self.members.contains(&member.id));
+        if remaining().all(|member| member.witness || member.standing == Standing::Idle) {
+            return Err("no listed member could become the primary".to_owned());
+        }
+        let has_free_vote = leader.members.iter().filter(|member| votes(member)).count() < voters_max(leader);
+        for member in remaining() {
+            if let Some(problem) = health_problem(member, status_of(member), has_free_vote) {
+                return Err(format!("the remaining member {} {problem}", member.id));
+            }
+        }
+        if !self.members.contains(&leader.id) {
+            let voters: Vec<_> = remaining().filter(|member| votes(member) && !member.witness).collect();
+            let is_fit =
+                |member: &MemberStatus| status_of(member).is_some_and(|status| status.unfit.is_none());
+            // On MariaDB, the remaining members may get their first vote only after a removal.
+            if let Some(successor) =
+                voters.iter().rev().max_by_key(|member| (is_fit(member), member.priority))
+            {
+                return Ok(ResizeStep::SwitchOver(successor.id.clone()));
+            }
+        }
+        let next = next.ok_or("no remaining member has a vote yet")?;
+        Ok(ResizeStep::Remove(next.id.clone()))
+    }
+}
+
+/// Returns how many members may vote. MariaDB waits for one acknowledgement only, which limits their number (L4).
+pub fn voters_max(leader: &NodeStatus) -> usize {
+    match Dialect::parse(&leader.mysql.version) {
+        Some(dialect) if !dialect.has_semi_sync_wait_count() => MARIADB_VOTERS_MAX,
+        _ => usize::MAX,
+    }
+}
+
+fn has_member(status: &NodeStatus, node: &NodeId) -> bool {
+    status.members.iter().any(|member| member.id == *node)
+}
+
+/// Returns why a smaller cluster could not rely on this member, as a phrase that follows its name.
+fn health_problem(member: &MemberStatus, status: Option<&NodeStatus>, has_free_vote: bool) -> Option<String> {
+    let Some(status) = status else { return Some("does not answer".to_owned()) };
+    let replicates = status.mysql.replication.as_ref().is_some_and(|it| it.io_running && it.sql_running);
+    let problem = match status.state {
+        NodeState::Stopped => "takes no part in the cluster",
+        NodeState::Invalid => "has errant transactions",
+        _ if member.witness => return None,
+        _ if status.repair.is_some() => "is repairing its data",
+        _ if !status.mysql.alive => "has a mysqld that does not answer",
+        NodeState::Leader if status.takes_writes() => return None,
+        NodeState::Leader => "leads, but does not accept writes",
+        _ if !replicates => "does not replicate",
+        _ if status.possible_loss.is_some() => "may have lost transactions",
+        _ if member.standing == Standing::Joining && has_free_vote => "has not caught up yet",
+        _ if member.standing == Standing::Idle => return None,
+        _ => return text::lag(status),
+    };
+    Some(problem.to_owned())
+}
