@@ -47,6 +47,9 @@ WITH_PROMTOOL = PROMTOOL=$$(scripts/promtool || true) && export PROMTOOL
 # An S3 server for the backup tests.
 WITH_MINIO = MINIO=$$(scripts/minio || true) && export MINIO
 
+# Helm, for the render tests of the chart.
+WITH_HELM = HELM=$$(scripts/helm || true) && export HELM
+
 # Database drivers for the client port tests.
 WITH_DRIVERS = XENON_DRIVERS=$$(scripts/drivers dir || true) && export XENON_DRIVERS
 
@@ -102,7 +105,7 @@ check: ## Check formatting, run clippy, and run the tests that start no database
 	scripts/skipped '$(TARGET)/nextest/check/junit.xml'
 
 test: setup ## Run the main test suite, real servers included (`make nightly` runs the rest)
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_DRIVERS) && $(WITH_MINIO) && \
+	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_DRIVERS) && $(WITH_MINIO) && $(WITH_HELM) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	$(WITH_PREVIOUS) && \
 	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
@@ -179,7 +182,7 @@ api-fuzz: ## Send generated requests to a real agent's HTTP API, and validate th
 	@cargo build --profile $(PROFILE) -p xenon --bin xenon && \
 	XENON_BIN_DIR='$(BIN_DIR)' scripts/schemathesis $(ARGS)
 
-lint: ## Lint the Rust code, scripts, dashboard and driver tests, and check that the pure crates do no IO
+lint: ## Lint the Rust code, scripts, Helm chart, dashboard and driver tests, and check that the pure crates do no IO
 	@scripts/setup lint
 	cargo fmt --all --check
 	shellcheck $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
@@ -187,6 +190,9 @@ lint: ## Lint the Rust code, scripts, dashboard and driver tests, and check that
 	scripts/check-purity
 	scripts/weblint
 	scripts/drivers lint
+	helm=$$(scripts/helm) && for values in packaging/helm/xenon/ci/*.yaml; do \
+		"$$helm" lint --strict --quiet packaging/helm/xenon --values "$$values" || exit; \
+	done
 	cargo clippy --workspace --all-targets -- -D warnings
 
 deb: ## Build the Debian package (PROFILE=dev: quickly, not optimised)

@@ -22,6 +22,9 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("chown ", "needs the user that the package makes: packaging/test looks at the owners"),
     ("export PATH", "is for a person's shell; tests name their programs"),
     ("export MYSQL_BASEDIR", "make test sets it in the same way"),
+    ("docker ", "needs a container engine; the manual says that the image recipe is not tested"),
+    ("helm ", "needs Kubernetes: make test-kubernetes installs and upgrades the chart"),
+    ("base64 ", "only decodes the output of kubectl"),
     ("kubectl ", "needs Kubernetes"),
     (
         "make ",
@@ -41,6 +44,7 @@ const NOT_RUN: &[(&str, &str)] = &[
         "xenoncli doctor --verbose",
         "shows TLS findings there, which tests/tests/stories/verified_tls.rs checks",
     ),
+    ("xenoncli cluster resize", "tests/tests/stories/resize.rs runs it"),
     ("xenon --check", "crates/xenon/tests/commands/agent/check.rs runs it"),
     (
         "xenoncli cluster force-majority",
