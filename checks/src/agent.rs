@@ -49,6 +49,7 @@ impl Cluster {
             rescue: None,
             rescue_of: 0,
             takeover: Takeover::default(),
+            survey: None,
             copy: None,
             armed: BTreeMap::new(),
             is_lost: false,

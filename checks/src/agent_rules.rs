@@ -23,6 +23,14 @@ pub enum AgentRule {
     AcceptBelowAnyLeader,
     /// C4: the primary of an existing topology campaigns first.
     LetSourceLead,
+    /// C7: a cluster is founded only if every listed node answers.
+    AllMustAnswer,
+    /// C7: the first listed node needs the same answers as any other.
+    FirstMemberAsksToo,
+    /// C7: a node does not found a cluster while another one claims to be the founder.
+    ClaimBeforeFounding,
+    /// C7: the answer of an agent that started during the survey does not count.
+    DistrustNewAgents,
     /// V5: a deposed primary reports its position only once it can acknowledge no more commits.
     CloseBeforeReading,
     /// L3: a server opens when its marker has been acknowledged, not before.

@@ -27,6 +27,10 @@ pub struct Cluster {
     pub changes: Vec<Change>,
     /// C6: the nodes that can be lost permanently, all at once.
     pub losable: Vec<usize>,
+    /// S4: the nodes that can lose their volume. The length of the list bounds the number of losses.
+    pub volumes: Vec<usize>,
+    /// C7: start without a cluster. The `candidates` may found one.
+    pub forms_itself: bool,
     /// How elections begin.
     pub elections: Elections,
     /// The nodes that may campaign at any time.
@@ -185,6 +189,8 @@ impl Cluster {
             bounds: Bounds { terms: 2, ..Bounds::default() },
             changes: Vec::new(),
             losable: Vec::new(),
+            volumes: Vec::new(),
+            forms_itself: false,
             elections: Elections::CampaignNow,
             candidates: (0..count).collect(),
             links: Vec::new(),
@@ -333,6 +339,12 @@ impl Cluster {
         self
     }
 
+    /// S4: lets these nodes lose their record and their data.
+    pub(crate) fn may_lose_volumes(mut self, volumes: &[usize]) -> Cluster {
+        self.volumes = volumes.to_vec();
+        self
+    }
+
     pub(crate) fn returns(mut self, returns: u8) -> Cluster {
         self.bounds.returns = returns;
         self
@@ -390,6 +402,7 @@ impl fmt::Display for Cluster {
         write!(f, ", {}", self.bounds)?;
         let modes = [
             (self.slow_servers, "slow servers"),
+            (self.forms_itself, "self-forming"),
             (self.freezes_early, "early freezes"),
             (self.elections == Elections::PreVotes, "pre-votes"),
             (self.elections == Elections::Timed, "leases"),
@@ -406,6 +419,9 @@ impl fmt::Display for Cluster {
         }
         if let Some(set_up) = &self.set_up {
             write!(f, ", that replicate already, {} set up by themselves", set_up.len())?;
+        }
+        if !self.volumes.is_empty() {
+            write!(f, ", {} lost volumes", self.volumes.len())?;
         }
         if !self.prelude.actions.is_empty() {
             write!(f, ", after {} steps", self.prelude.actions.len())?;

@@ -12,6 +12,8 @@ pub(crate) struct History {
     pub(crate) leaders: BTreeMap<Term, (usize, BTreeSet<Item>)>,
     /// I1 is broken.
     pub(crate) two_leaders: bool,
+    /// I10 is broken.
+    pub(crate) founded_twice: bool,
     /// Transactions whose clients got their OK, and markers that were acknowledged, each with the term of the
     /// primary.
     pub(crate) acknowledged: BTreeSet<(Term, Item)>,

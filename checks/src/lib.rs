@@ -8,6 +8,7 @@
 mod agent;
 mod agent_rules;
 mod cluster;
+mod founding;
 mod history;
 mod invariants;
 mod model;
@@ -21,6 +22,7 @@ mod setup;
 mod state;
 mod takeover;
 mod transitions;
+mod volume_loss;
 
 pub use agent_rules::{AgentRule, AgentRules};
 pub use cluster::{Bounds, Change, Cluster, Elections, Prelude};

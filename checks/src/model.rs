@@ -1,6 +1,7 @@
 //! The model's actions, and its interface to the checker.
 
 use crate::cluster::{Change, Cluster};
+use crate::founding::unformed;
 use crate::invariants;
 use crate::network::Envelope;
 use crate::setup::formed;
@@ -27,6 +28,7 @@ pub(crate) struct Spent {
     pub(crate) changes: u8,
     pub(crate) errant_leaders: u8,
     pub(crate) losses: u8,
+    pub(crate) volumes: u8,
     pub(crate) forces: u8,
     pub(crate) returns: u8,
 }
@@ -104,6 +106,16 @@ pub enum Action {
     ChangeConfig(usize, Change),
     /// F2: an operator lets an INVALID node lead.
     LeadWithErrant(usize),
+    /// C7: the node claims to be the founder, and begins a survey.
+    Claim(usize),
+    /// C7: the second node answers the survey of the first.
+    Ask(usize, usize),
+    /// C7: the node founds a cluster, or drops its claim.
+    EndSurvey(usize),
+    /// S4: the node starts again without its record and its data.
+    LoseVolume(usize),
+    /// S4: the first node offers its config to the second, which has none.
+    Offer(usize, usize),
     /// C6: all hosts that can be lost fail permanently.
     LoseHosts,
     /// C6: an operator runs `force-majority` on this node.
@@ -135,6 +147,7 @@ impl Model for Cluster {
     fn init_states(&self) -> Vec<State> {
         match &self.set_up {
             Some(set_up) => vec![existing_topology(self, set_up)],
+            None if self.forms_itself => vec![unformed(self)],
             None => vec![formed(self)],
         }
     }

@@ -5,7 +5,8 @@ use crate::cluster::{Change, Cluster, Elections};
 use crate::model::Action;
 use crate::runs::{
     alone, alone_with_a_tail, crash_behind_a_backlog, election_behind_a_handover, five_after_relay_log_loss,
-    fourth_that_waits_for_one, restored, rewound_too_far, three_left_of_seven,
+    fourth_that_waits_for_one, lost_volume_beside_a_stale_leader, replaced_volume, restored, rewound_too_far,
+    self_forming, three_left_of_seven, two_lost_volumes,
 };
 use crate::search::Run;
 use std::time::Duration;
@@ -19,6 +20,7 @@ pub fn mutants() -> Vec<Run> {
     runs.extend(yield_mutants());
     runs.extend(membership_mutants());
     runs.extend(server_mutants());
+    runs.extend(volume_mutants());
     runs
 }
 
@@ -227,5 +229,24 @@ fn server_mutants() -> Vec<Run> {
         ),
         mutant("I4 goes on as it was", AgentRule::NewUuidAfterGtidLoss, alone().binlog_losses(1), "I4"),
         mutant("W1 keeps its server_uuid", AgentRule::NewServerUuid, reuse, "I4"),
+    ]
+}
+
+fn volume_mutants() -> Vec<Run> {
+    let stale = lost_volume_beside_a_stale_leader;
+    vec![
+        mutant("C7 a majority suffices", AgentRule::AllMustAnswer, self_forming(), "I10"),
+        mutant("C7 the first member begins", AgentRule::FirstMemberAsksToo, self_forming(), "I10"),
+        mutant("C7 ignores a rival founder", AgentRule::ClaimBeforeFounding, self_forming(), "I10"),
+        mutant("C7 trusts a restarted agent", AgentRule::DistrustNewAgents, self_forming(), "I10"),
+        mutant("S4 takes a candidate's config", Rule::RecordFromLeaderOnly, two_lost_volumes(), "I2"),
+        mutant("S4 renews a stale leader's lease", Rule::LeaseNeedsRecords, stale(), "I2"),
+        mutant(
+            "S4 follows a resuming leader",
+            Rule::RecordFromConfirmedLeader,
+            stale().beats(0).restarts(1),
+            "I2",
+        ),
+        mutant("S4 votes before it has caught up", Rule::DoubtAfterLostRecord, replaced_volume(), "I2"),
     ]
 }

@@ -30,7 +30,7 @@ impl Cluster {
     /// Returns whether this node's config has lost its quorum, and the bounds allow `force-majority`.
     pub(crate) fn may_force(&self, node: &Node, state: &State) -> bool {
         let Some(config) = node.core.record().config.as_ref() else { return false };
-        let left = config.voters().filter(|id| !is_lost(state, id)).count();
+        let left = config.voters().filter(|id| !is_lost(state, id) && !is_blank(state, id)).count();
         state.spent.forces < self.bounds.forces && left < config.majority()
     }
 
@@ -42,13 +42,24 @@ impl Cluster {
         let record = state.nodes.get(at)?.core.record();
         let members = record.config.as_ref()?.members.keys();
         let lost = members.filter(|id| is_lost(state, id)).cloned().collect();
+        let blank: Vec<_> =
+            record.config.as_ref()?.voters().filter(|id| is_blank(state, id)).cloned().collect();
         let term =
             if self.agent_rules.keep(AgentRule::ForceLaterTerm) { self.forced_term() } else { record.term };
-        self.step(state, at, Event::Request(Request::ForceMajority { lost, term, repair: false }));
+        if !blank.is_empty() {
+            // The operator accepts the loss of the transactions that were only on the lost volumes.
+            let State { nodes, history, .. } = state;
+            history.acknowledged.retain(|(_, item)| nodes.iter().any(|node| node.mysqld.has(*item)));
+        }
+        self.step(state, at, Event::Request(Request::ForceMajority { lost, blank, term, repair: false }));
         Some(())
     }
 }
 
 fn is_lost(state: &State, id: &NodeId) -> bool {
     index(id).and_then(|at| state.nodes.get(at)).is_some_and(|node| node.is_lost)
+}
+
+fn is_blank(state: &State, id: &NodeId) -> bool {
+    index(id).is_some_and(|at| state.is_blank(at))
 }

@@ -39,6 +39,38 @@ pub(crate) fn restored() -> Cluster {
     Cluster { inherits_marker: true, ..three().terms(3).writes(1).once().only_candidates(&[0, 1]) }
 }
 
+/// C7: n1 and n2 may found a cluster, and may lose their volumes.
+pub(crate) fn self_forming() -> Cluster {
+    Cluster { forms_itself: true, ..three().once().only_candidates(&[0, 1]).may_lose_volumes(&[0, 1]) }
+}
+
+/// S4: n3 may lose its volume while n2 campaigns.
+fn one_lost_volume() -> Cluster {
+    three().writes(1).beats(2).once().only_candidates(&[1]).may_lose_volumes(&[2])
+}
+
+/// S4: as [`one_lost_volume`], but only n3 could tell n1 of a later term.
+pub(crate) fn lost_volume_beside_a_stale_leader() -> Cluster {
+    one_lost_volume().only_links(&[(0, 2), (2, 0), (1, 2), (2, 1)])
+}
+
+/// S4: n3 has acknowledged a write that n2 lacks, and has lost its volume. n2 has confirmed the leader since.
+pub(crate) fn replaced_volume() -> Cluster {
+    let actions = vec![
+        Action::Write(0),
+        Action::Receive(2),
+        Action::Acknowledge(0),
+        Action::LoseVolume(2),
+        Action::Beat(0),
+    ];
+    one_lost_volume().after_delivering(actions).only_links(&[(0, 2), (1, 2), (2, 1), (1, 0), (0, 1)])
+}
+
+/// S4: the primary and a replica may lose their volumes.
+pub(crate) fn two_lost_volumes() -> Cluster {
+    three().writes(1).once().only_candidates(&[1]).may_lose_volumes(&[0, 2])
+}
+
 /// C5: the primary of a pair has acknowledged a write alone, for its replica was down, and then died.
 pub(crate) fn alone_with_a_tail() -> Cluster {
     let degraded = vec![
@@ -190,6 +222,10 @@ pub(crate) fn rewound_too_far() -> Cluster {
 
 fn test() -> Vec<Named> {
     vec![
+        ("a cluster forms itself", self_forming()),
+        ("a lost volume", one_lost_volume().beats(0)),
+        ("a replaced volume", replaced_volume()),
+        ("two lost volumes", two_lost_volumes().may_lose(&[], 1)),
         ("elections and writes", three().writes(1).slow().only_candidates(&[1])),
         ("voters freeze early", three().writes(1).slow().freezes_early().once().only_candidates(&[1])),
         ("an agent crashes", three().restarts(1).once().only_candidates(&[1])),
@@ -284,6 +320,12 @@ fn usual() -> Vec<Named> {
             three().writes(1).row_losses(1).rebuilds(1).once().only_candidates(&[1, 2]),
         ),
         ("a rebuild", three().writes(1).rebuilds(1).once()),
+        ("a cluster forms itself", self_forming().restarts(1)),
+        ("a lost volume", one_lost_volume().beats(1)),
+        ("a replaced volume", replaced_volume().writes(2)),
+        ("a lost volume, a stale leader", lost_volume_beside_a_stale_leader()),
+        ("a lost volume, an agent crashes", lost_volume_beside_a_stale_leader().beats(0).restarts(1)),
+        ("two lost volumes", two_lost_volumes().may_lose(&[], 1).only_candidates(&[0, 1, 2])),
         ("two rebuilds", three().writes(1).rebuilds(2).once().only_candidates(&[1])),
         ("two voters", Cluster::of_voters(2).writes(2).restarts(1).once()),
         ("two voters, and a third", growing.beats(2).only_candidates(&[1])),

@@ -1,5 +1,6 @@
 //! The model's state: nodes, network and history.
 
+use crate::founding::Survey;
 use crate::history::History;
 use crate::model::Spent;
 use crate::mysqld::{Item, Mysqld, uuid_of};
@@ -50,6 +51,8 @@ pub(crate) struct Node {
     /// The donor of that rescue.
     pub(crate) rescue_of: usize,
     pub(crate) takeover: Takeover,
+    /// C7: the survey in progress, while the node claims to be the founder.
+    pub(crate) survey: Option<Survey>,
     /// W4: the copy for a rebuild, with the donor's data as of its start.
     pub(crate) copy: Option<Vec<Item>>,
     /// The armed timers, among those that are modelled.

@@ -2,6 +2,7 @@
 
 use crate::agent_rules::AgentRule;
 use crate::cluster::{Change, Cluster, Elections};
+use crate::founding::Survey;
 use crate::model::Action;
 use crate::mysqld::{Item, Primary, ServerUuid, as_set, marker, uuid_of};
 use crate::network::Envelope;
@@ -20,6 +21,8 @@ impl Cluster {
             return self.actions_of_server(at, node, state, actions);
         }
         self.timers(at, node, state, actions);
+        self.founding_actions(at, node, actions);
+        self.volume_actions(at, node, state, actions);
         if self.may_campaign_now(at, node) {
             actions.push(Action::CampaignNow(at));
         }
@@ -271,6 +274,11 @@ impl Cluster {
                 self.step(state, at, Event::Timer(Timer::LeaderFresh));
                 self.step(state, at, Event::Request(Request::LeadWithErrant));
             }
+            Action::Claim(at) => state.node(at)?.survey = Some(Survey::default()),
+            Action::Ask(at, other) => self.ask(state, at, other)?,
+            Action::EndSurvey(at) => self.end_survey(state, at)?,
+            Action::LoseVolume(at) => self.lose_volume(state, at)?,
+            Action::Offer(from, to) => self.offer(state, from, to)?,
             Action::LoseHosts => self.lose_hosts(state)?,
             Action::ForceMajority(at) => self.force_majority(state, at)?,
             Action::Return(at) => {

@@ -188,3 +188,31 @@ fn a_host_loses_power_and_rows() {
     holds("a host loses power and rows");
     are_found(&["S3 leads without rows"]);
 }
+
+#[test]
+fn a_cluster_forms_itself() {
+    holds("a cluster forms itself");
+    are_found(&[
+        "C7 a majority suffices",
+        "C7 the first member begins",
+        "C7 ignores a rival founder",
+        "C7 trusts a restarted agent",
+    ]);
+}
+
+#[test]
+fn volumes_are_lost() {
+    holds("a lost volume");
+    holds("a replaced volume");
+    holds("two lost volumes");
+}
+
+#[test]
+fn mutants_of_lost_volumes_are_found() {
+    are_found(&[
+        "S4 takes a candidate's config",
+        "S4 renews a stale leader's lease",
+        "S4 follows a resuming leader",
+        "S4 votes before it has caught up",
+    ]);
+}

@@ -30,6 +30,9 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     if cluster.elections == Elections::Timed {
         properties.push(Property::always("I5", |_, state: &State| i5_address::holds(state)));
     }
+    if cluster.forms_itself {
+        properties.push(Property::always("I10", |_, state: &State| !state.history.founded_twice));
+    }
     if cluster.inherits_marker {
         properties.push(Property::always("V2 unused term", |_, state: &State| !leads(state, 1)));
     }
@@ -131,6 +134,11 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
     if cluster.bounds.power_losses > 0 && cluster.bounds.beats > 2 {
         properties.push(Property::sometimes("a node that is trusted again", |_, state: &State| {
             state.nodes.iter().any(|node| node.boots > 0 && node.record.possible_loss.is_none())
+        }));
+    }
+    if !cluster.volumes.is_empty() && !from_the_start {
+        properties.push(Property::sometimes("a node that follows on a new volume", |_, state: &State| {
+            state.nodes.iter().any(|node| node.mysqld.uuid.generation > 0 && node.mysqld.source.is_some())
         }));
     }
     if cluster.bounds.errant_leaders > 0 {

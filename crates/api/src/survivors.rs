@@ -83,8 +83,19 @@ impl<'a> Survivors<'a> {
         self.positions().filter(|(.., other)| !position.at_least_as_recent_as(other)).map(|(id, ..)| id)
     }
 
+    /// S4: returns the voters that answer but cannot vote, because they have no record.
+    pub fn blank_voters(&self) -> Vec<NodeId> {
+        self.voters.keys().copied().filter(|id| self.is_blank(id)).cloned().collect()
+    }
+
+    fn is_blank(&self, id: &NodeId) -> bool {
+        self.facts.get(id).is_some_and(|facts| facts.cluster.is_none() && facts.term == 0)
+            && self.facts.values().any(|facts| facts.config.term > 0)
+    }
+
     fn answering_voters(&self) -> impl Iterator<Item = (&'a NodeId, &'a SurvivorFacts)> {
-        self.voters.keys().filter_map(|id| Some((*id, *self.facts.get(id)?)))
+        let with_record = self.voters.keys().filter(|id| !self.is_blank(id));
+        with_record.filter_map(|id| Some((*id, *self.facts.get(id)?)))
     }
 
     fn positions(&self) -> impl Iterator<Item = (&'a NodeId, &'a SurvivorFacts, &'a Position)> {

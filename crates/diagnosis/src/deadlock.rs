@@ -73,10 +73,17 @@ impl Cluster<'_> {
         {
             return Some(lead_with_errant(status));
         }
+        let blank: Vec<String> = survivors.blank_voters().iter().map(ToString::to_string).collect();
+        let lost_volumes = format!(
+            "{} started without a record, as after the loss of a volume, and may have had transactions that {node} lacks",
+            blank.join(" and ")
+        );
         let cause = if facts.repair.is_some() {
             "the data of the most recent node conflicts with its logs and needs a repair, which can skip acknowledged changes"
         } else if facts.incomplete.is_some() {
             "every node with the most recent transactions may lack rows"
+        } else if !blank.is_empty() {
+            &lost_volumes
         } else if survivors.facts.values().any(|facts| facts.is_in_doubt) {
             "too many voters may have lost what they acknowledged"
         } else {

@@ -388,7 +388,9 @@ impl Election {
             Request::Rejoin(rejoin) => self.set_rejoin(rejoin, out),
             Request::Prefer { node, priority } => self.prefer(&node, priority, out),
             Request::LeadWithErrant => self.lead_with_errant(out),
-            Request::ForceMajority { lost, term, repair } => self.force_majority(&lost, term, repair, out),
+            Request::ForceMajority { lost, blank, term, repair } => {
+                self.force_majority(&lost, &blank, term, repair, out);
+            }
             Request::Disable => self.disable(out),
             Request::Enable => self.enable(out),
         }

@@ -161,6 +161,8 @@ pub enum Request {
     ForceMajority {
         /// The members declared lost.
         lost: Vec<NodeId>,
+        /// S4: the voters that answer but have no record. They become learners.
+        blank: Vec<NodeId>,
         /// Later than any term that they can have reached.
         term: Term,
         /// The server is unfit only because of conflicts in its data, which it repairs as the leader.

@@ -23,6 +23,7 @@ impl Election {
         rank: u8,
         out: &mut Out,
     ) {
+        let lost_record = members.as_ref().is_some_and(|members| self.has_lost_its_record(members));
         if self.record.config.is_none() {
             // C4: a node that never had a config takes the one in which it is a member.
             match &members {
@@ -31,7 +32,8 @@ impl Election {
                 Some(members)
                     if members.members.contains_key(&self.id)
                         && term >= self.record.term
-                        && !info.suspended =>
+                        && !info.suspended
+                        && !(lost_record && info.unconfirmed) =>
                 {
                     if term > self.record.term {
                         self.adopt_term(term, &format!("{from} leads"), out);
@@ -68,6 +70,9 @@ impl Election {
         }
         if let Some(members) = members {
             self.take_config(members, out);
+        }
+        if lost_record {
+            self.on_record_restored(&from, out);
         }
         let new_leader = self.leader.as_ref().is_none_or(|leader| leader.id != from);
         if new_leader || !self.leader_fresh {

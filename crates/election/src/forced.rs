@@ -17,9 +17,16 @@ use crate::rules::Rule;
 const ROUNDS_BETWEEN_NOTICES: u64 = 50;
 
 impl Election {
-    /// Removes the `lost` members and campaigns. `term` must exceed any term that they can have reached. The caller
-    /// checks that they are gone and that no survivor is ahead of this node.
-    pub(crate) fn force_majority(&mut self, lost: &[NodeId], term: Term, repair: bool, out: &mut Out) {
+    /// Removes the `lost` members, makes the `blank` voters learners (S4), and campaigns. `term` must exceed any term
+    /// that they can have reached. The caller checks that they are gone and that no survivor is ahead of this node.
+    pub(crate) fn force_majority(
+        &mut self,
+        lost: &[NodeId],
+        blank: &[NodeId],
+        term: Term,
+        repair: bool,
+        out: &mut Out,
+    ) {
         let Some(mut next) = self.record.config.clone() else {
             return out.refuse("this node belongs to no cluster", "form one: xenoncli cluster add");
         };
@@ -44,6 +51,9 @@ impl Election {
         }
         let data_voters = next.data_voters().count();
         next.members.retain(|id, _| !lost.contains(id));
+        for (_, member) in next.members.iter_mut().filter(|(id, _)| blank.contains(id)) {
+            member.standing = Standing::Joining;
+        }
         if let Some(own) = next.members.get_mut(&self.id) {
             own.standing = Standing::Voter;
         }

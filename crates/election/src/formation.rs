@@ -7,6 +7,7 @@ use crate::group::{ConfigId, GroupConfig, MEMBERS_MAX, Member, Rejoin, Standing}
 use crate::ids::{NodeId, Term};
 use crate::message::Message;
 use crate::record::Record;
+use crate::rules::Rule;
 use std::collections::BTreeMap;
 use xenon_gtid::Uuid;
 
@@ -157,11 +158,19 @@ impl Election {
         let Some(mine) = self.config() else {
             // A term without a config means that this node left a disbanded cluster, which it must not rejoin.
             let is_led = offered.id.term > 0 || self.record.term == 0;
-            if offered.members.contains_key(&self.id) && is_led {
+            let lost_record = self.has_lost_its_record(&offered);
+            // S4: an empty server would vote for any candidate, however much that candidate lacks.
+            let lost_data = lost_record
+                && self.surviving_marker(&offered).is_none()
+                && self.rules.keep(Rule::RecordFromLeaderOnly);
+            if offered.members.contains_key(&self.id) && is_led && !lost_data {
                 out.note(Note::Config {
                     what: format!("member of cluster {}, invited by {from}", offered.cluster),
                 });
                 self.enter(offered, out);
+                if lost_record {
+                    self.on_record_restored(&from, out);
+                }
             }
             return;
         };

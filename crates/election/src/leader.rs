@@ -296,6 +296,7 @@ impl Election {
             },
             open: leader.open,
             suspended: leader.suspended.is_some(),
+            unconfirmed: self.is_unconfirmed(leader),
             reserves: self.reserves(leader),
             hands_over_here: false,
             primary: None,
@@ -341,10 +342,15 @@ impl Election {
     /// L1: the lease counts from the sending of the newest round that a majority has answered.
     fn count_round(&mut self, out: &mut Out) {
         let (Some(config), Role::Leader(leader)) = (&self.record.config, &mut self.role) else { return };
+        let counts = |peer: &&Peer| peer.has_record() || !self.rules.keep(Rule::LeaseNeedsRecords);
         let mut rounds: Vec<u64> = config
             .voters()
             .map(|id| {
-                if *id == self.id { leader.round } else { leader.peers.get(id).map_or(0, |peer| peer.round) }
+                if *id == self.id {
+                    leader.round
+                } else {
+                    leader.peers.get(id).filter(counts).map_or(0, |peer| peer.round)
+                }
             })
             .collect();
         rounds.sort_unstable_by_key(|round| Reverse(*round));

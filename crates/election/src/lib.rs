@@ -20,6 +20,7 @@ mod group;
 mod handover;
 mod ids;
 mod leader;
+mod lost_record;
 mod message;
 mod peer_reports;
 mod position;

@@ -28,6 +28,9 @@ pub struct LeaderInfo {
     /// D4: the leader has lost its lease and is only probing. This heartbeat does not delay an election.
     #[serde(default)]
     pub suspended: bool,
+    /// S4: the leader is resuming or paused, and no majority has confirmed its term lately.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unconfirmed: bool,
     /// F2: the nodes that must acknowledge in addition to the healthy voters.
     #[serde(default, skip_serializing_if = "Reserves::is_unsaid")]
     pub reserves: Reserves,

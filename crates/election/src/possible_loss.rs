@@ -274,7 +274,7 @@ impl PossibleLoss {
         PossibleLoss { reason, by_reboot: false, holes: false, rows: false, forced: false }
     }
 
-    fn with_holes(reason: String) -> PossibleLoss {
+    pub(crate) fn with_holes(reason: String) -> PossibleLoss {
         PossibleLoss { holes: true, ..PossibleLoss::of_tail(reason) }
     }
 

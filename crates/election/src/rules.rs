@@ -76,6 +76,14 @@ pub enum Rule {
     OutwaitCommits,
     /// S3: a node whose tables may lack what its GTID set has does not lead, however much it catches up.
     NoticeLostRows,
+    /// S4: a voter that has lost its record and its data does not accept the config from a candidate.
+    RecordFromLeaderOnly,
+    /// S4: a voter without a record does not accept the config from a leader that has no lease.
+    RecordFromConfirmedLeader,
+    /// S4: the replies of a voter without a record renew no lease.
+    LeaseNeedsRecords,
+    /// S4: a voter that has received its config again is in doubt until it has caught up.
+    DoubtAfterLostRecord,
     /// C5: W is lowered only if every election needs the leader.
     LowerOnlyAlone,
     /// W2: a rescued transaction counts when it is executed here.

@@ -22,6 +22,7 @@ mod fitness;
 pub mod flow;
 mod follow;
 pub mod formation;
+pub mod founding;
 mod freeze;
 pub mod health;
 mod locks;

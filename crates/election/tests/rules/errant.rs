@@ -143,6 +143,7 @@ fn f2_leader_set_at_election_is_final() {
         suspended: false,
         reserves: Reserves::Unsaid,
         commits_wait: false,
+        unconfirmed: false,
         hands_over_here: false,
         primary: None,
         target: None,

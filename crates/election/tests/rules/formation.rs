@@ -82,6 +82,7 @@ fn d4_a_suspended_leader_gives_a_fresh_node_neither_term_nor_config() {
         suspended: true,
         reserves: Reserves::Unsaid,
         commits_wait: false,
+        unconfirmed: false,
         hands_over_here: false,
         primary: None,
         target: None,

@@ -266,6 +266,7 @@ impl Node {
             suspended: false,
             reserves: Reserves::Unsaid,
             commits_wait: false,
+            unconfirmed: false,
             hands_over_here: false,
             primary: None,
             target: None,

@@ -165,6 +165,7 @@ fn s3_possible_loss_lasts_while_commits_await_second_ack() {
             suspended: false,
             reserves: Reserves::Rest,
             commits_wait,
+            unconfirmed: false,
         };
         node.observe(received);
         node.hear(

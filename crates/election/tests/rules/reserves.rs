@@ -64,6 +64,7 @@ fn beat(node: &mut Node, reserves: Reserves) {
         suspended: false,
         reserves,
         commits_wait: false,
+        unconfirmed: false,
         hands_over_here: false,
         primary: None,
         target: None,

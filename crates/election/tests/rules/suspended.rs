@@ -44,6 +44,7 @@ fn d4_suspended_leader_does_not_delay_election() {
         suspended: true,
         reserves: Reserves::Unsaid,
         commits_wait: false,
+        unconfirmed: false,
         hands_over_here: false,
         primary: None,
         target: None,

@@ -226,7 +226,10 @@ pub(crate) fn on_survivors(
     }
     Some((
         Decision { lost: names(&lost), plan, by },
-        (Ask::ForceMajority { lost, term, repair }, ReplyTo::Caller(caller)),
+        (
+            Ask::ForceMajority { lost, blank: left.survivors().blank_voters(), term, repair },
+            ReplyTo::Caller(caller),
+        ),
     ))
 }
 

@@ -97,7 +97,7 @@ impl<'a> MemberReplies<'a> {
         self.facts.get(id)?.repair.as_deref()
     }
 
-    fn survivors(&self) -> Survivors<'_> {
+    pub(super) fn survivors(&self) -> Survivors<'_> {
         let voters = self.config.voters().map(|id| (id, self.config.priority(id))).collect();
         Survivors { voters, facts: self.facts.iter().collect() }
     }
@@ -246,7 +246,8 @@ impl<'a> MemberReplies<'a> {
         }
         let mut losses = Vec::new();
         let incomplete = self.facts.get(keep).and_then(|facts| facts.incomplete.as_ref());
-        if self.lost.is_empty() {
+        let blank = self.survivors().blank_voters();
+        if self.lost.is_empty() && blank.is_empty() {
             return vec![match incomplete {
                 Some(why) => format!("rows of {keep}, whose data may be incomplete ({why})"),
                 None => format!("nothing that a voter has received from a primary: {keep} has all of it"),
@@ -271,7 +272,7 @@ impl<'a> MemberReplies<'a> {
             return losses;
         };
         let node = &primary.node;
-        if self.facts.contains_key(node) {
+        if self.facts.contains_key(node) && !blank.contains(node) {
             losses.push(format!(
                 "nothing, unless the lost nodes have elected another primary since: {node} was the primary, and has \
                  every acknowledged transaction"
@@ -420,6 +421,15 @@ mod tests {
         let beside = |other| describe(&asked(5, 5, &[(4, other), (5, chosen.clone())], true));
         assert!(beside(broken(5)).starts_with("keep n5"));
         assert!(beside(SurvivorFacts { members: None, ..broken(5) }).contains("the agent of n4 is too old"));
+    }
+
+    #[test]
+    fn voters_without_a_record_stay_members_and_their_data_counts_as_lost() {
+        let blank = SurvivorFacts::default;
+        let plan = asked(3, 2, &[(1, blank()), (2, replica(7)), (3, blank())], true).unwrap();
+        assert_eq!(plan.lost(), []);
+        assert!(plan.losses.concat().starts_with("2 transaction(s) that n1, the primary"), "{plan:?}");
+        assert!(asked(3, 2, &[(1, blank()), (2, replica(7)), (3, replica(9))], false).is_err());
     }
 
     #[test]
