@@ -8,6 +8,7 @@ mod agent_locked_out;
 mod api_fuzz;
 mod apply_backlog;
 mod backup;
+mod bootstrap;
 mod broken_applier;
 mod cli;
 mod client_port;

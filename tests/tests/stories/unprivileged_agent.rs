@@ -13,11 +13,28 @@ use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
 const USER: u32 = 65_534;
 
 /// Copies the server and the agent to a directory that all users can read.
-fn public_copy(dir: &Path, base: &Installation, bins: &Executables) -> Result<(Installation, Executables)> {
+pub(crate) fn public_copy(
+    dir: &Path,
+    base: &Installation,
+    bins: &Executables,
+) -> Result<(Installation, Executables)> {
     std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o755))?;
     let copied = Command::new("cp").arg("-a").arg(&base.dir).arg(dir.join("base")).status()?;
     ensure!(copied.success(), "the server is copied");
-    patch_loader_path(&dir.join("base/bin/mysqld"), &base.dir, &dir.join("base"))?;
+    // The programs that `scripts/mariadb` has fetched start through scripts with absolute paths.
+    for entry in std::fs::read_dir(dir.join("base/bin"))?.flatten() {
+        if entry.file_type()?.is_file()
+            && let Ok(script) = std::fs::read_to_string(entry.path())
+        {
+            let [before, now] = [&base.dir, &dir.join("base")].map(|path| path.display().to_string());
+            std::fs::write(entry.path(), script.replace(&before, &now))?;
+        }
+    }
+    patch_loader_path(
+        &dir.join("base").join(base.mysqld.strip_prefix(&base.dir)?),
+        &base.dir,
+        &dir.join("base"),
+    )?;
     let xenon = dir.join("xenon");
     std::fs::copy(&bins.xenon, &xenon)?;
     Ok((Installation::at(&dir.join("base"))?, Executables { xenon, ..bins.clone() }))
