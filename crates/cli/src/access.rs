@@ -41,6 +41,16 @@ pub(crate) fn environment() -> xenon_config::Environment {
     }
 }
 
+/// Fails if the environment overrides a key, for commands that write their own configurations.
+pub(crate) fn refuse_overrides(why: &str) -> Outcome {
+    match xenon_host::config_overrides().first() {
+        None => Ok(()),
+        Some((name, _)) => {
+            Err(Failure::new(format!("{} is set, and {why}", name.display())).hint("unset it").usage())
+        }
+    }
+}
+
 impl Access {
     /// Resolves the cluster. The order of precedence is the command line, the environment, a configuration in a default
     /// location, and the context selected by `context use`.

@@ -33,6 +33,7 @@ use crate::commands::events::EventsArguments;
 use crate::commands::explain::ExplainArguments;
 use crate::commands::failover::FailoverCommand;
 use crate::commands::init::InitArguments;
+use crate::commands::setup::SetupArguments;
 use crate::completion;
 use crate::output::Output;
 use crate::playground::PlaygroundArguments;
@@ -167,6 +168,8 @@ pub(crate) enum Command {
     /// Explain which nodes can lead, and which would take over if the primary failed now.
     #[command(after_help = "Examples:\n  xenoncli explain\n  xenoncli explain 192.168.0.12:8801")]
     Explain(ExplainArguments),
+    /// Configure and start a new node; the same command on each host makes a cluster.
+    Setup(Box<SetupArguments>),
     /// Write a configuration for this host's agent.
     Init(Box<InitArguments>),
     /// Check each node's server, settings, host and network connections.

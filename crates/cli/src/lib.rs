@@ -120,6 +120,7 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
         Command::Xenon { command } => commands::xenon::run(command, access, output).await,
         Command::Failover { command } => commands::failover::run(command, access, output).await,
         Command::Explain(options) => commands::explain::run(options, access, output).await,
+        Command::Setup(options) => Box::pin(commands::setup::run(*options, access, output)).await,
         Command::Init(options) => commands::init::run(*options, access.config.as_deref(), output),
         Command::Doctor(options) => commands::doctor::run(options, access, output).await,
         Command::Top(options) => commands::top::run(options, access, output).await,

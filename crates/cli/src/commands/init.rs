@@ -7,6 +7,9 @@ mod mha;
 mod mha_file;
 mod option_file;
 
+pub(super) use found::distribution_option_file;
+pub(super) use mariadb::is_installed_in as is_mariadb_installed_in;
+
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
 use crate::password::{self, PasswordSource};
@@ -147,16 +150,7 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
         options.extra_sections.clone_from(&import.sections);
     }
     let text = xenon_config::template(&options);
-    let loaded = xenon_config::parse(&text, &path).map_err(|findings| {
-        let list: Vec<String> = findings
-            .of(xenon_config::Severity::Error)
-            // Omit line numbers, because the file has not been written.
-            .map(|finding| format!("\n  {finding}"))
-            .collect();
-        Failure::new(format!("these values do not make a valid configuration:{}", list.concat()))
-            .hint("correct them: xenoncli init --help")
-            .usage()
-    })?;
+    let loaded = validate(&text, &path, "init")?;
     if asked && !confirmed(&options, &path)? {
         return Err(Failure::new("nothing was written"));
     }
@@ -194,13 +188,27 @@ pub(crate) fn run(arguments: InitArguments, config: Option<&Path>, output: Outpu
     Ok(())
 }
 
+/// Checks the text that `command` is about to write. Environment overrides do not apply.
+pub(super) fn validate(text: &str, path: &Path, command: &str) -> Outcome<xenon_config::Loaded> {
+    xenon_config::parse(text, path).map_err(|findings| {
+        let list: Vec<String> = findings
+            .of(xenon_config::Severity::Error)
+            // Omit line numbers, because the file has not been written.
+            .map(|finding| format!("\n  {finding}"))
+            .collect();
+        Failure::new(format!("these values do not make a valid configuration:{}", list.concat()))
+            .hint(format!("correct them: xenoncli {command} --help"))
+            .usage()
+    })
+}
+
 /// Returns whether the address is loopback. This only causes a warning: single-machine clusters need it.
 fn is_loopback_host(address: &str) -> bool {
     address == "localhost" || address.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
 /// Returns the short host name. Loopback nodes get none, because they would all share it.
-fn default_node_name(address: &str) -> Option<Name> {
+pub(super) fn default_node_name(address: &str) -> Option<Name> {
     let host = match address.parse::<IpAddr>() {
         Ok(_) => xenon_host::hostname(),
         Err(_) => address.to_owned(),

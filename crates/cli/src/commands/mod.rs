@@ -20,6 +20,7 @@ pub(crate) mod raft;
 pub(crate) mod rebuild;
 pub(crate) mod resize;
 pub(crate) mod rolling;
+pub(crate) mod setup;
 pub(crate) mod shell;
 pub(crate) mod status;
 pub(crate) mod store;

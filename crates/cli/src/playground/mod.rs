@@ -145,6 +145,7 @@ pub(crate) async fn run(arguments: PlaygroundArguments, output: Output) -> Outco
         Some(PlaygroundCommand::Status { place }) => status::run(&place.dir()?, output).await,
         Some(PlaygroundCommand::Guard { place }) => guard::run(&place.dir()?),
         None => {
+            crate::access::refuse_overrides("it would apply to every node of the playground")?;
             let dir = arguments.start.place.dir()?;
             if arguments.start.detach {
                 detach::run(&dir, &arguments.start, output).await

@@ -31,7 +31,7 @@ pub(super) struct Found {
 pub(super) fn gather(basedir: &Path) -> Found {
     let mut found = running(Path::new("/proc")).unwrap_or_default();
     if found.defaults_file.is_none() {
-        found.defaults_file = OPTION_FILES.iter().map(PathBuf::from).find(|path| path.is_file());
+        found.defaults_file = distribution_option_file();
     }
     if let Some(file) = &found.defaults_file {
         let said = of_file(file, found.basedir.as_deref().unwrap_or(basedir));
@@ -42,6 +42,11 @@ pub(super) fn gather(basedir: &Path) -> Found {
     }
     found.address = own_address();
     found
+}
+
+/// Returns the option file of the server's package.
+pub(crate) fn distribution_option_file() -> Option<PathBuf> {
+    OPTION_FILES.iter().map(PathBuf::from).find(|path| path.is_file())
 }
 
 /// The values in a server's option file.

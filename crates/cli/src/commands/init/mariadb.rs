@@ -7,7 +7,7 @@ use xenon_config::InitOptions;
 pub(super) const ACCOUNT: &str = "xenon";
 
 /// Whether the installation is MariaDB's.
-pub(super) fn is_installed_in(basedir: &Path) -> bool {
+pub(crate) fn is_installed_in(basedir: &Path) -> bool {
     ["bin", "sbin", "libexec"].iter().any(|dir| basedir.join(dir).join("mariadbd").exists())
 }
 

@@ -1,0 +1,125 @@
+//! The files of a new node: xenon.json, the server's option file, and the administrator's login.
+
+use super::server::Server;
+use super::system::Owner;
+use super::{STATE_DIR, SetupArguments, members};
+use crate::commands::init;
+use crate::failure::{Failure, Outcome};
+use crate::output::note;
+use anyhow::Context;
+use ring::hmac;
+use serde_json::json;
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use xenon_config::{DEFAULT_PATH, Endpoint, InitOptions, ListenAddress, Secret};
+
+/// The packaged AppArmor profiles let mysqld read /etc/mysql, but not /etc/xenon.
+const OPTION_FILE: &str = "/etc/mysql/xenon.cnf";
+pub(super) const LOGIN_FILE: &str = "/etc/xenon/admin.cnf";
+
+/// The validated contents.
+pub(super) struct Files {
+    config: String,
+    options: String,
+    login: String,
+}
+
+impl Files {
+    pub(super) fn prepare(
+        arguments: &SetupArguments,
+        own: &Endpoint,
+        server: &Server,
+        secret: Secret,
+    ) -> Outcome<Self> {
+        if arguments.defaults_file.as_deref() == Some(Path::new(OPTION_FILE)) {
+            return Err(Failure::new(format!("setup writes {OPTION_FILE} itself"))
+                .hint("rename your file")
+                .usage());
+        }
+        let password = derive_password(&secret, "administrator");
+        let config = xenon_config::template(&InitOptions {
+            address: own.host().to_owned(),
+            port: own.port(),
+            bind_address: members::bind_address(&arguments.members, own)?,
+            members: arguments.members.clone(),
+            name: init::default_node_name(own.host()),
+            cluster_name: arguments.cluster_name.clone(),
+            vip: arguments.vip,
+            admin: "xenon".to_owned(),
+            admin_password: derive_password(&secret, "agent"),
+            repl_password: derive_password(&secret, "replication"),
+            secret,
+            socket: Some(server.socket.clone()),
+            mysql_port: server.port,
+            basedir: server.basedir.clone(),
+            defaults_file: OPTION_FILE.into(),
+            meta_datadir: STATE_DIR.into(),
+            extra_sections: vec![(
+                "bootstrap",
+                json!({"initialize": true, "admin-passwd": password.expose()}),
+            )],
+            ..InitOptions::default()
+        });
+        let loaded = init::validate(&config, Path::new(DEFAULT_PATH), "setup")?;
+        loaded.warnings.iter().for_each(|warning| note(&warning.to_string()));
+        let login = format!(
+            "# Logs in to the primary through this node.\n[client]\nuser = {}\npassword = {}\nhost = 127.0.0.1\nport = {}\n",
+            loaded.config.bootstrap.admin_user,
+            password.expose(),
+            loaded.config.client.listen.as_ref().map_or(server.port, ListenAddress::port),
+        );
+        Ok(Self { config, options: server.option_file(), login })
+    }
+
+    pub(super) fn write(&self, owner: Owner) -> Outcome {
+        if std::fs::read(OPTION_FILE).is_ok_and(|old| old != self.options.as_bytes()) {
+            let kept = format!("{OPTION_FILE}.{}", jiff::Timestamp::now().as_second());
+            std::fs::rename(OPTION_FILE, &kept).with_context(|| format!("cannot create {kept}"))?;
+            note(&format!("kept the previous option file as {kept}"));
+        }
+        for (path, text, owner, mode) in [
+            (OPTION_FILE, &self.options, Owner::ROOT, 0o644),
+            (LOGIN_FILE, &self.login, Owner::ROOT, 0o600),
+            (DEFAULT_PATH, &self.config, owner, 0o600),
+        ] {
+            install(Path::new(path), text, owner, mode).with_context(|| format!("cannot write {path}"))?;
+            note(&format!("wrote {path}"));
+        }
+        Ok(())
+    }
+}
+
+/// The file appears complete, with its final owner and with a mode that does not depend on root's umask.
+fn install(path: &Path, text: &str, owner: Owner, mode: u32) -> anyhow::Result<()> {
+    let dir = path.parent().context("it has no directory")?;
+    if !dir.exists() {
+        Owner::ROOT.take_dir(dir, 0o755)?;
+    }
+    let mut file = tempfile::NamedTempFile::new_in(dir)?;
+    file.write_all(text.as_bytes())?;
+    owner.take(file.path())?;
+    file.as_file().set_permissions(PermissionsExt::from_mode(mode))?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    Ok(xenon_host::sync_dir(dir)?)
+}
+
+/// Returns 32 characters, the limit of replication. The prefix satisfies password policies.
+fn derive_password(secret: &Secret, account: &str) -> Secret {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes());
+    let tag = hmac::sign(&key, format!("xenon setup password: {account}").as_bytes());
+    let digits: String = tag.as_ref().iter().take(14).map(|byte| format!("{byte:02x}")).collect();
+    format!("Xe1-{digits}").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A host that joins later, with a newer version, must derive the same passwords.
+    #[test]
+    fn derivation_is_stable() {
+        assert_eq!(derive_password(&"secret".into(), "agent").expose(), "Xe1-2da13a3ad2973d02d914c1244d23");
+    }
+}

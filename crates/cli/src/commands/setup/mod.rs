@@ -1,0 +1,174 @@
+//! `xenoncli setup`: turns a host with a freshly installed server into a node of a cluster that forms itself.
+//!
+//! All checks precede the first change. xenon.json is written last, so an interrupted setup starts over, and a host
+//! that has the file never has its data directory touched.
+
+mod data_dir;
+mod files;
+mod members;
+mod progress;
+mod server;
+mod system;
+
+use crate::access::{self, Access};
+use crate::failure::{Failure, Outcome};
+use crate::output::{Output, note};
+use crate::{password, session};
+use files::Files;
+use server::Server;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use system::{Owner, Unit};
+use xenon_config::{DEFAULT_PATH, Endpoint, Name, Secret, Vip};
+
+/// The passwords are derived from the secret, so a weak one is refused.
+const SECRET_BYTES_MIN: usize = 32;
+const STATE_DIR: &str = "/var/lib/xenon";
+const MANUAL_INSTALLATION: &str =
+    "to keep it, follow install-existing.md in the manual, which uses xenoncli init";
+
+/// Arguments of `xenoncli setup`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  \
+        xenoncli setup --members db1,db2,db3 --secret-file cluster.secret\n\n\
+        Run the same command as root on every host, in any order. It replaces the server's systemd unit with xenon.service, \
+        and refuses a server that has databases. It is safe to repeat.\n\
+        With --output json: {\"ok\":true,\"message\":\u{2026},\"login\":\u{2026},\"waiting_for\":[\u{2026}]}")]
+pub(crate) struct SetupArguments {
+    /// Names or addresses of all hosts, including this one, separated by commas. The default agent port is 8801.
+    #[arg(long, value_name = "HOSTS", required = true, value_delimiter = ',', value_parser = members::parse)]
+    members: Vec<Endpoint>,
+    /// File with the cluster secret, the same on every host. The account passwords are derived from it.
+    #[arg(long, value_name = "FILE")]
+    secret_file: PathBuf,
+    /// This host's entry in --members. By default it is recognized by the host's name or addresses.
+    #[arg(long, value_name = "HOST", value_parser = members::parse)]
+    address: Option<Endpoint>,
+    /// Short name of the cluster, such as shop.
+    #[arg(long, value_name = "NAME")]
+    cluster_name: Option<Name>,
+    /// Virtual address that follows the primary, such as 192.168.0.100/24.
+    #[arg(long)]
+    vip: Option<Vip>,
+    /// The server's installation. The default is /usr or /usr/local/mysql.
+    #[arg(long, value_name = "DIR")]
+    basedir: Option<PathBuf>,
+    /// The server's option file. The default is that of the distribution.
+    #[arg(long, value_name = "FILE")]
+    defaults_file: Option<PathBuf>,
+    /// Allow the members to reach the ports of the agent and of mysqld through firewalld or ufw.
+    #[arg(long)]
+    open_firewall: bool,
+    /// How long to wait for the server and, once all members run, for the cluster.
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    wait: u32,
+}
+
+pub(crate) async fn run(arguments: SetupArguments, access: &Access, output: Output) -> Outcome {
+    let path = Path::new(DEFAULT_PATH);
+    if access.config.as_deref().is_some_and(|other| other != path)
+        || access.on.is_some()
+        || access.context.is_some()
+    {
+        return Err(Failure::new(format!(
+            "setup configures this host's xenon.service, which reads {DEFAULT_PATH}"
+        ))
+        .hint("leave out -c, --context and --on; xenoncli init can write another file")
+        .usage());
+    }
+    access::refuse_overrides("xenon.service would not see it")?;
+    let secret = read_secret(&arguments.secret_file)?;
+    if !rustix::process::geteuid().is_root() {
+        return Err(Failure::new("setup changes system files and services").hint("run it as root"));
+    }
+    system::require_agent_unit().await?;
+    if path.symlink_metadata().is_ok() {
+        require_same_cluster(&arguments, &secret)?;
+        note(&format!("{DEFAULT_PATH} exists and is not changed"));
+    } else {
+        install(&arguments, secret).await?;
+    }
+    let config = session::configuration(path)?;
+    if arguments.open_firewall {
+        let ports = [config.server.endpoint.port(), config.mysql.port];
+        system::open_firewall(&members::addresses(&arguments.members)?.concat(), ports).await?;
+    }
+    system::start_agent().await?;
+    progress::wait_and_report(&config, Duration::from_secs(arguments.wait.into()), output).await
+}
+
+fn read_secret(file: &Path) -> Outcome<Secret> {
+    let hint = "create it once with `openssl rand -hex 32`, and copy it to every host";
+    let secret = password::from_file(file).map_err(|failure| failure.hint(hint))?;
+    if secret.expose().len() < SECRET_BYTES_MIN {
+        let what = format!("the secret in {} has fewer than {SECRET_BYTES_MIN} characters", file.display());
+        return Err(Failure::new(what).hint(hint).usage());
+    }
+    Ok(secret)
+}
+
+fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Outcome {
+    let config = session::configuration(Path::new(DEFAULT_PATH))?;
+    let name = arguments.cluster_name.as_ref().map(Name::as_str);
+    let differences = [
+        (
+            "raft.members",
+            BTreeSet::from_iter(&config.raft.members) != BTreeSet::from_iter(&arguments.members),
+        ),
+        ("server.secret", !config.cluster_secret().is_ok_and(|own| own.bytes == secret.expose().as_bytes())),
+        ("server.cluster-name", name.is_some() && name != config.server.cluster_name.as_deref()),
+        (
+            "address.service-address",
+            arguments.vip.is_some_and(|vip| !config.address.service_address.contains(&vip)),
+        ),
+    ];
+    match differences.into_iter().find(|(_, differs)| *differs) {
+        None => Ok(()),
+        Some((key, _)) => Err(Failure::new(format!(
+            "{DEFAULT_PATH} exists with another value of {key}; nothing was changed"
+        ))
+        .hint("install.md in the manual explains how to change a setting or start over")),
+    }
+}
+
+async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
+    let own = members::local(&arguments.members, arguments.address.as_ref())?;
+    let server = Server::find(arguments.basedir.as_deref(), arguments.defaults_file.as_deref()).await?;
+    let files = Files::prepare(arguments, &own, &server, secret)?;
+    let owner = Owner::of_server().await?;
+    let units = Unit::of_server().await?;
+    require_unused(&server, &units)?;
+    note(&format!("setting up {own} with the server in {}", server.basedir.display()));
+
+    for unit in &units {
+        unit.retire().await?;
+    }
+    // A client may have created a database before the server stopped.
+    require_unused(&server, &[])?;
+    if let Some(kept) = data_dir::set_aside(&server.data_dir)? {
+        note(&format!("moved the unused server's files to {}", kept.display()));
+    }
+    owner.take_dir(&server.data_dir, 0o750)?;
+    owner.take_dir(Path::new(STATE_DIR), 0o700)?;
+    system::extend_apparmor_profile().await?;
+    files.write(owner)
+}
+
+/// Fails unless the host has no data to lose, and stopping `units` stops exactly the server that was inspected.
+fn require_unused(server: &Server, units: &[Unit]) -> Outcome {
+    data_dir::require_unused(&server.data_dir)?;
+    server.require_no_external_files()?;
+    if !data_dir::entries(Path::new(STATE_DIR))?.is_empty() {
+        return Err(Failure::new(format!("{STATE_DIR} holds the state of an earlier node"))
+            .hint(format!("restore {DEFAULT_PATH}, or move that directory away to start over")));
+    }
+    let data = server.data_dir.display();
+    match (units.iter().find(|unit| unit.runs_server), xenon_mysqld::pid_in_data_dir(&server.data_dir)) {
+        (Some(unit), None) => Err(Failure::new(format!("{} is running, but not on {data}", unit.name))
+            .hint("name its option file with --defaults-file, or stop it")),
+        (None, Some(pid)) => Err(Failure::new(format!("mysqld (process {pid}) is running on {data}"))
+            .hint("stop it, and disable whatever starts it")),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,114 @@
+//! Finds the installed server, and extends its option file.
+
+use super::{MANUAL_INSTALLATION, data_dir};
+use crate::commands::init;
+use crate::failure::{Failure, Outcome};
+use anyhow::Context;
+use std::hash::{BuildHasher, RandomState};
+use std::path::{Path, PathBuf};
+use xenon_mysqld::{Defaults, find_mysqld, program_dialect};
+use xenon_options::Template;
+
+const BASEDIRS: [&str; 2] = ["/usr", "/usr/local/mysql"];
+
+/// The installed server, as its option file configures it.
+pub(super) struct Server {
+    pub(super) basedir: PathBuf,
+    pub(super) data_dir: PathBuf,
+    pub(super) socket: PathBuf,
+    pub(super) port: u16,
+    defaults_file: Option<PathBuf>,
+    defaults: Defaults,
+    template: Template,
+}
+
+impl Server {
+    /// Looks at files only. A running mysqld may belong to a container or a playground.
+    pub(super) async fn find(basedir: Option<&Path>, defaults_file: Option<&Path>) -> Outcome<Self> {
+        let candidates = basedir.map_or(BASEDIRS.map(Path::new).to_vec(), |dir| vec![dir]);
+        let (basedir, program) =
+            candidates.into_iter().find_map(|dir| Some((dir, find_mysqld(dir)?))).ok_or_else(|| {
+                Failure::new("neither mysqld nor mariadbd was found")
+                    .hint("install MySQL or MariaDB, or name the installation with --basedir")
+            })?;
+        let dialect = program_dialect(&program).await.context("the server cannot be used")?;
+        let defaults_file =
+            defaults_file.map(std::path::absolute).transpose()?.or_else(init::distribution_option_file);
+        let defaults = match &defaults_file {
+            Some(file) => Defaults::read(&program, file, &[])
+                .with_context(|| format!("cannot read {}", file.display()))?,
+            None => Defaults::default(),
+        };
+        // Ubuntu's option file leaves both paths to the defaults that are built into the server.
+        let path =
+            |name: &str, default: &str| match defaults.path(name).unwrap_or(Path::new(default)) {
+                path if path.is_absolute() => Ok(path.to_owned()),
+                _ => Err(Failure::new(format!("{name} is relative"))
+                    .hint("write the full path into the option file")),
+            };
+        Ok(Self {
+            basedir: std::path::absolute(basedir)?,
+            data_dir: path("datadir", "/var/lib/mysql")?,
+            socket: path("socket", "/run/mysqld/mysqld.sock")?,
+            port: defaults.value("port").and_then(|port| port.parse().ok()).unwrap_or(3306),
+            template: Template::of(&dialect),
+            defaults_file,
+            defaults,
+        })
+    }
+
+    /// Fails if the server has logs or tablespaces outside its data directory. A new server would take them for its own.
+    pub(super) fn require_no_external_files(&self) -> Outcome {
+        let external = |name| {
+            self.defaults.path(name).filter(|path| path.is_absolute() && !path.starts_with(&self.data_dir))
+        };
+        let indexes =
+            ["log_bin", "log_bin_index", "relay_log", "relay_log_index"].into_iter().filter_map(external);
+        let mut files: Vec<PathBuf> =
+            indexes.map(|path| path.with_extension("index")).filter(|path| path.exists()).collect();
+        for dir in ["innodb_data_home_dir", "innodb_log_group_home_dir", "innodb_undo_directory"]
+            .into_iter()
+            .filter_map(external)
+        {
+            files.extend(data_dir::entries(dir)?.into_iter().map(|name| dir.join(name)));
+        }
+        let Some(file) = files.first() else { return Ok(()) };
+        Err(Failure::new(format!("the server has data outside its data directory: {}", file.display()))
+            .hint(MANUAL_INSTALLATION))
+    }
+
+    /// Returns an option file that includes the distribution's, and overrides what a cluster cannot work with.
+    pub(super) fn option_file(&self) -> String {
+        let quoted = |path: &Path| format!("\"{}\"", path.display());
+        let mut options = vec![
+            ("datadir", quoted(&self.data_dir)),
+            ("socket", quoted(&self.socket)),
+            ("bind_address", "*".to_owned()),
+        ];
+        if self.defaults.has("skip_networking") {
+            options.push(("skip_networking", "OFF".to_owned()));
+        }
+        // Hosts that were installed alike have the same ID.
+        if self.defaults.has("server_id") {
+            options.push(("server_id", (RandomState::new().hash_one(()) % (1 << 30) + 1).to_string()));
+        }
+        for setting in xenon_options::option_file(self.template) {
+            let conflicts = |name: &str| {
+                ["skip_", "disable_"].iter().any(|prefix| self.defaults.has(&format!("{prefix}{name}")))
+                    || self.defaults.value(name).is_some_and(|value| !setting.accepts(value))
+            };
+            if setting.names().any(conflicts) {
+                options.push((setting.name, setting.value.to_owned()));
+            }
+        }
+        let include = self
+            .defaults_file
+            .as_ref()
+            .map_or(String::new(), |file| format!("!include {}\n", file.display()));
+        let lines: String = options.iter().map(|(name, value)| format!("{name} = {value}\n")).collect();
+        format!(
+            "# Xenon starts the server with this file, and adds the recommended options that it does not set.\n\
+             {include}\n[mysqld]\n{lines}"
+        )
+    }
+}

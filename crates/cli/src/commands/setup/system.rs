@@ -1,0 +1,174 @@
+//! Works with the host's own programs: systemd, the user database, AppArmor and the firewall.
+
+use super::STATE_DIR;
+use crate::failure::{Failure, Outcome};
+use crate::output::note;
+use anyhow::{Context, Result, ensure};
+use std::io::Write;
+use std::net::IpAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+/// The slowest command stops a server without databases.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(180);
+const AGENT_UNIT: &str = "xenon.service";
+/// Sockets come first, because they would start the service again.
+const SERVER_UNITS: [&str; 5] =
+    ["mariadb.socket", "mariadb-extra.socket", "mariadb.service", "mysql.service", "mysqld.service"];
+
+/// Runs a program, and returns its standard output.
+async fn run(program: &str, arguments: &[&str]) -> Result<String> {
+    let line = format!("{program} {}", arguments.join(" "));
+    let mut command = tokio::process::Command::new(program);
+    let output = command.args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
+    let output = tokio::time::timeout(COMMAND_TIMEOUT, output)
+        .await
+        .with_context(|| format!("{line} did not finish"))?
+        .with_context(|| format!("cannot run {program}"))?;
+    ensure!(output.status.success(), "{line} failed: {}", String::from_utf8_lossy(&output.stderr).trim());
+    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+/// A user and its group.
+#[derive(Clone, Copy)]
+pub(super) struct Owner {
+    uid: u32,
+    gid: u32,
+}
+
+impl Owner {
+    pub(super) const ROOT: Self = Self { uid: 0, gid: 0 };
+
+    /// Returns the user of xenon.service.
+    pub(super) async fn of_server() -> Result<Self> {
+        let id = async |option| -> Result<u32> {
+            Ok(run("id", &[option, "mysql"]).await.context("create the system user mysql first")?.parse()?)
+        };
+        Ok(Self { uid: id("-u").await?, gid: id("-g").await? })
+    }
+
+    pub(super) fn take(self, path: &Path) -> Result<()> {
+        std::os::unix::fs::chown(path, Some(self.uid), Some(self.gid))
+            .with_context(|| format!("cannot change the owner of {}", path.display()))
+    }
+
+    /// Makes this user the owner of a directory. A missing one is created with `mode`.
+    pub(super) fn take_dir(self, dir: &Path, mode: u32) -> Result<()> {
+        if !dir.exists() {
+            // A missing parent may be a disk that is not mounted.
+            std::fs::create_dir(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+            std::fs::set_permissions(dir, PermissionsExt::from_mode(mode))?;
+        }
+        self.take(dir)
+    }
+}
+
+/// An installed systemd unit that is not masked.
+pub(super) struct Unit {
+    pub(super) name: String,
+    pub(super) runs_server: bool,
+}
+
+impl Unit {
+    async fn find(name: &str) -> Result<Option<Self>> {
+        let text = run("systemctl", &["show", "--property=Id,LoadState,ActiveState", name]).await?;
+        let property = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default();
+        let runs_server = name.ends_with(".service") && property("ActiveState=") == "active";
+        Ok((property("LoadState=") == "loaded")
+            .then(|| Self { name: property("Id=").to_owned(), runs_server }))
+    }
+
+    /// Returns the units of the server's package, without their aliases.
+    pub(super) async fn of_server() -> Result<Vec<Self>> {
+        let mut units: Vec<Self> = Vec::new();
+        for name in SERVER_UNITS {
+            let unit =
+                Self::find(name).await?.filter(|unit| units.iter().all(|known| known.name != unit.name));
+            units.extend(unit);
+        }
+        Ok(units)
+    }
+
+    /// Stops the unit, and keeps reboots and package upgrades from starting it.
+    pub(super) async fn retire(&self) -> Result<()> {
+        run("systemctl", &["stop", &self.name]).await?;
+        run("systemctl", &["disable", &self.name]).await?;
+        match run("systemctl", &["mask", &self.name]).await {
+            Ok(_) => note(&format!("stopped and masked {}", self.name)),
+            // A unit file in /etc cannot be masked, but no package starts it either.
+            Err(error) => note(&format!("stopped and disabled {}; {error:#}", self.name)),
+        }
+        Ok(())
+    }
+}
+
+pub(super) async fn require_agent_unit() -> Outcome {
+    let what = match Unit::find(AGENT_UNIT).await {
+        Ok(Some(_)) => return Ok(()),
+        Ok(None) => format!("{AGENT_UNIT} is masked or not installed"),
+        Err(error) => format!("setup needs systemd: {error:#}"),
+    };
+    Err(Failure::new(what)
+        .hint("install Xenon's package; without systemd, follow shared-configuration.md in the manual"))
+}
+
+pub(super) async fn start_agent() -> Outcome {
+    run("systemctl", &["enable", "--now", AGENT_UNIT]).await.map_err(|error| {
+        Failure::from(error).hint("find the cause with `journalctl -u xenon`, and repeat this command")
+    })?;
+    note(&format!("{AGENT_UNIT} is enabled and running"));
+    Ok(())
+}
+
+/// Lets a confined mysqld write to the agent's directory, as rebuilds and backups require.
+pub(super) async fn extend_apparmor_profile() -> Result<()> {
+    for program in ["usr.sbin.mysqld", "usr.sbin.mariadbd", "mariadbd"] {
+        let (profile, local) =
+            (format!("/etc/apparmor.d/{program}"), format!("/etc/apparmor.d/local/{program}"));
+        let contains =
+            |path: &str, text: &str| std::fs::read_to_string(path).is_ok_and(|all| all.contains(text));
+        if !contains(&profile, &format!("<local/{program}>")) {
+            continue;
+        }
+        let rule = format!("{STATE_DIR}/** rwk,");
+        if !contains(&local, &rule) {
+            let file = std::fs::File::options().create(true).append(true).open(&local);
+            file.and_then(|mut file| writeln!(file, "\n{rule}"))
+                .with_context(|| format!("cannot write {local}"))?;
+            note(&format!("allowed {STATE_DIR} in {local}"));
+        }
+        // Packages install the profile even where the kernel has no AppArmor.
+        if let Err(error) = run("apparmor_parser", &["-r", &profile]).await {
+            note(&format!("xenoncli: warning: {error:#}"));
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn open_firewall(sources: &[IpAddr], ports: [u16; 2]) -> Result<()> {
+    let has_firewalld = run("firewall-cmd", &["--state"]).await.is_ok();
+    if !has_firewalld && run("ufw", &["status"]).await.is_err() {
+        note("found neither firewalld nor ufw, so no port was opened");
+        return Ok(());
+    }
+    for source in sources.iter().filter(|source| !source.is_loopback()) {
+        let family = if source.is_ipv4() { "ipv4" } else { "ipv6" };
+        for port in ports {
+            if has_firewalld {
+                let rule = format!(
+                    "--add-rich-rule=rule family={family} source address={source} port port={port} protocol=tcp accept"
+                );
+                // A reload would drop the operator's temporary rules.
+                run("firewall-cmd", &[&rule]).await?;
+                run("firewall-cmd", &["--permanent", &rule]).await?;
+            } else {
+                let rule = format!("allow proto tcp from {source} to any port {port}");
+                run("ufw", &rule.split(' ').collect::<Vec<_>>()).await?;
+            }
+        }
+    }
+    note(&format!("opened ports {} and {} for the members", ports[0], ports[1]));
+    Ok(())
+}
