@@ -169,7 +169,7 @@ nightly-packages: ## Test the Debian package, its systemd unit, a setup of three
 	@scripts/setup nightly
 	@$(WITH_MYSQL) && $(WITH_MARIADB) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	packaging/test && packaging/test-systemd && packaging/test-hosts && packaging/test-cargo-install
+	packaging/test && packaging/test-systemd && packaging/test-cargo-install
 
 chaos: ## Inject seeded random faults into a cluster of real servers (MINUTES=… SEED=… XENON_SERVER=mariadb)
 	@scripts/setup chaos

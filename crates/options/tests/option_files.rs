@@ -8,8 +8,7 @@ const MYSQL: &str = include_str!("../../../docs/samples/mysql.cnf");
 #[test]
 fn guide_samples_and_package_test_use_the_recommended_files() {
     for (name, text, templates) in [
-        ("install.md", include_str!("../../../docs/install.md"), &[MySql][..]),
-        ("install-script.md", include_str!("../../../docs/install-script.md"), &[MySql]),
+        ("install-existing.md", include_str!("../../../docs/install-existing.md"), &[MySql][..]),
         ("mariadb.md", include_str!("../../../docs/mariadb.md"), &[MariaDb]),
         ("mysql.cnf", MYSQL, &[MySql]),
         ("mysql-5.7.cnf", include_str!("../../../docs/samples/mysql-5.7.cnf"), &[MySql57]),

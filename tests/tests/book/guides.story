@@ -13,7 +13,7 @@
 1! xenoncli -c /etc/xenon/xenon.json doctor || true
 1! xenoncli doctor --nodes 10.0.0.2:8801,10.0.0.3:8801 || true
 1! xenoncli cluster add 10.0.0.2:8801,10.0.0.3:8801
-  = install.md
+  = install-existing.md
 1$ xenoncli raft trytoleader
 1$ xenoncli cluster status
 

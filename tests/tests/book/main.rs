@@ -6,6 +6,7 @@ mod hosts;
 mod manual;
 mod markdown;
 mod quick_start;
+mod setup;
 mod shell;
 mod story;
 mod terminal;

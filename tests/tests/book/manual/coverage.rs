@@ -35,6 +35,8 @@ const NOT_RUN: &[(&str, &str)] = &[
         "setcap ",
         "changes the rights of the installed program: packaging/test-systemd looks at what the unit gives",
     ),
+    ("xenoncli setup", "changes the host: setup.rs runs the manual's command on simulated hosts"),
+    ("mysql --defaults-file=/etc/xenon/admin.cnf", "setup.rs runs it on simulated hosts"),
     ("ssh ", "needs another host"),
     ("xenoncli playground --server mariadb", "tests/tests/stories/mariadb.rs runs one at night"),
     ("systemctl ", "needs systemd: packaging/test-systemd runs the unit below a real one"),
