@@ -99,10 +99,18 @@ impl Session {
                 if node == self.local && self.config_path().is_some() =>
             {
                 let config = self.config_path().unwrap_or(Path::new("")).display();
-                Failure::new(format!("the agent of this host does not answer at {node}: {reason}")).hint(format!(
-                    "start it: systemctl start xenon, or: xenon -c {config}; why it stopped: journalctl -u xenon. \
-                     For another agent on this host: -c FILE"
-                )).caused_by(xenon_diagnosis::Silence::Unreachable(reason.clone()))
+                let hint = match xenon_host::in_container() {
+                    true => {
+                        "the agent may be starting or stopping; check the log of this container".to_owned()
+                    }
+                    false => format!(
+                        "start it: systemctl start xenon, or: xenon -c {config}; why it stopped: journalctl -u xenon. \
+                         For another agent on this host: -c FILE"
+                    ),
+                };
+                Failure::new(format!("the agent of this host does not answer at {node}: {reason}"))
+                    .hint(hint)
+                    .caused_by(xenon_diagnosis::Silence::Unreachable(reason.clone()))
             }
             other => Failure::call(other),
         }

@@ -16,7 +16,7 @@ pub(crate) fn cluster<'a>(local: &'a str, answers: &'a [Answer]) -> Cluster<'a> 
         });
         Node { id: &answer.id, status }
     });
-    Cluster::new(local, nodes.collect())
+    Cluster::new(local, nodes.collect()).in_containers(xenon_host::in_container())
 }
 
 /// Returns why no server takes writes; `None` if one does, or if that is unknown.
@@ -45,6 +45,9 @@ pub(crate) fn lines(local: &str, answers: &[Answer]) -> Vec<String> {
             Err(failure) => match cluster.agent_down(&answer.id) {
                 _ if let Some(it) = cluster.maintenance(&answer.id) => {
                     add_line(status_text::maintenance(it, 0))
+                }
+                Some(down) if xenon_host::in_container() => {
+                    add_line(format!("{}; restart its container", down.words()))
                 }
                 Some(down) => {
                     add_line(format!("{}; restart that agent: systemctl restart xenon", down.words()))

@@ -30,12 +30,19 @@ pub struct Node<'a> {
 pub struct Cluster<'a> {
     pub(crate) local: &'a str,
     pub(crate) nodes: Vec<Node<'a>>,
+    pub(crate) in_containers: bool,
 }
 
 impl<'a> Cluster<'a> {
     /// Takes the answers of the node `local` and of all members that it knows.
     pub fn new(local: &'a str, nodes: Vec<Node<'a>>) -> Self {
-        Self { local, nodes }
+        Self { local, nodes, in_containers: false }
+    }
+
+    /// Sets whether the agents run in containers, where advice must not rely on systemd.
+    #[must_use]
+    pub fn in_containers(self, in_containers: bool) -> Self {
+        Self { in_containers, ..self }
     }
 
     pub(crate) fn statuses(&self) -> impl Iterator<Item = &'a NodeStatus> {

@@ -30,13 +30,27 @@ const FITNESS_FAULTS: &[Code] = &[
 const REBUILD_ADVICE: &[Code] = &[Code::RebuildNeeded, Code::RebuildBlocked];
 
 impl Cluster<'_> {
+    /// Adds a systemd command. For containers no single command fits, so the advice is given in words.
+    fn with_start_advice(&self, warning: Warning, command: Command) -> Warning {
+        match self.in_containers {
+            true => {
+                Warning { message: format!("{}; start or restart its container", warning.message), ..warning }
+            }
+            false => warning.with_command(command),
+        }
+    }
+
     /// Returns the finding about a node whose agent does not answer. `outage`: no server takes writes.
     pub(crate) fn silent_node(&self, id: &str, silence: &Silence, outage: bool) -> Finding {
         let node = &NodeId::new(id);
         if let Some(maintenance) = self.maintenance(id) {
             let warning = Code::Maintenance.warning(text::maintenance(maintenance, 0));
             return match outage {
-                true => Finding::of_node(State::NodeDown, node, warning.with_command(Command::StartAgent)),
+                true => Finding::of_node(
+                    State::NodeDown,
+                    node,
+                    self.with_start_advice(warning, Command::StartAgent),
+                ),
                 false => Finding::of_node(State::Healthy, node, warning),
             };
         }
@@ -45,16 +59,23 @@ impl Cluster<'_> {
                 true => "cannot take over until its agent is back",
                 false => "clients may wait there indefinitely until its agent is back",
             });
-            return Finding::of_node(State::AgentDown, node, warning.with_command(Command::RestartAgent));
+            return Finding::of_node(
+                State::AgentDown,
+                node,
+                self.with_start_advice(warning, Command::RestartAgent),
+            );
         }
         let has_moved = self.own().is_some_and(|own| own.warns_of(&[Code::EndpointChanged]));
         let warning = match silence {
             _ if has_moved => Code::NodeDown.warning("no answer at this endpoint from the member list"),
+            Silence::HostUnreachable(reason) if self.in_containers => Code::NodeDown
+                .warning(format!("unreachable ({reason}); check that its container exists and runs")),
             Silence::HostUnreachable(reason) => Code::NodeDown
                 .warning(format!("host unreachable ({reason}); check its power, network and firewall")),
-            Silence::Unreachable(reason) => {
-                Code::NodeDown.warning(format!("no answer ({reason})")).with_command(Command::StartAgent)
-            }
+            Silence::Unreachable(reason) => self.with_start_advice(
+                Code::NodeDown.warning(format!("no answer ({reason})")),
+                Command::StartAgent,
+            ),
             Silence::Timeout(after) => Code::NodeDown.warning(format!(
                 "no answer within {} ms: its agent hangs, or its host is overloaded or cut off",
                 after.as_millis()

@@ -9,5 +9,5 @@ mod stat;
 pub use environment::{config_overrides, hide_config_overrides};
 pub use file::{AtomicWrite, remove_if_exists, replace_file, set_owner, sync_dir};
 pub use network::{local_hosts, resolve_all};
-pub use proc::{boot_id, hostname, processes};
+pub use proc::{boot_id, hostname, in_container, processes};
 pub use stat::{Stat, StatFile, read_stat};

@@ -12,6 +12,12 @@ pub fn hostname() -> String {
     kernel_value("hostname").unwrap_or_default()
 }
 
+/// Returns whether this process runs in a container of Xenon, whose first process is Xenon or a wrapper around it.
+pub fn in_container() -> bool {
+    let command = std::fs::read_to_string("/proc/1/cmdline").unwrap_or_default();
+    command.split('\0').any(|word| matches!(word.rsplit('/').next(), Some("xenon" | "xenoncli")))
+}
+
 fn kernel_value(name: &str) -> Option<String> {
     let text = std::fs::read_to_string(format!("/proc/sys/kernel/{name}")).ok()?;
     Some(text.trim().to_owned()).filter(|value| !value.is_empty())

@@ -32,7 +32,9 @@ impl App {
         let nodes = answers
             .iter()
             .map(|(id, status)| Node { id: id.as_str(), status: status.as_ref().map_err(silence) });
-        Cluster::new(self.inner.agent_client.me().as_str(), nodes.collect()).health()
+        Cluster::new(self.inner.agent_client.me().as_str(), nodes.collect())
+            .in_containers(xenon_host::in_container())
+            .health()
     }
 
     /// Returns a recent result. Concurrent callers share one query.

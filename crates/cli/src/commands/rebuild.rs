@@ -93,7 +93,7 @@ pub(crate) async fn watch(session: &Session, output: Output, kind: JobKind) -> O
                 heard = Instant::now();
                 let Some(job) = status.job.filter(|job| job.kind == kind) else {
                     return Err(Failure::new(format!("the agent has no record of this {word} any more"))
-                        .hint("check the agent's log: journalctl -u xenon"));
+                        .hint("check the agent's log: journalctl -u xenon, or the log of its container"));
                 };
                 let message = job.lines.last().cloned().unwrap_or_default();
                 // The last line is printed below, as the command's result.
