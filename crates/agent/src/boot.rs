@@ -3,6 +3,7 @@
 use crate::admin::Admin;
 use crate::alarm::Alarm;
 use crate::callers::Callers;
+use crate::discovery::Discovery;
 use crate::driver::{Driver, SAVE_TIMEOUT};
 use crate::io::address::ServiceAddress;
 use crate::io::binlog::{self, DeadServer};
@@ -10,6 +11,7 @@ use crate::io::process::{self, Process};
 use crate::io::rebuild::{self, Rebuild};
 use crate::io::{Context, Io, backup, copy, observer};
 use crate::port::{Listener, Port};
+use crate::reload::{self, Reloader};
 use crate::signals::Signals;
 use crate::storage::event_files::EventStore;
 use crate::storage::events::{Events, unix_ms};
@@ -122,7 +124,8 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     check_endpoint(&config, &id, &record)?;
     let former_endpoint = crate::storage::endpoint::former(dir, &id, &record);
     let (inputs, inbox) = mpsc::channel(INPUT_QUEUE_CAPACITY);
-    webhook::start(&config, inputs.clone(), &events);
+    let reloader = Reloader::start(events.clone())?;
+    webhook::start(&config, inputs.clone(), &events, &reloader);
     let times = config.timers();
     let mysql_client = mysql_client(&config);
     mysql_client.set_cluster(record.config.as_ref().map(|config| config.cluster));
@@ -145,11 +148,16 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let options =
         ClientOptions { link_deadline: Duration::from_millis(times.election_ms), ..ClientOptions::default() };
     let client = Client::new(identity.clone(), options);
-    let handler_inputs = inputs.clone();
-    let handler = move |incoming| peers::handle(incoming, handler_inputs.clone());
+    // Calls to one node are serialized, so the HTTP API gets its own client and cannot delay heartbeats. The client
+    // connects on demand.
+    let options = ClientOptions { max_idle_per_peer: 1, ..ClientOptions::default() };
+    let api_client = Client::with_book(identity.clone(), options, client.book().clone());
+    let (handler_inputs, book) = (inputs.clone(), client.book().clone());
+    let handler = move |incoming| peers::handle(incoming, handler_inputs.clone(), book.clone());
     let listener = Listener {
         endpoint: config.server.endpoint.clone(),
-        identity: identity.clone(),
+        bind_address: config.server.bind_address,
+        identity: reload::identity(&reloader, &config, identity, [client.clone(), api_client.clone()]),
         handler: Arc::new(handler),
     };
     let port = Port::open(listener, &id, &record, &events).await?;
@@ -166,17 +174,17 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         events.clone(),
         inputs.clone(),
     ));
+    let discovery = Discovery::start(&context, &record);
+    reload::store_credentials(&reloader, &context);
+    reload::server_certificate(&reloader, &context);
     let mut process = Process::default();
     let mysqld = found.map(|mysqld| process.watch(mysqld, &context));
     let observe =
         if witness { Arc::default() } else { observer::spawn(mysql_client, times, inputs.clone())? };
     let (left, dead, rebuild) = load_previous_state(dir, &events).await;
-    // Calls to one node are serialized, so the HTTP API gets its own client and cannot delay heartbeats. The client
-    // connects on demand.
-    let options = ClientOptions { max_idle_per_peer: 1, ..ClientOptions::default() };
-    let http = http::start(&config, inputs.clone(), Client::new(identity, options), events.clone());
+    let http = http::start(&config, inputs.clone(), api_client, events.clone(), &reloader);
     // A bad certificate for the client ports must not stop the agent from managing its server.
-    let clients = clients::start(&context, &events).unwrap_or_else(|error| {
+    let clients = clients::start(&context, &events, &reloader).unwrap_or_else(|error| {
         events.push(EventKind::Warning, clients::unavailable_warning(&error));
         None
     });
@@ -204,6 +212,8 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         events: events.clone(),
         callers: Callers::new(),
         admin: Admin::default(),
+        discovery,
+        reloader,
         io: Io::new(context, process, service_address, observe, dead, rebuild),
         supervisor: Supervisor::from_environment(),
         http,

@@ -4,6 +4,7 @@
 use crate::http::bind;
 use crate::io::Context;
 use crate::io::sessions::{Members, agent_account};
+use crate::reload::Reloader;
 use crate::storage::events::Events;
 use anyhow::Context as _;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use tokio::runtime;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use xenon_api::EventKind;
+use xenon_channel::AddressBook;
 use xenon_config::{Config, ListenAddress};
 use xenon_election::NodeId;
 use xenon_node::{ClientRoutes, ClientServer};
@@ -26,6 +28,7 @@ const BIND_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// The event loop's handle to the client ports.
 pub(crate) struct ClientPorts {
+    book: AddressBook,
     routes: watch::Sender<Routes>,
     members: watch::Sender<Vec<NodeId>>,
     router: Router,
@@ -64,7 +67,11 @@ fn options(config: &Config) -> anyhow::Result<Options> {
 }
 
 /// Serves clients where the configuration asks for it.
-pub(crate) fn start(context: &Arc<Context>, events: &Events) -> anyhow::Result<Option<ClientPorts>> {
+pub(crate) fn start(
+    context: &Arc<Context>,
+    events: &Events,
+    reloader: &Reloader,
+) -> anyhow::Result<Option<ClientPorts>> {
     let config = &context.config;
     let client = &config.client;
     let ports: Vec<(ListenAddress, Port)> =
@@ -79,6 +86,13 @@ pub(crate) fn start(context: &Arc<Context>, events: &Events) -> anyhow::Result<O
     let (members, ids) = watch::channel(Vec::new());
     let peers = Members { context: Arc::clone(context), ids };
     let router = Router::new(Options { peers: Some(Arc::new(peers)), ..options(config)? }, followed);
+    if let (Some(certificate), Some(key)) = (client.tls_cert.clone(), client.tls_key.clone()) {
+        let router = router.clone();
+        reloader.watch("client.tls-cert", [certificate.clone(), key.clone()], move || {
+            router.renew_tls(xenon_router::tls_from_files(&certificate, &key)?);
+            Ok(())
+        });
+    }
     let threads = thread::available_parallelism().map_or(1, num::NonZero::get).min(THREADS_MAX);
     let runtime = runtime::Builder::new_multi_thread()
         .worker_threads(threads)
@@ -92,7 +106,7 @@ pub(crate) fn start(context: &Arc<Context>, events: &Events) -> anyhow::Result<O
     }
     // Leak the runtime, so that a long-lived session cannot block the agent's exit.
     std::mem::forget(runtime);
-    Ok(Some(ClientPorts { routes, members, router }))
+    Ok(Some(ClientPorts { book: context.client.book().clone(), routes, members, router }))
 }
 
 async fn serve(address: ListenAddress, port: Port, router: Router, events: Events) {
@@ -128,6 +142,7 @@ impl ClientPorts {
     pub(crate) fn publish(&self, routes: ClientRoutes) {
         self.members.send_replace(routes.members);
         let target = |server: ClientServer| Target {
+            addresses: self.book.host_addresses(&server.host),
             host: server.host,
             port: server.port,
             term: server.term,

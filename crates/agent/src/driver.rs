@@ -5,10 +5,12 @@ use crate::admin::Admin;
 use crate::alarm::Alarm;
 use crate::callers::Callers;
 use crate::clients::ClientPorts;
+use crate::discovery::Discovery;
 use crate::http::ApiHandle;
 use crate::input::Input;
 use crate::io::{Io, drain, sessions};
 use crate::metrics::AgentMetrics;
+use crate::reload::Reloader;
 use crate::stop_mysqld;
 use crate::storage::events::{Events, unix_ms};
 use crate::storage::notes::{Notes, failure_message};
@@ -37,6 +39,8 @@ pub(crate) struct Driver {
     pub(crate) callers: Callers,
     pub(crate) io: Io,
     pub(crate) admin: Admin,
+    pub(crate) discovery: Discovery,
+    pub(crate) reloader: Reloader,
     pub(crate) supervisor: Supervisor,
     /// Publishes the node's state to the HTTP API, if that is enabled.
     pub(crate) http: Option<ApiHandle>,
@@ -182,6 +186,7 @@ impl Driver {
             state_not_saved: self.notes.warning(),
             events_not_saved: self.events.event_store().not_kept(),
             http: self.http.as_ref().and_then(ApiHandle::warning),
+            not_reloaded: self.reloader.warnings(),
             peer_port_closed: self.peer_port_closed.borrow().clone(),
             former_endpoint: self.former_endpoint.clone(),
         });
@@ -216,6 +221,7 @@ impl Driver {
                     let saved = saved.map_err(|error| error.to_string());
                     let cluster = record.config.as_ref().map(|config| config.cluster);
                     self.io.context.mysql_client.set_cluster(cluster);
+                    self.discovery.set_members(&record);
                     self.node.handle(Instant::now(), unix_ms(), xenon_node::Input::Saved(saved));
                 }
                 Action::WriteState(note) => self.write_note(note).await,

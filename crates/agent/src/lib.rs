@@ -5,6 +5,7 @@ mod alarm;
 mod boot;
 mod callers;
 mod clients;
+mod discovery;
 mod driver;
 mod http;
 mod input;
@@ -17,6 +18,7 @@ mod port;
 mod process_one;
 #[cfg(test)]
 mod reference;
+mod reload;
 mod signals;
 mod stop_mysqld;
 mod storage;

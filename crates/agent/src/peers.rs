@@ -1,6 +1,7 @@
 //! Handles requests from other agents and `xenoncli`: checks the sender and version, then passes them to the event
 //! loop.
 
+use crate::discovery::{PATH_ADDRESSES, on_announcement};
 use crate::input::Input;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -8,23 +9,24 @@ use tokio::sync::{mpsc, oneshot};
 use xenon_api::{
     Call, Envelope, PATH_CALL, PATH_PEER, PATH_STREAM, PROTOCOL_VERSION, Refusal, Reply, StreamRequest,
 };
-use xenon_channel::{Answer, Incoming, Outgoing};
+use xenon_channel::{AddressBook, Answer, Incoming, Outgoing};
 use xenon_node::printable;
 
 /// How long a call may wait for the loop's answer; the longest are waits for events.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Answers one request of the channel.
-pub(crate) async fn handle(incoming: Incoming, inputs: mpsc::Sender<Input>) -> Answer {
+pub(crate) async fn handle(incoming: Incoming, inputs: mpsc::Sender<Input>, book: AddressBook) -> Answer {
     match incoming.path.as_str() {
-        PATH_PEER => on_message(&incoming, &inputs).into(),
+        PATH_PEER => on_message(&incoming, &inputs, &book).into(),
+        PATH_ADDRESSES => on_announcement(&incoming, &book).into(),
         PATH_CALL => on_call(&incoming, &inputs).await.into(),
         PATH_STREAM => on_stream(&incoming, &inputs).await,
         other => Outgoing::text(404, format!("there is nothing at {other}")).into(),
     }
 }
 
-fn on_message(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing {
+fn on_message(incoming: &Incoming, inputs: &mpsc::Sender<Input>, book: &AddressBook) -> Outgoing {
     let envelope: Envelope = match serde_json::from_slice(&incoming.body) {
         Ok(envelope) => envelope,
         Err(error) => return Outgoing::text(400, format!("invalid agent message: {error}")),
@@ -46,6 +48,7 @@ fn on_message(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing {
         );
     }
     let from = incoming.peer.addr().ip().to_canonical();
+    book.observe(envelope.from.as_str(), from);
     let input = xenon_node::Input::Peer(Box::new(envelope), from);
     // Drop the message if the event loop is behind: the next one is more useful than a backlog.
     match inputs.try_send(input.into()) {

@@ -1,13 +1,13 @@
 //! The port for other agents and `xenoncli`.
 //!
 //! A host may boot before DNS is available, but its mysqld still needs an agent. The agent therefore starts anyway, and
-//! listens as soon as `server.endpoint` resolves to a local address.
+//! listens as soon as `server.endpoint` resolves to a local address. With `server.bind-address`, it needs no lookup.
 
 use crate::storage::events::Events;
 use anyhow::{anyhow, bail};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
@@ -27,7 +27,9 @@ const LOOKUPS_MAX: usize = 4;
 #[derive(Clone)]
 pub(crate) struct Listener {
     pub(crate) endpoint: Endpoint,
-    pub(crate) identity: Identity,
+    pub(crate) bind_address: Option<IpAddr>,
+    /// The current identity, which changes when its files are reloaded.
+    pub(crate) identity: watch::Receiver<Identity>,
     pub(crate) handler: Arc<dyn Handler>,
 }
 
@@ -38,8 +40,8 @@ pub(crate) struct Port {
 }
 
 enum Listening {
-    Open(Server),
-    Later(JoinHandle<Server>),
+    Open(Arc<Server>),
+    Later(JoinHandle<Arc<Server>>),
 }
 
 /// Why the port cannot be opened now.
@@ -53,7 +55,9 @@ enum Obstacle {
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Obstacle::Name(why) => write!(f, "{why}; repair the name server, or correct the name"),
+            Obstacle::Name(why) => {
+                write!(f, "{why}; repair the name server, or correct the name, or set server.bind-address")
+            }
             Obstacle::Address(error) => write!(f, "{error}"),
         }
     }
@@ -149,7 +153,7 @@ impl Port {
 impl Listener {
     async fn look_up(&self) -> Result<Vec<SocketAddr>, Obstacle> {
         let (host, port) = (self.endpoint.host(), self.endpoint.port());
-        if let Ok(address) = host.parse::<IpAddr>() {
+        if let Some(address) = self.bind_address.or_else(|| host.parse().ok()) {
             return Ok(vec![SocketAddr::new(address, port)]);
         }
         match xenon_channel::look_up(host, port).await {
@@ -162,12 +166,16 @@ impl Listener {
     }
 
     /// Binds the first of the addresses that belongs to this host.
-    fn bind(&self, found: &[SocketAddr]) -> Result<Server, Obstacle> {
+    fn bind(&self, found: &[SocketAddr]) -> Result<Arc<Server>, Obstacle> {
         let mut first = None;
         for address in found {
             let handler = Arc::clone(&self.handler);
-            match Server::bind(*address, &self.identity, Limits::default(), handler) {
-                Ok(server) => return Ok(server),
+            match Server::bind(*address, &self.identity.borrow(), Limits::default(), handler) {
+                Ok(server) => {
+                    let server = Arc::new(server);
+                    tokio::spawn(follow_identity(Arc::downgrade(&server), self.identity.clone()));
+                    return Ok(server);
+                }
                 Err(error @ BindError::AddressNotHere { .. }) => {
                     first.get_or_insert(error);
                 }
@@ -183,7 +191,7 @@ impl Listener {
         mut obstacle: Obstacle,
         warning_tx: watch::Sender<Option<String>>,
         events: Events,
-    ) -> Server {
+    ) -> Arc<Server> {
         let mut lookups = JoinSet::new();
         let mut retry = interval(RETRY_INTERVAL);
         let mut logged = None;
@@ -217,6 +225,15 @@ impl Listener {
                 Err(other) => obstacle = other,
             }
         }
+    }
+}
+
+/// Passes each reloaded identity to the server.
+async fn follow_identity(server: Weak<Server>, mut identity: watch::Receiver<Identity>) {
+    while identity.changed().await.is_ok()
+        && let Some(server) = server.upgrade()
+    {
+        server.renew(identity.borrow().clone());
     }
 }
 

@@ -46,6 +46,7 @@ struct Log {
     full: LogThrottle,
     untrusted: LogThrottle,
     garbage: LogThrottle,
+    closed_early: LogThrottle,
 }
 
 /// Accepts connections until `stopping` turns true, then lets requests in progress finish for a while.
@@ -119,7 +120,7 @@ impl Acceptor {
         ServerState {
             connections: self.slots.count(),
             untrusted: self.log.untrusted.total(),
-            garbage: self.log.garbage.total(),
+            garbage: self.log.garbage.total() + self.log.closed_early.total(),
             turned_away: self.log.full.total(),
         }
     }
@@ -202,6 +203,16 @@ impl Acceptor {
     }
 
     fn log_refused(&self, addr: SocketAddr, naming: Naming, error: &io::Error) {
+        if matches!(
+            error.kind(),
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
+        ) {
+            // TCP health checks connect and close, and so does a peer that has reached this agent at another address.
+            if let Some(suppressed) = self.log.closed_early.allow() {
+                tracing::debug!(%addr, %error, left_out = suppressed, "a connection closed during its TLS handshake");
+            }
+            return;
+        }
         let about_certificates = match error::tls_error(error) {
             Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented) => true,
             Some(rustls::Error::AlertReceived(alert)) => error::is_certificate_alert(*alert),

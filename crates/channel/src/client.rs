@@ -1,5 +1,7 @@
 //! The client: sends requests to peers and opens streams, over pooled connections.
 
+use crate::address_book::AddressBook;
+use crate::dial::Purpose;
 use crate::error::{ChannelError, is_stale};
 use crate::frames::{Reader, STREAM_TYPE};
 use crate::identity::Identity;
@@ -31,6 +33,7 @@ pub struct Client {
 }
 
 struct Inner {
+    book: AddressBook,
     options: ClientOptions,
     state: Mutex<State>,
 }
@@ -43,8 +46,13 @@ struct State {
 impl Client {
     /// Creates a client that authenticates with `identity`. Connections are opened on demand.
     pub fn new(identity: Identity, options: ClientOptions) -> Self {
+        Self::with_book(identity, options, AddressBook::default())
+    }
+
+    /// Creates a client that shares its knowledge of addresses with other users of `book`.
+    pub fn with_book(identity: Identity, options: ClientOptions, book: AddressBook) -> Self {
         let state = Mutex::new(State { identity, pools: HashMap::new() });
-        Self { inner: Arc::new(Inner { options, state }) }
+        Self { inner: Arc::new(Inner { book, options, state }) }
     }
 
     /// Switches all clones to a renewed certificate. Calls in progress keep the old one.
@@ -53,6 +61,11 @@ impl Client {
         state.identity = identity;
         // Pooled connections use the old certificate.
         state.pools.clear();
+    }
+
+    /// Returns the client's address book.
+    pub fn book(&self) -> &AddressBook {
+        &self.inner.book
     }
 
     /// Returns the client's options.
@@ -110,6 +123,27 @@ impl Client {
         }
     }
 
+    /// Locates `peer`, also through the hints in the address book, and makes one call on that new connection. The
+    /// location is recorded even if the peer refuses the call.
+    ///
+    /// # Errors
+    /// See [`ChannelError`].
+    pub async fn probe(
+        &self,
+        peer: &str,
+        path: &str,
+        body: Bytes,
+        deadline: Duration,
+    ) -> Result<Bytes, ChannelError> {
+        let pool = self.pool(peer)?;
+        let call = Call { purpose: Purpose::Probe, ..self.prepare(&pool, path, body)? };
+        let exchange = async {
+            let (connection, response) = call.send_on_new_connection().await?;
+            call.finish(connection, response).await
+        };
+        timeout(deadline, Box::pin(exchange)).await.map_err(|_| call.timed_out(deadline))?
+    }
+
     /// Sends `request` as JSON to `path` of `peer`, and returns the streamed response.
     ///
     /// `deadline` applies until the response header arrives, and `bounds` afterwards. Each stream has its own
@@ -151,7 +185,15 @@ impl Client {
             ChannelError::Protocol { peer: peer.to_owned(), reason: format!("{path:?} is not a valid path") }
         })?;
         let max_response_bytes = self.inner.options.max_response_bytes;
-        Ok(Call { pool, uri, path, body, max_response_bytes, progress: Progress::new() })
+        Ok(Call {
+            pool,
+            purpose: Purpose::Call,
+            uri,
+            path,
+            body,
+            max_response_bytes,
+            progress: Progress::new(),
+        })
     }
 
     pub(crate) fn pool(&self, peer: &str) -> Result<Arc<Pool>, ChannelError> {
@@ -162,7 +204,7 @@ impl Client {
         if state.pools.len() >= POOLS_MAX {
             state.pools.retain(|_, pool| Arc::strong_count(pool) > 1 || pool.has_idle());
         }
-        let pool = Arc::new(Pool::new(peer, &state.identity, &self.inner.options)?);
+        let pool = Arc::new(Pool::new(peer, &state.identity, &self.inner.options, &self.inner.book)?);
         state.pools.insert(peer.to_owned(), pool.clone());
         Ok(pool)
     }
@@ -184,6 +226,7 @@ impl fmt::Debug for Client {
 /// One call in progress.
 struct Call<'a> {
     pool: &'a Pool,
+    purpose: Purpose,
     uri: Uri,
     path: &'a str,
     body: Bytes,
@@ -234,7 +277,7 @@ impl Call<'_> {
 
     async fn send_on_new_connection(&self) -> Result<(Connection, Response<Incoming>), ChannelError> {
         let limit = self.pool.connect_timeout;
-        let connected = timeout(limit, self.pool.connect(&self.progress)).await;
+        let connected = timeout(limit, self.pool.connect(self.purpose, &self.progress)).await;
         let mut fresh = connected.map_err(|_| self.timed_out(limit))??;
         self.progress.enter(Stage::Answer);
         match fresh.send(self.request()).await {
@@ -274,7 +317,9 @@ impl Call<'_> {
                 });
             }
         };
-        self.pool.keep(connection);
+        if self.purpose == Purpose::Call {
+            self.pool.keep(connection);
+        }
         if status.is_success() {
             return Ok(body);
         }

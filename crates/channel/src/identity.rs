@@ -1,12 +1,14 @@
 //! The TLS identity of this process: its certificate and its trusted CA.
 
+use crate::dial::Purpose;
 use crate::messages;
 use crate::names::{self, Naming};
 use crate::{cluster_ca, own_ca};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
+use rustls::sign::CertifiedKey;
 use rustls::time_provider::{DefaultTimeProvider, TimeProvider};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use std::fmt;
@@ -16,6 +18,8 @@ use std::time::Duration;
 
 /// Both ends send this protocol ID, so a connection meant for another service of a shared CA fails in the handshake.
 const ALPN: &[u8] = b"http/1.1";
+/// A client marks a probe by offering this protocol ID too. No server selects it.
+const PROBE_ALPN: &[u8] = b"xenon-probe/1";
 /// 2026-01-01, which is within the validity period of every certificate derived from a secret.
 const FIXED_TIME_UNIX_S: u64 = 1_767_225_600;
 
@@ -31,6 +35,7 @@ struct Inner {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
     link: Arc<ClientConfig>,
+    probe: Arc<ClientConfig>,
 }
 
 impl Identity {
@@ -97,6 +102,10 @@ impl Identity {
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain.clone(), key.clone_key())
             .map_err(crypto)?;
+        if let (Naming::Host, Some((host, _))) = (naming, names::split_endpoint(name)) {
+            let host = host.trim_end_matches('.').to_owned();
+            server.cert_resolver = Arc::new(OwnHostOnly { host, certificate: server.cert_resolver });
+        }
         server.alpn_protocols = vec![messages::ALPN.to_vec(), ALPN.to_vec()];
         // No resumption: a full handshake is cheap between few nodes, and every connection proves its certificate
         // again, also to a peer that restarted with another secret.
@@ -114,6 +123,8 @@ impl Identity {
         // Offer both protocols. An older agent selects HTTP.
         let mut link = client.clone();
         link.alpn_protocols.clone_from(&server.alpn_protocols);
+        let mut probe = client.clone();
+        probe.alpn_protocols.push(PROBE_ALPN.to_vec());
 
         Ok(Self {
             inner: Arc::new(Inner {
@@ -122,6 +133,7 @@ impl Identity {
                 server: Arc::new(server),
                 client: Arc::new(client),
                 link: Arc::new(link),
+                probe: Arc::new(probe),
             }),
         })
     }
@@ -139,12 +151,32 @@ impl Identity {
         self.inner.server.clone()
     }
 
-    pub(crate) fn link_config(&self) -> Arc<ClientConfig> {
-        self.inner.link.clone()
+    pub(crate) fn client_config(&self, purpose: Purpose) -> Arc<ClientConfig> {
+        Arc::clone(match purpose {
+            Purpose::Call => &self.inner.client,
+            Purpose::Link => &self.inner.link,
+            Purpose::Probe => &self.inner.probe,
+        })
     }
+}
 
-    pub(crate) fn client_config(&self) -> Arc<ClientConfig> {
-        self.inner.client.clone()
+/// Refuses links and probes that are meant for another host. Members may share a wildcard certificate, so a client
+/// cannot notice that an outdated address leads to the wrong member. Calls may use any name in the certificate.
+#[derive(Debug)]
+struct OwnHostOnly {
+    host: String,
+    certificate: Arc<dyn ResolvesServerCert>,
+}
+
+impl ResolvesServerCert for OwnHostOnly {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let is_for_member = hello
+            .alpn()
+            .is_some_and(|mut offered| offered.any(|id| id == messages::ALPN || id == PROBE_ALPN));
+        if is_for_member && hello.server_name().is_some_and(|name| !name.eq_ignore_ascii_case(&self.host)) {
+            return None;
+        }
+        self.certificate.resolve(hello)
     }
 }
 

@@ -3,6 +3,7 @@
 //! - [`Identity`]: who this process is, made from the cluster's shared secret or from files of the operator's own CA.
 //! - [`Server`]: answers requests with a [`Handler`], which learns from [`Peer`] whom the certificate names.
 //! - [`Client`]: calls a peer and waits for its answer, within a deadline.
+//! - [`AddressBook`]: remembers where peers have answered, so that a client does not depend on DNS.
 //! - [`Link`]: sends messages to a peer in order, without waiting for what becomes of them; as bare frames, not as requests.
 //! - [`stream`] answers a request with bytes of unknown length, [`Client::open`] receives them: a [`StreamReader`] that ends
 //!   well is proved to be whole.
@@ -11,8 +12,10 @@
 //! of an operator's own certificates aside), nothing waits without a deadline, and no queue or buffer is unbounded.
 
 mod accept;
+mod address_book;
 mod client;
 mod cluster_ca;
+mod dial;
 mod error;
 mod expiry;
 mod frames;
@@ -27,6 +30,7 @@ mod own_ca;
 mod phase;
 mod pool;
 mod resolve;
+mod saved_locations;
 mod serve;
 mod server;
 mod slots;
@@ -34,6 +38,7 @@ mod sockets;
 mod stream_reader;
 mod stream_writer;
 
+pub use address_book::{AddressBook, PeerAddresses, has_host_name};
 pub use client::Client;
 pub use error::ChannelError;
 pub use expiry::certificate_expiry;
@@ -44,6 +49,7 @@ pub use identity::{Identity, IdentityError};
 pub use limits::{ClientOptions, Limits};
 pub use link::Link;
 pub use names::CLI_NAME;
+pub use saved_locations::{LOCATIONS_FILE, saved_locations};
 pub use server::{BindError, Server, ServerState};
 pub use sockets::look_up;
 pub use stream_reader::{StreamBounds, StreamReader};

@@ -1,6 +1,7 @@
 //! Ordered one-way messages to a peer. The sender does not wait for delivery.
 
 use crate::client::Client;
+use crate::dial::{Dialed, Purpose};
 use crate::error::ChannelError;
 use crate::limits::deadline_after;
 use crate::messages::{self, CONFIRM};
@@ -8,6 +9,7 @@ use crate::pool::{Pool, Progress, Tls};
 use hyper::body::Bytes;
 use std::collections::VecDeque;
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -114,6 +116,7 @@ struct Sender {
 
 struct LinkConnection {
     stream: Box<Tls>,
+    address: IpAddr,
     /// The pool at connection time. Certificate renewal replaces the client's pool.
     pool: Arc<Pool>,
     /// The time of the last confirmation request, and whether the peer has answered it.
@@ -188,20 +191,21 @@ impl LinkConnection {
     /// Returns `None` if the peer supports only HTTP. The connection then goes to the pool.
     async fn connect(pool: Arc<Pool>, path: &str, until: Instant) -> Result<Option<Self>, ChannelError> {
         let work = async {
-            let mut stream = pool.connect_tls(&pool.tls_for_links, &Progress::new()).await?;
-            if stream.get_ref().1.alpn_protocol() != Some(messages::ALPN) {
-                pool.keep(pool.start_http(stream).await?);
+            let mut dialed = pool.dial(Purpose::Link, &Progress::new()).await?;
+            if dialed.stream.get_ref().1.alpn_protocol() != Some(messages::ALPN) {
+                pool.keep(pool.start_http(dialed).await?);
                 return Ok(None);
             }
-            let written = stream.write_all(&messages::frame(path.as_bytes())).await;
+            let written = dialed.stream.write_all(&messages::frame(path.as_bytes())).await;
             written.map_err(|error| ChannelError::from_io(&pool.endpoint, pool.naming, &error))?;
-            Ok(Some(Box::new(stream)))
+            Ok(Some(dialed))
         };
-        let stream = timeout_at(until, work).await;
-        let stream =
-            stream.map_err(|_| pool.unreachable("the connection attempt timed out".to_owned()))??;
-        Ok(stream.map(|stream| Self {
+        let dialed = timeout_at(until, work).await;
+        let dialed =
+            dialed.map_err(|_| pool.unreachable("the connection attempt timed out".to_owned()))??;
+        Ok(dialed.map(|Dialed { stream, address }| Self {
             stream,
+            address,
             pool,
             confirmation_request: None,
             unconfirmed: Default::default(),
@@ -211,6 +215,9 @@ impl LinkConnection {
     fn close_reason(&self, pool: &Arc<Pool>, deadline: Duration) -> Option<&'static str> {
         if !Arc::ptr_eq(&self.pool, pool) {
             return Some("this node's certificate is renewed");
+        }
+        if pool.has_left(self.address) {
+            return Some("the peer has a new address");
         }
         // TCP cannot detect this: a hung peer still acknowledges, as does a proxy in front of a dead one.
         let is_overdue =

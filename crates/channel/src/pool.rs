@@ -1,11 +1,13 @@
 //! The connections of a client to one peer.
 
+use crate::address_book::AddressBook;
+use crate::dial::{Dialed, Purpose};
 use crate::error::ChannelError;
 use crate::identity::Identity;
-use crate::limits::{ClientOptions, deadline_after};
+use crate::limits::ClientOptions;
 use crate::names::{self, Naming};
 use crate::resolve::Resolver;
-use crate::sockets::{self, TcpStream};
+use crate::sockets::TcpStream;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
@@ -13,14 +15,12 @@ use hyper::header::HeaderValue;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use std::net::SocketAddr;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout};
-use tokio_rustls::TlsConnector;
 
 /// The size limit for response headers.
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -37,10 +37,10 @@ pub(crate) struct Pool {
     pub(crate) slots: Semaphore,
     /// One permit per stream in progress.
     pub(crate) streams: Arc<Semaphore>,
-    name: ServerName<'static>,
-    tls: TlsConnector,
-    pub(crate) tls_for_links: TlsConnector,
-    resolver: Arc<Resolver>,
+    pub(crate) name: ServerName<'static>,
+    pub(crate) identity: Identity,
+    pub(crate) book: AddressBook,
+    pub(crate) resolver: Arc<Resolver>,
     pub(crate) connect_timeout: Duration,
     max_idle: usize,
     idle: Mutex<Vec<Connection>>,
@@ -51,6 +51,7 @@ impl Pool {
         endpoint: &str,
         identity: &Identity,
         options: &ClientOptions,
+        book: &AddressBook,
     ) -> Result<Self, ChannelError> {
         let bad = || ChannelError::Protocol {
             peer: endpoint.to_owned(),
@@ -65,20 +66,20 @@ impl Pool {
             slots: Semaphore::new(max_calls),
             streams: Arc::new(Semaphore::new(options.max_streams_per_peer.clamp(1, Semaphore::MAX_PERMITS))),
             name: identity.naming().server_name(endpoint).ok_or_else(bad)?,
-            tls: TlsConnector::from(identity.client_config()),
-            tls_for_links: TlsConnector::from(identity.link_config()),
-            resolver: Arc::new(Resolver::new(host, port)),
+            identity: identity.clone(),
+            book: book.clone(),
+            resolver: Arc::new(Resolver::new(endpoint, host, port, book.clone())),
             connect_timeout: options.connect_timeout,
             max_idle: options.max_idle_per_peer,
             idle: Mutex::default(),
         })
     }
 
-    /// Takes an idle connection that is not known to be closed.
+    /// Takes an idle connection that is not known to be closed or outdated.
     pub(crate) fn take_idle(&self) -> Option<Connection> {
         let mut idle = self.lock_idle();
         while let Some(connection) = idle.pop() {
-            if !connection.sender.is_closed() {
+            if !connection.sender.is_closed() && !self.has_left(connection.address) {
                 return Some(connection);
             }
         }
@@ -107,26 +108,18 @@ impl Pool {
     }
 
     /// Connects and verifies the peer's name. The caller sets the deadline.
-    pub(crate) async fn connect(&self, progress: &Progress) -> Result<Connection, ChannelError> {
-        self.start_http(self.connect_tls(&self.tls, progress).await?).await
-    }
-
-    pub(crate) async fn connect_tls(
+    pub(crate) async fn connect(
         &self,
-        tls: &TlsConnector,
+        purpose: Purpose,
         progress: &Progress,
-    ) -> Result<Tls, ChannelError> {
-        progress.enter(Stage::Resolving);
-        let addresses = self.resolver.addresses().await.map_err(|reason| self.unreachable(reason))?;
-        progress.enter(Stage::Connecting);
-        let stream = self.connect_tcp(&addresses).await?;
-        progress.enter(Stage::Handshake);
-        let broken = |error| ChannelError::from_io(&self.endpoint, self.naming, &error);
-        sockets::set_tcp_options(&stream).map_err(broken)?;
-        tls.connect(self.name.clone(), stream).await.map_err(broken)
+    ) -> Result<Connection, ChannelError> {
+        self.start_http(self.dial(purpose, progress).await?).await
     }
 
-    pub(crate) async fn start_http(&self, stream: Tls) -> Result<Connection, ChannelError> {
+    pub(crate) async fn start_http(
+        &self,
+        Dialed { stream, address }: Dialed,
+    ) -> Result<Connection, ChannelError> {
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(MAX_HEAD_BYTES)
             .handshake(TokioIo::new(stream))
@@ -136,31 +129,7 @@ impl Pool {
         let task = tokio::spawn(async move {
             let _ = connection.await;
         });
-        Ok(Connection { sender, task: task.abort_handle() })
-    }
-
-    /// Tries the addresses in turn, with a timeout that leaves time for the next one.
-    async fn connect_tcp(&self, addresses: &[SocketAddr]) -> Result<TcpStream, ChannelError> {
-        let until = deadline_after(Instant::now(), self.connect_timeout);
-        let mut last = "it has no address".to_owned();
-        let mut host_silent = true;
-        for (tried, address) in addresses.iter().enumerate() {
-            let left = u32::try_from(addresses.len() - tried).unwrap_or(u32::MAX);
-            let share = until.saturating_duration_since(Instant::now()) / left;
-            match timeout(share, TcpStream::connect(address)).await {
-                Ok(Ok(stream)) => return Ok(stream),
-                Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-                    host_silent = false;
-                    last = match address.to_string() == self.endpoint {
-                        true => "connection refused".to_owned(),
-                        false => format!("connection refused by {address}"),
-                    };
-                }
-                Ok(Err(error)) => last = format!("{address}: {error}"),
-                Err(_) => last = format!("{address} did not answer within {} ms", share.as_millis()),
-            }
-        }
-        Err(ChannelError::Unreachable { peer: self.endpoint.clone(), reason: last, host_silent })
+        Ok(Connection { sender, address, task: task.abort_handle() })
     }
 
     pub(crate) fn unreachable(&self, reason: String) -> ChannelError {
@@ -171,6 +140,7 @@ impl Pool {
 /// One open connection. Dropping it closes it at once, whatever was in progress on it.
 pub(crate) struct Connection {
     sender: SendRequest<Full<Bytes>>,
+    address: IpAddr,
     task: AbortHandle,
 }
 

@@ -1,5 +1,6 @@
 //! Resolves an endpoint, and falls back to cached addresses when DNS is slow or fails.
 
+use crate::address_book::AddressBook;
 use crate::sockets;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,8 +15,10 @@ type Answer = Option<Result<Arc<[SocketAddr]>, String>>;
 
 /// The addresses of one endpoint.
 pub(crate) struct Resolver {
+    endpoint: String,
     host: String,
-    port: u16,
+    pub(crate) port: u16,
+    book: AddressBook,
     lookup: Mutex<Lookup>,
 }
 
@@ -29,8 +32,13 @@ struct Lookup {
 }
 
 impl Resolver {
-    pub(crate) fn new(host: &str, port: u16) -> Self {
-        Self { host: host.to_owned(), port, lookup: Mutex::default() }
+    pub(crate) fn new(endpoint: &str, host: &str, port: u16, book: AddressBook) -> Self {
+        Self { endpoint: endpoint.to_owned(), host: host.to_owned(), port, book, lookup: Mutex::default() }
+    }
+
+    /// Starts a lookup without waiting for it. The result goes to the address book.
+    pub(crate) fn refresh(self: &Arc<Self>) {
+        self.begin();
     }
 
     /// The addresses to try, in order; never empty.
@@ -67,6 +75,7 @@ impl Resolver {
             let answer = look_up(&this.host, this.port).await;
             if let Ok(found) = &answer {
                 this.lookup.lock().unwrap_or_else(PoisonError::into_inner).known = Some(found.clone());
+                this.book.set_resolved(&this.endpoint, &found.iter().map(SocketAddr::ip).collect());
             }
             answered.send_replace(Some(answer));
         });

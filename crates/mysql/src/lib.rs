@@ -47,6 +47,7 @@ mod running_statements;
 mod semi_sync_replicas;
 mod server_activity;
 mod server_paths;
+mod server_tls;
 mod set_globals;
 mod settings;
 mod snapshot;

@@ -31,7 +31,7 @@ pub struct Options {
     pub wait: Duration,
     /// The maximum number of concurrent sessions.
     pub sessions_max: usize,
-    /// The certificate that is offered to clients.
+    /// The certificate that is offered to clients until [`Router::renew_tls`] replaces it.
     pub tls: Option<Tls>,
     /// Sends the client's address to the server with the PROXY protocol.
     pub proxy_protocol: bool,
@@ -80,6 +80,8 @@ impl Counters {
 /// The state that all sessions share.
 pub(crate) struct Shared {
     pub(crate) options: Options,
+    /// The certificate for new sessions.
+    pub(crate) tls: watch::Sender<Option<Tls>>,
     pub(crate) routes: watch::Receiver<Routes>,
     pub(crate) credentials: Credentials,
     pub(crate) key: Arc<Key>,
@@ -102,6 +104,7 @@ impl Router {
     pub fn new(options: Options, routes: watch::Receiver<Routes>) -> Router {
         let shared = Shared {
             routes,
+            tls: watch::Sender::new(options.tls.clone()),
             credentials: Credentials::default(),
             key: Arc::default(),
             counts: Counters::default(),
@@ -112,6 +115,11 @@ impl Router {
             options,
         };
         Router { shared: Arc::new(shared) }
+    }
+
+    /// Offers another certificate to new sessions.
+    pub fn renew_tls(&self, tls: Tls) {
+        self.shared.tls.send_replace(Some(tls));
     }
 
     /// Returns the current counters.

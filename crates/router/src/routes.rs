@@ -1,10 +1,15 @@
 //! The servers that sessions are routed to.
 
+use std::net::IpAddr;
+use std::sync::Arc;
+
 /// A server that clients are routed to.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Target {
     /// The server's host.
     pub host: String,
+    /// The host's addresses. If the list is empty, the host is resolved for each connection.
+    pub addresses: Arc<[IpAddr]>,
     /// The server's port.
     pub port: u16,
     /// The term in which the server became the primary; 0 for a replica. A server that is elected again is a new target,
@@ -15,6 +20,11 @@ pub struct Target {
 }
 
 impl Target {
+    /// Describes a server outside any term, whose addresses are unknown.
+    pub fn new(host: String, port: u16) -> Target {
+        Target { host, addresses: Arc::default(), port, term: 0, opens: false }
+    }
+
     pub(crate) fn is_same_server(&self, other: &Target) -> bool {
         self.port == other.port && self.host == other.host
     }

@@ -224,6 +224,7 @@ impl DoctorRun {
     }
 
     async fn rights(&self, host: &str, port: u16) -> Result<Vec<String>, SqlError> {
+        let host = &self.context.server_host(host);
         // Resolve the name first: in the SQL driver, a hung lookup would occupy one runtime thread per node.
         if host.parse::<IpAddr>().is_err() {
             let name = (host.to_owned(), port);

@@ -3,9 +3,10 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use subtle::ConstantTimeEq;
-use xenon_config::{ApiRole, Config};
+use tokio::sync::watch;
+use xenon_config::{ApiRole, ApiToken, Config};
 
 /// The longest header that is read.
 const HEADER_MAX_BYTES: usize = 2048;
@@ -33,22 +34,28 @@ pub(crate) struct Logins {
     basic: [u8; 32],
     /// The account has no password: then only clients on this host may log in.
     no_password: bool,
-    tokens: Vec<([u8; 32], Login)>,
+    tokens: watch::Sender<Vec<([u8; 32], Login)>>,
 }
 
 impl Logins {
     pub(crate) fn new(config: &Config) -> Logins {
         let (admin, password) = (&config.mysql.admin, config.mysql.passwd.expose());
-        let login = |token: &xenon_config::ApiToken| {
-            let login = Login { name: token.name.clone(), role: token.role };
-            (digest(token.token.expose().as_bytes()), login)
-        };
         Logins {
             admin: admin.clone(),
             basic: digest(format!("{admin}:{password}").as_bytes()),
             no_password: config.mysql.passwd.is_empty(),
-            tokens: config.api_tokens.iter().map(login).collect(),
+            tokens: watch::Sender::new(digests(&config.api_tokens)),
         }
+    }
+
+    /// Replaces all tokens.
+    pub(crate) fn set_tokens(&self, tokens: &[ApiToken]) {
+        self.tokens.send_replace(digests(tokens));
+    }
+
+    /// Returns whether a header that was accepted earlier is still valid. Its origin was checked then.
+    pub(crate) fn is_still_valid(&self, header: Option<&[u8]>) -> bool {
+        self.check(header, Some(Ipv4Addr::LOCALHOST.into())).is_ok()
     }
 
     /// Checks an `Authorization` header. `from` is `None` if the client's address cannot be trusted, because the
@@ -81,13 +88,19 @@ impl Logins {
     fn token(&self, given: &[u8]) -> Option<Login> {
         let given = digest(given);
         let mut found = None;
-        for (token, login) in &self.tokens {
+        let tokens = self.tokens.borrow();
+        for (token, login) in tokens.iter() {
             if bool::from(token.ct_eq(&given)) {
                 found = Some(login);
             }
         }
         found.cloned()
     }
+}
+
+fn digests(tokens: &[ApiToken]) -> Vec<([u8; 32], Login)> {
+    let login = |token: &ApiToken| Login { name: token.name.clone(), role: token.role };
+    tokens.iter().map(|token| (digest(token.token.expose().as_bytes()), login(token))).collect()
 }
 
 fn digest(bytes: &[u8]) -> [u8; 32] {
@@ -97,10 +110,10 @@ fn digest(bytes: &[u8]) -> [u8; 32] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use xenon_config::{ApiToken, Secret};
+    use xenon_config::Secret;
 
-    const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
-    const THERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 7));
+    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    const THERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 7));
 
     fn logins(password: &str) -> Logins {
         let mut config = Config::default();

@@ -38,6 +38,8 @@ pub(crate) struct StreamQuery {
 
 struct Stream {
     app: App,
+    /// The stream ends when these credentials are revoked.
+    authorization: Option<HeaderValue>,
     /// Empty means all kinds.
     kinds: Vec<EventKind>,
     after: u64,
@@ -62,8 +64,15 @@ pub(super) async fn stream(
     let slot = Arc::clone(&app.inner.streams)
         .try_acquire_owned()
         .map_err(|_| Problem::unavailable("too many clients read this agent's events"))?;
-    let mut stream =
-        Stream { app, kinds, after, until: Instant::now() + STREAM_MAX, first: "retry: 1000\n", _slot: slot };
+    let mut stream = Stream {
+        app,
+        authorization: headers.get(header::AUTHORIZATION).cloned(),
+        kinds,
+        after,
+        until: Instant::now() + STREAM_MAX,
+        first: "retry: 1000\n",
+        _slot: slot,
+    };
     // An unknown sequence number means that the agent has restarted its numbering.
     if after > 0 && stream.page(after - 1, 0).await?.events.is_empty() {
         stream.after = 0;
@@ -97,7 +106,8 @@ impl Stream {
         }
         // An agent that stops, or hangs, ends the stream: the client reconnects.
         let page = self.page(self.after, KEEPALIVE_INTERVAL_MS).await.ok()?;
-        Some((Ok(self.write(&page)), self))
+        let authorization = self.authorization.as_ref().map(HeaderValue::as_bytes);
+        self.app.inner.logins.is_still_valid(authorization).then(|| (Ok(self.write(&page)), self))
     }
 
     fn write(&mut self, page: &EventPage) -> String {

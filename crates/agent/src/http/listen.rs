@@ -2,7 +2,7 @@
 
 use super::guard::Peer;
 use super::limits::network;
-use super::tls::{self, Files};
+use super::tls::{self, Files, Reloaded};
 use super::write_timeout::WriteTimeout;
 use axum::Router;
 use axum::body::Body;
@@ -42,6 +42,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) async fn run(
     address: ListenAddress,
     files: Option<Files>,
+    reloaded: Reloaded,
     router: Router,
     warning_tx: watch::Sender<Option<String>>,
 ) {
@@ -64,7 +65,7 @@ pub(super) async fn run(
              {address}, or set server.api-tls-cert and server.api-tls-key"
         );
     }
-    accept(listener, tls, router).await;
+    accept(listener, || reloaded.borrow().clone().or_else(|| tls.clone()), router).await;
 }
 
 async fn begin(
@@ -99,7 +100,8 @@ pub(crate) async fn bind(address: &ListenAddress) -> io::Result<TcpListener> {
     TcpListener::bind(addresses.as_slice()).await
 }
 
-pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, router: Router) {
+/// Accepts connections. `tls` returns the current acceptor.
+pub(super) async fn accept(listener: TcpListener, tls: impl Fn() -> Option<TlsAcceptor>, router: Router) {
     let slots = Slots::default();
     let mut connections = JoinSet::new();
     loop {
@@ -116,7 +118,7 @@ pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, rout
                     // Excess connections are closed without a response, which is cheapest.
                     if let Some(slot) = slots.take(peer) {
                         let place = (slot.of, slot.number);
-                        let task = connections.spawn(connection(stream, tls.clone(), peer, router.clone(), slot));
+                        let task = connections.spawn(connection(stream, tls(), peer, router.clone(), slot));
                         slots.attach_task(place, task);
                     }
                 }

@@ -35,6 +35,7 @@ mod view;
 mod write_timeout;
 
 use crate::input::Input;
+use crate::reload::Reloader;
 use crate::storage::events::Events;
 use agent_client::AgentClient;
 use auth::Logins;
@@ -180,6 +181,7 @@ pub(crate) fn start(
     inputs: mpsc::Sender<Input>,
     client: Client,
     events: Events,
+    reloader: &Reloader,
 ) -> Option<ApiHandle> {
     if !config.server.enable_apis {
         return None;
@@ -192,8 +194,21 @@ pub(crate) fn start(
     let operators = events.clone();
     let log = move |text| operators.push(EventKind::Operator, text);
     let app = App::new(config, inputs, client, views, guesses.clone(), log);
+    if let Some(file) = config.server.api_tokens_file.clone() {
+        let app = app.clone();
+        reloader.watch("server.api-tokens-file", [file.clone()], move || {
+            app.inner.logins.set_tokens(&xenon_config::load_tokens(&file).map_err(anyhow::Error::msg)?);
+            Ok(())
+        });
+    }
     let address = config.server.peer_address.clone();
-    let served = listen::run(address, tls::Files::of(config), routes::router(app), warning_tx);
+    let served = listen::run(
+        address,
+        tls::Files::of(config),
+        tls::watch(config, reloader),
+        routes::router(app),
+        warning_tx,
+    );
     let thread = match spawn_thread(served, events.clone()) {
         Ok(thread) => thread,
         Err(error) => {

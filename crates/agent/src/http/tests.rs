@@ -64,7 +64,7 @@ async fn api(answer: impl Fn(&Request) -> Option<Reply> + Send + 'static) -> Api
     let router = routes::router(App::new(&config, inputs, client, views, guesses.clone(), drop));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    tokio::spawn(listen::accept(listener, None, router));
+    tokio::spawn(listen::accept(listener, || None, router));
     let calls = Arc::new(Mutex::new(Vec::new()));
     let noted = Arc::clone(&calls);
     tokio::spawn(async move {

@@ -1,5 +1,6 @@
 //! TLS of the HTTP API, when the config names a certificate.
 
+use crate::reload::Reloader;
 use rustls::ServerConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
@@ -9,6 +10,7 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use xenon_config::Config;
 
@@ -30,6 +32,21 @@ impl Files {
         let (cert, key) = (config.server.api_tls_cert.clone()?, config.server.api_tls_key.clone()?);
         Some(Files { cert, key })
     }
+}
+
+/// The acceptor for new connections, or `None` while no valid certificate has been reloaded.
+pub(super) type Reloaded = watch::Receiver<Option<TlsAcceptor>>;
+
+/// Reloads the certificate when its files change.
+pub(super) fn watch(config: &Config, reloader: &Reloader) -> Reloaded {
+    let (publisher, reloaded) = watch::channel(None);
+    if let Some(files) = Files::of(config) {
+        reloader.watch("server.api-tls-cert", [files.cert.clone(), files.key.clone()], move || {
+            publisher.send_replace(Some(acceptor(&files).map_err(anyhow::Error::msg)?));
+            Ok(())
+        });
+    }
+    reloaded
 }
 
 /// Loads the certificate and key. Rejects a key file that other users can access.

@@ -7,8 +7,9 @@ use crate::storage::events::Events;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, watch};
 use xenon_api::{Call, PATH_CALL, PROTOCOL_VERSION, Reply, Request};
+use xenon_archive::Location;
 use xenon_backup::BackupToolPaths;
 use xenon_channel::{ChannelError, Client};
 use xenon_config::{Config, SysVars};
@@ -39,6 +40,8 @@ pub(crate) struct Context {
     pub(crate) replica_variables: Vec<(String, String)>,
     /// How long the term marker waits for acknowledgements while no replica is logging in.
     pub(crate) marker_timeout: Duration,
+    /// The store of `backup.to`, with its current credentials.
+    pub(crate) store: watch::Sender<Option<Location>>,
     /// Permits for name lookups.
     pub(crate) names: Arc<Semaphore>,
 }
@@ -71,6 +74,7 @@ impl Context {
             primary_variables: variables(&config.mysql.master_sysvars),
             replica_variables: variables(&config.mysql.slave_sysvars),
             marker_timeout: MARKER_TIMEOUT_MIN.max(election.saturating_mul(3)),
+            store: watch::Sender::new(Location::configured(&config.backup)),
             names: Arc::new(Semaphore::new(LOOKUPS_MAX)),
             config,
         }
@@ -95,6 +99,15 @@ impl Context {
         let who = format!("agent of {}", self.me);
         let call = Call { version: PROTOCOL_VERSION, who, request };
         self.client.call(node.as_str(), PATH_CALL, &call, timeout).await
+    }
+
+    /// Returns the host through which to reach a member's server: the member's verified address if that can stand in
+    /// for `host`, and otherwise `host` itself. Certificates are verified by name, and CLONE takes no IPv6 address.
+    pub(crate) fn server_host(&self, host: &str) -> String {
+        match *self.client.book().host_addresses(host) {
+            [address] if address.is_ipv4() && self.replication_tls.ca().is_none() => address.to_string(),
+            _ => host.to_owned(),
+        }
     }
 
     /// Returns the agent's state directory.

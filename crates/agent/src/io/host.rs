@@ -88,7 +88,15 @@ impl Host for RealHost<'_> {
     async fn grants_at(&self, donor: &DonorFacts) -> Result<Vec<String>, SqlError> {
         let Context { replication_user: user, replication_password: password, replication_tls, .. } =
             self.context;
-        peer_grants(&donor.host, donor.port, user, password, replication_tls, SQL_TIMEOUT).await
+        peer_grants(
+            &self.context.server_host(&donor.host),
+            donor.port,
+            user,
+            password,
+            replication_tls,
+            SQL_TIMEOUT,
+        )
+        .await
     }
 
     async fn write_empty_transactions(&self, gtids: &GtidSet) -> Result<(), SqlError> {

@@ -2,7 +2,7 @@
 
 use super::Context;
 use crate::storage::events::blocking_with_timeout;
-use std::net::ToSocketAddrs;
+use std::net::{IpAddr, ToSocketAddrs};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -21,7 +21,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the source's host name, or a known IP address if the name cannot be resolved now.
 pub(super) async fn reachable(source: &SourceAddress, known: &[String], context: &Context) -> SourceAddress {
-    let Some(address) = known.first() else { return source.clone() };
+    let is_name = source.host.parse::<IpAddr>().is_err();
+    let Some(address) = known.first().filter(|_| is_name) else { return source.clone() };
     let name = (source.host.clone(), source.port);
     let look_up = move || name.to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
     match blocking_with_timeout(&context.names, LOOKUP_TIMEOUT, look_up).await {

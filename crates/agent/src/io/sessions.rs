@@ -50,7 +50,8 @@ impl Peers for Members {
             let Response::SessionThread(found) = self.ask(SessionQuestion::Locate(id)).await? else {
                 return None;
             };
-            Some((Target { host: found.host, port: found.port, term: 0, opens: false }, found.thread))
+            let addresses = self.context.client.book().host_addresses(&found.host);
+            Some((Target { addresses, ..Target::new(found.host, found.port) }, found.thread))
         })
     }
 

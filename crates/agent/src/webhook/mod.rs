@@ -9,6 +9,7 @@ mod service;
 mod tests;
 
 use crate::input::Input;
+use crate::reload::Reloader;
 use crate::storage::events::Events;
 use message::is_wanted;
 use receiver::{Failure, Receiver};
@@ -37,8 +38,18 @@ const EVENT_WAIT_TIMEOUT: Duration = Duration::from_secs(3600);
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Starts to send messages when the config names a receiver. Events before this moment are not sent.
-pub(crate) fn start(config: &Config, inputs: mpsc::Sender<Input>, events: &Events) {
+pub(crate) fn start(config: &Config, inputs: mpsc::Sender<Input>, events: &Events, reloader: &Reloader) {
     let Some(receiver) = Receiver::new(config) else { return };
+    if let Some(file) = config.webhook.token_file.clone() {
+        let current = receiver.token.clone();
+        reloader.watch("webhook.token-file", [file.clone()], move || {
+            let token = xenon_config::load_secret(&file).map_err(anyhow::Error::msg)?;
+            let is_one_word = token.expose().bytes().all(|byte| byte.is_ascii_graphic());
+            anyhow::ensure!(is_one_word, "{} holds more than a token", file.display());
+            current.send_replace(Some(token));
+            Ok(())
+        });
+    }
     let messenger = WebhookSender::new(config, receiver, inputs, events.clone());
     let run =
         move || match runtime::Builder::new_current_thread().enable_all().max_blocking_threads(2).build() {

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -36,7 +37,7 @@ const REPLY_MAX: usize = 64 << 10;
 /// The webhook's endpoint and credentials.
 pub(super) struct Receiver {
     pub(super) url: WebhookUrl,
-    token: Option<Secret>,
+    pub(super) token: watch::Sender<Option<Secret>>,
     pub(super) service: WebhookService,
     proxy: Option<WebhookUrl>,
     proxy_login: Option<Secret>,
@@ -67,7 +68,7 @@ impl Receiver {
         let url = config.webhook.url.clone()?;
         Some(Receiver {
             url,
-            token: config.webhook_token.clone(),
+            token: watch::Sender::new(config.webhook_token.clone()),
             service: service::detect(&config.webhook),
             proxy: config.webhook.proxy.clone(),
             proxy_login: config.webhook.proxy_login.clone(),
@@ -121,7 +122,7 @@ impl Receiver {
             .header(HOST, self.url.authority())
             .header(USER_AGENT, concat!("xenon/", env!("CARGO_PKG_VERSION")))
             .header(CONTENT_TYPE, "application/json");
-        if let Some(token) = &self.token {
+        if let Some(token) = &*self.token.borrow() {
             let mut value = HeaderValue::try_from(format!("Bearer {}", token.expose()))?;
             value.set_sensitive(true);
             request = request.header(AUTHORIZATION, value);

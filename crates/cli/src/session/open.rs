@@ -84,13 +84,16 @@ impl Session {
             (Some(_), Some(first)) => (first, Source::Context { name: "raft.members".to_owned(), nodes }),
             _ => (server.endpoint.to_string(), Source::Host { config: path, members }),
         };
-        Ok(Self {
-            client: Client::new(identity, ClientOptions::default()),
-            local,
-            is_named: false,
-            source,
-            who: who(),
-        })
+        let client = Client::new(identity, ClientOptions::default());
+        // The local agent learns of new addresses before DNS does.
+        for (endpoint, address) in xenon_channel::saved_locations(&config.raft.meta_datadir) {
+            client.book().set_location(&endpoint, address);
+        }
+        if let Some(address) = server.bind_address {
+            // On Linux, a connection to the unspecified address goes to this host.
+            client.book().set_location(&server.endpoint.to_string(), address);
+        }
+        Ok(Self { client, local, is_named: false, source, who: who() })
     }
 
     /// Creates a session that addresses the context's first node.

@@ -1,6 +1,7 @@
 //! Records when and from which IP addresses members send messages. The addresses are used for the replication account's
 //! hosts and as a fallback when DNS fails.
 
+use crate::MemberLocation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,8 +24,10 @@ pub(crate) struct Peers {
     ahead: BTreeSet<NodeId>,
     /// The cluster of the last message, for answers of a node that has none yet.
     cluster: Option<Uuid>,
-    /// The addresses of each member, in the order in which they were first seen.
+    /// The addresses of each member: its location, then those it has connected from since it moved there.
     of: BTreeMap<NodeId, Vec<IpAddr>>,
+    /// The verified addresses of the members whose endpoints are host names.
+    locations: BTreeMap<NodeId, MemberLocation>,
     /// Counts address changes, to invalidate `account_hosts`.
     changes: u64,
     account_hosts: AccountHosts,
@@ -66,6 +69,34 @@ impl Peers {
         true
     }
 
+    /// Forgets the former addresses of the members that have moved, because other hosts may have them by now.
+    pub(crate) fn on_located(&mut self, locations: BTreeMap<NodeId, MemberLocation>) {
+        for (id, location) in &locations {
+            let former = self.locations.get(id).map(|former| former.address);
+            if former != Some(location.address) {
+                let known = self.of.entry(id.clone()).or_default();
+                known.retain(|address| former.is_none() && *address != location.address);
+                known.insert(0, location.address);
+                self.changes += 1;
+            }
+        }
+        self.locations = locations;
+    }
+
+    /// Returns the address that mysqld must use instead of a member's host name.
+    pub(crate) fn replacement_for(&self, host: &str) -> Option<IpAddr> {
+        let mut replaced = self.locations.iter().filter(|(_, location)| location.replaces_name);
+        replaced.find(|(id, _)| has_host(id, host)).map(|(_, location)| location.address)
+    }
+
+    /// Reverses [`Peers::replacement_for`]. Any other host is returned unchanged.
+    pub(crate) fn name_for(&self, host: &str) -> String {
+        let mut replaced = self.locations.iter().filter(|(_, location)| location.replaces_name);
+        let member = replaced.find(|(_, location)| host.parse() == Ok(location.address));
+        let endpoint = member.and_then(|(id, _)| id.as_str().parse::<Endpoint>().ok());
+        endpoint.as_ref().map_or(host, Endpoint::host).to_owned()
+    }
+
     /// Returns the voters that refuse this node because it lacks transactions that they have.
     pub(crate) fn voters_ahead(&self) -> impl Iterator<Item = &NodeId> {
         self.ahead.iter()
@@ -91,8 +122,7 @@ impl Peers {
 
     /// Resolves a member's `host` without DNS, if its address is known.
     pub(crate) fn find(&self, id: &NodeId, host: &str) -> Option<IpAddr> {
-        let is_named_so = |endpoint: Endpoint| endpoint.host().eq_ignore_ascii_case(host);
-        let heard = || self.of(id).first().copied().filter(|_| id.as_str().parse().is_ok_and(is_named_so));
+        let heard = || self.of(id).first().copied().filter(|_| has_host(id, host));
         host.parse().ok().or_else(heard)
     }
 
@@ -113,7 +143,10 @@ impl Peers {
             (DesiredRole::Replica { source, .. }, Some((leader, _)))
                 if source.host.parse::<IpAddr>().is_err() =>
             {
-                self.known(leader).iter().map(IpAddr::to_string).collect()
+                // During a switchover, the source is the leader's successor.
+                let named =
+                    std::iter::once(leader).chain(self.of.keys()).find(|id| has_host(id, &source.host));
+                self.known(named.unwrap_or(leader)).iter().map(IpAddr::to_string).collect()
             }
             _ => Vec::new(),
         }
@@ -146,4 +179,8 @@ impl Peers {
         });
         self.account_hosts = (now, hosts.collect());
     }
+}
+
+fn has_host(id: &NodeId, host: &str) -> bool {
+    id.as_str().parse::<Endpoint>().is_ok_and(|endpoint| endpoint.host().eq_ignore_ascii_case(host))
 }

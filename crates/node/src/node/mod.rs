@@ -55,6 +55,8 @@ pub struct AgentWarnings {
     pub events_not_saved: Option<String>,
     /// The reason why the HTTP API is unavailable.
     pub http: Option<String>,
+    /// The configuration keys whose changed files cannot be loaded, each with its message.
+    pub not_reloaded: Vec<(&'static str, String)>,
     /// The reason why peers cannot connect.
     pub peer_port_closed: Option<String>,
     /// This node's endpoint in the record at startup, if the configured one differs.
@@ -349,6 +351,7 @@ impl Node {
             Input::Wake => self.timers_due = true,
             Input::Saved(_) => {}
             Input::Peer(envelope, from) => self.on_peer(*envelope, from),
+            Input::Located(locations) => self.peers.on_located(locations),
             Input::Call(call, caller) => self.on_call(*call, caller),
             Input::Disconnected(caller) => self.out.on_disconnected(caller),
             Input::Answered(caller, reply) => self.out.answer(caller, reply),

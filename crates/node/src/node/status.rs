@@ -158,6 +158,8 @@ impl Node {
         let mut all = Vec::new();
         all.extend(self.endpoint_changed());
         all.extend(coded(Code::PeerPortClosed, self.agent_warnings.peer_port_closed.clone()));
+        let not_reloaded = self.agent_warnings.not_reloaded.iter();
+        all.extend(not_reloaded.map(|(key, text)| Code::ReloadFailed.warning(text).about(*key)));
         all.extend(coded(Code::FormationRefused, self.formation.warning().cloned()));
         all.extend(coded(Code::Degraded, degraded));
         all.extend(coded(Code::PossibleLoss, possible_loss));

@@ -29,6 +29,8 @@ pub enum Input {
     Saved(Result<(), String>),
     /// A message of another agent, whose identity is verified, and the address from which it came.
     Peer(Box<Envelope>, IpAddr),
+    /// The verified addresses of the members whose endpoints are host names.
+    Located(BTreeMap<NodeId, MemberLocation>),
     /// A call of the command line, or of another agent.
     Call(Box<Call>, Caller),
     /// The caller does not wait for an answer any more.
@@ -240,4 +242,13 @@ impl Caller {
     pub(crate) const FORMATION: Caller = Caller(1);
     /// The first number that a driver may give.
     pub const FIRST: u64 = 2;
+}
+
+/// The address at which a member's agent has proved its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MemberLocation {
+    /// The address.
+    pub address: IpAddr,
+    /// mysqld must be given the address instead of the member's host name.
+    pub replaces_name: bool,
 }

@@ -28,7 +28,7 @@ impl Server {
     /// Returns an event when a backlog begins or ceases to delay this node's promotion. Called in every turn.
     #[must_use]
     pub(crate) fn watch_backlog(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
-        let Some((backlog, remaining)) = self.promotion_backlog() else {
+        let Some((backlog, remaining)) = self.promotion_backlog(cx) else {
             self.applier_wait = None;
             return cx.core.backlog().map(|_| Event::Applying(None));
         };
@@ -49,13 +49,14 @@ impl Server {
     }
 
     /// Returns the backlog that a promotion waits for, and its size. A stopped applier is a failed promotion instead (L2).
-    fn promotion_backlog(&self) -> Option<(Backlog, u64)> {
+    fn promotion_backlog(&self, cx: &ServerContext) -> Option<(Backlog, u64)> {
         let server = self.local.server().filter(|_| self.local.is_promoting())?;
         let replication = server.replication.as_ref().filter(|it| it.applier_running)?;
         let remaining = count_transactions(&server.unapplied());
         // MariaDB replays its relay logs without auto-position after a restart, and cannot receive meanwhile.
-        let source =
-            replication.auto_position.then(|| (replication.source.host.clone(), replication.source.port));
+        let source = replication
+            .auto_position
+            .then(|| (cx.peers.name_for(&replication.source.host), replication.source.port));
         (remaining > 0)
             .then_some((Backlog { source, pins_source: server.repoint_drops_relay_logs }, remaining))
     }

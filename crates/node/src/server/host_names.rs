@@ -2,11 +2,23 @@
 
 use super::Server;
 use crate::{ServerContext, StepContext};
+use std::borrow::Cow;
 use xenon_api::Code;
 use xenon_plan::DesiredRole;
 use xenon_plan::observation::SourceAddress;
 
 impl Server {
+    /// Returns the role to plan for: the desired one, with the source's address if mysqld must not use its name.
+    pub(super) fn planned_role(&self, cx: &ServerContext) -> Cow<'_, DesiredRole> {
+        if let DesiredRole::Replica { source, acknowledge } = &self.local.role
+            && let Some(address) = cx.peers.replacement_for(&source.host)
+        {
+            let source = SourceAddress { host: address.to_string(), port: source.port };
+            return Cow::Owned(DesiredRole::Replica { source, acknowledge: *acknowledge });
+        }
+        Cow::Borrowed(&self.local.role)
+    }
+
     /// Returns the context that plan steps need.
     pub(super) fn step_context(&mut self, cx: &ServerContext) -> StepContext {
         StepContext {

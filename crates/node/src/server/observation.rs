@@ -186,7 +186,7 @@ impl Server {
             let is_pending = |step: &Step| {
                 matches!(step, Step::CloseWrites | Step::KillMysqld | Step::SemiSyncSourceOn { .. })
             };
-            let steps = plan(&self.local.role, &self.seen(cx)).steps;
+            let steps = plan(&self.planned_role(cx), &self.seen(cx)).steps;
             self.local.view_withheld = steps.iter().any(|planned| is_pending(&planned.step));
         }
         promoted

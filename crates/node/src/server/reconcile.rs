@@ -279,7 +279,7 @@ impl Server {
 
     /// S3: returns whether the server can follow its leader only by discarding relay logs that it cannot apply.
     pub(crate) fn relay_logs_block_following(&self, cx: &ServerContext) -> bool {
-        let DesiredRole::Replica { source, .. } = &self.local.role else { return false };
+        let DesiredRole::Replica { source, .. } = &*self.planned_role(cx) else { return false };
         let Some(replication) = self.replication() else {
             return false;
         };
@@ -311,7 +311,7 @@ impl Server {
     ) {
         let now = cx.now;
         let seen = self.seen(cx);
-        let mut plan = plan(&self.local.role, &seen);
+        let mut plan = plan(&self.planned_role(cx), &seen);
         if self.local.stale {
             plan = plan.without_observation();
         }

@@ -193,6 +193,8 @@ codes! {
     // The agent
     /// The agent cannot listen for its peers.
     PeerPortClosed "peer-port-closed" Warning;
+    /// A changed certificate or secret file cannot be loaded.
+    ReloadFailed "reload-failed" Warning;
     /// The agent cannot serve the HTTP API.
     HttpUnavailable "http-unavailable" Warning;
     /// The agent cannot write its event log.

@@ -13,7 +13,7 @@ use crate::{listener, tls};
 use mysql_common::constants::CapabilityFlags as Flags;
 use mysql_common::crypto;
 use rustls::pki_types::ServerName;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
@@ -35,7 +35,11 @@ pub(crate) async fn connect(target: &Target, proxied: Option<Origin>) -> Result<
 }
 
 pub(super) async fn open(target: &Target, proxied: Option<Origin>) -> Result<Server, Failure> {
-    let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
+    let known: Vec<_> = target.addresses.iter().map(|ip| SocketAddr::new(*ip, target.port)).collect();
+    let stream = match known.as_slice() {
+        [] => TcpStream::connect((target.host.as_str(), target.port)).await?,
+        known => TcpStream::connect(known).await?,
+    };
     listener::set_tcp_options(&stream);
     let node_address = stream.local_addr()?.ip();
     let mut link = Link::new(Box::new(stream));

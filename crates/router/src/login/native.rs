@@ -32,7 +32,7 @@ pub struct AgentAccount {
 impl AgentAccount {
     /// Describes an account that may read `mysql.user`. A socket takes precedence over host and port.
     pub fn new(host: &str, port: u16, socket: Option<PathBuf>, user: &str, password: &str) -> AgentAccount {
-        let target = Target { host: host.to_owned(), port, term: 0, opens: false };
+        let target = Target::new(host.to_owned(), port);
         AgentAccount { target, socket, user: user.to_owned(), secret: Secret::password(password.as_bytes()) }
     }
 

@@ -83,6 +83,7 @@ pub(crate) async fn authenticate(
     client: &mut Link,
     server: Server,
     handshake: &Handshake,
+    tls: Option<&Tls>,
 ) -> Result<Authenticated, Failure> {
     let mut challenge = Challenge {
         method: handshake.method.clone(),
@@ -135,7 +136,7 @@ pub(crate) async fn authenticate(
     }
     let mut ok = OkPacket::parse(&ok).ok_or(MALFORMED)?;
     let voucher;
-    if let ([1, ..], Some(secret), Some(tls)) = (ok.message, &secret, &shared.options.tls) {
+    if let ([1, ..], Some(secret), Some(tls)) = (ok.message, &secret, tls) {
         voucher = native::certificate_proof(secret, &challenge.nonce, &tls.fingerprint);
         ok.message = &voucher;
     }

@@ -62,6 +62,8 @@ struct Session {
     context: Context,
     client: Link,
     handshake: Handshake,
+    /// The certificate that was offered to this client.
+    tls: Option<crate::tls::Tls>,
     credential: Option<Arc<Credential>>,
     /// `None` between leaving a server and the next command.
     server: Option<Server>,

@@ -62,8 +62,8 @@ impl Session {
                 return Err(failure.into());
             }
         };
-        let tls = context.shared.options.tls.as_ref();
-        let greeting = login::greet(client, server.greeting.clone(), context.registration.id, tls);
+        let tls = context.shared.tls.borrow().clone();
+        let greeting = login::greet(client, server.greeting.clone(), context.registration.id, tls.as_ref());
         let Ok(Ok((client, handshake))) = timeout(LOGIN_TIMEOUT, greeting).await else {
             login::abandon(server).await;
             return Err(End::ClientLeft);
@@ -72,6 +72,7 @@ impl Session {
             context,
             client,
             handshake,
+            tls,
             credential: None,
             server: None,
             state: State::default(),
@@ -108,7 +109,13 @@ impl Session {
 
     /// Returns the OK packet for the client.
     async fn authenticate(&mut self, server: Server) -> Result<Vec<u8>, Failure> {
-        let relay = login::authenticate(&self.context.shared, &mut self.client, server, &self.handshake);
+        let relay = login::authenticate(
+            &self.context.shared,
+            &mut self.client,
+            server,
+            &self.handshake,
+            self.tls.as_ref(),
+        );
         let mut login = timeout(LOGIN_TIMEOUT, Box::pin(relay)).await.map_err(io::Error::from)??;
         if let id @ 256.. = self.handshake.collation {
             let sql = format!(

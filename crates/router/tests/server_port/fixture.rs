@@ -207,7 +207,7 @@ impl<'a> Fixture<'a> {
         let (address, health) = (listener.local_addr().unwrap(), watch::Sender::new(Health::Running));
         let task = self.runtime.spawn(relay(listener, self.server.address, health.subscribe()));
         Relay {
-            target: Target { host: address.ip().to_string(), port: address.port(), term, opens: false },
+            target: Target { term, ..Target::new(address.ip().to_string(), address.port()) },
             health,
             task,
         }

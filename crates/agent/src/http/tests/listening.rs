@@ -36,7 +36,13 @@ async fn retries_and_reports_port_in_use() {
     let address = held.local_addr().unwrap();
     let (told, mut warning) = watch::channel(None);
     let router = axum::Router::new();
-    let task = tokio::spawn(listen::run(address.to_string().parse().unwrap(), None, router, told));
+    let task = tokio::spawn(listen::run(
+        address.to_string().parse().unwrap(),
+        None,
+        watch::channel(None).1,
+        router,
+        told,
+    ));
     let why = timeout(TEST_TIMEOUT, warning.wait_for(Option::is_some))
         .await
         .expect("told")
@@ -70,7 +76,7 @@ async fn tls_with_the_operators_own_certificate() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let router = axum::Router::new().route("/", axum::routing::get(|| async { "behind TLS" }));
-    tokio::spawn(listen::accept(listener, Some(acceptor), router));
+    tokio::spawn(listen::accept(listener, move || Some(acceptor.clone()), router));
 
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from(made.cert.der().to_vec())).unwrap();

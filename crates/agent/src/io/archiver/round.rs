@@ -6,6 +6,7 @@ use futures_util::{StreamExt, stream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use xenon_api::{Reply, Request};
 use xenon_archive::{Archive, ArchiveError, Created, Header, Location};
 use xenon_channel::ChannelError;
@@ -36,6 +37,7 @@ pub(super) struct Writer {
     pub(super) event_loop: Handle,
     /// The head after this node's last round as the leader, with that round's cluster and term.
     head: Option<((Uuid, u64), Head)>,
+    store: watch::Receiver<Option<Location>>,
     cursor: LogCursor,
     /// The oldest position that the archive has failed to reach, and the start of the wait for it.
     awaited: Option<(GtidSet, Instant)>,
@@ -43,7 +45,14 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new(context: Arc<Context>, event_loop: Handle) -> Writer {
-        Writer { context, event_loop, head: None, cursor: LogCursor::default(), awaited: None }
+        Writer {
+            store: context.store.subscribe(),
+            context,
+            event_loop,
+            head: None,
+            cursor: LogCursor::default(),
+            awaited: None,
+        }
     }
 
     /// Runs one round. Returns the time of the committed position if a leader has reached it.
@@ -52,6 +61,10 @@ impl Writer {
             ArchiveRole::Leader { members } => members,
             ArchiveRole::Supplier { history } => return self.supply(round, history).await.map(|()| None),
         };
+        if self.store.borrow_and_update().has_changed() {
+            // The head holds a client with the previous credentials.
+            self.head = None;
+        }
         let leadership = (round.committed.cluster, round.committed.term);
         let mut head = match self.head.take().filter(|(known, _)| *known == leadership) {
             Some((_, head)) => head,
@@ -69,7 +82,7 @@ impl Writer {
     }
 
     fn location(&self) -> Location {
-        Location::configured(&self.context.config.backup).unwrap_or_default()
+        self.store.borrow().clone().unwrap_or_default()
     }
 
     fn silence_ms(&self) -> u64 {

@@ -135,7 +135,7 @@ fn copy_request(context: &Context, order: &PhaseRequest, places: CopyPaths) -> c
         mysqld: context.mysqld_options(order.data_dir.clone()),
         started_elsewhere: config.mysql.monitor_disabled,
         mysql_client: context.mysql_client.clone(),
-        host: donor.map(|donor| donor.host.clone()).unwrap_or_default(),
+        host: donor.map(|donor| context.server_host(&donor.host)).unwrap_or_default(),
         port: donor.map(|donor| donor.port).unwrap_or_default(),
         user: context.replication_user.clone(),
         password: context.replication_password.clone(),

@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use xenon_api::{Call, NodeStatus, PROTOCOL_VERSION, Reply, Request, Response};
-use xenon_archive::{Archive, Location};
+use xenon_archive::Archive;
 use xenon_election::NodeId;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -43,7 +43,8 @@ pub(crate) async fn isolated<T: Send + 'static>(
 
 /// Opens the store. Call this within [`isolated`].
 async fn open(context: &Context) -> Result<Archive> {
-    Ok(Archive::open(&Location::configured(&context.config.backup).context("backup.to is not set")?).await?)
+    let location = context.store.borrow().clone().context("backup.to is not set")?;
+    Ok(Archive::open(&location).await?)
 }
 
 /// Sends a request to a member, which may be this node.

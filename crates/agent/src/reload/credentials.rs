@@ -1,0 +1,81 @@
+//! Registers the credentials that belong to no single component: the agent's identity, the backup store's keys and
+//! mysqld's certificate.
+
+use super::Reloader;
+use crate::io::Context;
+use anyhow::Error;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
+use xenon_archive::Location;
+use xenon_channel::{Client, Identity};
+use xenon_config::{Config, load_secret};
+
+const SQL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between attempts to ask a starting mysqld for its certificate files.
+const SERVER_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Keeps the identity of `clients` up to date, and returns the current identity for the agent's port.
+pub(crate) fn identity(
+    reloader: &Reloader,
+    config: &Config,
+    initial: Identity,
+    clients: [Client; 2],
+) -> watch::Receiver<Identity> {
+    let (server, name) = (&config.server, initial.name().to_owned());
+    let (publisher, current) = watch::channel(initial);
+    if let (Some(ca), Some(cert), Some(key)) =
+        (server.tls_ca.clone(), server.tls_cert.clone(), server.tls_key.clone())
+    {
+        reloader.watch("server.tls-cert", [ca.clone(), cert.clone(), key.clone()], move || {
+            let identity = Identity::from_files(&ca, &cert, &key, &name)?;
+            clients.iter().for_each(|client| client.renew(identity.clone()));
+            publisher.send_replace(identity);
+            Ok(())
+        });
+    }
+    current
+}
+
+/// Keeps the S3 keys in [`Context::store`] up to date.
+pub(crate) fn store_credentials(reloader: &Reloader, context: &Context) {
+    let (backup, store) = (&context.config.backup, context.store.clone());
+    let Some(configured) = Location::configured(backup) else { return };
+    let Some(secret_file) = backup.s3_secret_key_file.clone() else { return };
+    let id_file = backup.s3_access_key_file.clone();
+    let files: Vec<_> = id_file.iter().chain([&secret_file]).cloned().collect();
+    reloader.watch("backup.s3-secret-key-file", files, move || {
+        let read =
+            |file| load_secret(file).map(|secret| secret.expose().trim().to_owned()).map_err(Error::msg);
+        let mut location = Location { s3_secret_key_file: None, ..configured.clone() };
+        location.s3_secret_key = Some(read(&secret_file)?.as_str().into());
+        if let Some(file) = &id_file {
+            location.s3_access_key = Some(read(file)?);
+        }
+        store.send_replace(Some(location));
+        Ok(())
+    });
+}
+
+/// Makes mysqld reload its certificate when the files change. The server is asked for their paths once.
+pub(crate) fn server_certificate(reloader: &Reloader, context: &Arc<Context>) {
+    if context.config.raft.witness {
+        return;
+    }
+    let (reloader, server, runtime) = (reloader.clone(), context.mysql_client.clone(), Handle::current());
+    tokio::spawn(async move {
+        let files = loop {
+            match server.reloadable_tls_files(SQL_TIMEOUT).await {
+                Ok(files) if files.is_empty() => return,
+                Ok(files) => break files,
+                Err(_) => tokio::time::sleep(SERVER_RETRY_INTERVAL).await,
+            }
+        };
+        reloader.watch("mysqld's ssl_cert", files, move || {
+            let (server, (reply, result)) = (server.clone(), oneshot::channel());
+            runtime.spawn(async move { reply.send(server.reload_tls(SQL_TIMEOUT).await) });
+            Ok(result.blocking_recv()??)
+        });
+    });
+}
