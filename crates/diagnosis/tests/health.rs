@@ -166,3 +166,13 @@ fn advises_starting_an_agent_only_on_a_reachable_host() {
         assert!(health.findings[0].text.ends_with(advice), "{health:?}");
     }
 }
+
+#[test]
+fn advice_for_containers_does_not_use_systemd() {
+    let statuses = cluster(3);
+    let mut nodes: Vec<_> = statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect();
+    nodes[2].status = Err(Silence::Unreachable("refused".to_owned()));
+    let health = Cluster::new("n0:1", nodes).in_containers(true).health();
+    assert!(health.findings[0].text.ends_with("start or restart its container"), "{health:?}");
+    assert_eq!(health.remedies().count(), 0);
+}

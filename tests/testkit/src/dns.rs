@@ -1,10 +1,12 @@
 //! A mock DNS server inside the namespaces of a [`Network`](crate::Network), at the addresses in `resolv.conf`. It
-//! resolves `db1.example.test` and so on, has no reverse records, and can drop queries like a broken firewall.
+//! resolves `db1.example.test` and so on, also with more labels after the first. It has no reverse records, and can
+//! drop queries like a broken firewall.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, UdpSocket};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -17,9 +19,13 @@ const HEADER_BYTES: usize = 12;
 /// The query type A.
 const TYPE_A: [u8; 2] = [0, 1];
 
+/// The records that differ from the initial addresses, by node. `None` is answered with NXDOMAIN.
+type Records = BTreeMap<usize, Option<Ipv4Addr>>;
+
 /// Mock DNS servers that run until dropped.
 #[derive(Debug, Default)]
 pub struct Names {
+    records: Arc<Mutex<Records>>,
     drops_queries: Arc<AtomicBool>,
     stop: Arc<AtomicBool>,
     servers: Vec<JoinHandle<()>>,
@@ -31,6 +37,11 @@ impl Names {
         format!("db{}.{DOMAIN}", node + 1)
     }
 
+    /// Changes or removes the address of a node's name.
+    pub fn set(&self, node: usize, address: Option<Ipv4Addr>) {
+        self.records.lock().unwrap_or_else(PoisonError::into_inner).insert(node, address);
+    }
+
     /// Starts or stops dropping all queries.
     pub fn drop_queries(&self, drops_queries: bool) {
         self.drops_queries.store(drops_queries, Ordering::Relaxed);
@@ -39,6 +50,7 @@ impl Names {
     pub(crate) fn serve(&mut self, socket: UdpSocket) -> std::io::Result<()> {
         socket.set_read_timeout(Some(POLL_INTERVAL))?;
         let (drops_queries, stop) = (Arc::clone(&self.drops_queries), Arc::clone(&self.stop));
+        let records = Arc::clone(&self.records);
         let work = move || {
             let mut question = [0_u8; 512];
             while !stop.load(Ordering::Relaxed) {
@@ -51,7 +63,7 @@ impl Names {
                 };
                 let answer = question
                     .get(..length)
-                    .and_then(answer)
+                    .and_then(|query| answer(query, &records.lock().unwrap_or_else(PoisonError::into_inner)))
                     .filter(|_| !drops_queries.load(Ordering::Relaxed));
                 if let Some(answer) = answer {
                     // The client may be gone.
@@ -83,7 +95,7 @@ pub(crate) fn name_servers() -> Vec<Ipv4Addr> {
 }
 
 /// Builds the response, or returns `None` for a malformed query.
-fn answer(message: &[u8]) -> Option<Vec<u8>> {
+fn answer(message: &[u8], records: &Records) -> Option<Vec<u8>> {
     let mut labels = Vec::new();
     let mut at = HEADER_BYTES;
     loop {
@@ -99,16 +111,21 @@ fn answer(message: &[u8]) -> Option<Vec<u8>> {
     let kind = message.get(at..at + 2)?;
     let name = labels.join(".").to_ascii_lowercase();
     let node: Option<u8> =
-        name.strip_suffix(DOMAIN).and_then(|rest| rest.strip_prefix("db")?.strip_suffix('.')?.parse().ok());
-    let is_answered = node.is_some() && kind == TYPE_A;
+        name.strip_suffix(DOMAIN).and_then(|rest| rest.strip_prefix("db")?.split_once('.')?.0.parse().ok());
+    let address = node.and_then(|number| {
+        let changed = records.get(&usize::from(number).checked_sub(1)?);
+        changed.copied().unwrap_or(Some(Ipv4Addr::new(10, 77, 0, number)))
+    });
+    let is_answered = address.is_some() && kind == TYPE_A;
     // NOERROR for a known name, even without a record of this type. Otherwise NXDOMAIN.
-    let outcome = if node.is_some() { 0x80 } else { 0x83 };
+    let outcome = if address.is_some() { 0x80 } else { 0x83 };
     let mut answer = message.get(..2)?.to_vec();
     answer.extend([0x81, outcome, 0, 1, 0, u8::from(is_answered), 0, 0, 0, 0]);
     answer.extend(question);
-    if let Some(node) = node.filter(|_| is_answered) {
+    if let Some(address) = address.filter(|_| is_answered) {
         // A pointer to the queried name, type A, class IN, TTL 0 and four address bytes.
-        answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 10, 77, 0, node]);
+        answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
+        answer.extend(address.octets());
     }
     Some(answer)
 }
@@ -129,6 +146,7 @@ mod tests {
 
     #[test]
     fn nodes_have_names_and_addresses_have_none() {
+        let answer = |query: &[u8]| answer(query, &Records::new());
         let found = answer(&query(&Names::of(1), 1)).expect("an answer");
         assert!(found.starts_with(&[7, 9]) && found.ends_with(&[10, 77, 0, 2]));
         let other_kind = answer(&query(&Names::of(1), 28)).expect("an answer");

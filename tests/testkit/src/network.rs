@@ -201,10 +201,41 @@ impl Network {
     /// # Errors
     /// A server cannot be started.
     pub fn start_dns(&self) -> Result<Names> {
+        Self::start_dns_on(self.lock().namespaces.values())
+    }
+
+    /// Starts mock DNS servers on the clients' host, with records of their own.
+    ///
+    /// # Errors
+    /// A server cannot be started.
+    pub fn start_client_dns(&self) -> Result<Names> {
+        Self::start_dns_on(std::iter::once(&self.clients))
+    }
+
+    /// Replaces the IPv4 address of a node's host.
+    ///
+    /// # Errors
+    /// The host does not exist, or `ip` fails.
+    pub fn set_address(&self, host: usize, address: Ipv4Addr) -> Result<()> {
         let hosts = self.lock();
+        let namespace =
+            hosts.namespaces.get(&host).ok_or_else(|| anyhow!("there is no host {}", host + 1))?;
+        namespace.run(
+            "ip",
+            &["-4", "-batch", "-"],
+            &format!("address flush dev eth0\naddress add {address}/24 dev eth0\n"),
+        )?;
+        // The address may have belonged to another host.
+        let mut all = hosts.namespaces.values().chain([&self.clients]);
+        all.try_for_each(|other| {
+            other.run("ip", &["-batch", "-"], &format!("neighbour flush to {address}\n"))
+        })
+    }
+
+    fn start_dns_on<'a>(hosts: impl Iterator<Item = &'a Namespace>) -> Result<Names> {
         let mut names = Names::default();
-        for server in name_servers() {
-            for host in hosts.namespaces.values() {
+        for host in hosts {
+            for server in name_servers() {
                 host.run("ip", &["-batch", "-"], &format!("address replace {server}/32 dev lo\n"))?;
                 names.serve(host.within(|| Ok(UdpSocket::bind((server, dns::PORT))?))?)?;
             }

@@ -1,6 +1,7 @@
 //! The channel over real sockets. Each test has a loopback address of its own, so that ports cannot collide.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod addresses;
 mod fixture;
 mod limits;
 mod link;
