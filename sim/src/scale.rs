@@ -84,6 +84,7 @@ fn one(seed: u64, nodes: usize, clients: usize) -> (Scale, World) {
         witness: false,
         idle: false,
         mariadb: false,
+        containers: false,
         length_ms: END_MS,
         entries,
     };

@@ -166,6 +166,17 @@ impl Scenario {
         self.world.nodes[node - 1].agent.as_ref().map(|agent| agent.node.status())
     }
 
+    /// Returns whether this node's agent runs and would answer `/ready` with 200.
+    pub fn is_ready(&self, node: usize) -> bool {
+        self.world.nodes[node - 1].agent.as_ref().is_some_and(|agent| agent.node.checks().ready.is_ok())
+    }
+
+    /// Returns whether this node's mysqld is down after a clean shutdown.
+    pub fn has_shut_down(&self, node: usize) -> bool {
+        let server = &self.world.nodes[node - 1].mysqld;
+        server.process == Process::Down && server.ended_cleanly
+    }
+
     /// Counts the lines of this node's log that contain the text.
     pub fn logged(&self, node: usize, text: &str) -> usize {
         let its = format!("{} log ", self.world.nodes[node - 1].id);

@@ -14,6 +14,8 @@ use xenon_node::{AddressFound, Input, Node, SavedState, Start, StateFile, is_pri
 /// These times are short, so that a run includes both purging and the timeout for an absent member.
 const PURGE_INTERVAL_MS: u64 = 4_000;
 const PURGE_WAIT_MS: u64 = 12_000;
+/// The longest shutdown of a simulated server.
+const SHUTDOWN_MAX: Us = 2 * SECOND;
 
 impl World {
     /// Sends SIGKILL to the agent, and restarts it later.
@@ -36,7 +38,22 @@ impl World {
     pub(super) fn agent_ends(&mut self, at: usize) {
         self.log_event(at, "agent", || "has ended".to_owned());
         self.drop_agent(at);
-        self.enqueue(self.nodes[at].restarts_after, Event::AgentStarts { at });
+        let mut restarts_after = self.nodes[at].restarts_after;
+        if self.schedule.containers {
+            self.stop_server_with_agent(at);
+            restarts_after += SHUTDOWN_MAX;
+        }
+        self.enqueue(restarts_after, Event::AgentStarts { at });
+    }
+
+    /// Stops the server as `crates/agent/src/stop_mysqld.rs` does, but without waiting for commits.
+    fn stop_server_with_agent(&mut self, at: usize) {
+        let server = &self.nodes[at].mysqld;
+        if server.accepts_agent() && server.waiting.is_empty() {
+            self.shut_server_down(at);
+        } else {
+            self.end_server(at, "killed by its stopping agent");
+        }
     }
 
     /// Removes the agent. Its pending statements may still take effect until the next agent kills them.
@@ -145,6 +162,7 @@ impl World {
     fn config(&self, at: usize) -> Config {
         let mut config = Config::default();
         config.replication.host = Some(crate::schedule::text::name(at));
+        config.mysql.stop_with_agent = self.schedule.containers;
         config.raft.witness = self.nodes[at].witness;
         config.raft.super_idle = self.nodes[at].idle;
         config.raft.purge_binlog_interval_ms = PURGE_INTERVAL_MS;

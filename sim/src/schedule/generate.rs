@@ -11,6 +11,9 @@ const STREAM: u64 = 1;
 const SERVER_STREAM: u64 = 6;
 /// The share of clusters that run MariaDB.
 const MARIADB_PERCENT: u64 = 40;
+/// The stream of the choice between hosts and containers.
+const CONTAINER_STREAM: u64 = 35;
+const CONTAINER_PERCENT: u64 = 25;
 
 /// Generates one fault for a cluster of the given size.
 type Generator = fn(&mut Rng, usize) -> Fault;
@@ -79,6 +82,7 @@ pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     let nodes = wanted.nodes.unwrap_or_else(|| [3, 3, 3, 3, 5, 5, 5, 4, 2, 2, 1][rng.index(11)]);
     let mariadb = wanted.mariadb.unwrap_or_else(|| Rng::of(seed, SERVER_STREAM).percent(MARIADB_PERCENT));
     let mut schedule = Schedule { mariadb, ..of_size(seed, nodes, &mut rng) };
+    schedule.containers = Rng::of(seed, CONTAINER_STREAM).percent(CONTAINER_PERCENT);
     super::correlated::add(&mut schedule);
     schedule
 }
@@ -110,7 +114,7 @@ fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
         }
     }
     entries.sort_by_key(|entry| entry.at_ms);
-    Schedule { seed, nodes, spares, witness, idle, mariadb: false, length_ms, entries }
+    Schedule { seed, nodes, spares, witness, idle, mariadb: false, containers: false, length_ms, entries }
 }
 
 /// The names of all kinds of fault.

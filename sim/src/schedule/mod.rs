@@ -22,6 +22,8 @@ pub struct Schedule {
     pub(crate) idle: bool,
     /// The servers are MariaDB instead of MySQL.
     pub(crate) mariadb: bool,
+    /// The agents shut their servers down when they stop (mysql.stop-with-agent).
+    pub(crate) containers: bool,
     /// The virtual time at which all faults end.
     pub(crate) length_ms: u64,
     pub(crate) entries: Vec<Entry>,

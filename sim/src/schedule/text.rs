@@ -11,11 +11,15 @@ use super::{Entry, Fault, Schedule, Traffic};
 use std::fmt;
 
 pub(super) fn write(schedule: &Schedule, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let Schedule { seed, nodes, spares, witness, idle, mariadb, length_ms, entries } = schedule;
+    let Schedule { seed, nodes, spares, witness, idle, mariadb, containers, length_ms, entries } = schedule;
     let witness = if *witness { " witness 1" } else { "" };
     let idle = if *idle { " idle 1" } else { "" };
+    let containers = if *containers { " containers 1" } else { "" };
     let mariadb = if *mariadb { " mariadb 1" } else { "" };
-    writeln!(f, "seed {seed} nodes {nodes} spares {spares}{witness}{idle}{mariadb} length {length_ms}")?;
+    writeln!(
+        f,
+        "seed {seed} nodes {nodes} spares {spares}{witness}{idle}{mariadb}{containers} length {length_ms}"
+    )?;
     entries.iter().try_for_each(|Entry { at_ms, fault }| writeln!(f, "{at_ms} {fault}"))
 }
 
@@ -152,6 +156,7 @@ impl std::str::FromStr for Schedule {
             witness: false,
             idle: false,
             mariadb: false,
+            containers: false,
             length_ms: 0,
             entries: Vec::new(),
         };
@@ -165,6 +170,7 @@ impl std::str::FromStr for Schedule {
                 "witness" => schedule.witness = value > 0,
                 "idle" => schedule.idle = value > 0,
                 "mariadb" => schedule.mariadb = value > 0,
+                "containers" => schedule.containers = value > 0,
                 "length" => schedule.length_ms = value,
                 _ => return Err(format!("{word:?} in {:?} is not understood", head.line)),
             }
