@@ -2,8 +2,9 @@
 
 use crate::doctor::NodeFacts;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
-use xenon_election::Wish;
+use xenon_election::{NodeId, Wish};
 use xenon_gtid::{GtidSet, Uuid};
 
 /// The facts that decide whether a node can join a cluster.
@@ -25,6 +26,26 @@ pub struct FormationFacts {
     /// A permanent reason why the server cannot be a replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_follows: Option<String>,
+    /// The node's part in a cluster that forms itself; empty from an older agent.
+    #[serde(default)]
+    pub founding: FoundingFacts,
+}
+
+/// The facts by which the nodes of `raft.members` agree on one founder.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct FoundingFacts {
+    /// The node's `raft.members`.
+    pub listed: BTreeSet<NodeId>,
+    /// The node is about to found the cluster.
+    pub claims: bool,
+}
+
+impl crate::NodeStatus {
+    /// Returns whether the node has no cluster yet, and forms or joins one by itself.
+    pub fn awaits_formation(&self) -> bool {
+        self.cluster.is_none()
+            && self.warns_of(&[crate::Code::FormationWaiting, crate::Code::FormationRefused])
+    }
 }
 
 /// The transactions and databases of a server.

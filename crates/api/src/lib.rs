@@ -44,7 +44,7 @@ pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compar
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};
 pub use fencing::{Leadership, Leaderships};
 pub use flow::{FlowStatus, SWITCHOVER_CATCH_UP};
-pub use formation::{DataSummary, FormationFacts, ServerData};
+pub use formation::{DataSummary, FormationFacts, FoundingFacts, ServerData};
 pub use history::History;
 pub use job::{
     BackupOptions, BlockCause, BlockedRepair, DonorFacts, GivenCopy, JobKind, JobState, JobStatus,

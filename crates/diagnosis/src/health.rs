@@ -81,9 +81,11 @@ impl Cluster<'_> {
         if self.statuses().all(|status| status.cluster.is_none()) {
             let is_closed = self.statuses().all(|status| status.mysql.alive && !status.mysql.writable);
             let until = if is_closed { ", and until then its server takes no writes" } else { "" };
-            let text = format!(
-                "this node is not in a cluster yet{until}; to form one: xenoncli cluster add NODE,NODE"
-            );
+            let next = match self.statuses().any(NodeStatus::awaits_formation) {
+                true => "the reason is below",
+                false => "to form one: xenoncli cluster add NODE,NODE",
+            };
+            let text = format!("this node is not in a cluster yet{until}; {next}");
             return (State::NoCluster, text);
         }
         let writable: Vec<&str> =

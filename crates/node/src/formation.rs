@@ -4,8 +4,11 @@
 //! callers of the HTTP API may not.
 
 pub(crate) mod inspection;
+mod joining;
 mod messages;
 mod node_report;
+pub(crate) mod self_forming;
+pub(crate) mod survey;
 
 use crate::rng::Rng;
 use crate::{Action, Caller, Context, CoreRequest, JoinMode, KnownCluster, Newcomers, Out, ReplyTo};
@@ -64,6 +67,8 @@ impl Formation {
             return;
         }
         self.asked = true;
+        // Discard the answer to this node's own founding (C7).
+        out.take_answer(Caller::FORMATION);
         let reply = Caller::FORMATION;
         inspect_newcomers(cx, out, Newcomers { nodes: Vec::new(), idle: false, keep: None, reply });
     }

@@ -38,6 +38,7 @@ mod switchover;
 pub(crate) use context::{Context, ServerContext};
 pub(crate) use core_request::{CoreRequest, ReplyTo};
 pub use formation::inspection::inspect;
+pub use formation::survey::survey;
 pub use host::{CallError, CallResult, DiskSpace, Host};
 pub use node::calls::printable;
 pub use node::routes::{ClientRoutes, ClientServer};

@@ -113,6 +113,11 @@ impl World {
                 self.send_input(at, 5 * MS, Input::PurgeAnswers(answers));
             }
             Action::Purge { within } => self.purge(at, within.as_ref()),
+            Action::SurveyMembers(request) => {
+                self.start_procedure(at, |host| async move {
+                    xenon_node::survey(&host, request, async { Ok(()) }).await
+                });
+            }
             Action::InspectNewcomers { newcomers, known } => {
                 self.start_procedure(
                     at,
@@ -126,11 +131,7 @@ impl World {
                 });
             }
             Action::Admin { request: Request::FormationFacts, caller, snapshot } => {
-                self.send_input(
-                    at,
-                    2 * MS,
-                    Input::Answered(caller, self.formation_facts(at, snapshot.never_led)),
-                );
+                self.send_input(at, 2 * MS, Input::Answered(caller, self.formation_facts(at, *snapshot)));
             }
             Action::DescribeDonor { request, caller } => {
                 self.send_input(

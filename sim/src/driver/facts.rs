@@ -4,9 +4,11 @@ use crate::world::World;
 use xenon_api::{
     CopyMethod, DataSummary, DonorFacts, FormationFacts, Reply, Response, ServerData, ToolFacts,
 };
+use xenon_node::Snapshot;
 
 impl World {
-    pub(super) fn formation_facts(&self, at: usize, never_led: bool) -> Reply {
+    pub(super) fn formation_facts(&self, at: usize, snapshot: Snapshot) -> Reply {
+        let Snapshot { never_led, founding, .. } = snapshot;
         let node = &self.nodes[at];
         let state = (!node.witness && node.mysqld.accepts_agent()).then(|| self.server_state(at));
         let server = state.map(|state| ServerData {
@@ -18,7 +20,7 @@ impl World {
             // Simulated servers have transactions, but no tables.
             holds: Some(DataSummary { tables: Some(Vec::new()), ..DataSummary::default() }),
         });
-        let mut facts = FormationFacts { never_led, server, ..FormationFacts::default() };
+        let mut facts = FormationFacts { never_led, founding, server, ..FormationFacts::default() };
         (facts.wish.witness, facts.wish.idle) = (node.witness, node.idle);
         Reply::Ok(Response::Formation(Box::new(facts)))
     }

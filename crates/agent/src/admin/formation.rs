@@ -16,7 +16,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_millis(1300);
 pub(super) async fn facts(context: &Context, known: Snapshot) -> Reply {
     let (wish, never_led) = (wish(&context.config), known.never_led);
     let denied = known.access_denied.map(|error| access_denied_reason(&error));
-    let mut facts = FormationFacts { wish, never_led, ..FormationFacts::default() };
+    let mut facts = FormationFacts { wish, never_led, founding: known.founding, ..FormationFacts::default() };
     if !facts.wish.witness {
         // If the server times out, only the error of the last observation is reported.
         let asked = tokio::time::timeout(QUERY_TIMEOUT, read(context, known.seen, &mut facts)).await;

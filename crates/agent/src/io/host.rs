@@ -13,7 +13,7 @@ use xenon_election::NodeId;
 use xenon_gtid::{Gtid, GtidSet, SourceInterval};
 use xenon_mysql::peer_grants;
 use xenon_mysqld::MysqldOptions;
-use xenon_node::{CallError, CallResult, DiskSpace, Host, KnownCluster, Newcomers};
+use xenon_node::{CallError, CallResult, DiskSpace, Host, KnownCluster, Newcomers, SurveyRequest};
 use xenon_plan::SqlError;
 use xenon_plan::rebuild::BackupToolInfo;
 
@@ -22,6 +22,12 @@ const CONCURRENT_CALLS: usize = 16;
 
 pub(super) async fn inspect(context: Arc<Context>, newcomers: Newcomers, known: KnownCluster) {
     let result = xenon_node::inspect(&RealHost::new(&context, None), newcomers, known).await;
+    context.report(result).await;
+}
+
+pub(super) async fn survey(context: Arc<Context>, request: SurveyRequest) {
+    let prepare_founder = super::bootstrap::prepare_founder(&context);
+    let result = xenon_node::survey(&RealHost::new(&context, None), request, prepare_founder).await;
     context.report(result).await;
 }
 

@@ -198,6 +198,7 @@ impl Io {
             }
             Action::PollForPurge(config) => drop(tokio::spawn(agents::ask_for_purge(context, config))),
             Action::Purge { within } => drop(tokio::spawn(questions::purge(context, within))),
+            Action::SurveyMembers(request) => drop(tokio::spawn(host::survey(context, request))),
             Action::InspectNewcomers { newcomers, known } => {
                 tokio::spawn(host::inspect(context, newcomers, known));
             }

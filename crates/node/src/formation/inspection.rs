@@ -13,9 +13,9 @@ use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::formation::{FormationPlan, Server, begin};
 
 /// A node that does not answer in this time counts as new, and gets the config when it starts.
-const STATUS_TIMEOUT: Duration = Duration::from_millis(900);
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_millis(900);
 /// The timeout for facts that need a query to the node's server.
-const FACTS_TIMEOUT: Duration = Duration::from_millis(1500);
+pub(super) const FACTS_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The wait for a server that is still starting.
 const STARTUP_TIMEOUT: Duration = Duration::from_millis(1500);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -143,7 +143,7 @@ impl<H: Host> Inspection<'_, H> {
             self.disband(asked).await.map_err(Reply::Refused)?;
         }
         if keep == self.known.me.as_str() {
-            self.accept(&accepted).await.map_err(Reply::Refused)?;
+            accept(self.host, &self.known.me, &accepted).await.map_err(Reply::Refused)?;
             return Ok(JoinMode::FormAlone { what: around(&keep, &accepted, &rebuilt, seen), after });
         }
         let keep = NodeId::new(keep);
@@ -283,25 +283,23 @@ impl<H: Host> Inspection<'_, H> {
         newcomers.extend(members);
         incompatibility(&newcomers).map_or(Ok(()), Err)
     }
+}
 
-    /// F2: commits the replicas' local GTIDs as empty transactions, so that they are not errant. A partial run is
-    /// harmless.
-    async fn accept(&self, own: &GtidSet) -> Result<(), Refusal> {
-        if own.is_empty() {
-            return Ok(());
-        }
-        self.host.write_empty_transactions(own).await.map_err(|error| {
-            Refusal::new(
-                format!(
-                    "its replicas have {} transaction(s) of their own, and {} cannot take them over as empty ones: \
-                     {error}",
-                    own.count(),
-                    self.known.me
-                ),
-                "check this server with xenoncli doctor, and repeat the command",
-            )
-        })
+/// F2: commits the replicas' local GTIDs as empty transactions, so that they are not errant. A partial run is harmless.
+pub(super) async fn accept(host: &impl Host, me: &NodeId, own: &GtidSet) -> Result<(), Refusal> {
+    if own.is_empty() {
+        return Ok(());
     }
+    host.write_empty_transactions(own).await.map_err(|error| {
+        Refusal::new(
+            format!(
+                "its replicas have {} transaction(s) of their own, and {me} cannot take them over as empty ones: \
+                 {error}",
+                own.count()
+            ),
+            "check this server with xenoncli doctor, and repeat the command",
+        )
+    })
 }
 
 /// Repeating `cluster add` is harmless while its nodes have yet to elect their first leader.

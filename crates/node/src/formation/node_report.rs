@@ -28,6 +28,25 @@ impl NodeReport {
         self.data().is_some() || self.facts.as_ref().is_some_and(|facts| facts.wish.witness)
     }
 
+    /// Returns whether the server is known to hold an application's databases.
+    pub(super) fn has_databases(&self) -> bool {
+        self.data().and_then(|data| data.holds).is_some_and(|holds| !holds.databases.is_empty())
+    }
+
+    /// Describes the wait for a node whose data is being replaced, or is not known yet.
+    pub(super) fn unready(&self) -> Option<String> {
+        let NodeStatus { id, job, mysqld, mysql, .. } = &self.status;
+        if let Some(job) = job.as_ref().filter(|job| job.is_active()) {
+            return Some(format!("waiting for {id}, which is {}", job.sentence()));
+        }
+        if self.is_known() && self.data().is_none_or(|data| data.holds.is_some()) {
+            return None;
+        }
+        let error = [&mysqld.last_error, &mysql.last_error].into_iter().find(|error| !error.is_empty());
+        let detail = error.map(|error| format!(" ({error})")).unwrap_or_default();
+        Some(format!("waiting for the server of {id} to answer{detail}"))
+    }
+
     /// Checks that the server's settings allow it to replicate and, unless it is idle, to lead.
     pub(super) fn check_settings(&self, idle: bool) -> Result<(), Refusal> {
         let Some(facts) = &self.facts else { return Ok(()) };

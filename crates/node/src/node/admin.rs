@@ -54,6 +54,7 @@ impl Node {
             data_voters: config.map_or(0, |config| config.data_voters().count()),
             seen: self.server.seen(&server_context!(self)),
             never_led: self.core.has_never_had_a_leader(),
+            founding: self.self_forming.facts(&context!(self)),
             access_denied: self.server.access_denied().map(str::to_owned),
             data_dir: self.server.observed().map(|server| PathBuf::from(&server.data_dir)),
         }

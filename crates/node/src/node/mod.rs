@@ -17,6 +17,7 @@ use crate::context::{Agent, context, server_context};
 use crate::departure::Departure;
 use crate::fencing::Fencing;
 use crate::flow::Flow;
+use crate::formation::self_forming::SelfForming;
 use crate::formation::{Formation, on_newcomers};
 use crate::maintenance::MaintenanceWatch;
 use crate::members::Members;
@@ -92,6 +93,7 @@ pub struct Node {
     peers: Peers,
     members: Members,
     formation: Formation,
+    self_forming: SelfForming,
     address: ServiceAddress,
     fencing: Fencing,
     purge: Purge,
@@ -153,6 +155,7 @@ const CHECKS: &[fn(&mut Node)] = &[
         let request = node.switchover.check_pause_end(&context!(node), &mut node.out);
         node.ask_core_if(request);
     },
+    |node| node.self_forming.check(&context!(node), &mut node.out),
     |node| node.formation.reform_if_leaderless(&context!(node), &mut node.out),
     |node| node.members.check(&context!(node), &mut node.out),
     |node| node.rebuild.missing_data.check(&context!(node), &mut node.out),
@@ -222,6 +225,7 @@ impl Node {
             peers: Peers::default(),
             members: Members::default(),
             formation: Formation::default(),
+            self_forming: SelfForming::default(),
             address: ServiceAddress::new(&address, primary_of_term),
             fencing: Fencing::new(&config, notes.fencing),
             archive: Archive::new(&config),
@@ -290,6 +294,7 @@ impl Node {
             self.tasks.wake_at(),
             self.flow.wake_at(),
             self.fencing.wake_at(),
+            self.self_forming.wake_at(),
             self.address.wake_at(self.now),
             self.switchover.wake_at(self.now, self.unix_ms),
             self.drain.holds_until(),
@@ -387,6 +392,10 @@ impl Node {
             Input::Woken(result) => self.server.on_woken(out, result),
             Input::Inspected(newcomers, entry) => {
                 let request = on_newcomers(cx, out, &mut self.rng, newcomers, entry);
+                self.ask_core_if(request);
+            }
+            Input::Surveyed(outcome) => {
+                let request = self.self_forming.on_surveyed(cx, out, &mut self.rng, outcome);
                 self.ask_core_if(request);
             }
             Input::MissingData(found) => self.rebuild.missing_data.on_compared(self.now, out, found),

@@ -105,6 +105,7 @@ impl Node {
             });
         }
         cluster.extend(self.formation.warning().cloned());
+        cluster.extend(self.self_forming.warning().map(|warning| warning.message.clone()));
         cluster.extend(self.members.missing_majority(&context!(self)));
         let heard = |id: &NodeId| self.peers.heard().get(id).map(|at| millis(self.now - *at));
         let nodes = nodes.into_iter().map(|ExplainedNode { node, leads, mut may_lead, mut why }| {
@@ -161,6 +162,7 @@ impl Node {
         let not_reloaded = self.agent_warnings.not_reloaded.iter();
         all.extend(not_reloaded.map(|(key, text)| Code::ReloadFailed.warning(text).about(*key)));
         all.extend(coded(Code::FormationRefused, self.formation.warning().cloned()));
+        all.extend(self.self_forming.warning().cloned());
         all.extend(coded(Code::Degraded, degraded));
         all.extend(coded(Code::PossibleLoss, possible_loss));
         all.extend(coded(Code::Paused, paused).map(|it| it.with_command(Command::Resume)));

@@ -4,7 +4,7 @@ use crate::Caller;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use xenon_api::{PinnedSession, SurvivorFacts};
+use xenon_api::{FoundingFacts, PinnedSession, Refusal, SurvivorFacts};
 use xenon_election::{NodeId, Term};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::primary_tasks::{PrimaryTasks, ServerActivity};
@@ -48,6 +48,34 @@ pub enum JoinMode {
         /// A description of the cluster's initial data.
         what: String,
         /// The highest term of any of the nodes.
+        after: Term,
+    },
+}
+
+/// C7: the input of a survey of `raft.members`.
+#[derive(Debug, Clone)]
+pub struct SurveyRequest {
+    pub(crate) me: NodeId,
+    /// This node's list and claim at the start of the survey.
+    pub(crate) own: FoundingFacts,
+    /// The time for which each agent must have run without receiving a config.
+    pub(crate) uptime_min: Duration,
+}
+
+/// C7: the result of a survey.
+#[derive(Debug, Clone)]
+pub enum SurveyOutcome {
+    /// The node waits, as this message explains.
+    Waiting(String),
+    /// The node waits for an operator.
+    Refused(Refusal),
+    /// This node is the founder. It must claim that, and survey again.
+    Claim,
+    /// This node founds the cluster.
+    Found {
+        /// A description of the cluster's initial data.
+        what: String,
+        /// The term in which the node starts.
         after: Term,
     },
 }

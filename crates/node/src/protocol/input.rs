@@ -128,6 +128,8 @@ pub enum Input {
     Woken(Result<usize, SqlError>),
     /// Nodes have passed the inspection for joining or forming a cluster.
     Inspected(Newcomers, JoinMode),
+    /// C7: a survey of `raft.members` has ended.
+    Surveyed(crate::SurveyOutcome),
     /// W5: the leader's databases and tables that this server lacks. `None` if either server did not answer.
     MissingData(Option<MissingData>),
     /// The client activity on the primary (T1).

@@ -37,6 +37,8 @@ pub struct Snapshot {
     pub dangers: Vec<xenon_plan::UnsafeSetting>,
     /// The node's cluster has never had a leader.
     pub never_led: bool,
+    /// C7: the node's member list, and its claim to be the founder.
+    pub founding: xenon_api::FoundingFacts,
     /// The error of the last observation, if the server rejected the agent's account.
     pub access_denied: Option<String>,
     /// The data directory that the server reported.

@@ -187,8 +187,10 @@ codes! {
     ForeignCluster "foreign-cluster" Warning;
     /// A member that was declared lost runs again.
     LostMemberReturned "lost-member-returned" Warning;
-    /// The first election was refused.
+    /// The node cannot form or join a cluster without an operator.
     FormationRefused "formation-refused" Warning;
+    /// The node waits to form or join the cluster of `raft.members`.
+    FormationWaiting "formation-waiting" Warning;
 
     // The agent
     /// The agent cannot listen for its peers.

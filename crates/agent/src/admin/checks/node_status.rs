@@ -13,7 +13,10 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
             check,
             Level::Warn,
             format!("{} belongs to no cluster", status.id),
-            "run xenoncli cluster add after checking all nodes",
+            match status.awaits_formation() {
+                true => "run xenoncli status to see what it waits for",
+                false => "run xenoncli cluster add after checking all nodes",
+            },
         );
     } else if let Some(leader) = &status.leader {
         found.ok(check, format!("{leader} leads"));
