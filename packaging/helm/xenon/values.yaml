@@ -42,7 +42,7 @@ tls:
   clientSecret: ""
   # For the HTTP API, the dashboard and the metrics. The agent reloads it.
   apiSecret: ""
-  # For mysqld, which reads it when it starts.
+  # For mysqld. The agent has it reloaded, except on MySQL before 8.0.16.
   serverSecret: ""
 
 # Kubernetes does not allow changing these values in an existing StatefulSet.
