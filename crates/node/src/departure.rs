@@ -137,7 +137,9 @@ impl Departure {
     /// Returns whether this leader asks a stopping member to stay, because commits would wait without it.
     pub(crate) fn needs(&self, cx: &Context, member: &NodeId) -> bool {
         let Some(config) = cx.core.config() else { return false };
-        if !self.stopping_members.contains(member) || !config.is_voter(member) || !cx.leads() {
+        // A new leader has yet to learn which members are stopping.
+        let may_be_stopping = self.stopping_members.contains(member) || cx.core.server_of(member).is_none();
+        if !may_be_stopping || !config.is_voter(member) || !cx.leads() {
             return false;
         }
         if self.stops_server(cx) || cx.core.is_handing_over() || !cx.core.is_open_leader() {

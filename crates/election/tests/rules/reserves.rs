@@ -44,6 +44,26 @@ fn l4_leader_uses_reserves_only_when_needed() {
 }
 
 #[test]
+fn f2_reserves_acknowledge_until_a_connected_voter_has_caught_up() {
+    let mut node = Node::leader(2, three(), "n1:1-15000");
+    let receives_from = view("n1", "n1:1").server.map(|server| server.server_uuid);
+    let config = node.core.record().config.clone().unwrap().id;
+    let mut reserves_when_n2_has = |received: &str| {
+        let returned =
+            Report { position: Some(at(received)), receives_from, acknowledging: true, ..Report::default() };
+        for _ in 0..12 {
+            let round = node.fire(Timer::Heartbeat).round();
+            for (from, report) in [("n2", returned.clone()), ("n3", reports("n3:1", true))] {
+                node.hear(from, Message::HeartbeatReply { term: 2, round, config, report });
+            }
+        }
+        nominated(&mut node)
+    };
+    assert_eq!(reserves_when_n2_has("n1:1"), Some(Reserves::Invalid));
+    assert_eq!(reserves_when_n2_has("n1:1-15000,M:2"), Some(Reserves::Rest));
+}
+
+#[test]
 fn l4_reserves_are_notified_at_once() {
     let node = elected_beside(reports("", false), reports("n3:1", true));
     let nominated = node.effects.iter().any(|effect| {
