@@ -71,7 +71,7 @@ impl Subject {
 }
 
 /// Rules of the election core that a mutant may break.
-const RULES: [(&str, Rule); 24] = [
+const RULES: [(&str, Rule); 26] = [
     ("freeze-before-standing", Rule::FreezeBeforeCampaign),
     ("votes-of-this-term", Rule::VotesOfThisTerm),
     ("one-vote-a-term", Rule::OneVoteATerm),
@@ -93,6 +93,8 @@ const RULES: [(&str, Rule); 24] = [
     ("carry-over-first", Rule::CarryOverFirst),
     ("newer-configs-only", Rule::NewerConfigsOnly),
     ("weigh-doubt", Rule::WeighPossibleLoss),
+    ("record-from-leader-only", Rule::RecordFromLeaderOnly),
+    ("lease-needs-records", Rule::LeaseNeedsRecords),
     ("chosen-node-leads", Rule::ChosenNodeLeads),
     ("lower-only-alone", Rule::LowerOnlyAlone),
     ("harden-before-third", Rule::StrictBeforeThirdVoter),

@@ -85,6 +85,7 @@ fn one(seed: u64, nodes: usize, clients: usize) -> (Scale, World) {
         idle: false,
         mariadb: false,
         containers: false,
+        listed: false,
         length_ms: END_MS,
         entries,
     };

@@ -195,6 +195,7 @@ impl World {
         if let Some(record) = record {
             self.nodes[at].record = Some(*record);
             self.record_settled_config();
+            self.check_one_cluster(at);
         }
     }
 

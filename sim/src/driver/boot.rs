@@ -164,6 +164,11 @@ impl World {
         config.replication.host = Some(crate::schedule::text::name(at));
         config.mysql.stop_with_agent = self.schedule.containers;
         config.raft.witness = self.nodes[at].witness;
+        if self.schedule.listed {
+            let count = if at < self.schedule.nodes { self.schedule.nodes } else { self.nodes.len() };
+            config.raft.members =
+                self.nodes.iter().take(count).flat_map(|node| node.id.as_str().parse()).collect();
+        }
         config.raft.super_idle = self.nodes[at].idle;
         config.raft.purge_binlog_interval_ms = PURGE_INTERVAL_MS;
         config.raft.purge_binlog_wait_ms = PURGE_WAIT_MS;

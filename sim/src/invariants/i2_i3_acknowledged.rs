@@ -21,6 +21,12 @@ impl super::History {
 }
 
 impl World {
+    /// C6: exempts the transactions of lost volumes that the node lacks, because an operator has chosen it.
+    pub(crate) fn accept_lost_volumes(&mut self, chosen: usize) {
+        let lost = self.history.on_lost_volumes.subtract(&self.nodes[chosen].mysqld.on_disk());
+        self.history.acknowledged.values_mut().for_each(|set| *set = set.subtract(&lost));
+    }
+
     pub(super) fn check_winner_has_all(&mut self, at: usize, term: Term, received: &GtidSet) {
         for (earlier, acknowledged) in self.history.acknowledged.range(..term) {
             if received.contains_set(acknowledged) {

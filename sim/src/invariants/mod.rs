@@ -1,5 +1,6 @@
 //! The protocol's invariants (section 10), one per file. They check the actual state, not the agents' view of it.
 
+mod i10_one_cluster;
 mod i1_one_leader;
 mod i2_i3_acknowledged;
 mod i4_identity;
@@ -25,7 +26,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I9, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I10, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,
@@ -40,6 +41,8 @@ pub(crate) struct History {
     markers: BTreeSet<Term>,
     /// The transactions acknowledged to clients, by the term in which they were written.
     acknowledged: BTreeMap<Term, GtidSet>,
+    /// The transactions that were on a volume when it was lost.
+    pub(crate) on_lost_volumes: GtidSet,
     archive: i9_archive::Archive,
     /// The transaction that each GTID identifies.
     identities: BTreeMap<Gtid, Tx>,

@@ -83,7 +83,10 @@ pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     let mariadb = wanted.mariadb.unwrap_or_else(|| Rng::of(seed, SERVER_STREAM).percent(MARIADB_PERCENT));
     let mut schedule = Schedule { mariadb, ..of_size(seed, nodes, &mut rng) };
     schedule.containers = Rng::of(seed, CONTAINER_STREAM).percent(CONTAINER_PERCENT);
-    super::correlated::add(&mut schedule);
+    super::volumes::add(&mut schedule);
+    if !schedule.listed {
+        super::correlated::add(&mut schedule);
+    }
     schedule
 }
 
@@ -114,7 +117,18 @@ fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
         }
     }
     entries.sort_by_key(|entry| entry.at_ms);
-    Schedule { seed, nodes, spares, witness, idle, mariadb: false, containers: false, length_ms, entries }
+    Schedule {
+        seed,
+        nodes,
+        spares,
+        witness,
+        idle,
+        mariadb: false,
+        containers: false,
+        listed: false,
+        length_ms,
+        entries,
+    }
 }
 
 /// The names of all kinds of fault.

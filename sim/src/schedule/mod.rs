@@ -4,6 +4,7 @@ mod correlated;
 pub(crate) mod generate;
 pub(crate) mod shrink;
 pub(crate) mod text;
+mod volumes;
 
 use std::fmt;
 
@@ -24,6 +25,8 @@ pub struct Schedule {
     pub(crate) mariadb: bool,
     /// The agents shut their servers down when they stop (mysql.stop-with-agent).
     pub(crate) containers: bool,
+    /// The nodes form the cluster from `raft.members` (C7). The spares have a longer list, and join by themselves (C8).
+    pub(crate) listed: bool,
     /// The virtual time at which all faults end.
     pub(crate) length_ms: u64,
     pub(crate) entries: Vec<Entry>,
@@ -84,6 +87,8 @@ pub(crate) enum Fault {
     ApplierBroken { node: usize, for_ms: u64 },
     /// The host loses power: agent and mysqld are gone, and relay logs may lose what was not synced.
     PowerLoss { node: usize, for_ms: u64 },
+    /// The host goes down, and returns without its record and with an empty server (S4).
+    VolumeLoss { node: usize, for_ms: u64 },
     /// The leader's host loses power, and stays down until the others have a primary without it (I8).
     LeaderLost,
     /// This host is lost in the same way.
@@ -170,6 +175,7 @@ impl Fault {
             | F::ApplierSlow { node, .. }
             | F::ApplierBroken { node, .. }
             | F::PowerLoss { node, .. }
+            | F::VolumeLoss { node, .. }
             | F::Cut { from: node, .. }
             | F::SavesFail { node, .. }
             | F::SavesStall { node, .. }
@@ -224,6 +230,7 @@ impl Fault {
             | F::ApplierSlow { for_ms, .. }
             | F::ApplierBroken { for_ms, .. }
             | F::PowerLoss { for_ms, .. }
+            | F::VolumeLoss { for_ms, .. }
             | F::SkipErrors { for_ms, .. }
             | F::Cut { for_ms, .. }
             | F::Split { for_ms, .. }

@@ -11,14 +11,16 @@ use super::{Entry, Fault, Schedule, Traffic};
 use std::fmt;
 
 pub(super) fn write(schedule: &Schedule, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let Schedule { seed, nodes, spares, witness, idle, mariadb, containers, length_ms, entries } = schedule;
+    let Schedule { seed, nodes, spares, witness, idle, mariadb, containers, listed, length_ms, entries } =
+        schedule;
     let witness = if *witness { " witness 1" } else { "" };
     let idle = if *idle { " idle 1" } else { "" };
+    let listed = if *listed { " listed 1" } else { "" };
     let containers = if *containers { " containers 1" } else { "" };
     let mariadb = if *mariadb { " mariadb 1" } else { "" };
     writeln!(
         f,
-        "seed {seed} nodes {nodes} spares {spares}{witness}{idle}{mariadb}{containers} length {length_ms}"
+        "seed {seed} nodes {nodes} spares {spares}{witness}{idle}{mariadb}{containers}{listed} length {length_ms}"
     )?;
     entries.iter().try_for_each(|Entry { at_ms, fault }| writeln!(f, "{at_ms} {fault}"))
 }
@@ -65,6 +67,7 @@ impl fmt::Display for Fault {
             F::ServerSlow { node, for_ms } => write!(f, "server-slow {} {for_ms}", name(node)),
             F::ApplierBroken { node, for_ms } => write!(f, "applier-broken {} {for_ms}", name(node)),
             F::ApplierSlow { node, for_ms } => write!(f, "applier-slow {} {for_ms}", name(node)),
+            F::VolumeLoss { node, for_ms } => write!(f, "volume-loss {} {for_ms}", name(node)),
             F::PowerLoss { node, for_ms } => write!(f, "power-loss {} {for_ms}", name(node)),
             F::Cut { from, to, traffic, for_ms } => {
                 write!(f, "cut {} {} {traffic} {for_ms}", name(from), name(to))
@@ -157,6 +160,7 @@ impl std::str::FromStr for Schedule {
             idle: false,
             mariadb: false,
             containers: false,
+            listed: false,
             length_ms: 0,
             entries: Vec::new(),
         };
@@ -171,6 +175,7 @@ impl std::str::FromStr for Schedule {
                 "idle" => schedule.idle = value > 0,
                 "mariadb" => schedule.mariadb = value > 0,
                 "containers" => schedule.containers = value > 0,
+                "listed" => schedule.listed = value > 0,
                 "length" => schedule.length_ms = value,
                 _ => return Err(format!("{word:?} in {:?} is not understood", head.line)),
             }
@@ -209,6 +214,7 @@ fn fault_of(tokens: &mut Tokens<'_>) -> Result<Fault, String> {
         "server-slow" => F::ServerSlow { node: tokens.node()?, for_ms: tokens.number()? },
         "applier-broken" => F::ApplierBroken { node: tokens.node()?, for_ms: tokens.number()? },
         "applier-slow" => F::ApplierSlow { node: tokens.node()?, for_ms: tokens.number()? },
+        "volume-loss" => F::VolumeLoss { node: tokens.node()?, for_ms: tokens.number()? },
         "power-loss" => F::PowerLoss { node: tokens.node()?, for_ms: tokens.number()? },
         "cut" => F::Cut {
             from: tokens.node()?,

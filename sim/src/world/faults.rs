@@ -47,6 +47,7 @@ impl World {
             }
             F::ApplierSlow { node, .. } => self.nodes[node].mysqld.applier_slow = true,
             F::ApplierBroken { node, .. } => self.nodes[node].mysqld.has_stray_row = true,
+            F::VolumeLoss { node, for_ms } => self.lose_volume(node, for_ms),
             F::PowerLoss { node, for_ms } => {
                 self.disturb(node, for_ms);
                 self.cut_power(node);
@@ -118,7 +119,7 @@ impl World {
             F::ApplierSlow { node, .. } => self.nodes[node].mysqld.applier_slow = false,
             F::ApplierBroken { node, .. } => self.nodes[node].mysqld.has_stray_row = false,
             F::SkipErrors { node, .. } => self.nodes[node].skips_errors = false,
-            F::PowerLoss { node, .. } => self.restore_power(node),
+            F::PowerLoss { node, .. } | F::VolumeLoss { node, .. } => self.restore_power(node),
             F::Cut { from, to, traffic, .. } => {
                 self.network.join(from, to, traffic.agents(), traffic.servers());
             }

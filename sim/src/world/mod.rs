@@ -7,6 +7,7 @@ pub(crate) mod network;
 pub(crate) mod operator;
 pub(crate) mod queue;
 mod remedies;
+mod volumes;
 
 use crate::driver::{Agent, Operation, RebuildFiles, ReplyTo, RewindState};
 use crate::invariants::History;
@@ -229,7 +230,9 @@ impl World {
             }
         }
         self.queue.enqueue(self.schedule.length_ms * MS, Event::Heal);
-        self.enqueue(self.setup.forms_at_us, Event::Form);
+        if !self.schedule.listed {
+            self.enqueue(self.setup.forms_at_us, Event::Form);
+        }
     }
 
     /// Returns an unused `server_uuid`.

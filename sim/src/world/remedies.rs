@@ -67,6 +67,7 @@ impl World {
 
     /// Sends the second request of `xenoncli cluster force-majority --confirm`.
     pub(crate) fn confirm_majority(&mut self, at: usize, plan: &MajorityPlan) {
+        self.accept_lost_volumes(at);
         self.command(at, Request::ForceMajority { lost: plan.lost(), dry_run: false });
     }
 }

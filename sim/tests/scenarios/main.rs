@@ -14,6 +14,7 @@ mod leading;
 mod maintenance;
 mod majority;
 mod primary_tasks;
+mod self_forming;
 mod stopping;
 mod switching;
 mod yielding;

@@ -98,6 +98,7 @@ mod rewind;
 mod rolling;
 mod scheduled_backups;
 mod secret_rotation;
+mod self_forming;
 mod separate_binlogs;
 mod series_upgrade;
 mod service;
