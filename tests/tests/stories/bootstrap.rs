@@ -16,7 +16,7 @@ use xenon_testkit::{Flavor, Installation, LocalCluster, Options};
 use xenon_tests::{Story, configure, options_of};
 
 const USER: u32 = 54_321;
-const AGENT_PASSWORD: &str = "it's \"odd\";\n\\ -- pässword-of-the-agent \\";
+const AGENT_PASSWORD: &str = "it's \"odd\"; #\\ -- pässword-of-the-agent \\";
 
 /// Nodes with empty volumes and without the recommended options. The test's administrator is `bootstrap.admin-user`.
 struct NewNodes {

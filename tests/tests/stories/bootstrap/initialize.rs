@@ -68,7 +68,8 @@ async fn survives_interruptions(story: &Story) -> Result<()> {
     let server = suspend_initialization(story).await?;
     story.cluster.kill_agent(0)?;
     story.cluster.start_agent(0)?;
-    let status = story.wait_for_status(0, "mysqld answers", |status| status.mysql.alive).await?;
+    let answers = async || story.cluster.status(0).await.ok().filter(|status| status.mysql.alive);
+    let status = story.cluster.wait_until(2 * HEALS, "mysqld answers", answers).await?.value;
     ensure!(!server.is_alive() && status.mysql.executed.is_empty() && !status.mysql.writable, "{status:?}");
     Ok(())
 }
@@ -107,7 +108,7 @@ async fn has_options_and_accounts(story: &Story, admin: &Account) -> Result<()> 
 
 async fn initializes(nodes: Option<NewNodes>) -> Result<()> {
     let Some(nodes) = nodes else { return Ok(()) };
-    let admin = Account { user: "dba".to_owned(), password: AGENT_PASSWORD.repeat(2) };
+    let admin = Account { user: "dba".to_owned(), password: format!("two;\nlines {AGENT_PASSWORD}") };
     nodes.set("bootstrap.admin-user", &admin.user)?;
     nodes.set("bootstrap.admin-passwd", &admin.password)?;
     refuses_files_and_reports_failures(&nodes.story).await?;

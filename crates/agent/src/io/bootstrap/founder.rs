@@ -3,10 +3,10 @@
 use super::restore;
 use crate::io::Context;
 use crate::io::store::{isolated, status_of};
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use std::sync::Arc;
 use std::time::Duration;
-use xenon_api::JobStatus;
+use xenon_api::{JobKind, JobState};
 use xenon_archive::{Archive, ArchiveError, Location};
 
 const STORE_TIMEOUT: Duration = Duration::from_secs(7);
@@ -22,12 +22,12 @@ async fn prepare(context: &Arc<Context>) -> Result<()> {
         return require_unused_store(context).await;
     };
     let status = status_of(context, &context.me).await?;
-    let job = status.job.filter(JobStatus::is_active);
-    if let Some(job) = job {
-        bail!("{} is {}", context.me, job.sentence());
-    }
-    if !status.mysql.executed.is_empty() {
-        return Ok(());
+    if let Some(job) = status.job {
+        ensure!(!job.is_active(), "{} is {}", context.me, job.sentence());
+        // The restored cluster had no databases.
+        if (job.kind, job.state) == (JobKind::Restore, JobState::Done) && !status.mysql.executed.is_empty() {
+            return Ok(());
+        }
     }
     // A cluster that was once created from another store has newer data in its own.
     let to = context.config.backup.to.as_deref();
