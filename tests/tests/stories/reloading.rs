@@ -160,7 +160,7 @@ async fn reloads_changed_files(flavor: Flavor) -> Result<()> {
     // A restarted agent trusts only the new CA, in both directions.
     cluster.kill_agent(1)?;
     cluster.start_agent(1)?;
-    let switch_over = async || xenoncli(cluster, 0, &["cluster", "switchover", "--yes"]).ok();
+    let switch_over = async || xenoncli(cluster, 0, &["cluster", "switchover"]).ok();
     cluster.wait_until(HEALS, "a switchover succeeds", switch_over).await?;
 
     let log = wait_for_log(cluster, "reloaded server.tls-cert", 1).await?;
