@@ -86,10 +86,10 @@ fn s4_two_empty_voters_do_not_elect_a_stale_survivor() {
 
 #[test]
 fn s4_an_empty_voter_does_not_confirm_a_replaced_leader() {
-    let schedule = "seed 1 nodes 3 listed 1 length 45000
+    let schedule = "seed 1 nodes 3 listed 1 length 75000
         17000 split n1 all 8000
         23000 volume-loss n3 3000
-        23000 power-loss n2 20000";
+        23000 power-loss n2 50000";
     assert_heals(schedule, 0);
     assert_mutant_loses_data(schedule, "lease-needs-records");
 }

@@ -38,8 +38,7 @@ async fn wait_for_voters(cluster: &LocalCluster, count: usize) -> Result<usize> 
 }
 
 async fn status_says(story: &Story, node: usize, text: &str) -> Result<()> {
-    println!("{}", story.wait_for_output(node, &["status"], text).await?);
-    Ok(())
+    story.wait_for_output(node, &["status"], text).await.map(drop)
 }
 
 /// Creates a database with one row on a server that belongs to no cluster.
@@ -80,7 +79,8 @@ async fn heals_one_lost_volume_and_asks_after_two() -> Result<()> {
     for node in [leader, replica, survivor] {
         status_says(&story, node, "xenoncli cluster force-majority --confirm").await?;
     }
-    println!("{}", xenoncli(cluster, survivor, &["cluster", "force-majority", "--dry-run"])?);
+    let plan = xenoncli(cluster, survivor, &["cluster", "force-majority", "--dry-run"])?;
+    ensure!(plan.contains("an unknown number of transactions"), "{plan}");
     xenoncli(cluster, survivor, &["cluster", "force-majority", "--confirm", &name])?;
     wait_for_voters(cluster, 3).await?;
     story.end(2, Vec::new()).await.map(drop)

@@ -65,14 +65,14 @@ fn s4_a_voter_without_record_and_data_takes_the_config_only_from_a_leader() {
     node.did_exactly(&["→ n2 PreVoteReply 2 from term 0: no: not a voter"]);
     node.hear("n2", Message::Offer { config: three() }).did_exactly(&[]);
     node.heartbeat_with("n2", 1, "", three().id, Some(three()), 9);
-    node.did("save term 1 vote n2 config 1.1");
+    node.did("save term 1 vote n2 config 1.1 in doubt");
     assert!(node.core.record().possible_loss.as_ref().is_some_and(|loss| loss.holes));
 }
 
 #[test]
 fn s4_a_voter_that_has_lost_only_its_record_takes_a_candidates_config_in_doubt() {
     let mut node = Node::start("n1", Record::default(), "M:1-2");
-    node.hear("n2", Message::Offer { config: three() }).did("save term 2 vote n2 config 1.1");
+    node.hear("n2", Message::Offer { config: three() }).did("save term 2 vote n2 config 1.1 in doubt");
     assert!(node.core.record().possible_loss.as_ref().is_some_and(|loss| !loss.holes));
 }
 
