@@ -94,6 +94,13 @@ pub const MEMBERS_FILE: &str = "members";
 /// The version of the wire protocol. Agents reject any other version.
 pub const PROTOCOL_VERSION: u32 = 1;
 
+/// The progress of a node that stops together with its server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StopNotice {
+    /// The node's client ports may still have open transactions.
+    pub has_clients: bool,
+}
+
 /// An election message with its sender and cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
@@ -116,8 +123,8 @@ pub struct Envelope {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headroom: Option<bool>,
     /// The sender is about to stop, together with its server.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub stopping: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopping: Option<StopNotice>,
     /// With a heartbeat: the leader asks the stopping recipient to stay, because commits would wait without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needed: bool,

@@ -3,16 +3,19 @@
 //!
 //! This only spares clients errors and pauses. Safety does not depend on it, so every wait has a bound.
 
+use crate::switchover::drain::reachable_ports;
 use crate::{Action, Context, Out};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use xenon_api::{Envelope, EventKind};
+use xenon_api::{Envelope, EventKind, StopNotice};
 use xenon_election::{Message, NodeId, Report, State};
 
 /// The shortest notice of a node that stops its server. Nodes that stop together learn of each other in this time.
 const NOTICE_HEARTBEATS: u64 = 3;
 /// How long a node stays for a leader that needs it.
 const NEEDED_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the last leader waits for the client ports of other stopping members: the limit of `client.drain`.
+const OTHER_PORTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a former leader stays to vote for a successor, in election timeouts.
 const SUCCESSOR_ELECTIONS: u32 = 3;
 
@@ -24,6 +27,8 @@ enum Phase {
     Notice { until: Instant },
     /// Sessions at the client ports finish their transactions.
     ClosingPorts,
+    /// A leader without a successor stays open for transactions at the ports of other stopping members.
+    AwaitingOtherPorts { until: Instant },
     /// A leader hands over. A node that is needed stays, at most until this time.
     Leaving { until: Instant },
 }
@@ -35,7 +40,7 @@ pub(crate) struct Departure {
     is_unfit: bool,
     /// The cluster needs this node's vote or acknowledgements until then, unless a heartbeat says otherwise.
     needed_until: Option<Instant>,
-    stopping_members: BTreeSet<NodeId>,
+    stopping_members: BTreeMap<NodeId, StopNotice>,
 }
 
 impl Departure {
@@ -52,7 +57,7 @@ impl Departure {
                 self.phase = Phase::Notice { until: cx.now + notice };
             }
             Phase::Notice { until } => *until = cx.now,
-            Phase::Serving | Phase::ClosingPorts => {
+            Phase::Serving | Phase::ClosingPorts | Phase::AwaitingOtherPorts { .. } => {
                 self.phase = Phase::Leaving { until: cx.now + NEEDED_TIMEOUT }
             }
             Phase::Leaving { .. } => {}
@@ -60,10 +65,21 @@ impl Departure {
         matches!(self.phase, Phase::Leaving { .. })
     }
 
-    /// Returns whether the handover begins now.
+    pub(crate) fn on_ports_closed(&mut self, now: Instant) {
+        if self.phase == Phase::ClosingPorts {
+            self.phase = Phase::AwaitingOtherPorts { until: now + OTHER_PORTS_TIMEOUT };
+        }
+    }
+
+    /// Runs in every turn. Returns whether the handover begins now.
     #[must_use]
-    pub(crate) fn on_ports_closed(&mut self, cx: &Context, out: &mut Out) -> bool {
-        self.phase == Phase::ClosingPorts && self.on_stop(cx, out)
+    pub(crate) fn begin_leaving(&mut self, cx: &Context, out: &mut Out) -> bool {
+        let Phase::AwaitingOtherPorts { until } = self.phase else { return false };
+        let has_clients =
+            |id: &NodeId| self.stopping_members.get(id).is_some_and(|notice| notice.has_clients);
+        let is_last_leader = cx.core.is_open_leader() && !cx.core.has_successor();
+        let waits = is_last_leader && cx.now < until && reachable_ports(cx).iter().any(has_clients);
+        !waits && self.on_stop(cx, out)
     }
 
     /// Runs in every turn. Returns whether the election core needs a new view.
@@ -91,7 +107,7 @@ impl Departure {
 
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
         match self.phase {
-            Phase::Notice { until } => Some(until),
+            Phase::Notice { until } | Phase::AwaitingOtherPorts { until } => Some(until),
             _ => self.stays_until(now),
         }
     }
@@ -115,9 +131,17 @@ impl Departure {
         self.has_begun() && cx.config.mysql.stop_with_agent
     }
 
+    /// Returns the notice that accompanies this node's messages.
+    pub(crate) fn announcement(&self, cx: &Context) -> Option<StopNotice> {
+        let has_clients = matches!(self.phase, Phase::Notice { .. } | Phase::ClosingPorts);
+        self.stops_server(cx).then_some(StopNotice { has_clients })
+    }
+
     pub(crate) fn on_message(&mut self, cx: &Context, envelope: &Envelope) {
-        if envelope.stopping && cx.core.has_member(&envelope.from) {
-            self.stopping_members.insert(envelope.from.clone());
+        if let Some(notice) = envelope.stopping
+            && cx.core.has_member(&envelope.from)
+        {
+            self.stopping_members.insert(envelope.from.clone(), notice);
         } else {
             self.stopping_members.remove(&envelope.from);
         }
@@ -129,7 +153,7 @@ impl Departure {
     /// Returns the reports of the members that this leader hears, except those that are stopping.
     pub(crate) fn staying_members<'a>(&self, cx: &Context<'a>) -> impl Iterator<Item = &'a Report> + use<'a> {
         let core = cx.core;
-        let stopping: Vec<_> = self.stopping_members.iter().filter_map(|id| core.server_of(id)).collect();
+        let stopping: Vec<_> = self.stopping_members.keys().filter_map(|id| core.server_of(id)).collect();
         core.heard_reports()
             .filter(move |report| !stopping.contains(&(&*report.source_host, report.source_port)))
     }
@@ -138,7 +162,8 @@ impl Departure {
     pub(crate) fn needs(&self, cx: &Context, member: &NodeId) -> bool {
         let Some(config) = cx.core.config() else { return false };
         // A new leader has yet to learn which members are stopping.
-        let may_be_stopping = self.stopping_members.contains(member) || cx.core.server_of(member).is_none();
+        let may_be_stopping =
+            self.stopping_members.contains_key(member) || cx.core.server_of(member).is_none();
         if !may_be_stopping || !config.is_voter(member) || !cx.leads() {
             return false;
         }

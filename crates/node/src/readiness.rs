@@ -3,7 +3,7 @@
 
 use crate::{Check, Context};
 use std::time::{Duration, Instant};
-use xenon_election::Standing;
+use xenon_election::{NodeId, Standing};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::{ReceiverState, ServerState};
 
@@ -22,11 +22,13 @@ pub(crate) struct Readiness {
     goal: Option<(GtidSet, Instant)>,
     /// The time at which the node last worked in its role.
     worked_at: Option<Instant>,
+    /// This agent has run without a cluster, and has not been ready since.
+    is_new: bool,
 }
 
 impl Readiness {
     pub(crate) fn new() -> Readiness {
-        Readiness { verdict: Err("the agent is starting"), goal: None, worked_at: None }
+        Readiness { verdict: Err("the agent is starting"), goal: None, worked_at: None, is_new: false }
     }
 
     pub(crate) fn verdict(&self) -> Check {
@@ -35,6 +37,7 @@ impl Readiness {
 
     /// Runs in every turn. A failure of `in_service` ends readiness at once, and one of `in_role` only when it lasts.
     pub(crate) fn update(&mut self, cx: &Context, in_service: Check, in_role: Check) {
+        self.is_new = cx.core.config().is_none() || self.is_new && self.verdict.is_err();
         if in_role.is_ok() {
             self.worked_at = Some(cx.now);
         }
@@ -48,6 +51,9 @@ impl Readiness {
     }
 
     fn catch_up(&mut self, cx: &Context) -> Check {
+        if self.is_new && awaits_listed_voters(cx) {
+            return Err("too few of the listed members vote yet");
+        }
         if cx.config.raft.witness || cx.core.is_open_leader() {
             return Ok(());
         }
@@ -74,6 +80,13 @@ impl Readiness {
         }
         if is_delayed { Ok(()) } else { could_take_over(cx, server) }
     }
+}
+
+/// C7: a founder opens as the only voter, and its commits may be on one disk until the other listed nodes vote.
+fn awaits_listed_voters(cx: &Context) -> bool {
+    let Some(config) = cx.core.config().filter(|config| config.needs_every_voter()) else { return false };
+    let mut standings = cx.config.raft.members.iter().map(|it| config.standing(&NodeId::new(it.to_string())));
+    standings.any(|standing| matches!(standing, None | Some(Standing::Joining)))
 }
 
 /// Checks that the node has its vote and may lead, unless it is not meant to vote.

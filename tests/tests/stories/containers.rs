@@ -75,6 +75,12 @@ async fn probe(cluster: &LocalCluster, index: usize, path: &str, status: u16) ->
     cluster.wait_until(HEALS, &format!("{path} of {} answers {status}", node.name), answers).await.map(drop)
 }
 
+async fn port_closes(cluster: &LocalCluster, index: usize) -> Result<()> {
+    let address = cluster.node(index)?.clients();
+    let is_closed = async || tokio::net::TcpStream::connect(&address).await.err();
+    cluster.wait_until(HEALS, "the port refuses new clients", is_closed).await.map(drop)
+}
+
 /// Returns the primary.
 async fn all_ready(cluster: &LocalCluster) -> Result<usize> {
     for index in 0..3 {
@@ -98,8 +104,7 @@ async fn restart_under_load(container: &Container<'_>, clients: &Clients) -> Res
     let mut session = clients::begin(&node, &cluster.accounts().app).await?;
     container.signal(Signal::TERM)?;
     probe(cluster, index, "/ready", 503).await?;
-    let is_closed = async || tokio::net::TcpStream::connect(node.clients()).await.err();
-    cluster.wait_until(HEALS, "the port refuses new clients", is_closed).await?;
+    port_closes(cluster, index).await?;
     probe(cluster, index, "/live", 200).await?;
     clients::insert_and_commit(&mut session, -1 - i64::try_from(index)?).await?;
     container.wait_for_clean_exit().await?;
@@ -110,12 +115,19 @@ async fn restart_under_load(container: &Container<'_>, clients: &Clients) -> Res
 
 /// The nodes return on other hosts.
 async fn stop_all(containers: &[Container<'_>; 3]) -> Result<()> {
+    let cluster = containers[0].cluster;
+    let primary = all_ready(cluster).await?;
+    let mut session = clients::begin(&cluster.node((primary + 1) % 3)?, &cluster.accounts().app).await?;
     containers.iter().try_for_each(|it| it.signal(Signal::TERM))?;
+    // The primary must stay open for a transaction at another node's port.
+    port_closes(cluster, primary).await?;
+    clients::execute(&mut session, "DO SLEEP(0.5)").await?;
+    clients::insert_and_commit(&mut session, -10).await?;
     for container in containers {
         container.wait_for_clean_exit().await?;
     }
     containers.iter().try_for_each(|it| it.start("second"))?;
-    all_ready(containers[0].cluster).await.map(drop)
+    all_ready(cluster).await.map(drop)
 }
 
 /// The primary dies last, with a commit that no replica has, and returns first.

@@ -146,7 +146,7 @@ impl Node {
             version: PROTOCOL_VERSION,
             backlog,
             headroom,
-            stopping: self.departure.stops_server(&context!(self)),
+            stopping: self.departure.announcement(&context!(self)),
             needed: self.departure.needs(&context!(self), to),
             from,
             cluster,

@@ -121,6 +121,9 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.server.unblock_copy(&server_context!(node), &mut node.out),
     Node::check_serving,
     |node| {
+        if node.departure.begin_leaving(&context!(node), &mut node.out) {
+            node.switchover.on_stop(&context!(node), &mut node.out);
+        }
         if node.departure.check(&context!(node), &mut node.out) {
             node.publish_view();
         }
@@ -461,11 +464,7 @@ impl Node {
                     self.switchover.on_stop(cx, out);
                 }
             }
-            Input::PortsClosed => {
-                if self.departure.on_ports_closed(cx, out) {
-                    self.switchover.on_stop(cx, out);
-                }
-            }
+            Input::PortsClosed => self.departure.on_ports_closed(self.now),
         }
     }
 }

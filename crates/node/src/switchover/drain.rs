@@ -26,7 +26,7 @@ pub(crate) struct Drain {
 }
 
 /// Returns this node and the members that it has heard within one lease.
-pub(super) fn reachable_ports(cx: &Context) -> Vec<NodeId> {
+pub(crate) fn reachable_ports(cx: &Context) -> Vec<NodeId> {
     let window = Duration::from_millis(cx.config.timers().lease_ms);
     let heard = cx.peers.heard().iter().filter(|(_, at)| cx.now - **at <= window);
     heard.map(|(id, _)| id).chain([cx.core.id()]).cloned().collect()

@@ -99,6 +99,6 @@ pub(super) async fn insert_and_commit(conn: &mut Conn, id: i64) -> Result<()> {
     execute(conn, "COMMIT").await
 }
 
-async fn execute(conn: &mut Conn, sql: &str) -> Result<()> {
+pub(super) async fn execute(conn: &mut Conn, sql: &str) -> Result<()> {
     timeout(HEALS, conn.query_drop(sql)).await?.with_context(|| sql.to_owned())
 }
