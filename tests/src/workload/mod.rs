@@ -45,6 +45,7 @@ pub struct Workload {
     shared: Arc<Shared>,
     random: StdRng,
     clients: JoinSet<()>,
+    resumed: SystemTime,
     /// The primary's ledger at the last check.
     ledger: snapshot::Entries,
     _xa_recovery: JoinSet<()>,
@@ -65,6 +66,7 @@ impl Workload {
             shared,
             random,
             clients: JoinSet::new(),
+            resumed: SystemTime::now(),
             ledger: snapshot::Entries::new(),
             _xa_recovery: recovery,
         };
@@ -74,6 +76,7 @@ impl Workload {
 
     /// Starts the clients again after a check.
     pub fn resume(&mut self) {
+        self.resumed = SystemTime::now();
         self.shared.stopping.store(false, Ordering::Relaxed);
         for method in TELLERS {
             self.clients.spawn(Client::new(&self.shared, self.random.random()).run_transfers(method));
@@ -117,9 +120,9 @@ impl Workload {
         cluster.eventually(HEALS, "a large transaction and DDL commit", covered).await
     }
 
-    /// Describes the longest time without an acknowledged commit, the slowest operation and the errors since `time`.
-    pub fn disruption_since(&self, time: SystemTime) -> String {
-        self.shared.journal().disruption_since(time)
+    /// Describes the longest time without an acknowledged commit, the slowest operation and the errors since the clients last started.
+    pub fn disruption(&self) -> String {
+        self.shared.journal().disruption_since(self.resumed)
     }
 
     /// Stops the clients, waits for replication, and returns everything that is wrong on any node.

@@ -13,7 +13,7 @@ use scenarios::{Scenario, Test};
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 use xenon_testkit::Minio;
 use xenon_tests::workload::Workload;
 
@@ -50,6 +50,7 @@ async fn main() -> Result<()> {
 
     let begun = Instant::now();
     let release = Release::install("shop", &values).await?;
+    release.wait_until_healthy().await?;
     println!("helm install: HEALTHY after {} s", begun.elapsed().as_secs());
     let workload = Workload::start(&release, seed).await?;
     let mut test = Test { release, workload, values };
@@ -62,13 +63,10 @@ async fn main() -> Result<()> {
 
 async fn run_and_check(test: &mut Test, scenario: Scenario) -> Result<()> {
     test.workload.wait_for_progress(&test.release, SETTLES).await?;
-    let begun = SystemTime::now();
     println!("{scenario:?}, at {:.0}", jiff::Timestamp::now());
     Box::pin(test.run(scenario)).await?;
     test.release.wait_until_healthy().await?;
-    test.workload.wait_for_progress(&test.release, SETTLES).await?;
-    println!("  HEALTHY after {} s; {}", begun.elapsed()?.as_secs(), test.workload.disruption_since(begun));
-    println!("  {}", test.workload.check(&test.release, SETTLES).await?);
+    test.stop_and_check().await?;
     test.workload.resume();
     Ok(())
 }

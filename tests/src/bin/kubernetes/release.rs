@@ -25,7 +25,7 @@ pub(crate) struct Release {
 }
 
 impl Release {
-    /// Runs `helm install`, and waits until the three nodes are healthy.
+    /// Runs `helm install`, and waits until the three pods are ready.
     pub(crate) async fn install(name: &'static str, values: &Value) -> Result<Self> {
         run_with_file(&format!("helm install {name} {CHART} --values"), values).await?;
         // Tabs keep the template in one word.
@@ -38,7 +38,8 @@ impl Release {
             write_service: address(&format!("service/{name}-xenon"), "spec.clusterIP").await?,
             read_service: address(&format!("service/{name}-xenon-read"), "spec.clusterIP").await?,
         };
-        release.wait_until_healthy().await?;
+        let ready = format!("kubectl wait --for=condition=Ready pod {}", release.pods(0..release.replicas));
+        release.eventually(SETTLES, "the pods are ready", async || run(&ready).await).await?;
         Ok(release)
     }
 

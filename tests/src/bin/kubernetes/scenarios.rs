@@ -57,6 +57,14 @@ impl Test {
         }
     }
 
+    /// Reports what the clients noticed, stops them, and compares the data of every pod with their journal.
+    pub(crate) async fn stop_and_check(&mut self) -> Result<()> {
+        self.workload.wait_for_progress(&self.release, SETTLES).await?;
+        println!("  {}", self.workload.disruption());
+        println!("  {}", self.workload.check(&self.release, SETTLES).await?);
+        Ok(())
+    }
+
     /// Changes a server option, which replaces every pod.
     async fn upgrade(&self) -> Result<()> {
         let release = &self.release;
@@ -82,11 +90,15 @@ impl Test {
     /// Scales from three nodes to five and back, with the primary among the removed nodes.
     async fn scale(&mut self) -> Result<()> {
         self.release.scale(5).await?;
-        self.workload.check(&self.release, SETTLES).await?;
+        self.stop_and_check().await?;
         self.workload.resume();
-        let pod = self.release.pod(4);
-        self.release.xenoncli::<Value>(0, &format!("switchover {pod}")).await?;
-        ensure!(self.release.primary().await? == 4, "{pod} is not the primary");
+        let version: String = self.release.admin(0).await?.row("SELECT @@version", STATEMENT_TIMEOUT).await?;
+        // On MariaDB only three nodes vote, so a new one cannot lead.
+        if !version.contains("MariaDB") {
+            let pod = self.release.pod(4);
+            self.release.xenoncli::<Value>(0, &format!("switchover {pod}")).await?;
+            ensure!(self.release.primary().await? == 4, "{pod} is not the primary");
+        }
         self.release.scale(3).await
     }
 
@@ -131,20 +143,25 @@ impl Test {
         values["restore"] = json!({"from": values["backup"]["to"].take(), "until": time.to_string()});
         values["backup"]["to"] = json!("");
         let copy = Release::install("copy", &values).await?;
-        self.workload.check(release, SETTLES).await?;
+        self.stop_and_check().await?;
         for node in 0..copy.size() {
             let summary = self.workload.check_restored(&mut copy.admin(node).await?, time.into()).await?;
             println!("  {}: {summary}", copy.pod(node));
         }
         self.workload.resume();
         let mut sql = Sql::connect_to(copy.write_service, &copy.administrator).await?;
+        // The restore can stop between the two phases of a transfer, and the status then asks for a decision.
+        for (.., xid) in sql.rows::<(i64, i64, i64, String)>("XA RECOVER", STATEMENT_TIMEOUT).await? {
+            sql.run(&format!("XA ROLLBACK '{xid}'"), STATEMENT_TIMEOUT).await?;
+        }
         sql.run("CREATE DATABASE written_after_restore", STATEMENT_TIMEOUT).await?;
+        copy.wait_until_healthy().await?;
         copy.uninstall().await
     }
 
     async fn lose_two_volumes(&mut self, lost: [usize; 2]) -> Result<()> {
         // A commit is acknowledged once two nodes have it, so the survivor is complete only if it has caught up.
-        self.workload.check(&self.release, SETTLES).await?;
+        self.stop_and_check().await?;
         self.lose_volumes(&lost).await?;
         self.workload.resume();
         let release = &self.release;
@@ -158,7 +175,13 @@ impl Test {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
         let survivor = 3 - lost[0] - lost[1];
-        release.xenoncli::<Value>(survivor, "cluster force-majority --yes").await.map(drop)
+        release
+            .xenoncli::<Value>(
+                survivor,
+                &format!("cluster force-majority --confirm {}", release.pod(survivor)),
+            )
+            .await
+            .map(drop)
     }
 
     /// Kills the nodes without a handover, and waits until their servers run on new volumes.
