@@ -102,7 +102,7 @@ fn unknown_keys_and_sections() {
         ),
         (
             r#"{"binlog": {}}"#,
-            r#"1:2: warning: binlog: unknown section, ignored; the sections are server, raft, address, mysql, replication, flow-control, client, backup, rpc, log, webhook, failover, mha"#,
+            r#"1:2: warning: binlog: unknown section, ignored; the sections are server, raft, address, mysql, bootstrap, replication, flow-control, client, backup, rpc, log, webhook, failover, mha"#,
         ),
     ];
     for (text, wanted) in table {

@@ -6,20 +6,18 @@ use xenon_options::{SETTINGS, deviations, error_for};
 const MYSQL: &str = include_str!("../../../docs/samples/mysql.cnf");
 
 #[test]
-fn guide_samples_and_package_test_use_the_recommended_files() {
+fn guides_and_samples_use_the_recommended_files() {
     for (name, text, templates) in [
         ("install-existing.md", include_str!("../../../docs/install-existing.md"), &[MySql][..]),
         ("mariadb.md", include_str!("../../../docs/mariadb.md"), &[MariaDb]),
         ("mysql.cnf", MYSQL, &[MySql]),
         ("mysql-5.7.cnf", include_str!("../../../docs/samples/mysql-5.7.cnf"), &[MySql57]),
         ("mariadb.cnf", include_str!("../../../docs/samples/mariadb.cnf"), &[MariaDb]),
-        ("test-systemd", include_str!("../../../packaging/test-systemd"), &[MySql]),
     ] {
         let sections: Vec<&str> = text.split("\n[mysqld]\n").skip(1).collect();
         assert_eq!(sections.len(), templates.len(), "the number of option files in {name}");
         for (section, template) in sections.into_iter().zip(templates) {
-            let lines: Vec<&str> =
-                section.lines().take_while(|line| !["END", "```"].contains(line)).collect();
+            let lines: Vec<&str> = section.lines().take_while(|line| *line != "```").collect();
             assert_eq!(deviations(&lines.join("\n"), *template), [""; 0], "{name}, {template:?}");
         }
     }

@@ -5,9 +5,10 @@ use crate::failure::{Failure, Outcome};
 use anyhow::Context;
 use std::ffi::{OsStr, OsString};
 use std::io::ErrorKind;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-/// The old files stay inside the data directory, which may be a mount point. The agent ignores names with this prefix.
+/// The agent ignores entries of the data directory with this prefix.
 const AGENT_PREFIX: &str = ".xenon-";
 const SYSTEM_SCHEMAS: [&str; 3] = ["mysql", "performance_schema", "sys"];
 
@@ -46,8 +47,17 @@ fn is_database(dir: &Path, name: &OsStr) -> bool {
     path.is_dir() && !name.starts_with(['#', '.']) && !SYSTEM_SCHEMAS.contains(&&*name) && !is_empty_test
 }
 
-/// Moves the files of a stopped server into a subdirectory, and returns that. Continues an interrupted move.
+/// Empties the data directory of a stopped server, and returns the new place of its files. The directory itself stays,
+/// because it may be a mount point or have a security label.
 pub(super) fn set_aside(dir: &Path) -> Outcome<Option<PathBuf>> {
+    let Some(inside) = move_to_subdirectory(dir)? else { return Ok(None) };
+    // MariaDB lists a subdirectory as a database. The rename fails across file systems, and if the name is in use.
+    let beside = dir.with_extension("before-xenon");
+    Ok(Some(if std::fs::rename(&inside, &beside).is_ok() { beside } else { inside }))
+}
+
+/// Continues an interrupted move.
+fn move_to_subdirectory(dir: &Path) -> Outcome<Option<PathBuf>> {
     let mut names = entries(dir)?;
     if names.is_empty() {
         return Ok(None);
@@ -59,9 +69,8 @@ pub(super) fn set_aside(dir: &Path) -> Outcome<Option<PathBuf>> {
         .find(|kept| names.iter().all(|name| kept.join(name).symlink_metadata().is_err()))
         .context("no directory name is free")?;
     let move_all = || {
-        use std::os::unix::fs::MetadataExt;
         let owner = dir.metadata()?;
-        std::fs::create_dir_all(&kept)?;
+        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&kept)?;
         // Backup tools walk the whole data directory as the server's user.
         xenon_host::set_owner(&kept, owner.uid(), owner.gid())?;
         names.iter().try_for_each(|name| std::fs::rename(dir.join(name), kept.join(name)))?;
@@ -102,7 +111,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let [first, rest, second] = ["ibdata1", "mysql/a", "ibdata1 mysql/a"].map(|files| {
             create(dir.path(), files);
-            set_aside(dir.path()).unwrap().unwrap()
+            move_to_subdirectory(dir.path()).unwrap().unwrap()
         });
         assert!(first == rest && first != second);
         assert_eq!(std::fs::read_to_string(first.join("ibdata1")).unwrap(), "ibdata1");
