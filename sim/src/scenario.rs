@@ -34,6 +34,12 @@ impl Scenario {
         Self::formed_with(line, None)
     }
 
+    /// Starts the nodes of a schedule without waiting for a cluster.
+    pub fn started(schedule: Schedule) -> Scenario {
+        let setup = Setup::new(schedule.seed);
+        Scenario { world: World::new(&Schedule { length_ms: LENGTH_MS, ..schedule }, setup, Log::new(true)) }
+    }
+
     /// Runs a whole schedule in a cluster that has a fencing command.
     ///
     /// # Panics

@@ -1,7 +1,8 @@
 //! T6: nodes that stop together with their servers, and the readiness that paces a rollout.
 
-use crate::{SECOND, another_serves, in_each, others, serves_for};
+use crate::{SECOND, another_serves, in_each, others, serves_for, status};
 use std::time::Duration;
+use xenon_election::Standing;
 use xenon_sim::Scenario;
 
 const SHAPES: [(usize, &str); 6] =
@@ -141,4 +142,17 @@ fn readiness_outlasts_an_election_but_not_an_isolation() {
         cluster.fault(&format!("power-loss n{second} 60000"));
         cluster.run_until("the last node is not ready", 15 * SECOND, |it| !it.is_ready(third));
     });
+}
+
+#[test]
+fn c7_no_node_of_a_new_cluster_is_ready_before_the_others_vote() {
+    for (nodes, shape) in SHAPES.into_iter().chain([(1, "")]) {
+        let mut cluster =
+            Scenario::started(format!("seed 1 nodes {nodes} listed 1 {shape}").parse().unwrap());
+        cluster.run_until("a node is ready", 60 * SECOND, |it| (1..=nodes).any(|node| it.is_ready(node)));
+        let members = status(&cluster, cluster.leader()).members;
+        let voters = members.iter().filter(|member| member.standing == Standing::Voter).count();
+        assert!(voters >= nodes.min(3), "{members:?}");
+        all_become_ready(&mut cluster, nodes);
+    }
 }
