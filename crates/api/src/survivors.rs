@@ -100,7 +100,8 @@ impl<'a> Survivors<'a> {
 
     fn positions(&self) -> impl Iterator<Item = (&'a NodeId, &'a SurvivorFacts, &'a Position)> {
         // While a majority answers, a member that neither votes nor can lead, such as an idle node, must not block the choice.
-        let has_majority = self.answering_voters().count() > self.voters.len() / 2;
+        let answering = self.voters.keys().filter(|id| self.facts.contains_key(*id));
+        let has_majority = answering.count() > self.voters.len() / 2;
         let with_data = self.facts.iter().filter(move |(id, facts)| {
             let is_bystander = has_majority
                 && facts.unfit.is_some()

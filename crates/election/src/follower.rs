@@ -161,6 +161,7 @@ impl Election {
 
     /// F2: detects errant transactions. The leader's own transactions and harmless ones are excluded.
     pub(crate) fn compare_with_leader(&mut self, out: &mut Out) {
+        self.detect_skipped_own_writes(out);
         let (Some(config), Some(leader), Some(server)) =
             (self.config(), &self.leader, self.local.server.as_ref())
         else {

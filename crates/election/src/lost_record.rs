@@ -42,6 +42,20 @@ impl Election {
         self.possible_loss("this voter started without a record", kind, out);
     }
 
+    /// MariaDB: marks a non-voter for a rebuild if it lacks a term in which its own `server_id` has written. Without
+    /// semi-sync it skips those transactions, and would get its vote with a hole in its data.
+    pub(crate) fn detect_skipped_own_writes(&mut self, out: &mut Out) {
+        let (Some(leader), Some(server)) = (&self.leader, &self.local.server) else { return };
+        if !server.waits_for_one || self.is_voter() {
+            return;
+        }
+        let own = leader.info.received.only_uuid(&server.server_uuid);
+        if last_term(&own).unwrap_or(0) > last_term(&server.received).unwrap_or(0) {
+            let reason = "its server would skip the transactions that were written under its server_id";
+            self.possible_loss(reason, PossibleLoss::of_rows, out);
+        }
+    }
+
     /// Returns whether this leader acts without a lease, so that another node may lead a later term (T3, T4).
     pub(crate) fn is_unconfirmed(&self, leader: &Leader) -> bool {
         let lease_is_over = self.is_paused() && leader.majority_round + CONFIRMED_ROUNDS < leader.round;
