@@ -125,6 +125,7 @@ async fn start(flavor: Flavor, volume: &Path, mock_url: &str) -> Result<(Story, 
     let keys = FILES.into_iter().map(|(section, key, file)| (section, key, path(file).into())).chain([
         ("server", "enable-apis", true.into()),
         ("webhook", "url", mock_url.into()),
+        ("webhook", "events", vec!["agent"].into()),
         ("backup", "to", "s3://bucket/prefix".into()),
         ("backup", "s3-endpoint", mock_url.into()),
     ]);
@@ -184,14 +185,24 @@ async fn reloads_changed_files(flavor: Flavor) -> Result<()> {
         wait_for_log(cluster, &format!("{key} cannot be reloaded"), 1).await?;
     }
     second.wait_until_served(cluster).await?;
+    let status_warns = async |wanted: bool, generation: &Generation| {
+        let output =
+            generation.curl(&node, "cluster").args(["--fail", "--max-time", "20"]).output().await.ok()?;
+        let warns = String::from_utf8_lossy(&output.stdout).contains("reload-failed");
+        (output.status.success() && warns == wanted).then_some(())
+    };
+    cluster
+        .wait_until(HEALS, "the status has the warning", async || status_warns(true, &second).await)
+        .await?;
 
-    // No agent has started with this generation. The end of the warnings makes the webhook send messages.
+    // No agent has started with this generation. The webhook reports its reload.
     let third = Generation::publish(volume.path(), "third", cluster)?;
     for header in [format!("Bearer {}", third.token), format!("Credential={}", third.token)] {
         cluster
             .wait_until(COMES_UP, &header, async || requests.borrow().contains(&header).then_some(()))
             .await?;
     }
+    cluster.wait_until(HEALS, "the warning ends", async || status_warns(false, &third).await).await?;
     cluster.end()
 }
 

@@ -88,6 +88,12 @@ fn run(requests: &mpsc::Receiver<Request>, warnings: &watch::Sender<Warnings>, e
                 events.push(EventKind::Agent, format!("reloaded {}", watched.key));
             }
         }
-        warnings.send_replace(all.iter().filter_map(|it| Some((it.key, it.warning.clone()?))).collect());
+        let current: Warnings = all.iter().filter_map(|it| Some((it.key, it.warning.clone()?))).collect();
+        let previous = warnings.send_replace(current.clone());
+        for (key, text) in current {
+            if previous.iter().all(|(known, _)| *known != key) {
+                events.push(EventKind::Warning, text);
+            }
+        }
     }
 }
