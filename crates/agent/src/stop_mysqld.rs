@@ -4,6 +4,7 @@ use crate::boot::mysql_client;
 use crate::io::process;
 use crate::storage::record::{Store, StoreError};
 use anyhow::{bail, ensure};
+use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 use xenon_config::Config;
@@ -12,6 +13,7 @@ use xenon_mysqld::{Mysqld, MysqldOptions};
 use xenon_plan::SqlError;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
+const CLOSE_IDLE_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for running statements and commits to finish on a server that is still the primary.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Flushing a large buffer pool takes minutes. The unit's `TimeoutStopSec` is the limit that operators adjust.
@@ -52,9 +54,20 @@ pub(crate) async fn shut_down(options: &MysqldOptions, client: &MysqlClient) -> 
             mysqld.kill()?;
         }
     }
-    tokio::time::timeout(SHUTDOWN_TIMEOUT, mysqld.wait_exit()).await??;
+    tokio::select! {
+        exited = tokio::time::timeout(SHUTDOWN_TIMEOUT, mysqld.wait_exit()) => { exited??; }
+        never = close_idle_connections(client) => match never {},
+    }
     tracing::info!("mysqld has stopped");
     Ok(())
+}
+
+/// MySQL waits up to ten seconds for idle connections to close. A query that still runs returns its connection later.
+async fn close_idle_connections(client: &MysqlClient) -> Infallible {
+    loop {
+        client.close_idle();
+        tokio::time::sleep(CLOSE_IDLE_INTERVAL).await;
+    }
 }
 
 /// D2: a shutdown reports success for commits that wait for a replica, so there must be none, and no new ones.
