@@ -27,8 +27,19 @@ pub struct Administrator {
     pub password: Secret,
     /// The host parts of the user's accounts.
     pub hosts: &'static [&'static str],
-    /// Whether the accounts reject logins.
-    pub locked: bool,
+    /// The purpose of the accounts.
+    pub role: AdministratorRole,
+}
+
+/// The purpose of an [`Administrator`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AdministratorRole {
+    /// The agent, which alone may write on a read-only MariaDB server (F3).
+    Agent,
+    /// An operator.
+    Operator,
+    /// A definer of stored objects, which cannot log in.
+    Locked,
 }
 
 impl MysqlClient {
@@ -40,8 +51,9 @@ impl MysqlClient {
         deadline: Duration,
     ) -> Result<(), SqlError> {
         let what = "creating the administrator accounts";
+        let is_mariadb = self.is_mariadb(deadline).await?;
         let mut statements = vec!["SET SESSION sql_log_bin = 0".to_owned()];
-        for Administrator { user, password, hosts, locked } in administrators {
+        for Administrator { user, password, hosts, role } in administrators {
             let (user, password) = (quoted(user), quoted(password.reveal()));
             let listing = format!("SELECT Host FROM mysql.user WHERE User = {user} AND Host <> ''");
             let rows = self.query_once(what, |_| listing, deadline).await?.concat();
@@ -49,7 +61,7 @@ impl MysqlClient {
             for host in existing.iter().filter(|host| !hosts.contains(&host.as_str())) {
                 statements.push(format!("ALTER USER {user}@{} IDENTIFIED BY {password}", quoted(host)));
             }
-            let lock = if *locked { "LOCK" } else { "UNLOCK" };
+            let lock = if *role == AdministratorRole::Locked { "LOCK" } else { "UNLOCK" };
             for host in *hosts {
                 let verb = if existing.contains(*host) { "ALTER" } else { "CREATE" };
                 let account = format!("{user}@{}", quoted(host));
@@ -59,6 +71,12 @@ impl MysqlClient {
                     ),
                     format!("GRANT ALL ON *.* TO {account} WITH GRANT OPTION"),
                 ]);
+            }
+            if is_mariadb && *role != AdministratorRole::Agent {
+                let all = existing.iter().map(String::as_str).chain(hosts.iter().copied());
+                statements.extend(
+                    all.map(|host| format!("REVOKE READ_ONLY ADMIN ON *.* FROM {user}@{}", quoted(host))),
+                );
             }
         }
         // One session runs all statements, because they may change this client's own password.

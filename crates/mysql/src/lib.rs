@@ -55,7 +55,7 @@ mod space_waiters;
 mod wake;
 
 pub use accounts::{AccountError, AccountRights, AccountRow};
-pub use administrators::Administrator;
+pub use administrators::{Administrator, AdministratorRole};
 pub use client::MysqlClient;
 pub use control::{
     Applied, Control, Ended, Frozen, MarkerWritten, ReadOnlyOutcome, RepairProgress, RescueFiles,

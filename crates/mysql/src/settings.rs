@@ -56,10 +56,11 @@ pub struct ServerThread {
 
 const GLOBAL_FILTERS: &str =
     "SELECT FILTER_NAME, FILTER_RULE FROM performance_schema.replication_applier_global_filters";
-/// Lists the other MariaDB accounts and roles that bypass `read_only`.
+/// Lists the other MariaDB accounts and roles that bypass `read_only`. The agent's loopback accounts count as one.
 const UNBOUND: &str = "SELECT DISTINCT GRANTEE FROM information_schema.USER_PRIVILEGES \
      WHERE PRIVILEGE_TYPE = 'READ_ONLY ADMIN' \
-     AND GRANTEE <> CONCAT('\\'', REPLACE(CURRENT_USER(), '@', '\\'@\\''), '\\'') ORDER BY GRANTEE LIMIT 1000";
+     AND REGEXP_REPLACE(REPLACE(GRANTEE, '\\'', ''), '@(127[.]0[.]0[.]1|::1)$', '@localhost') \
+       <> REGEXP_REPLACE(CURRENT_USER(), '@(127[.]0[.]0[.]1|::1)$', '@localhost') ORDER BY GRANTEE LIMIT 1000";
 
 const PASSWORD_DAYS: &str = "SELECT COALESCE(password_lifetime, @@global.default_password_lifetime) FROM mysql.user \
      WHERE CONCAT(User, '@', Host) = CURRENT_USER()";

@@ -78,6 +78,10 @@ impl ToolProcess {
             .env(WORK_DIR_VARIABLE, job_dir)
             .env("LC_ALL", "C")
             .env_remove("NOTIFY_SOCKET");
+        // InnoDB needs temporary files, and a container's /tmp may be read-only.
+        if rustix::fs::access(std::env::temp_dir(), rustix::fs::Access::WRITE_OK).is_err() {
+            command.env("TMPDIR", job_dir);
+        }
         xenon_host::hide_config_overrides(command.as_std_mut());
         command.stdin(stdin).stdout(stdout).stderr(Stdio::piped()).process_group(0).kill_on_drop(true);
         let run = |source| StreamError::Run { program: program.to_owned(), source };

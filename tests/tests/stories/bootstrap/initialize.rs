@@ -80,9 +80,14 @@ async fn has_options_and_accounts(story: &Story, admin: &Account) -> Result<()> 
     let query = "SELECT @@lower_case_table_names, @@max_binlog_size, @@report_host";
     let options: (u8, u64, String) = sql.row(query, STATEMENT_TIMEOUT).await?;
     ensure!(options == (1, 32 << 20, node.address.to_string()), "{options:?}");
-    let query = "SELECT CONCAT(User, '@', Host) FROM mysql.user WHERE User NOT LIKE 'm%.%' AND User <> 'repl' ORDER BY 1";
-    let accounts: Vec<String> = sql.rows(query, STATEMENT_TIMEOUT).await?;
-    ensure!(accounts == ["dba@%", "root@localhost", "xenon@localhost"], "{accounts:?}");
+    let query =
+        "SELECT CONCAT(User, '@', Host) FROM mysql.user WHERE User NOT LIKE 'm%.%' AND User <> 'repl'";
+    let mut accounts: Vec<String> = sql.rows(query, STATEMENT_TIMEOUT).await?;
+    accounts.sort();
+    ensure!(
+        accounts == ["dba@%", "root@localhost", "xenon@127.0.0.1", "xenon@::1", "xenon@localhost"],
+        "{accounts:?}"
+    );
     let root = Account { user: "root".to_owned(), password: String::new() };
     ensure!(Sql::connect_socket(&node.socket(), &root, STATEMENT_TIMEOUT).await.is_err());
     secrets::check_no_leaks(&story.cluster, &[("the agent".to_owned(), "ssword-of-the-agent".to_owned())])?;
@@ -98,6 +103,13 @@ async fn has_options_and_accounts(story: &Story, admin: &Account) -> Result<()> 
         Ok(())
     })
     .await?;
+    let write = sql.run("CREATE DATABASE errant", STATEMENT_TIMEOUT).await;
+    ensure!(
+        write.is_err_and(|error| format!("{error:#}").contains("1290")),
+        "read_only binds the administrator"
+    );
+    let agent = Account { user: "xenon".to_owned(), password: AGENT_PASSWORD.to_owned() };
+    let mut sql = Sql::connect(&node, &agent).await?;
     let unlock =
         if story.cluster.base().flavor == Flavor::MySql { "SET GLOBAL super_read_only = 0;" } else { "" };
     sql.run(&format!("{unlock} CREATE USER careless@localhost, ''@elsewhere"), STATEMENT_TIMEOUT).await?;

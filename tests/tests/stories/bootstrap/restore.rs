@@ -40,6 +40,11 @@ async fn forms_once_the_store_is_readable(nodes: &NewNodes, store: &str) -> Resu
     expect_no_cluster(story, "but cannot be read").await?;
     nodes.create_volume(store.as_ref())?;
     let leader = cluster.wait_until_settled(REBUILT).await?;
+    if cluster.base().flavor == Flavor::MariaDb {
+        story
+            .wait_for_output(leader, &["doctor", "-o", "json"], "no account but the agent's can write")
+            .await?;
+    }
     archive::wait_for_first_backup(cluster).await?;
     story.run_on(leader, "CREATE DATABASE app; CREATE USER dba IDENTIFIED BY 'the old password'").await?;
     story.insert_ids(leader, 0..3).await?;
