@@ -24,6 +24,12 @@ pub enum CopyError {
          account may log in there with BACKUP_ADMIN, or copy from another node"
     )]
     Donor { what: String, cause: String },
+    /// Another session killed the CLONE statement.
+    #[error(
+        "{what}: CLONE was aborted, by an operator or by the agent of a replica on which it deadlocked with an XA \
+         transaction; see the events of the copied node, and copy the primary instead"
+    )]
+    Aborted { what: String },
     /// The servers are incompatible for this method: their versions, plugins, character sets or settings differ.
     #[error("{what}: not possible: {why}")]
     Impossible { what: String, why: String },
@@ -74,7 +80,7 @@ impl From<StreamError> for CopyError {
 impl CopyError {
     /// Returns whether a retry with another donor may succeed.
     pub fn is_donor_failure(&self) -> bool {
-        matches!(self, Self::Donor { .. } | Self::DonorBusy { .. })
+        matches!(self, Self::Donor { .. } | Self::DonorBusy { .. } | Self::Aborted { .. })
     }
 
     pub(crate) fn io(doing: &'static str, path: &Path, source: io::Error) -> Self {

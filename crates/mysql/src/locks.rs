@@ -1,5 +1,7 @@
 //! Locks that sessions wait for, and the clients that hold them.
 
+mod clone_deadlock;
+
 use std::time::Duration;
 
 use mysql_async::Row;

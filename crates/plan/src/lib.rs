@@ -10,6 +10,7 @@ pub mod archive;
 pub mod backup_hold;
 pub mod backup_schedule;
 mod blockers;
+mod clone_deadlock;
 mod commit_groups;
 mod commits;
 mod connections;
@@ -51,6 +52,7 @@ pub mod xa;
 
 pub use applier::{ApplierWatch, Conflict, HistoryWatch, relay_log_is_torn};
 pub use blockers::{Blocker, SessionActivity, blockers};
+pub use clone_deadlock::{CloneCheck, CloneFindings};
 pub use commit_groups::CommitGroupWatch;
 pub use commits::{
     ACK_LOST_AFTER_MS, CommitStall, Commits, NO_ACKS_TIMEOUT_MS, STUCK_MS, STUCK_ON_SLOW_DISK_MS,

@@ -26,6 +26,7 @@ impl World {
                 Query::SemiSyncReplicas => Input::SemiSyncReplicas { began, result: Err(error) },
                 Query::Connections => Input::Connections(Err(error)),
                 Query::ApplierTables => Input::ApplierTables(Vec::new()),
+                Query::Clone(_) => Input::CloneChecked(Err(error)),
                 Query::Locks => Input::Locks(Err(error)),
                 Query::LastShutdown { start, .. } => {
                     Input::LastShutdown { start, has_shut_down: server.ended_cleanly }
@@ -74,6 +75,8 @@ impl World {
             }
             Query::Connections => Input::Connections(Err(connection_error(server))),
             Query::ApplierTables => Input::ApplierTables(Vec::new()),
+            // The simulated applier has no parallel workers, so there is nothing to report.
+            Query::Clone(_) => return,
             Query::Locks => Input::Locks(Ok(Vec::new())),
             Query::LastShutdown { start, .. } => {
                 Input::LastShutdown { start, has_shut_down: server.ended_cleanly }

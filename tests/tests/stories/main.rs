@@ -12,6 +12,7 @@ mod bootstrap;
 mod broken_applier;
 mod cli;
 mod client_port;
+mod clone_deadlock;
 mod connection_limit;
 mod containers;
 mod corrupt_data;

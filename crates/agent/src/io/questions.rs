@@ -51,6 +51,7 @@ pub(super) async fn ask(context: Arc<Context>, question: Query, pid: Option<i32>
         Query::ApplierTables => {
             Input::ApplierTables(mysql_client.applier_tables(ASK_TIMEOUT).await.unwrap_or_default())
         }
+        Query::Clone(check) => Input::CloneChecked(mysql_client.check_clone(check, ASK_TIMEOUT).await),
         Query::Locks => Input::Locks(mysql_client.lock_waits(ASK_TIMEOUT).await),
         Query::LastShutdown { start, binlog, paths } => {
             let read = tokio::task::spawn_blocking(move || {

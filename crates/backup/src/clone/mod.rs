@@ -299,6 +299,7 @@ fn too_slow(what: String, state: &'static str, after: Duration) -> CopyError {
 /// No such variable: the plugin is not loaded.
 const UNKNOWN_VARIABLE: u16 = 1193;
 const DIR_EXISTS: u16 = 1007;
+const INTERRUPTED: u16 = 1317;
 const WRONG_VALUE: u16 = 1525;
 const INSIDE_DATA_DIR: u16 = 3632;
 const DDL_IN_PROGRESS: u16 = 3633;
@@ -348,6 +349,8 @@ fn classify_error(what: String, error: SqlError) -> CopyError {
         {
             CopyError::DonorBusy { what, cause }
         }
+        DONOR if cause.contains(&format!(" {INTERRUPTED} :")) => CopyError::Aborted { what },
+        INTERRUPTED => CopyError::Aborted { what },
         DONOR | PROTOCOL => CopyError::Donor { what, cause },
         code if INCOMPATIBLE.contains(&code) => CopyError::impossible(
             &what,

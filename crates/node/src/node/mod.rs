@@ -388,6 +388,7 @@ impl Node {
             Input::Disk(outcome) => self.server.on_disk(server_cx, *outcome),
             Input::DiskProbePending { dir, is_stalled } => self.server.on_disk_waits(&dir, is_stalled),
             Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),
+            Input::CloneChecked(result) => self.server.on_clone_checked(self.now, out, &result),
             Input::ApplierTables(tables) => self.server.on_applier_tables(self.now, tables),
             Input::Locks(result) => self.server.on_locks(out, result),
             Input::SessionKillFailed(why) => self.out.log_warning(kill_failed_warning(&why)),

@@ -274,6 +274,7 @@ impl Node {
             semi_sync_source: server
                 .semi_sync_source
                 .map(|source| (source.enabled, source.wait_for_replicas, source.clients)),
+            clone_may_deadlock: self.server.clone_may_deadlock(self.now),
             semi_sync_replica: server.semi_sync_replica.map(|replica| replica.enabled),
             last_error,
         }

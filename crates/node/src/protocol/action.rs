@@ -391,6 +391,8 @@ pub enum Query {
     Connections,
     /// Which tables is the applier working on?
     ApplierTables,
+    /// W4: count XA transactions, and abort a CLONE that has deadlocked with one.
+    Clone(xenon_plan::CloneCheck),
     /// List the lock waits.
     Locks,
     /// S3: did its last run end by a shutdown?

@@ -118,6 +118,8 @@ pub enum Input {
     },
     /// The tables that the applier is working on; empty if they are unknown.
     ApplierTables(Vec<String>),
+    /// The result of the check for a deadlocked CLONE.
+    CloneChecked(Result<xenon_plan::CloneFindings, SqlError>),
     /// The current lock waits.
     Locks(Result<Vec<LockWait>, SqlError>),
     /// The agent could not kill a session that blocks a promotion, for this reason.

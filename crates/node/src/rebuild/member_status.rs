@@ -117,6 +117,7 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
                 },
                 alive: status.mysql.alive,
                 leads: request.leader.as_ref() == Some(id) || status.leads(),
+                clone_may_deadlock: status.mysql.clone_may_deadlock,
                 idle: status.state == NodeState::Idle,
                 executed: status.mysql.executed.clone(),
                 missing_purged: missing_purged(request, statuses, status),

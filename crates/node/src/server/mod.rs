@@ -2,6 +2,7 @@
 
 mod backlog;
 mod binlog_reset;
+mod clone_deadlock;
 mod connections;
 pub(crate) mod disk;
 mod donor;
@@ -56,6 +57,7 @@ pub(crate) struct Server {
     non_members: NonMemberWatch,
     connections: ConnectionWatch,
     locks: LockWatch,
+    clone_watch: clone_deadlock::CloneWatch,
     applier_wait: Option<backlog::ApplierWait>,
     donor: donor::DonorState,
     until: until::Until,
@@ -85,6 +87,7 @@ impl Server {
             non_members: NonMemberWatch::default(),
             connections: ConnectionWatch::default(),
             locks: LockWatch::default(),
+            clone_watch: clone_deadlock::CloneWatch::default(),
             applier_wait: None,
             donor: donor::DonorState::default(),
         }
@@ -98,6 +101,7 @@ impl Server {
     /// Runs the periodic queries that are due. Called in every turn, after planning.
     pub(crate) fn run_due_queries(&mut self, cx: &ServerContext, out: &mut Out) {
         self.check_connections(cx, out);
+        self.check_clone(cx.now, out);
         self.locks.check(cx, &self.local, out);
         self.startup.check(cx.now, &self.local, &self.watch.faults.disk, out);
     }

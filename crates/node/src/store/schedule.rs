@@ -46,6 +46,7 @@ pub fn worker(status: &NodeStatus, leader: &NodeStatus) -> Worker {
         id: status.id.to_string(),
         fitness,
         backs_up: backup.is_some_and(|job| job.is_active()),
+        clone_may_deadlock: status.mysql.clone_may_deadlock,
         runs_drill: status.runs_drill,
         backup_error: backup.filter(|job| job.state == JobState::Failed).map(|job| job.last_error.clone()),
         // A node that needs a rebuild cancels its own backup.

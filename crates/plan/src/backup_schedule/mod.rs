@@ -40,6 +40,8 @@ pub struct Worker {
     pub backs_up: bool,
     /// A drill is running there.
     pub runs_drill: bool,
+    /// The member is a replica that applies XA transactions in parallel, which can deadlock with CLONE.
+    pub clone_may_deadlock: bool,
     /// The error of the member's last backup.
     pub backup_error: Option<String>,
     /// The member's last backup was cancelled.
@@ -125,7 +127,9 @@ impl Attempts {
     }
 
     fn choose<'a>(&mut self, now_ms: u64, workers: &'a [Worker]) -> Option<&'a Worker> {
-        let replicas = workers.iter().filter(|it| it.fitness < Fitness::Primary);
+        let is_risky = |it: &Worker| self.task == Task::Backup && it.clone_may_deadlock;
+        let is_wait_useless = workers.iter().all(|it| it.fitness == Fitness::Primary || is_risky(it));
+        let replicas = workers.iter().filter(|it| it.fitness < Fitness::Primary && !is_risky(it));
         if let Some(best) = replicas.min_by_key(|it| (it.runs_drill, self.failures.get(&it.id), it.fitness)) {
             self.no_replica_since_ms = None;
             return Some(best).filter(|it| !it.runs_drill);
@@ -135,7 +139,7 @@ impl Attempts {
         if has_waited && primary.is_none() {
             self.error = Some("no member is healthy and caught up".to_owned());
         }
-        primary.filter(|it| !it.runs_drill && (has_waited || workers.len() == 1))
+        primary.filter(|it| !it.runs_drill && (has_waited || is_wait_useless))
     }
 }
 

@@ -29,6 +29,16 @@ fn uses_the_primary_only_without_a_replica() {
 }
 
 #[test]
+fn backs_up_the_primary_if_clone_may_deadlock_on_all_replicas() {
+    let mut all = workers(&[Primary, IdleReplica, Replica]);
+    all[1].clone_may_deadlock = true;
+    assert_eq!(starts(Task::Backup, &all)[0], (0, 2));
+    all[2].clone_may_deadlock = true;
+    assert_eq!(starts(Task::Backup, &all)[0], (0, 0));
+    assert_eq!(starts(Task::Drill, &all)[0], (0, 1));
+}
+
+#[test]
 fn waits_for_work_that_an_earlier_leader_started() {
     let mut all = workers(&[Primary, Replica, Replica]);
     all[1].runs_drill = true;

@@ -21,6 +21,8 @@ pub struct Candidate {
     pub leads: bool,
     /// The member never leads, so slowing it down does no harm.
     pub idle: bool,
+    /// The member is a replica that applies XA transactions in parallel, which can deadlock with CLONE.
+    pub clone_may_deadlock: bool,
     /// `gtid_executed`, which a copy would have.
     pub executed: GtidSet,
     /// The part of the leader's `gtid_purged` that the member lacks: a copy of it could never replicate.
@@ -133,8 +135,8 @@ fn objection(candidate: &Candidate, recipient: &Recipient) -> Option<String> {
     None
 }
 
-/// Chooses an idle node, then the replica with the least lag, and the primary only as a last resort. A donor named in
-/// `from` must meet the same conditions.
+/// Chooses an idle node, then the replica with the least lag, then the primary, and last a replica on which CLONE may
+/// deadlock. A donor named in `from` must meet the same conditions.
 ///
 /// # Errors
 /// No member qualifies. The error has the reason for each.
@@ -166,11 +168,15 @@ pub fn choose<'a>(
 }
 
 /// Lower is better. A donor that CLONE does not support would need a backup tool on both hosts.
-fn rank<'a>(candidate: &'a Candidate, recipient: &Recipient) -> (bool, bool, bool, bool, u64, u64, &'a str) {
+fn rank<'a>(
+    candidate: &'a Candidate,
+    recipient: &Recipient,
+) -> (bool, bool, bool, bool, bool, u64, u64, &'a str) {
     let lag = candidate.lag_s.unwrap_or(0);
     (
         !can_clone(&candidate.version, &recipient.version),
         recipient.failed_donor.as_ref() == Some(&candidate.id),
+        candidate.clone_may_deadlock,
         candidate.leads,
         !candidate.idle,
         lag,
