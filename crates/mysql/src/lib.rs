@@ -43,6 +43,7 @@ mod persisted;
 mod process_list;
 mod purge;
 mod redact;
+mod relay_log_names;
 mod running_statements;
 mod semi_sync_replicas;
 mod server_activity;

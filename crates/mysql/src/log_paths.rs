@@ -9,6 +9,7 @@ use xenon_gtid::mariadb::{set_of, uuid_of};
 
 use crate::MysqlClient;
 use crate::link::{Rows, text};
+use crate::relay_log_names::relay_log_index;
 
 const WHAT: &str = "asking mysqld for its log files";
 
@@ -28,8 +29,9 @@ fn statements(dialect: &xenon_dialect::Dialect) -> String {
         true => ("gtid_purged", "server_uuid"),
     };
     format!(
-        "SELECT @@datadir, @@global.log_bin, @@global.log_bin_index, @@global.relay_log_index, @@global.{}, \
+        "SELECT @@datadir, @@global.log_bin, @@global.log_bin_index, {}, @@global.{}, \
          @@global.{purged}, @@{server}; SHOW {} STATUS FOR CHANNEL ''",
+        relay_log_index!(),
         dialect.keywords().log_replica_updates,
         dialect.keywords().replica
     )

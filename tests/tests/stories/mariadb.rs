@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use xenon_api::Request;
 use xenon_election::Standing;
 use xenon_testkit::{
-    Direction, Executables, Fault, FaultTarget, Flavor, Installation, Options, Reach, Signal,
+    Direction, Executables, Fault, FaultTarget, Flavor, Installation, LocalCluster, Options, Reach, Signal,
 };
 use xenon_tests::{
     COMES_UP, HEALS, OUTAGE_TIMEOUT, REBUILT, STATEMENT_TIMEOUT, Story, on_hosts_with, strike,
@@ -25,7 +25,15 @@ fn base() -> Result<Option<Installation>> {
 
 async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
     let Some(base) = base()? else { return Ok(None) };
-    Story::begin_with(Options::new(nodes, base, Executables::find()?), COMES_UP).await.map(Some)
+    let cluster = LocalCluster::create(Options::new(nodes, base, Executables::find()?))?;
+    // The recommended option file does not name the relay log, and the server then does not report its path.
+    for file in cluster.nodes().iter().map(|node| node.defaults_file()) {
+        std::fs::write(&file, std::fs::read_to_string(&file)?.replace("relay-log=relay\n", ""))?;
+    }
+    let leader = cluster.serve(COMES_UP).await?;
+    let story = Story::of(cluster).await?;
+    story.cluster.wait_for_replication(leader, COMES_UP).await?;
+    Ok(Some((story, leader)))
 }
 
 /// As [`begin`], with three nodes on hosts of their own.

@@ -15,6 +15,7 @@ use crate::link::{named, text, until};
 use crate::literal::quoted;
 use crate::mariadb::replay_options;
 use crate::redact::without_credentials;
+use crate::relay_log_names::{relay_log_basename, relay_log_index};
 
 /// The channel's name; small letters, as in the names of its files.
 const CHANNEL: &str = "xenon_rescue";
@@ -70,11 +71,17 @@ impl Control {
     /// Commit order is not preserved. A stopped applier could then leave gaps, which a later marker would hide (V3).
     pub async fn rescue_files(&mut self, deadline: Duration) -> Result<RescueFiles, SqlError> {
         let what = "locating the relay logs";
-        let sql = "SELECT @@global.relay_log_basename, @@global.relay_log_index, @@global.relay_log; \
+        let sql = concat!(
+            "SELECT ",
+            relay_log_basename!(),
+            ", ",
+            relay_log_index!(),
+            ", @@global.relay_log; \
              SHOW GLOBAL VARIABLES WHERE Variable_name IN ('replica_preserve_commit_order', \
              'slave_preserve_commit_order') AND Value IN ('OFF', '0'); \
              SHOW GLOBAL VARIABLES WHERE Variable_name IN ('replica_parallel_workers', 'slave_parallel_workers') \
-             AND Value > 1";
+             AND Value > 1"
+        );
         let sets = self.link()?.query(what, sql, until(deadline)).await?;
         let rows = |number: usize| sets.get(number).map(Vec::as_slice).unwrap_or_default();
         if !rows(1).is_empty() && !rows(2).is_empty() {

@@ -22,18 +22,22 @@ use crate::observe::{
     UNLOGGED, WHAT, commit_sync, describe_filters, is_on, pairs, parse, replication_of, semi_sync_replica,
     semi_sync_source, skipped_errors,
 };
+use crate::relay_log_names::relay_log_index;
 
 /// The retrieved position is read before the executed one, so that a transaction applied in between is not missed.
-const STATEMENTS: &str = "SHOW SLAVE STATUS FOR CHANNEL ''; \
+const STATEMENTS: &str = concat!(
+    "SHOW SLAVE STATUS FOR CHANNEL ''; \
      SELECT @@global.gtid_binlog_state, @@global.gtid_slave_pos, @@global.gtid_strict_mode, @@version, @@server_id, \
      @@global.read_only, @@pid_file, @@datadir, @@global.log_bin, @@global.log_slave_updates, \
      @@global.relay_log_recovery, @@global.sync_binlog, @@global.innodb_flush_log_at_trx_commit, \
-     @@global.sync_relay_log, @@global.slave_skip_errors, @@global.slave_exec_mode, @@global.relay_log_index, \
-     @@global.init_connect, @@global.gtid_domain_id, @@global.binlog_format; \
+     @@global.sync_relay_log, @@global.slave_skip_errors, @@global.slave_exec_mode, ",
+    relay_log_index!(),
+    ", @@global.init_connect, @@global.gtid_domain_id, @@global.binlog_format; \
      SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'; \
      SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
      'Rpl_semi_sync_master_status', 'Rpl_semi_sync_slave_status', 'Threads_connected', 'Binlog_snapshot_file', \
-     'Binlog_snapshot_position', 'Rpl_semi_sync_master_no_tx')";
+     'Binlog_snapshot_position', 'Rpl_semi_sync_master_no_tx')"
+);
 
 /// Returns a row if a replica waits for its previous dump thread to exit.
 ///
@@ -207,7 +211,11 @@ pub(super) struct Applied {
 }
 
 impl Applied {
-    pub(super) const SQL: &'static str = "SELECT @@global.gtid_binlog_state, @@global.gtid_slave_pos, @@datadir, @@global.relay_log_index, @@server_id";
+    pub(super) const SQL: &'static str = concat!(
+        "SELECT @@global.gtid_binlog_state, @@global.gtid_slave_pos, @@datadir, ",
+        relay_log_index!(),
+        ", @@server_id"
+    );
 
     pub(super) fn of(what: &str, rows: Option<&Rows>) -> Result<Applied, SqlError> {
         let row = rows.and_then(|rows| rows.first()).ok_or_else(|| SqlError::decode(what, "no row"))?;

@@ -54,6 +54,17 @@ pub async fn position_on_disk(log_paths: &LogPaths, limits: DiskLimits) -> Resul
     read_with_deadline(limits, move |mut budget| position(&log_paths, &mut budget)).await
 }
 
+/// Returns whether numbered files have the name of this missing index. MariaDB does not report a `relay_log_index` that is
+/// set without `relay_log`.
+fn has_log_files(index: &Path) -> bool {
+    let entries = index.parent().and_then(|dir| dir.read_dir().ok()).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).any(|file| {
+        let is_numbered =
+            file.extension().is_some_and(|number| number.to_string_lossy().parse::<u64>().is_ok());
+        is_numbered && file.file_stem() == index.file_stem()
+    })
+}
+
 fn position(log_paths: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, DiskError> {
     let binlog_index = trusted_binlog(log_paths)?;
     require_not_running(&log_paths.data_dir)?;
@@ -66,7 +77,11 @@ fn position(log_paths: &LogPaths, budget: &mut Budget) -> Result<DiskPosition, D
     };
     let relay = match relay {
         // MariaDB removes it with the last source, when all is applied.
-        Err(DiskError::NoIndex { .. }) if !log_paths.follows || summary.mariadb => None,
+        Err(DiskError::NoIndex { path })
+            if !log_paths.follows || summary.mariadb && !has_log_files(&path) =>
+        {
+            None
+        }
         outcome => Some(outcome?),
     };
     // A mysqld that started meanwhile may have changed the files.
