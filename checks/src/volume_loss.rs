@@ -33,7 +33,7 @@ impl Cluster {
         node.mysqld.uuid.generation += 1;
         node.record = Record::default();
         self.restart(state, at)?;
-        // S4 assumes that the replacement outlasts the messages, campaigns and leases that began before the loss.
+        // S4.7: the new agent waits until the messages, campaigns and leases from before the loss have ended.
         state.network = Network::default();
         for other in 0..self.slots.len() {
             let may_restart = state.spent.restarts < self.bounds.restarts;

@@ -15,7 +15,7 @@ const CONFIRMED_ROUNDS: u64 = 4;
 impl Election {
     /// Returns whether this node has no record although it votes in a config that has had a leader. A node that missed
     /// the formation looks the same.
-    pub(crate) fn has_lost_its_record(&self, config: &GroupConfig) -> bool {
+    pub fn has_lost_its_record(&self, config: &GroupConfig) -> bool {
         let is_blank = self.record.config.is_none() && self.record.term == 0;
         is_blank && config.id.term > 0 && config.is_voter(&self.id)
     }

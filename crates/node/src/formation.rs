@@ -14,7 +14,7 @@ use crate::rng::Rng;
 use crate::{Action, Caller, Context, CoreRequest, JoinMode, KnownCluster, Newcomers, Out, ReplyTo};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
-use xenon_election::{NodeId, Request as Ask};
+use xenon_election::{Message, NodeId, Request as Ask};
 
 /// The time allowed for a new cluster's first election. Voters are staggered, so that only one of them inspects.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
@@ -146,4 +146,12 @@ pub(crate) fn on_formed(out: &mut Out, mut answer: Reply, caller: Caller, what: 
         *message = what;
     }
     out.answer(caller, answer);
+}
+
+/// S4: returns whether the message would restore a lost record while a campaign or lease may still rely on the old one.
+pub(crate) fn restores_record_too_soon(cx: &Context, message: &Message) -> bool {
+    let (Message::Offer { config } | Message::Heartbeat { members: Some(config), .. }) = message else {
+        return false;
+    };
+    cx.core.has_lost_its_record(config) && cx.now_ms() < 2 * cx.config.timers().election_ms
 }

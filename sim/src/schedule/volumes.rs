@@ -9,8 +9,6 @@ const STREAM: u64 = 12;
 const LISTED_PERCENT: u64 = 15;
 /// The time that such a cluster usually needs to give all nodes their vote.
 const FORMATION_MS: u64 = 8_000;
-/// S4 assumes that a replacement outlasts messages, campaigns and leases.
-const REPLACEMENT_MS_MIN: u64 = 3_000;
 
 /// Turns some schedules into such a run.
 pub(super) fn add(schedule: &mut Schedule) {
@@ -26,7 +24,7 @@ pub(super) fn add(schedule: &mut Schedule) {
     schedule.length_ms += FORMATION_MS;
     let mut at_ms = rng.between(FORMATION_MS / 2, schedule.length_ms);
     for _ in 0..rng.below(4) {
-        let (node, for_ms) = (rng.index(schedule.nodes), REPLACEMENT_MS_MIN + rng.below(3_000));
+        let (node, for_ms) = (rng.index(schedule.nodes), rng.skewed(1, 6_000));
         schedule.entries.push(Entry { at_ms, fault: Fault::VolumeLoss { node, for_ms } });
         schedule.length_ms = schedule.length_ms.max(at_ms + for_ms);
         let within_ms = if rng.percent(50) { 100 } else { 8_000 };

@@ -74,6 +74,8 @@ async fn heals_one_lost_volume_and_asks_after_two() -> Result<()> {
     cluster.start_agent(replica)?;
     cluster.start_agent(leader)?;
     status_says(&story, leader, &format!("waiting for {name} to answer")).await?;
+    let other = cluster.node(replica)?.endpoint;
+    story.wait_for_output(leader, &["cluster", "add", &other], "forms or joins one by itself").await?;
 
     cluster.start_agent(survivor)?;
     for node in [leader, replica, survivor] {

@@ -38,9 +38,13 @@ pub(super) async fn join(
     }
     let Some(leader) = &newest.leader else { return without_leader(newest, seen) };
     let leading = match status_of(host, leader).await {
-        Ok(status) => status,
+        Ok(status) if status.leads() && status.cluster == newest.cluster => status,
+        // The members may not have noticed yet that their leader has lost its volume.
+        Ok(_) => return without_leader(newest, seen),
         Err(error) => {
-            return Ok(SurveyOutcome::Waiting(format!("waiting for the leader {leader} to answer ({error})")));
+            return Ok(SurveyOutcome::Waiting(format!(
+                "waiting for the leader {leader} to answer ({error})"
+            )));
         }
     };
     let config_is_due =

@@ -101,8 +101,8 @@ impl SelfForming {
     }
 }
 
-/// A removed node keeps its config, so it never joins again by itself.
-fn applies(cx: &Context) -> bool {
+/// Returns whether the node forms or joins a cluster by itself. A removed node keeps its config, so it does not.
+pub(crate) fn applies(cx: &Context) -> bool {
     cx.core.config().is_none()
         && cx.core.state() != State::Stopped
         && listed(cx).any(|id| id == *cx.core.id())

@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::context::{context, server_context};
-use crate::formation::inspect_newcomers;
+use crate::formation::{inspect_newcomers, self_forming};
 use crate::members::majority::force_majority;
 use crate::switchover::SwitchoverRequest;
 use crate::switchover::pause::refuse_pause_end;
@@ -29,6 +29,11 @@ impl Node {
             Request::Status => Reply::Ok(Response::Status(Box::new(self.status()))),
             Request::Duties => self.tasks.reply(self.core.id()),
             Request::Ping => Reply::Ok(Response::Pong { id: self.core.id().clone() }),
+            // C7: the request may be meant for the leader that this node was before it lost its volume.
+            Request::ClusterAdd { .. } if self_forming::applies(cx) => Reply::refused(
+                "this node has no cluster yet, and forms or joins one by itself (raft.members)",
+                "run xenoncli status here to see what it waits for",
+            ),
             Request::ClusterAdd { nodes, idle } => match cannot_add(cx, &nodes) {
                 Some(answer) => answer,
                 None => return inspect_newcomers(cx, out, Newcomers { nodes, idle, keep: None, reply }),

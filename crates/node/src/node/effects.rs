@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::context::{context, server_context};
-use crate::formation::on_formed;
+use crate::formation::{on_formed, restores_record_too_soon};
 use crate::{Action, CoreRequest, Op, ReplyTo, Rescue};
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -159,6 +159,9 @@ impl Node {
     }
 
     pub(super) fn on_peer(&mut self, envelope: Envelope, address: IpAddr) {
+        if restores_record_too_soon(&context!(self), &envelope.message) {
+            return;
+        }
         let is_member = self.peers.on_message(self.now, &self.core, &envelope, address);
         let (cx, out) = (&context!(self), &mut self.out);
         self.reports.count_received(cx, &envelope.message, is_member);
