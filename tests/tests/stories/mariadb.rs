@@ -176,7 +176,7 @@ async fn nightly_five_members_of_which_three_vote() -> Result<()> {
 
 /// A start of replication deletes the relay logs of a server that has just started. They hold rows that clients count on.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_unapplied_rows_outlive_the_replica_and_then_the_primary() -> Result<()> {
+async fn unapplied_rows_outlive_the_replica_and_then_the_primary() -> Result<()> {
     let Some((story, leader)) = begin(3).await? else { return Ok(()) };
     let (only, away) = ((leader + 1) % 3, (leader + 2) % 3);
     let held = story.strike(Fault::Behind(only)).await?;

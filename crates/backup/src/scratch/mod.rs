@@ -27,6 +27,7 @@ use crate::{CopyError, Keyring, WorkDir};
 pub(crate) const NO_DURABILITY_OPTIONS: [&str; 2] =
     ["--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF"];
 
+const OUTPUT_FILE: &str = "scratch.out";
 const CONNECT_INTERVAL: Duration = Duration::from_millis(50);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -105,8 +106,16 @@ impl Scratch {
             kill(&mysqld).await?;
             return Err(too_slow(what, deadline));
         }
-        let record = mysqld.exit_record().await;
+        let mut record = mysqld.exit_record().await;
         if record.code != Some(0) {
+            // MySQL 5.7 rejects an option before it opens its error log.
+            if record.last_lines.is_empty() {
+                let path = options.work.path().join(OUTPUT_FILE);
+                let output = tokio::fs::read_to_string(&path).await.unwrap_or_default();
+                record.last_lines =
+                    output.lines().filter(|line| line.contains("ERROR")).map(str::to_owned).collect();
+                record.log_file = Some(path);
+            }
             return Err(CopyError::Scratch { what: what.to_owned(), output: record.to_string() });
         }
         Ok(())
@@ -253,7 +262,7 @@ async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
 
 fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyError> {
     let work = options.work.path();
-    let path = work.join("scratch.out");
+    let path = work.join(OUTPUT_FILE);
     let open = || OpenOptions::new().create(true).append(true).open(&path);
     let (out, err) = open()
         .and_then(|out| Ok((out.try_clone()?, out)))
