@@ -32,8 +32,6 @@ async fn forms_once_the_store_is_readable(nodes: &NewNodes, store: &str) -> Resu
     let (story, cluster) = (&nodes.story, &nodes.story.cluster);
     let members: Vec<_> = cluster.nodes().into_iter().map(|node| node.endpoint).collect();
     configure(cluster, "raft.members", |_, _| json!(members))?;
-    // The statements are not retried, so a busy machine must not cause an election.
-    configure(cluster, "raft.election-timeout", |_, _| json!(3_000))?;
     configure(cluster, "backup.archive-interval", |_, _| json!(200))?;
     nodes.set("backup.to", store)?;
     cluster.start_agents()?;
