@@ -241,4 +241,4 @@ clean-cache: ## Remove the downloaded servers and tools, and the builds of earli
 	@scripts/browser clean
 	@scripts/weblint clean
 	@scripts/drivers clean
-	rm -rf '$(CACHE)/tools' '$(CACHE)'/released-*
+	rm -rf '$(CACHE)/tools' '$(CACHE)'/released-* '$(CACHE)'/kubernetes-* '$(CACHE)'/helm-* '$(CACHE)'/minio-*
