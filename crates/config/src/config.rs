@@ -165,7 +165,7 @@ section! {
         /// The store from which a new cluster takes its data: a directory, or `s3://bucket/prefix` with the
         /// `backup.s3-*` settings. It is ignored once the cluster exists.
         "restore-from" restore_from: Option<String> = None,
-        /// The point in time to restore, as for `xenoncli restore --until`. Defaults to the end of the archive.
+        /// The point in time to restore, as for `--until` of a restore. Defaults to the end of the archive.
         "restore-until" restore_until: Option<String> = None,
         /// A file with the key of that store. Defaults to `backup.key-file`. Relative to the directory of xenon.json.
         "restore-key-file" restore_key_file: Option<PathBuf> = None,
