@@ -282,6 +282,7 @@ impl DoctorRun {
             certificates: [
                 ("server.tls-cert", &self.context.config.server.tls_cert),
                 ("server.api-tls-cert", &self.context.config.server.api_tls_cert),
+                ("client.tls-cert", &self.context.config.client.tls_cert),
             ]
             .into_iter()
             .filter_map(|(key, path)| Some((key, path.clone()?)))

@@ -135,7 +135,7 @@ fn certificate(key: &str, ends: &Result<i64, String>, now_s: i64, found: &mut Fi
         format!("{key} expires in {days} day(s)")
     };
     let level = if days < 0 { Level::Error } else { Level::Warn };
-    let hint = "install a renewed certificate, and restart the agents one at a time";
+    let hint = "replace the file with a renewed certificate; the agent reloads it";
     found.is("certificate", days >= CERTIFICATE_WARNING_DAYS, level, text, hint);
 }
 
