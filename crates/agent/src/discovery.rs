@@ -163,6 +163,7 @@ async fn report_locations(
             for (id, former) in locations.send_replace(current.clone()) {
                 if let Some(new) = current.get(&id).filter(|new| new.address != former.address) {
                     tracing::info!("{id} has moved from {} to {}", former.address, new.address);
+                    tokio::spawn(disconnect_former_address(Arc::clone(&context), former.address));
                 }
             }
             context.report(Input::Located(current)).await;
@@ -174,6 +175,18 @@ async fn report_locations(
         if changed.is_err() {
             return;
         }
+    }
+}
+
+/// Runs while the member's server is still starting, and so before that server connects from its new address.
+async fn disconnect_former_address(context: Arc<Context>, former: IpAddr) {
+    let Context { config, mysql_client, .. } = &*context;
+    if !config.raft.witness
+        && let Err(error) =
+            mysql_client.disconnect_moved_replica(&config.replication.user, former, PROBE_TIMEOUT).await
+    {
+        // Usually the server is down or the session has just ended, so nothing is left to close.
+        tracing::debug!(%error, "the connection to a member's former address was not closed");
     }
 }
 

@@ -1,5 +1,6 @@
-//! Lists semi-sync replicas. MySQL's status only counts them, so they are identified through their binlog dump threads.
+//! Lists and disconnects semi-sync replicas. MySQL's status only counts them, so their binlog dump threads identify them.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use xenon_dialect::Dialect;
@@ -49,6 +50,28 @@ impl MysqlClient {
             replicas: rows.iter().filter_map(replica).collect(),
             under_way: under_way(&owned)?,
         })
+    }
+
+    /// MariaDB: kills the binlog dump threads that serve `user` at an address that a replica has left.
+    ///
+    /// The server would otherwise end such a thread when the replica reconnects. It then blocks all new connections until
+    /// one of its semi-sync sockets has an event, which on an idle primary can take many minutes (seen on 10.11.19).
+    /// `KILL` shuts the socket down, which is such an event.
+    pub async fn disconnect_moved_replica(
+        &self,
+        user: &str,
+        former: IpAddr,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
+        let what = "closing the connection to a replica's former address";
+        let list =
+            |dialect: &Dialect| if dialect.is_mariadb() { log_readers::READERS } else { "DO 0" }.to_owned();
+        for reader in log_readers::readers(&self.query_in_dialect(what, list, deadline).await?) {
+            if reader.user == user && reader.host.parse() == Ok(former) {
+                self.query(what, &format!("KILL CONNECTION {}", reader.session), deadline).await?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -4,8 +4,8 @@ use anyhow::{Context, Result};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
-use xenon_testkit::{LocalCluster, Names, Network, Node, Signal, Sql};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, configure, options, strike, xenoncli};
+use xenon_testkit::{Flavor, LocalCluster, Names, Network, Node, Options, Signal, Sql};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, configure, options, options_of, strike, xenoncli};
 
 /// The names are longer than the 60 characters that older servers accept as a source host.
 const DOMAIN: &str = "shop-xenon-nodes.a-long-namespace.svc.cluster.local.example.test";
@@ -26,14 +26,16 @@ fn bind_to_own_addresses(cluster: &LocalCluster) -> Result<()> {
 }
 
 /// Runs a test on three nodes, which it receives with the leader first.
-fn on_pods(test: impl AsyncFnOnce(&mut Pods, [usize; 3]) -> Result<()> + Send) -> Result<()> {
+fn on_pods(
+    mut options: Options,
+    test: impl AsyncFnOnce(&mut Pods, [usize; 3]) -> Result<()> + Send,
+) -> Result<()> {
     if let Some(obstacle) = Network::obstacle() {
         xenon_skip::unsupported(obstacle);
         return Ok(());
     }
     let network = Arc::new(Network::create()?);
     network.clone().run_client(async || {
-        let mut options = options(3)?;
         options.network = Some(network.clone());
         options.has_client_ports = true;
         let cluster = LocalCluster::create(options)?;
@@ -98,7 +100,7 @@ impl Pods {
 /// DNS never learns a new address, so no step can succeed by waiting for it.
 #[test]
 fn all_members_are_replaced_while_dns_is_outdated() -> Result<()> {
-    on_pods(async |pods, nodes @ [leader, first, second]| {
+    on_pods(options(3)?, async |pods, nodes @ [leader, first, second]| {
         let freed = pods.story.cluster.node(first)?.address;
         pods.delete(first).await?;
         pods.recreate(first, Ipv4Addr::new(10, 77, 0, 11))?;
@@ -132,9 +134,22 @@ fn all_members_are_replaced_while_dns_is_outdated() -> Result<()> {
     })
 }
 
+/// The primary still has the replica's former connection, and no commit wakes its acknowledgement receiver.
+#[test]
+fn idle_mariadb_primary_accepts_a_replica_at_a_new_address() -> Result<()> {
+    on_pods(options_of(Flavor::MariaDb, 3)?, async |pods, nodes @ [_, replica, _]| {
+        pods.write_through(&nodes).await?;
+        // Without its address, the dying server cannot close its connection.
+        pods.network.set_address(replica, Ipv4Addr::new(10, 77, 0, 12))?;
+        pods.delete(replica).await?;
+        pods.recreate(replica, Ipv4Addr::new(10, 77, 0, 11))?;
+        pods.write_through(&nodes).await
+    })
+}
+
 #[test]
 fn one_current_record_reunites_members_that_moved_together() -> Result<()> {
-    on_pods(async |pods, nodes @ [leader, ..]| {
+    on_pods(options(3)?, async |pods, nodes @ [leader, ..]| {
         pods.write_through(&nodes).await?;
         for node in nodes.into_iter().rev() {
             pods.delete(node).await?;
