@@ -159,7 +159,7 @@ async fn kill_all(containers: &[Container<'_>; 3], flavor: Flavor) -> Result<()>
     probe(cluster, index, "/live", 200).await?;
     probe(cluster, index, "/health", 503).await?;
     replicas.iter().try_for_each(|it| it.start("second"))?;
-    all_ready(cluster).await?;
+    cluster.wait_for_replication(all_ready(cluster).await?, HEALS).await?;
     // The tail is rewound, or rescued if the election needed the old primary's vote.
     let mut copies = 0;
     for node in 0..3 {

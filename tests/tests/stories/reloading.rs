@@ -167,7 +167,8 @@ async fn reloads_changed_files(flavor: Flavor) -> Result<()> {
     let log = wait_for_log(cluster, "reloaded server.tls-cert", 1).await?;
     ensure!(!log.contains("dropped a connection"), "{log}");
     strike(node.agent().context("the agent")?, Signal::USR1)?;
-    wait_for_log(cluster, "reloaded server.tls-cert", 2).await?;
+    let reloads = log.matches("reloaded server.tls-cert").count();
+    wait_for_log(cluster, "reloaded server.tls-cert", reloads + 1).await?;
 
     for (file, half) in [("cert", "-----BEGIN CERTIFICATE-----\nMIIB"), ("tokens", "read sec"), ("token", "")]
     {

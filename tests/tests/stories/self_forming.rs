@@ -45,10 +45,13 @@ async fn status_says(story: &Story, node: usize, text: &str) -> Result<()> {
 async fn create_database(story: &Story, node: usize, name: &str) -> Result<()> {
     story.wait_for_status(node, "its server answers", |status| status.mysql.alive).await?;
     let statements = format!(
-        "SET GLOBAL read_only=0; CREATE DATABASE {name}; CREATE TABLE {name}.t (id INT PRIMARY KEY); \
-         INSERT INTO {name}.t VALUES (1); SET GLOBAL read_only=1"
+        "SET GLOBAL read_only=0; CREATE DATABASE IF NOT EXISTS {name}; \
+         CREATE TABLE IF NOT EXISTS {name}.t (id INT PRIMARY KEY); \
+         INSERT IGNORE INTO {name}.t VALUES (1); SET GLOBAL read_only=1"
     );
-    story.run_on(node, &statements).await
+    // The agent may make the server read-only again between two statements.
+    let create = async || story.run_on(node, &statements).await;
+    xenon_tests::wait_for_success(&story.cluster, HEALS, "the database is created", create).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

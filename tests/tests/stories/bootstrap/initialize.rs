@@ -109,10 +109,12 @@ async fn has_options_and_accounts(story: &Story, admin: &Account) -> Result<()> 
         "read_only binds the administrator"
     );
     let agent = Account { user: "xenon".to_owned(), password: AGENT_PASSWORD.to_owned() };
-    let mut sql = Sql::connect(&node, &agent).await?;
     let unlock =
         if story.cluster.base().flavor == Flavor::MySql { "SET GLOBAL super_read_only = 0;" } else { "" };
-    sql.run(&format!("{unlock} CREATE USER careless@localhost, ''@elsewhere"), STATEMENT_TIMEOUT).await?;
+    // The agent may make the server read-only again between the two statements.
+    let statements = format!("{unlock} CREATE USER IF NOT EXISTS careless@localhost, ''@elsewhere");
+    let create = async || Sql::connect(&node, &agent).await?.run(&statements, STATEMENT_TIMEOUT).await;
+    xenon_tests::wait_for_success(&story.cluster, HEALS, "the accounts are created", create).await?;
     let warning = story.doctor_warning(0, "empty-passwords", HEALS).await?;
     ensure!(warning.ends_with(": ''@'elsewhere', 'careless'@'localhost'"), "{warning}");
     Ok(())

@@ -8,7 +8,8 @@ use xenon_testkit::{Account, Fault, FaultTarget, Flavor, Sql};
 use xenon_tests::{HEALS, REBUILT, STATEMENT_TIMEOUT, Story, archive, configure};
 
 async fn server_id(story: &Story, node: usize) -> Result<u32> {
-    story.cluster.admin(node).await?.row("SELECT @@server_id", STATEMENT_TIMEOUT).await
+    let read = async || story.cluster.admin(node).await?.row("SELECT @@server_id", STATEMENT_TIMEOUT).await;
+    xenon_tests::wait_for_success(&story.cluster, HEALS, "the server reports its server_id", read).await
 }
 
 /// Restarts the agents with their current configuration.
