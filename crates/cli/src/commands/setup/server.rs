@@ -41,15 +41,16 @@ impl Server {
         };
         // Ubuntu's option file leaves both paths to the defaults that are built into the server.
         let path =
-            |name: &str, default: &str| match defaults.path(name).unwrap_or(Path::new(default)) {
+            |name: &str, default: &Path| match defaults.path(name).unwrap_or(default) {
                 path if path.is_absolute() => Ok(path.to_owned()),
                 _ => Err(Failure::new(format!("{name} is relative"))
                     .hint("write the full path into the option file")),
             };
+        let basedir = std::path::absolute(basedir)?;
         Ok(Self {
-            basedir: std::path::absolute(basedir)?,
-            data_dir: path("datadir", "/var/lib/mysql")?,
-            socket: path("socket", "/run/mysqld/mysqld.sock")?,
+            data_dir: path("datadir", &default_data_dir(&basedir))?,
+            basedir,
+            socket: path("socket", Path::new("/run/mysqld/mysqld.sock"))?,
             port: defaults.value("port").and_then(|port| port.parse().ok()).unwrap_or(3306),
             template: Template::of(&dialect),
             defaults_file,
@@ -110,5 +111,24 @@ impl Server {
             "# Xenon starts the server with this file, and adds the recommended options that it does not set.\n\
              {include}\n[mysqld]\n{lines}"
         )
+    }
+}
+
+/// A server from an archive keeps its data inside its installation, unlike a server from a package.
+fn default_data_dir(basedir: &Path) -> PathBuf {
+    let inside = basedir.join("data");
+    if inside.join("mysql").is_dir() { inside } else { PathBuf::from("/var/lib/mysql") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_data_inside_the_installation() {
+        let basedir = tempfile::tempdir().unwrap();
+        assert_eq!(default_data_dir(basedir.path()), Path::new("/var/lib/mysql"));
+        std::fs::create_dir_all(basedir.path().join("data/mysql")).unwrap();
+        assert_eq!(default_data_dir(basedir.path()), basedir.path().join("data"));
     }
 }
