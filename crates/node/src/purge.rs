@@ -20,8 +20,8 @@ use xenon_plan::{Purged, SqlError};
 /// The first round runs early, to disable the server's own binlog expiry.
 const FIRST_ROUND_DELAY: Duration = Duration::from_secs(5);
 
-/// The longest interval between rounds while disk space is low.
-const LOW_SPACE_INTERVAL: Duration = Duration::from_secs(20);
+/// The longest interval between rounds while disk space is low or a warning is shown, which only a round can end.
+const SHORT_INTERVAL: Duration = Duration::from_secs(20);
 
 pub(crate) struct Purge {
     /// The config lets the agent purge binlogs.
@@ -104,7 +104,7 @@ impl Purge {
         let Context { now, core, .. } = *cx;
         let is_short = matches!(cx.server.faults().disk, Disk::Low { .. } | Disk::Full);
         if is_short {
-            self.next = self.next.min(now + LOW_SPACE_INTERVAL);
+            self.next = self.next.min(now + SHORT_INTERVAL);
         }
         if !self.is_on() || self.running || self.next > now {
             return;
@@ -156,6 +156,9 @@ impl Purge {
             purged: server.purged.clone(),
         };
         let verdict = self.watch.round(round);
+        if !self.watch.warnings().is_empty() {
+            self.next = self.next.min(cx.now + SHORT_INTERVAL);
+        }
         self.log_warnings(out);
         let within = match verdict {
             PurgeVerdict::Within(set) if self.is_on() => {

@@ -85,6 +85,11 @@ async fn restores_with_new_passwords(nodes: &NewNodes) -> Result<usize> {
     let mut sql = Sql::connect(&story.cluster.node(leader)?, &admin).await?;
     sql.run("INSERT INTO app.t VALUES (3)", STATEMENT_TIMEOUT).await?;
     story.wait_for_count(1 - leader, "app.t", 4).await?;
+    story
+        .wait_for_status(leader, "the warning about the rebuilt node ends", |status| {
+            !format!("{:?}", status.warnings).contains("binlogs are purged here")
+        })
+        .await?;
     Ok(leader)
 }
 
