@@ -202,6 +202,15 @@ impl Election {
         }
     }
 
+    /// Returns whether this node has all transactions of its open leader, whose waiting commits keep it in doubt (S3.6).
+    pub fn is_in_doubt_for_waiting_commits(&self) -> bool {
+        let (Some(leader), Some(server)) = (&self.leader, &self.local.server) else { return false };
+        let info = &leader.info;
+        let has_caught_up = info.open && info.observation > 0 && server.received.contains_set(&info.received);
+        let can_recover = self.record.possible_loss.as_ref().is_some_and(|loss| !loss.rows);
+        self.may_wait_for_two() && info.commits_wait && has_caught_up && can_recover
+    }
+
     /// Ends the doubt once the node has caught up. Runs after every heartbeat and observation.
     pub(crate) fn recover_from_possible_loss(&mut self, out: &mut Out) {
         if self.is_witness() && self.is_voter() {

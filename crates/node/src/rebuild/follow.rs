@@ -21,7 +21,10 @@ impl Rebuild {
                         xenoncli cluster add, or xenoncli raft enable)";
             return self.enter(cx, out, Phase::Clean, line.to_owned());
         }
-        let follows = cx.core.is_open_leader() || (replicates_cleanly(cx) && self.applies(cx));
+        // W4: the commits that prolong the doubt may be waiting for a rebuild that is queued behind this one.
+        let is_complete =
+            replicates_cleanly(cx) || (replicates(cx) && cx.core.is_in_doubt_for_waiting_commits());
+        let follows = cx.core.is_open_leader() || (is_complete && self.applies(cx));
         if !follows {
             return self.end_if_stuck(cx, out);
         }
@@ -76,6 +79,11 @@ impl Rebuild {
 
 /// Returns whether this node replicates and has neither errant nor possibly lost transactions.
 pub(super) fn replicates_cleanly(cx: &Context) -> bool {
+    // S3: a possible loss clears when the node has caught up with the leader, which has all transactions (I2).
+    replicates(cx) && cx.core.record().possible_loss.is_none()
+}
+
+fn replicates(cx: &Context) -> bool {
     let follows = cx.server.replication().is_some_and(|replication| {
         replication.receiver == ReceiverState::Running && replication.applier_running
     });
@@ -83,9 +91,7 @@ pub(super) fn replicates_cleanly(cx: &Context) -> bool {
     // F2: the state of a leaving or idle member does not reveal errant transactions.
     let settled =
         matches!(state, State::Follower | State::Learner | State::Idle) && cx.core.record().errant.is_empty();
-    // S3: a possible loss clears when the node has caught up with the leader, which has all transactions (I2).
-    let caught_up = cx.core.record().possible_loss.is_none();
-    settled && follows && caught_up
+    settled && follows
 }
 
 fn stuck(cx: &Context) -> Option<Stuck> {
