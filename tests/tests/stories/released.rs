@@ -15,6 +15,16 @@ fn released(variable: &str) -> Option<Executables> {
     Some(Executables { xenon: dir.join("xenon"), xenoncli: dir.join("xenoncli") })
 }
 
+/// Unlike `Story::begin_with`, does not wait for the server setup that only later agents perform.
+async fn begin_on_first_release(options: Options) -> Result<(Story, usize)> {
+    let cluster = xenon_testkit::LocalCluster::create(options)?;
+    cluster.start_agents()?;
+    cluster.wait_for_agents(COMES_UP).await?;
+    cluster.form().await?;
+    let leader = cluster.wait_all_following(cluster.nodes().len() - 1, COMES_UP).await?.value;
+    Ok((Story::of(cluster).await?, leader))
+}
+
 /// Waits until both replicas follow and the client is served. Returns the primary.
 async fn settle(story: &Story) -> Result<usize> {
     let primary = story.cluster.wait_all_following(2, HEALS).await?.value;
@@ -84,7 +94,7 @@ async fn replaces_agents_of_the_previous_release_one_by_one() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_rolling_operations_refuse_agents_of_the_first_release() -> Result<()> {
     let Some(old) = released("XENON_RELEASED_BIN_DIR") else { return Ok(()) };
-    let (story, primary) = Story::begin_with(Options { bins: old, ..options(2)? }, COMES_UP).await?;
+    let (story, primary) = begin_on_first_release(Options { bins: old, ..options(2)? }).await?;
     let node = story.cluster.node(primary)?;
     for words in [
         ["restart", &node.endpoint, "--dry-run"],
@@ -114,7 +124,7 @@ async fn nightly_replaces_agents_of_the_first_release_one_by_one() -> Result<()>
     let Some(released) = released("XENON_RELEASED_BIN_DIR") else { return Ok(()) };
     let mut options = options(3)?;
     let current = std::mem::replace(&mut options.bins, released).xenon;
-    let (story, leader) = Story::begin_with(options, COMES_UP).await?;
+    let (story, leader) = begin_on_first_release(options).await?;
     let exchange = async |node: usize| {
         story.cluster.kill_agent(node)?;
         name(&story.cluster.node(node)?)?;
