@@ -28,45 +28,20 @@ export PATH := $(PATH):$(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(CACHE)/tools/bin
 # Keep failure messages short. `make test RUST_BACKTRACE=1` adds backtraces.
 export RUST_BACKTRACE := 0
 
-# Each WITH_… variable fetches a prerequisite and exports its path for the rest of the recipe. Tests skip themselves if a
-# prerequisite is missing, except in CI (tests/skip).
-WITH_MARIADB = MARIADB_BASEDIR=$$(scripts/mariadb basedir || true) && export MARIADB_BASEDIR
+# The tests find xenon and xenoncli there.
+check test test-kubernetes servers guides nightly-tests nightly-packages chaos api-fuzz bench: export XENON_BIN_DIR = $(BIN_DIR)
 
-# The next MariaDB series, for the server upgrade test and `make servers`.
-WITH_NEWER_MARIADB = MARIADB_NEWER_BASEDIR=$$(scripts/mariadb newer || true) && export MARIADB_NEWER_BASEDIR
+# $(call setup,TARGET) settles the prerequisites in scripts/prerequisites, and exports their paths for the rest of the recipe.
+setup = exports=$$(scripts/setup --exports $(1)) && eval "$$exports"
 
-# Earlier MySQL series, for the same purposes.
-WITH_OLDER_MYSQL = export MYSQL_80_BASEDIR=$${MYSQL_80_BASEDIR:-$$(scripts/mysql older 8.0)} MYSQL_84_BASEDIR=$${MYSQL_84_BASEDIR:-$$(scripts/mysql older 8.4)}
-
-# A headless browser for the dashboard tests.
-WITH_BROWSER = XENON_BROWSER=$$(scripts/browser dir || true) && export XENON_BROWSER
-
-# Prometheus' validator for alert rules and metrics.
-WITH_PROMTOOL = PROMTOOL=$$(scripts/promtool || true) && export PROMTOOL
-
-# An S3 server for the backup tests.
-WITH_MINIO = MINIO=$$(scripts/minio || true) && export MINIO
-
-# Helm, for the render tests of the chart.
-WITH_HELM = HELM=$$(scripts/helm || true) && export HELM
-
-# Database drivers for the client port tests.
-WITH_DRIVERS = XENON_DRIVERS=$$(scripts/drivers dir || true) && export XENON_DRIVERS
-
-# The executables of the first release, for the mixed-version tests.
-WITH_RELEASED = XENON_RELEASED_BIN_DIR=$$(scripts/released || true) && export XENON_RELEASED_BIN_DIR
-
-# The executables of the latest release, for the upgrade test.
-WITH_PREVIOUS = XENON_PREVIOUS_BIN_DIR=$$(scripts/released previous $(if $(filter ci,$(NEXTEST_PROFILE)),,|| true)) && export XENON_PREVIOUS_BIN_DIR
+# $(call released,previous) builds an earlier release for the mixed-version tests, unless the setup found its source missing.
+released = { ! scripts/setup --find $(1)-release || scripts/released $(1); } >/dev/null
 
 # Where `make install` puts the two programs: $(PREFIX)/sbin.
 PREFIX ?= /usr/local
 
-# The MySQL server. The recipe fails without it.
-WITH_MYSQL = MYSQL_BASEDIR=$$(scripts/mysql basedir) && export MYSQL_BASEDIR XENON_BIN_DIR='$(BIN_DIR)'
-
 .DEFAULT_GOAL := help
-.PHONY: help build install play check test test-kubernetes servers guides nightly nightly-tests nightly-packages chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play check test test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -89,45 +64,41 @@ install: ## Install the result of `make build` into PREFIX/sbin (PREFIX=/usr/loc
 play: override PROFILE := $(if $(filter file,$(origin PROFILE)),play,$(PROFILE))
 play: ## Start a local cluster of three real servers to experiment with
 	@scripts/setup play
-	@$(if $(findstring mariadb,$(ARGS)),$(WITH_MARIADB),$(WITH_MYSQL)) && \
+	@server=$$(scripts/play-server $(ARGS)) && eval "set -- $$server" && \
 	cargo build --profile $(PROFILE) -p xenon && \
-	exec '$(BIN_DIR)/xenoncli' playground $(ARGS)
+	exec '$(BIN_DIR)/xenoncli' playground $(ARGS) "$$@"
 
 # Some unit tests run `mysqld --print-defaults`, so they need the program, but no running server.
 check: ## Check formatting, run clippy, and run the tests that start no database server
-	@scripts/setup check
-	cargo fmt --all --check
-	cargo clippy --workspace --all-targets -- -D warnings
-	@$(WITH_MYSQL) && \
+	@$(call setup,check) && \
+	cargo fmt --all --check && \
+	cargo clippy --workspace --all-targets -- -D warnings && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
-	cargo nextest run --workspace --cargo-profile $(PROFILE) --profile check $(ARGS) && \
-	scripts/skipped '$(TARGET)/nextest/check/junit.xml'
+	scripts/run-tests check --cargo-profile $(PROFILE) $(ARGS)
 
-test: setup ## Run the main test suite, real servers included (`make nightly` runs the rest)
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_DRIVERS) && $(WITH_MINIO) && $(WITH_HELM) && \
+test: ## Run the main test suite, real servers included (`make nightly` runs the rest)
+	@$(call setup,test) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	$(WITH_PREVIOUS) && \
+	$(call released,previous) && \
 	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
-	{ [ "$$(id -u)" = 0 ] || echo 'Not root: tests that inject network or disk faults are skipped.'; } && \
-	TMPDIR=$$(scripts/scratch) cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $(NEXTEST_PROFILE) \
-		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}" && \
-	scripts/skipped '$(TARGET)/nextest/$(NEXTEST_PROFILE)/junit.xml'
+	TMPDIR=$$(scripts/scratch) scripts/run-tests $(NEXTEST_PROFILE) --cargo-profile $(PROFILE) \
+		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}"
 
 test-kubernetes: ## Test the Helm chart in a temporary, contained Kubernetes (as root; XENON_SERVER=mariadb)
 	@scripts/setup kubernetes
 	@scripts/kubernetes/run --check
 	@server=$$(scripts/$(if $(filter mariadb,$(XENON_SERVER)),mariadb,mysql) basedir) && minio=$$(scripts/minio) && \
 	cargo build --profile $(PROFILE) --workspace --bin xenon --bin xenoncli --bin kubernetes && \
-	XENON_BIN_DIR='$(BIN_DIR)' SERVER_BASEDIR=$$server exec scripts/kubernetes/run '$(BIN_DIR)/kubernetes' --minio "$$minio" $(ARGS)
+	SERVER_BASEDIR=$$server exec scripts/kubernetes/run '$(BIN_DIR)/kubernetes' --minio "$$minio" $(ARGS)
 
-servers: setup ## Repeat the main end-to-end tests on two MariaDB series and MySQL 8.0 and 8.4, then run `make guides` (SERVERS=…)
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
+servers: ## Repeat the main end-to-end tests on two MariaDB series and MySQL 8.0 and 8.4, then run `make guides` (SERVERS=…)
+	@$(call setup,nightly) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	on() { \
 		[ -n "$$3" ] || { echo "Cannot fetch a server for $$part" >&2; failed=1; return; }; \
 		for stories in $$4; do \
-			env XENON_SERVER="$$1" "$$2=$$3" cargo nextest run --workspace --cargo-profile $(PROFILE) --profile $$stories $(ARGS) || failed=1; \
+			env XENON_SERVER="$$1" "$$2=$$3" scripts/run-tests $$stories --cargo-profile $(PROFILE) $(ARGS) || failed=1; \
 		done; \
 	} && failed=0 && \
 	for part in $(SERVERS); do case $$part in \
@@ -139,53 +110,54 @@ servers: setup ## Repeat the main end-to-end tests on two MariaDB series and MyS
 		*) echo "Unknown part $$part: the Makefile lists the values of SERVERS" >&2; exit 2 ;; \
 	esac; done && exit $$failed
 
-guides: setup ## Run the setups and fault drills of the Go tool's guides on MySQL 5.7.20 and 8.0.20 (as root)
-	@scripts/mysql older 5.7.20 >/dev/null && scripts/mysql older 8.0.20 >/dev/null && \
+guides: ## Run the setups and fault drills of the Go tool's guides on MySQL 5.7.20 and 8.0.20 (as root)
+	@$(call setup,guides) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	MYSQL_BASEDIR=$$(scripts/mysql older 8.0.20) XENON_BIN_DIR='$(BIN_DIR)' \
-		cargo nextest run --workspace --cargo-profile $(PROFILE) --profile guides $(ARGS) && \
-	scripts/skipped '$(TARGET)/nextest/guides/junit.xml'
+	MYSQL_BASEDIR=$$MYSQL_8020_BASEDIR scripts/run-tests guides --cargo-profile $(PROFILE) $(ARGS)
 
-nightly: ## Run nightly-packages, nightly-tests, servers and 50 minutes of chaos (MINUTES=…), continuing after a failure
+nightly: ## Run nightly-packages, nightly-bare, nightly-tests, servers and 50 minutes of chaos (MINUTES=…), continuing after a failure
 	@failed= ; \
-	for part in nightly-packages nightly-tests servers; do \
+	for part in nightly-packages nightly-bare nightly-tests servers; do \
 		$(MAKE) --no-print-directory $$part ARGS= || failed="$$failed $$part"; \
 	done; \
 	$(MAKE) --no-print-directory chaos MINUTES=$(if $(filter file,$(origin MINUTES)),50,$(MINUTES)) || failed="$$failed chaos"; \
 	$(MAKE) --no-print-directory chaos MINUTES=5 ARGS=--archive || failed="$$failed chaos-archive"; \
 	[ -z "$$failed" ] || { echo "Failed:$$failed" >&2; exit 1; }
 
-nightly-tests: setup ## Run the tests named nightly_…, in four shards of at most 55 minutes (SHARDS=2 runs one)
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_BROWSER) && $(WITH_PROMTOOL) && $(WITH_NEWER_MARIADB) && $(WITH_OLDER_MYSQL) && \
+nightly-tests: ## Run the tests named nightly_…, in four shards of at most 55 minutes (SHARDS=2 runs one)
+	@$(call setup,nightly) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	$(WITH_RELEASED) && failed=0 && \
+	$(call released,first) && $(call released,previous) && failed=0 && \
 	for shard in $(SHARDS); do \
-		timeout --foreground 55m cargo nextest run --workspace --cargo-profile $(PROFILE) --profile nightly \
+		TIME_LIMIT=55m scripts/run-tests nightly --cargo-profile $(PROFILE) \
 			--partition hash:$$shard/4 $(ARGS) || failed=1; \
-		scripts/skipped '$(TARGET)/nextest/nightly/junit.xml'; \
 	done && exit $$failed
 
 nightly-packages: ## Test the Debian package, its systemd unit, a setup of three hosts, and `cargo install`
-	@scripts/setup nightly
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && \
+	@$(call setup,packages) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	packaging/test && packaging/test-systemd && packaging/test-cargo-install
 
+nightly-bare: ## Run the README's commands as an ordinary user on bare Debian 12 and 13 systems (as root)
+	@scripts/setup bare
+	scripts/bare/run bookworm no-sudo play test
+	scripts/bare/run trixie play
+
 chaos: ## Inject seeded random faults into a cluster of real servers (MINUTES=… SEED=… XENON_SERVER=mariadb)
 	@scripts/setup chaos
-	@$(if $(filter mariadb,$(XENON_SERVER)),$(WITH_MARIADB) XENON_BIN_DIR='$(BIN_DIR)',$(WITH_MYSQL)) && \
+	@scripts/setup --find $(or $(XENON_SERVER),mysql) >/dev/null && \
 	cargo build --profile $(PROFILE) --workspace --bins && \
 	exec '$(BIN_DIR)/chaos' --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 api-fuzz: ## Send generated requests to a real agent's HTTP API, and validate the responses against openapi.json
 	@scripts/setup network
 	@cargo build --profile $(PROFILE) -p xenon --bin xenon && \
-	XENON_BIN_DIR='$(BIN_DIR)' scripts/schemathesis $(ARGS)
+	scripts/schemathesis $(ARGS)
 
 lint: ## Lint the Rust code, scripts, Helm chart, dashboard and driver tests, and check that the pure crates do no IO
 	@scripts/setup lint
 	cargo fmt --all --check
-	shellcheck $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
+	shellcheck scripts/prerequisites $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/bare/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
 	scripts/check-purity --self-test
 	scripts/check-purity
 	scripts/weblint
@@ -206,8 +178,7 @@ dist: ## Build a package and an archive with static programs, for any x86-64 Lin
 bench: override PROFILE = release
 
 bench: ## Measure failover, switchover and overhead on real servers, compared with Group Replication and proxies
-	@scripts/setup bench
-	@$(WITH_MYSQL) && $(WITH_MARIADB) && $(WITH_NEWER_MARIADB) && \
+	@$(call setup,bench) && \
 	cargo build --release -p xenon && \
 	previous=$$(XENON_RELEASED_PROFILE=release scripts/released previous) && \
 	cargo run --release -p xenon-benches --bin bench -- --previous "$$previous/xenon" $(ARGS)

@@ -193,7 +193,7 @@ async fn checksums(mut server: RestoredServer) -> Result<Vec<(String, u64)>> {
 
 /// Measures backups of `small_mb` of rows, and of ten times as much.
 async fn backups(options: &Options, small_mb: u32) -> Result<Vec<Vec<String>>> {
-    let store = Store::minio().await?.context("MinIO is not installed")?.encrypted()?;
+    let store = Store::minio().await?.encrypted()?;
     let mut options = Options { nodes: 1, ..options.clone() };
     store.configure(&mut options);
     let cluster = System::of(Kind::Agents, &options).start().await?;

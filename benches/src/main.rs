@@ -127,9 +127,7 @@ fn main() -> Result<()> {
             known.join(", ")
         );
     }
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's directory")?;
-    let options =
-        Options::new(3, xenon_testkit::find_or_fetch_server(Flavor::MySql, workspace)?, Executables::find()?);
+    let options = Options::new(3, xenon_testkit::require_server(Flavor::MySql)?, Executables::find()?);
     let usual = if arguments.only.is_empty() { "docs/bench.md" } else { "target/bench.md" };
     let out = arguments.out.clone().unwrap_or_else(|| usual.into());
     // The clients under measurement have runtimes of their own.

@@ -388,9 +388,7 @@ pub fn options(nodes: usize) -> Result<Options> {
 /// # Errors
 /// See [`options`].
 pub fn options_of(flavor: Flavor, nodes: usize) -> Result<Options> {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace's directory")?;
-    let mut options =
-        Options::new(nodes, xenon_testkit::find_or_fetch_server(flavor, workspace)?, Executables::find()?);
+    let mut options = Options::new(nodes, xenon_testkit::require_server(flavor)?, Executables::find()?);
     if flavor == Flavor::MySql {
         options.server_lines = vec![FEW_APPLIERS.to_owned()];
     }
@@ -399,19 +397,13 @@ pub fn options_of(flavor: Flavor, nodes: usize) -> Result<Options> {
 
 /// Returns the options of a cluster of one MySQL release, such as `5.7.20`, which `scripts/mysql older` provides.
 ///
-/// Returns `None`, and reports the test as skipped, if the release cannot be fetched. CI fetches it first, and fails then.
+/// Ends the test as skipped if the release cannot be fetched.
 ///
 /// # Errors
 /// The server does not run, or our programs are not built.
-pub fn options_of_release(version: &str, nodes: usize) -> Result<Option<Options>> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/mysql");
-    let output = std::process::Command::new(script).args(["older", version]).output()?;
-    if !output.status.success() {
-        xenon_skip::missing(format!("MySQL {version}: {}", String::from_utf8_lossy(&output.stderr).trim()));
-        return Ok(None);
-    }
-    let base = Installation::at(Path::new(String::from_utf8(output.stdout)?.trim()))?;
-    Ok(Some(Options::new(nodes, base, Executables::find()?)))
+pub fn options_of_release(version: &str, nodes: usize) -> Result<Options> {
+    let base = Installation::at(&xenon_skip::require(&format!("mysql-{version}")))?;
+    Ok(Options::new(nodes, base, Executables::find()?))
 }
 
 /// Waits until `attempt` succeeds.

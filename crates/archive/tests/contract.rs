@@ -2,8 +2,6 @@
 
 use crate::support::{KEY, Store, large, read_backup, read_piece, windows};
 use anyhow::{Context, Result};
-use std::path::Path;
-use std::process::Command;
 use xenon_archive::{Archive, ArchiveError, Created, Expired, Location};
 use xenon_testkit::Minio;
 
@@ -14,12 +12,7 @@ async fn directory_keeps_the_contract() -> Result<()> {
 
 #[tokio::test]
 async fn server_minio_keeps_the_contract() -> Result<()> {
-    let fetched = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/minio")).output()?;
-    if !fetched.status.success() {
-        xenon_skip::missing(String::from_utf8_lossy(&fetched.stderr).trim());
-        return Ok(());
-    }
-    let minio = Minio::start(Path::new(String::from_utf8(fetched.stdout)?.trim())).await?;
+    let minio = Minio::start(&xenon_skip::require("minio")).await?;
     let secret = tempfile::NamedTempFile::new()?;
     std::fs::write(&secret, format!("{}\n", minio.keys.password))?;
     let location = Location {

@@ -28,11 +28,7 @@ async fn reads_format_1() -> Result<()> {
 
 #[tokio::test]
 async fn sample_script_extracts_a_store_and_stops_at_a_gap() -> Result<()> {
-    let has_tools = Command::new(PYTHON).args(["-c", "import cryptography, zstandard"]).output();
-    if !has_tools.is_ok_and(|output| output.status.success()) {
-        xenon_skip::missing_package("python3-cryptography and python3-zstandard");
-        return Ok(());
-    }
+    xenon_skip::require("python-modules");
     for key in [None, Some(KEY)] {
         let store = Store::new(key).await?;
         for number in 1..=3 {

@@ -25,14 +25,6 @@ use xenon_mysqld::MysqldOptions;
 const PASSWORD: &str = r#"p'a\s"s#w;ä b"#;
 const LONG: Duration = Duration::from_secs(30);
 
-fn base() -> Option<PathBuf> {
-    let base = std::env::var_os("MARIADB_BASEDIR").filter(|base| !base.is_empty()).map(PathBuf::from);
-    if base.is_none() {
-        xenon_skip::missing_mariadb();
-    }
-    base
-}
-
 fn program(base: &Path, name: &str) -> PathBuf {
     let places = [base.join("bin").join(name), base.join("sbin").join(name)];
     places.into_iter().find(|path| path.is_file()).expect(name)
@@ -214,7 +206,7 @@ async fn copied(kit: &BackupTools, donor: &MariaDb, to: &Path, work: &Path) -> u
 /// The old primary is rebuilt from a replica that lags, and so lacks what the old primary wrote last.
 #[tokio::test]
 async fn server_mariadb_rebuilt_node_recovers_its_own_transactions() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let old = MariaDb::new(&base, &dir.path().join("1"), 1);
     let donor = MariaDb::new(&base, &dir.path().join("2"), 2);
@@ -290,7 +282,7 @@ async fn server_mariadb_rebuilt_node_recovers_its_own_transactions() {
 
 #[tokio::test]
 async fn server_mariadb_says_why_its_tool_has_failed() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let donor = MariaDb::new(&base, dir.path(), 1);
     donor.sql("REVOKE ALL PRIVILEGES, GRANT OPTION FROM agent@localhost");
@@ -312,7 +304,7 @@ async fn server_mariadb_says_why_its_tool_has_failed() {
 
 #[tokio::test]
 async fn server_mariadb_is_backed_up_and_restored() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     // The tool finds both only in the copy's backup-my.cnf.
     let options = "innodb-page-size = 8k\ninnodb-data-file-path = ibdata1:12M;ibdata2:12M:autoextend\n";
@@ -380,7 +372,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
 
 #[tokio::test]
 async fn server_mariadb_is_copied_after_a_failed_file_creation() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let donor = MariaDb::new(&base, dir.path(), 1);
     donor.sql("CREATE DATABASE app");

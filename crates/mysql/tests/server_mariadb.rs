@@ -17,15 +17,6 @@ use xenon_plan::observation::{ReceiverState, ServerState, SourceAddress};
 const LONG: Duration = Duration::from_secs(10);
 const CLUSTER: Uuid = Uuid::from_bytes([7; 16]);
 
-/// Returns MariaDB's base directory, or reports a skip and returns `None`.
-fn base() -> Option<PathBuf> {
-    let base = std::env::var_os("MARIADB_BASEDIR").filter(|base| !base.is_empty()).map(PathBuf::from);
-    if base.is_none() {
-        xenon_skip::missing_mariadb();
-    }
-    base
-}
-
 /// A client without a connection yet.
 fn agent(dir: &Path, port: u16) -> MysqlClient {
     MysqlClient::new(MysqlClientOptions {
@@ -182,7 +173,7 @@ async fn follow(server: &MariaDb, source: &MariaDb) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_leads_follows_and_keeps_what_it_has_received() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let one = MariaDb::start(&base, dir.path(), 1);
     let mut two = MariaDb::start(&base, dir.path(), 2);
@@ -254,7 +245,7 @@ async fn server_mariadb_leads_follows_and_keeps_what_it_has_received() {
 /// V3, S3. With a silent source a receiver of 11.8 is still leaving when the position is read, and for a second more.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_frozen_beside_a_silent_source_receives_nothing_more_and_loses_nothing() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let (one, two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
@@ -301,7 +292,7 @@ async fn server_mariadb_frozen_beside_a_silent_source_receives_nothing_more_and_
 /// One `FLUSH` follows another before the first is forgotten.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_refuses_to_remove_gtids_before_later_writes() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let one = MariaDb::start(&base, dir.path(), 1);
     lead(&one, 1, 0).await;
@@ -327,7 +318,7 @@ async fn server_mariadb_refuses_to_remove_gtids_before_later_writes() {
 /// The applier notes its position after a definition is in the binary log; here it never got to that.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_does_not_repeat_ddl_after_crash() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let (one, mut two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
@@ -365,7 +356,7 @@ async fn server_mariadb_does_not_repeat_ddl_after_crash() {
 /// A replica does not later acknowledge a commit that it received with semi-sync off.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let (one, two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
@@ -399,7 +390,7 @@ async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_unacknowledged_marker_does_not_count() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let one = MariaDb::start(&base, dir.path(), 1);
     one.client.set_cluster(Some(CLUSTER));
@@ -432,7 +423,7 @@ async fn server_mariadb_unacknowledged_marker_does_not_count() {
 /// A monitor that flushes hosts writes to a replica's binary log, and its source gives out the same number next.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_replicates_after_local_write_on_replica() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let (one, two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
@@ -467,7 +458,7 @@ async fn server_mariadb_replicates_after_local_write_on_replica() {
 /// The binary log is empty by then, so it no longer records the earlier writers.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_interrupted_binlog_reset_loses_nothing() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let (one, mut two) = (MariaDb::start(&base, dir.path(), 1), MariaDb::start(&base, dir.path(), 2));
     lead(&one, 1, 0).await;
@@ -510,7 +501,7 @@ async fn server_mariadb_interrupted_binlog_reset_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_offline_mode_preserves_init_connect() {
-    let Some(base) = base() else { return };
+    let base = xenon_skip::require("mariadb");
     let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir().unwrap();
     let one = MariaDb::start(&base, dir.path(), 1);
     one.sql("CREATE USER app IDENTIFIED BY 'secret'; SET GLOBAL init_connect = 'SET @of = 7'").unwrap();

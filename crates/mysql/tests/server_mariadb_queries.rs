@@ -1,7 +1,6 @@
 //! Tests the queries that are not part of a role change on real MariaDB servers.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::support::*;
@@ -18,14 +17,14 @@ use xenon_plan::primary_tasks::EventState;
 const SOON: Duration = Duration::from_secs(1);
 
 /// A server that takes writes, with the plugins of its installation.
-async fn open(number: u8, settings: &str) -> Option<Server> {
-    let base = PathBuf::from(std::env::var_os("MARIADB_BASEDIR").unwrap_or_default());
+async fn open(number: u8, settings: &str) -> Server {
+    let base = xenon_skip::require("mariadb");
     let places = ["lib/mysql/plugin", "lib/plugin", "lib64/mysql/plugin", "usr/lib/mysql/plugin"];
     let plugins = places.into_iter().map(|place| base.join(place)).find(|dir| dir.is_dir());
     let plugins = plugins.map_or(String::new(), |dir| format!("plugin-dir = {}\n", dir.display()));
-    let server = Server::start_mariadb(number, &format!("{plugins}{settings}")).await?;
+    let server = Server::start_mariadb(number, &format!("{plugins}{settings}")).await;
     server.sql("SET GLOBAL read_only = 0").await;
-    Some(server)
+    server
 }
 
 /// The first column of the answer.
@@ -35,8 +34,8 @@ async fn column(server: &Server, sql: &str) -> Vec<String> {
 }
 
 /// A primary and its replica, with a table.
-async fn pair(number: u8) -> Option<(Server, Server)> {
-    let (one, two) = (open(number, "").await?, open(number + 1, "").await?);
+async fn pair(number: u8) -> (Server, Server) {
+    let (one, two) = (open(number, "").await, open(number + 1, "").await);
     for server in [&one, &two] {
         let account = "SET sql_log_bin = 0; CREATE USER repl@'%' IDENTIFIED BY 'repl'; \
                        GRANT REPLICATION SLAVE, REPLICATION CLIENT, SLAVE MONITOR ON *.* TO repl@'%'";
@@ -51,12 +50,12 @@ async fn pair(number: u8) -> Option<(Server, Server)> {
     .await;
     let tables = "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'test'";
     eventually("the replica has the table", || async { column(&two, tables).await.len() == 1 }).await;
-    Some((one, two))
+    (one, two)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_reports_settings() {
-    let Some((one, two)) = pair(61).await else { return };
+    let (one, two) = pair(61).await;
 
     let settings = one.mysql_client.settings(LONG).await.unwrap();
     assert!(settings.variables["version"].contains("MariaDB") && settings.utc_offset_s.is_some());
@@ -94,7 +93,7 @@ async fn server_mariadb_reports_settings() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_has_accounts_and_variables() {
-    let Some(one) = open(63, "").await else { return };
+    let one = open(63, "").await;
     let client = &one.mysql_client;
     one.sql("CREATE ROLE readers").await;
 
@@ -147,7 +146,7 @@ async fn server_mariadb_has_accounts_and_variables() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_answers_while_a_commit_waits() {
-    let Some((one, two)) = pair(64).await else { return };
+    let (one, two) = pair(64).await;
     one.sql("CREATE EVENT test.tick ON SCHEDULE EVERY 1 DAY DO DELETE FROM test.t").await;
     two.sql("SET default_master_connection = 'legacy'; CHANGE MASTER TO MASTER_HOST='old.example'").await;
     eventually("the event is there", || async {
@@ -215,7 +214,7 @@ async fn once_idle(server: &Server, session: u32) -> xenon_plan::SessionActivity
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_reports_lock_holders() {
-    let Some((one, two)) = pair(67).await else { return };
+    let (one, two) = pair(67).await;
     one.sql("INSERT INTO test.t VALUES (1, 1)").await;
     eventually("the row is there", || async { column(&two, "SELECT v FROM test.t").await.len() == 1 }).await;
 
@@ -271,7 +270,7 @@ async fn server_mariadb_reports_lock_holders() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_purges_only_allowed_files() {
-    let Some(one) = open(69, "binlog-expire-logs-seconds = 3600").await else { return };
+    let one = open(69, "binlog-expire-logs-seconds = 3600").await;
     one.sql("CREATE DATABASE test; FLUSH BINARY LOGS").await;
     for table in 2..=6 {
         one.sql(&format!("CREATE TABLE test.t{table} (id INT)")).await;
@@ -307,7 +306,7 @@ async fn server_mariadb_purges_only_allowed_files() {
 /// The first access to a MEMORY table after a start logs that it is empty. On a replica that breaks replication.
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_tables_are_listed_without_a_write_on_a_replica() {
-    let Some(mut one) = open(70, "").await else { return };
+    let mut one = open(70, "").await;
     one.sql("CREATE DATABASE test; CREATE TABLE test.sessions (id INT PRIMARY KEY) ENGINE=MEMORY").await;
     for (is_replica, writes) in [(true, false), (false, true)] {
         one.mysql_client.control(LONG).await.unwrap().shutdown(LONG).await.unwrap();

@@ -32,15 +32,15 @@ async fn status(server: &Server, column: &str) -> String {
 }
 
 /// Starts a source with a table and a replication account.
-async fn source(number: u8, settings: &str) -> Option<Server> {
-    let server = Server::start_mariadb(number, settings).await?;
+async fn source(number: u8, settings: &str) -> Server {
+    let server = Server::start_mariadb(number, settings).await;
     server
         .sql(
             "SET GLOBAL read_only = 0; CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY AUTO_INCREMENT, v LONGTEXT); \
              CREATE USER repl@'%' IDENTIFIED BY 'repl'; GRANT REPLICATION SLAVE ON *.* TO repl@'%'",
         )
         .await;
-    Some(server)
+    server
 }
 
 async fn follow(replica: &Server, source: &Server) {
@@ -102,14 +102,14 @@ async fn recover(server: &Server, options: &[String]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_dead_replica_position_includes_relay_logs() {
-    let Some(source) = source(53, "").await else { return };
+    let source = source(53, "").await;
     // In a directory of their own, and begun again wherever they are full.
     let logs = tempfile::tempdir().unwrap();
     let settings = format!(
         "log-bin = {0}/own\nrelay-log = {0}/got\nmax-relay-log-size = 4096\nsync-relay-log = 1",
         logs.path().display()
     );
-    let mut replica = Server::start_mariadb(54, &settings).await.unwrap();
+    let mut replica = Server::start_mariadb(54, &settings).await;
     follow(&replica, &source).await;
     let begun = position(&source, "@@gtid_binlog_state").await;
     eventually("it has applied the beginning", async || {
@@ -169,8 +169,8 @@ async fn server_mariadb_dead_replica_position_includes_relay_logs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_dead_primary_has_unacknowledged_tail() {
-    let Some(mut primary) = source(55, "").await else { return };
-    let replica = Server::start_mariadb(56, "").await.unwrap();
+    let mut primary = source(55, "").await;
+    let replica = Server::start_mariadb(56, "").await;
     follow(&replica, &primary).await;
     primary.sql("INSERT INTO d.t (v) VALUES ('acknowledged')").await;
     let acknowledged = position(&primary, "@@gtid_binlog_state").await;
@@ -240,7 +240,7 @@ async fn server_mariadb_dead_primary_has_unacknowledged_tail() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_classifies_local_transactions() {
-    let Some(server) = Server::start_mariadb(57, "").await else { return };
+    let server = Server::start_mariadb(57, "").await;
     // As a replica has written them itself: numbers between them are others'.
     server
         .sql(
@@ -265,8 +265,8 @@ async fn server_mariadb_classifies_local_transactions() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_crashed_primary_comes_back_without_its_tail() {
-    let Some(mut primary) = source(58, "").await else { return };
-    let replica = Server::start_mariadb(59, "").await.unwrap();
+    let mut primary = source(58, "").await;
+    let replica = Server::start_mariadb(59, "").await;
     follow(&replica, &primary).await;
     primary
         .sql(
@@ -385,8 +385,8 @@ async fn executed(server: &Server) -> GtidSet {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_server_mariadb_killed_under_writes_again_and_again() {
-    let Some(mut source) = source(61, "log-bin-compress = ON").await else { return };
-    let mut replica = Server::start_mariadb(62, "max-relay-log-size = 1M").await.unwrap();
+    let mut source = source(61, "log-bin-compress = ON").await;
+    let mut replica = Server::start_mariadb(62, "max-relay-log-size = 1M").await;
     follow(&replica, &source).await;
     let (mut torn, mut left_some) = (0, 0);
     // XENON_ROUNDS=100 for a long run.

@@ -10,7 +10,7 @@ use xenon_mysqld::{Mysqld, StartError, program_dialect};
 async fn server_mariadb_starts_closed_whatever_its_option_file_says() {
     let settings = "read-only = OFF\nrelay-log-recovery = ON\ngtid-strict-mode = OFF\ninit-rpl-role = SLAVE\n\
                     rpl-semi-sync-slave-enabled = OFF\nbinlog-expire-logs-seconds = 60\nperformance-schema = ON";
-    let Some(mut server) = Server::start_mariadb(51, settings).await else { return };
+    let mut server = Server::start_mariadb(51, settings).await;
     let version = program_dialect(&server.options.mysqld).await.expect("a version").version;
     assert!((version.major, version.minor) >= (10, 6), "{version}");
     let variables = "SELECT CONCAT_WS(' ', @@read_only, @@relay_log_recovery, @@gtid_strict_mode, \
@@ -34,7 +34,7 @@ async fn server_mariadb_starts_closed_whatever_its_option_file_says() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_is_found_again_and_seen_dying() {
-    let Some(server) = Server::start_mariadb(52, "").await else { return };
+    let server = Server::start_mariadb(52, "").await;
     let error = Mysqld::start(&server.options).await.unwrap_err();
     assert!(matches!(error, StartError::Running { pid } if pid == server.mysqld.pid()), "{error}");
     let nowhere = MysqlClient::new(mysql_client_options(&server.host, free_port(&server.host)));

@@ -1,39 +1,57 @@
-//! Reports skipped tests. Rust's test harness cannot skip a test at run time, so the test calls one of these functions
-//! and returns. `scripts/skipped` lists the reasons after the run.
+//! Finds the prerequisites of tests, and reports skipped tests. Rust's test harness cannot skip a test at run time, so
+//! a skipped test prints its reason and passes. `scripts/test-summary` counts those tests separately.
 
 use std::fmt::Display;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
-/// `.ci/run` sets this variable after it has installed all prerequisites.
+/// `.ci/run` sets this variable.
 const REQUIRE_PREREQUISITES: &str = "XENON_REQUIRE_PREREQUISITES";
+const SETUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/setup");
 
-/// Skips a test that cannot run with these privileges, this build profile or this server version.
+/// Reports that a test cannot run with these privileges, this build profile or this server version.
 pub fn unsupported(reason: impl Display) {
     eprintln!("SKIPPED: {reason}");
 }
 
-/// Skips a test because a program that the repository's scripts install is missing.
+/// Ends the test as skipped if an entry of `scripts/prerequisites` is missing. Returns the path of a download, and an
+/// empty path for a package.
+///
+/// Call this function before the test starts a process, because no destructor runs.
 ///
 /// # Panics
-/// `XENON_REQUIRE_PREREQUISITES` is set, as it is in CI.
+/// As [`has`]. It also panics instead of skipping outside nextest, where other tests may share the process.
 #[track_caller]
-pub fn missing(prerequisite: impl Display) {
-    let is_required = std::env::var_os(REQUIRE_PREREQUISITES).is_some();
-    assert!(!is_required, "missing prerequisite: {prerequisite} ({REQUIRE_PREREQUISITES} is set)");
-    unsupported(format_args!("missing prerequisite: {prerequisite}"));
-}
-
-/// Like [`missing`], for the MariaDB server.
-#[track_caller]
-pub fn missing_mariadb() {
-    missing("MariaDB (scripts/mariadb, MARIADB_BASEDIR)");
-}
-
-/// Like [`missing`], for a Debian package that `scripts/setup` installs only when root runs it.
-#[track_caller]
-pub fn missing_package(package: &str) {
-    if rustix::process::geteuid().is_root() {
-        missing(format_args!("{package} (scripts/setup)"));
-    } else {
-        unsupported(format_args!("only root can install {package}"));
+pub fn require(name: &str) -> PathBuf {
+    if let Some(path) = find(name) {
+        return path;
     }
+    let owns_process = std::env::var("NEXTEST_EXECUTION_MODE").is_ok_and(|mode| mode == "process-per-test");
+    assert!(owns_process, "missing prerequisite: {name}");
+    std::process::exit(0)
+}
+
+/// Like [`require`], for a test that can run in part without the prerequisite. The test then counts as skipped.
+///
+/// # Panics
+/// The name is not listed, or the prerequisite is missing in CI.
+#[track_caller]
+pub fn has(name: &str) -> bool {
+    find(name).is_some()
+}
+
+#[track_caller]
+#[expect(clippy::expect_used, reason = "a broken setup script must fail the test")]
+fn find(name: &str) -> Option<PathBuf> {
+    let mut setup = Command::new(SETUP);
+    setup.args(["--find", name]).stderr(Stdio::inherit());
+    let output = setup.output().expect("scripts/setup starts");
+    if output.status.success() {
+        return Some(String::from_utf8_lossy(&output.stdout).trim_end().into());
+    }
+    assert_eq!(output.status.code(), Some(1), "scripts/setup --find {name} failed");
+    let is_required = std::env::var_os(REQUIRE_PREREQUISITES).is_some_and(|value| !value.is_empty());
+    assert!(!is_required, "missing prerequisite: {name} ({REQUIRE_PREREQUISITES} is set)");
+    unsupported(format_args!("missing prerequisite: {name}"));
+    None
 }

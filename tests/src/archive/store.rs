@@ -28,19 +28,13 @@ impl Store {
         Ok(Self { url: path.display().to_string(), minio: None, dir, is_encrypted: false })
     }
 
-    /// Starts MinIO. Returns `None`, and reports the test as skipped, if it cannot be fetched.
+    /// Starts MinIO, or ends the test as skipped if it cannot be fetched.
     ///
     /// # Errors
     /// The server does not start.
-    pub async fn minio() -> Result<Option<Self>> {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/minio");
-        let output = std::process::Command::new(script).output()?;
-        if !output.status.success() {
-            xenon_skip::missing(String::from_utf8_lossy(&output.stderr).trim());
-            return Ok(None);
-        }
-        let minio = Some(Minio::start(Path::new(String::from_utf8(output.stdout)?.trim())).await?);
-        Ok(Some(Self { url: format!("s3://{}/shop", Minio::BUCKET), minio, ..Self::directory()? }))
+    pub async fn minio() -> Result<Self> {
+        let minio = Some(Minio::start(&xenon_skip::require("minio")).await?);
+        Ok(Self { url: format!("s3://{}/shop", Minio::BUCKET), minio, ..Self::directory()? })
     }
 
     /// Adds a random encryption key.

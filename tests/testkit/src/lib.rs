@@ -32,7 +32,7 @@ pub use dns::Names;
 pub use fault::{Fault, FaultTarget, InjectedFault};
 pub use history::{Attempt, History, Outcome};
 pub use inserter::{Inserter, InserterOptions};
-pub use installation::find_or_fetch_server;
+pub use installation::require_server;
 pub use minio::Minio;
 pub use network::{Direction, FirewallRule, Network, Reach};
 pub use plain::PlainServer;

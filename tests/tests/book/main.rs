@@ -29,6 +29,8 @@ fn root() -> &'static Path {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guides_print_the_documented_output() -> Result<()> {
+    xenon_skip::require("curl");
+    xenon_skip::require("jq");
     let mut options = options(4)?;
     options.cluster_name = Some("shop".to_owned());
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
@@ -46,6 +48,7 @@ async fn guides_print_the_documented_output() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_three_hosts_by_hand() -> Result<()> {
+    xenon_skip::require("jq");
     let cluster = LocalCluster::create(options(3)?)?;
     hosts::run_story(story::HOSTS, &cluster).await?;
     cluster.end()

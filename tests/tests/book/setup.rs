@@ -26,9 +26,6 @@ fn one_command_on_each_host_makes_a_cluster() -> Result<()> {
 
 #[test]
 fn nightly_one_command_on_each_host_makes_a_mariadb_cluster() -> Result<()> {
-    let Some(basedir) = std::env::var_os("MARIADB_BASEDIR").filter(|dir| !dir.is_empty()) else {
-        xenon_skip::missing_mariadb();
-        return Ok(());
-    };
+    let basedir = xenon_skip::require("mariadb");
     set_up_three_hosts(basedir.as_ref())
 }

@@ -4,7 +4,7 @@ use crate::{Case, On, Step};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::Instant;
 use xenon_api::NodeStatus;
-use xenon_testkit::{Fault, FaultTarget, InjectedFault, Installation, LocalCluster, Options, Sql};
+use xenon_testkit::{Fault, FaultTarget, InjectedFault, LocalCluster, Options, Sql};
 use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, options, xenoncli};
 
 pub(crate) fn run(case: &Case) -> Result<()> {
@@ -15,10 +15,7 @@ async fn play(case: &Case) -> Result<()> {
     let (mut made, mut steps) = (options(3)?, case.steps);
     if let [Step::Only(flavor), rest @ ..] = steps {
         if *flavor != made.base.flavor {
-            let Some(base) = Installation::from_environment(*flavor)? else {
-                xenon_skip::missing(flavor);
-                return Ok(());
-            };
+            let base = xenon_testkit::require_server(*flavor)?;
             made = Options::new(3, base, made.bins);
         }
         steps = rest;

@@ -216,10 +216,7 @@ async fn stacks(cluster: &LocalCluster, leader: usize, replica: usize) -> Result
     let threads = seen["threads"].as_array().context("threads")?;
     assert!(threads.iter().any(|thread| thread["name"] == "thread/sql/main"), "{seen}");
     refused(cluster, leader, &["perf", "quickstack", "--tool", "gdb"], "would stop this node's mysqld")?;
-    let installed = std::env::var_os("PATH")
-        .is_some_and(|path| std::env::split_paths(&path).any(|dir| dir.join("eu-stack").is_file()));
-    if !installed {
-        xenon_skip::missing_package("elfutils");
+    if !xenon_skip::has("eu-stack") {
         return Ok(());
     }
     frames(cluster, replica, &[]).await?;

@@ -12,7 +12,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::Path;
 use tempfile::TempDir;
 use xenon_options::{option_file, option_name};
-use xenon_testkit::{Flavor, Installation, LocalCluster, Options};
+use xenon_testkit::{Flavor, LocalCluster, Options};
 use xenon_tests::{Story, configure, options_of};
 
 const USER: u32 = 54_321;
@@ -26,21 +26,16 @@ struct NewNodes {
 }
 
 impl NewNodes {
-    /// Returns `None`, and reports the test as skipped, if MariaDB is missing.
-    fn unprivileged(flavor: Flavor, nodes: usize) -> Result<Option<Self>> {
-        if flavor == Flavor::MariaDb && Installation::from_environment(flavor)?.is_none() {
-            xenon_skip::missing_mariadb();
-            return Ok(None);
-        }
+    fn unprivileged(flavor: Flavor, nodes: usize) -> Result<Self> {
         let (mut options, programs) = (options_of(flavor, nodes)?, tempfile::tempdir()?);
         if programs.path().metadata()?.uid() != 0 {
-            return Self::create(options, None).map(Some);
+            return Self::create(options, None);
         }
         (options.base, options.bins) = public_copy(programs.path(), &options.base, &options.bins)?;
         options.user = Some(USER);
         let missing = ["HOME", "TMPDIR", "PATH"];
         options.environment.extend(missing.map(|name| (name.to_owned(), "/nonexistent".to_owned())));
-        Self::create(options, Some(programs)).map(Some)
+        Self::create(options, Some(programs))
     }
 
     fn create(mut options: Options, programs: Option<TempDir>) -> Result<Self> {

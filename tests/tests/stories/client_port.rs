@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use xenon_testkit::{Fault, FaultTarget, Flavor, Installation, LocalCluster, Options};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Options};
 use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, on_hosts_with, options};
 
 async fn begin() -> Result<(Story, usize)> {
@@ -188,18 +188,9 @@ async fn write_inside_set_statement_is_not_replayed() -> Result<()> {
     story.end(2, Vec::new()).await.map(drop)
 }
 
-/// The server to test MariaDB with; `None`, and a word about it, where there is none.
-fn mariadb() -> Result<Option<Installation>> {
-    let base = Installation::from_environment(Flavor::MariaDb)?;
-    if base.is_none() {
-        xenon_skip::missing_mariadb();
-    }
-    Ok(base)
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_sessions_survive_switchovers_on_mariadb() -> Result<()> {
-    let Some(base) = mariadb()? else { return Ok(()) };
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
     let options = Options { base, has_client_ports: true, ..options(3)? };
     repeat_switchovers(Story::begin_with(options, COMES_UP).await?, 20).await
 }
@@ -207,7 +198,7 @@ async fn nightly_sessions_survive_switchovers_on_mariadb() -> Result<()> {
 /// MariaDB learns the client's address from the PROXY protocol, through any node's port.
 #[test]
 fn proxy_protocol_passes_client_address() -> Result<()> {
-    let Some(base) = mariadb()? else { return Ok(()) };
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
     let change = |options: &mut Options| {
         (options.base, options.has_client_ports) = (base, true);
         options.server_lines.push("proxy-protocol-networks=10.77.0.0/24".to_owned());

@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -14,22 +14,6 @@ use xenon_tests::{COMES_UP, Story, http, options};
 
 /// A browser's script ends within this.
 const SCRIPT: Duration = Duration::from_secs(280);
-
-/// The directory that `scripts/browser dir` prints; `None` where there is none to be had.
-fn browser() -> Option<PathBuf> {
-    let named = std::env::var_os("XENON_BROWSER").filter(|name| !name.is_empty()).map(PathBuf::from);
-    let cache = || {
-        let home = |name: &str, below: &str| std::env::var_os(name).map(|dir| Path::new(&dir).join(below));
-        home("XENON_CACHE", "browser")
-            .or_else(|| home("XDG_CACHE_HOME", "xenon/browser"))
-            .or_else(|| home("HOME", ".cache/xenon/browser"))
-    };
-    let found = named.or_else(cache).filter(|dir| dir.join("chromium").exists() && dir.join("node").exists());
-    if found.is_none() {
-        xenon_skip::missing("a browser (scripts/browser, XENON_BROWSER)");
-    }
-    found
-}
 
 /// Runs one of the scripts to its end; its words go to the test's own output.
 async fn run(browser: &Path, script: &str, long: bool, input: &Value) -> Result<()> {
@@ -53,7 +37,7 @@ async fn run(browser: &Path, script: &str, long: bool, input: &Value) -> Result<
 }
 
 async fn run_against_cluster(long: bool) -> Result<()> {
-    let Some(browser) = browser() else { return Ok(()) };
+    let browser = xenon_skip::require("browser");
     let mut options = options(3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
@@ -127,13 +111,13 @@ async fn nightly_performs_all_operations() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn renders_mock_states() -> Result<()> {
-    let Some(browser) = browser() else { return Ok(()) };
+    let browser = xenon_skip::require("browser");
     run(&browser, "units.test.mjs", false, &Value::Null).await?;
     run(&browser, "page.test.mjs", false, &Value::Null).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_renders_all_mock_states() -> Result<()> {
-    let Some(browser) = browser() else { return Ok(()) };
+    let browser = xenon_skip::require("browser");
     run(&browser, "page.test.mjs", true, &Value::Null).await
 }

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use xenon_api::{Finding, Level};
 use xenon_options::{Condition, SETTINGS, deviations, option_file};
-use xenon_testkit::{FirewallRule, Flavor, Installation, LocalCluster};
+use xenon_testkit::{FirewallRule, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, on_hosts, options_of};
 
 async fn accepts_the_recommended_file(flavor: Flavor) -> Result<()> {
@@ -34,10 +34,6 @@ async fn accepts_the_recommended_file_of_mysql() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_the_recommended_file_of_mariadb() -> Result<()> {
-    if Installation::from_environment(Flavor::MariaDb)?.is_none() {
-        xenon_skip::missing_mariadb();
-        return Ok(());
-    }
     accepts_the_recommended_file(Flavor::MariaDb).await
 }
 

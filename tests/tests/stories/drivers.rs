@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 use xenon_api::{Reply, Request};
-use xenon_testkit::{Flavor, Installation, LocalCluster};
+use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, make_private, options_of};
 
 const TABLES: &str = r#"CREATE TABLE app.debits (id SERIAL PRIMARY KEY, client TEXT);
@@ -26,23 +26,16 @@ async fn behave_as_with_a_direct_connection_on_mysql() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn behave_as_with_a_direct_connection_on_mariadb() -> Result<()> {
-    if Installation::from_environment(Flavor::MariaDb)?.is_none() {
-        xenon_skip::missing_mariadb();
-        return Ok(());
-    }
     run_drivers(Flavor::MariaDb).await
 }
 
 async fn run_drivers(flavor: Flavor) -> Result<()> {
-    let Some(installed) = std::env::var_os("XENON_DRIVERS").filter(|dir| !dir.is_empty()) else {
-        xenon_skip::missing("database drivers (scripts/drivers, XENON_DRIVERS)");
-        return Ok(());
-    };
+    let installed = xenon_skip::require("drivers");
     let dir = tempfile::tempdir()?;
     let certificate = dir.path().join("cert.pem");
     let cluster = create_cluster(flavor, &certificate)?;
     let (primary, programs) =
-        tokio::try_join!(cluster.serve(COMES_UP), Programs::compile(installed.into(), dir.path()))?;
+        tokio::try_join!(cluster.serve(COMES_UP), Programs::compile(installed, dir.path()))?;
 
     let (mut admin, password) = (cluster.admin(primary).await?, cluster.accounts().app.password);
     admin.run(TABLES, HEALS).await?;

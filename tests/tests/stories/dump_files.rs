@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use assert_cmd::Command;
-use xenon_testkit::{Flavor, Installation, LocalCluster};
+use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options_of};
 
 const WITHOUT_GTIDS: &str = " --set-gtid-purged=OFF";
@@ -96,10 +96,6 @@ async fn mysqldump_files_reach_every_node() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_dump_file_reaches_every_node() -> Result<()> {
-    if Installation::from_environment(Flavor::MariaDb)?.is_none() {
-        xenon_skip::missing_mariadb();
-        return Ok(());
-    }
     let import = Import::begin(Flavor::MariaDb).await?;
     import.run(&manual_step("1. Dump:")?.replace(WITHOUT_GTIDS, ""))?;
     ensure!(import.wait_on_all_nodes(3).await? == 0, "the dump caused a rebuild");

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use xenon_api::{Finding, Level};
 use xenon_backup::Manifest;
 use xenon_election::Rejoin;
-use xenon_testkit::{Flavor, Installation, LocalCluster, Node};
+use xenon_testkit::{Flavor, LocalCluster, Node};
 use xenon_tests::{HEALS, REBUILT, Story, options_of, options_of_release};
 
 /// Each node's key file, relative to its data directory.
@@ -189,7 +189,7 @@ async fn nightly_mysql_with_a_keyring_component_survives_a_lost_undo_disk() -> R
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_mysql_with_a_keyring_plugin_is_rebuilt_and_restored() -> Result<()> {
-    let Some(options) = options_of_release("8.0.20", 3)? else { return Ok(()) };
+    let options = options_of_release("8.0.20", 3)?;
     let cluster = LocalCluster::create(options)?;
     for node in cluster.nodes() {
         add_option(&node, "early-plugin-load=keyring_file.so")?;
@@ -207,10 +207,6 @@ async fn nightly_mysql_with_a_keyring_plugin_is_rebuilt_and_restored() -> Result
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_is_rebuilt_and_restored_only_with_the_keys() -> Result<()> {
-    if Installation::from_environment(Flavor::MariaDb)?.is_none() {
-        xenon_skip::missing_mariadb();
-        return Ok(());
-    }
     let key_file = |byte: &str| format!("1;{}\n7;{}\n", "5a".repeat(32), byte.repeat(32));
     let cluster = LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?;
     for node in cluster.nodes() {

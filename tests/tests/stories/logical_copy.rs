@@ -108,7 +108,7 @@ async fn copies_mysql_with_myisam_tables() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_mysql_5_7_without_xtrabackup() -> Result<()> {
-    let Some(options) = options_of_release("5.7.20", 2)? else { return Ok(()) };
+    let options = options_of_release("5.7.20", 2)?;
     rebuilds_backs_up_and_restores(options).await
 }
 
@@ -132,7 +132,7 @@ async fn copies_mariadb_without_its_backup_tool() -> Result<()> {
 /// The primary's commits wait for the node that is being rebuilt, so the global read lock is not available.
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_a_primary_whose_commits_wait() -> Result<()> {
-    let Some(options) = options_of_release("5.7.20", 3)? else { return Ok(()) };
+    let options = options_of_release("5.7.20", 3)?;
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
     let (empty, lost) = ((primary + 1) % 3, (primary + 2) % 3);
     story.cluster.kill_node(empty)?;

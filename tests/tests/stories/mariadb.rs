@@ -8,23 +8,14 @@ use std::time::{Duration, Instant};
 use xenon_api::Request;
 use xenon_election::Standing;
 use xenon_testkit::{
-    Direction, Executables, Fault, FaultTarget, Flavor, Installation, LocalCluster, Options, Reach, Signal,
+    Direction, Executables, Fault, FaultTarget, Flavor, LocalCluster, Options, Reach, Signal,
 };
 use xenon_tests::{
     COMES_UP, HEALS, OUTAGE_TIMEOUT, REBUILT, STATEMENT_TIMEOUT, Story, on_hosts_with, strike,
 };
 
-/// The server to test with; `None`, and a word about it, where there is none.
-fn base() -> Result<Option<Installation>> {
-    let base = Installation::from_environment(Flavor::MariaDb)?;
-    if base.is_none() {
-        xenon_skip::missing_mariadb();
-    }
-    Ok(base)
-}
-
-async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
-    let Some(base) = base()? else { return Ok(None) };
+async fn begin(nodes: usize) -> Result<(Story, usize)> {
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
     let cluster = LocalCluster::create(Options::new(nodes, base, Executables::find()?))?;
     // The recommended option file does not name the relay log, and the server then does not report its path.
     for file in cluster.nodes().iter().map(|node| node.defaults_file()) {
@@ -33,12 +24,12 @@ async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
     let leader = cluster.serve(COMES_UP).await?;
     let story = Story::of(cluster).await?;
     story.cluster.wait_for_replication(leader, COMES_UP).await?;
-    Ok(Some((story, leader)))
+    Ok((story, leader))
 }
 
 /// As [`begin`], with three nodes on hosts of their own.
 fn on_hosts(story: impl AsyncFnOnce(Story, usize) -> Result<()> + Send) -> Result<()> {
-    let Some(base) = base()? else { return Ok(()) };
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
     on_hosts_with(3, |options| options.base = base, story)
 }
 
@@ -63,7 +54,7 @@ async fn kill(story: &Story, leader: usize) -> Result<Duration> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_switchover_and_primary_crash() -> Result<()> {
-    let Some((story, first)) = begin(3).await? else { return Ok(()) };
+    let (story, first) = begin(3).await?;
     let mut servers = Vec::new();
     for status in story.cluster.statuses().await.into_iter().flatten() {
         ensure!(status.members.len() == 3 && status.errant.is_empty(), "{status:?}");
@@ -88,7 +79,7 @@ async fn survives_switchover_and_primary_crash() -> Result<()> {
 /// S3: the same `server_id` on a new data directory. With its vote the third node would be elected, and lack rows.
 #[tokio::test(flavor = "multi_thread")]
 async fn reinitialized_node_does_not_complete_quorum() -> Result<()> {
-    let Some((story, leader)) = begin(3).await? else { return Ok(()) };
+    let (story, leader) = begin(3).await?;
     let (only, away) = ((leader + 1) % 3, (leader + 2) % 3);
     story.cluster.kill_node(away)?;
     story.wait_for_writes().await?;
@@ -109,7 +100,7 @@ async fn reinitialized_node_does_not_complete_quorum() -> Result<()> {
 /// Prints what the client sees, ten times each.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_ten_switchovers_and_ten_killed_primaries() -> Result<()> {
-    let Some((story, mut leader)) = begin(3).await? else { return Ok(()) };
+    let (story, mut leader) = begin(3).await?;
     let (mut planned, mut killed) = (Vec::new(), Vec::new());
     for _ in 0..10 {
         planned.push(hand_over(&story, leader, (leader + 1) % 3).await?);
@@ -160,7 +151,7 @@ fn nightly_deposed_primary_acknowledges_no_waiting_commit() -> Result<()> {
 /// A commit waits for one replica. With five votes, two nodes could fail that alone had a row.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_five_members_of_which_three_vote() -> Result<()> {
-    let Some((story, leader)) = begin(5).await? else { return Ok(()) };
+    let (story, leader) = begin(5).await?;
     let three_vote = async || {
         let status = story.cluster.status(story.cluster.leader().await?).await.ok()?;
         let voters = status.members.iter().filter(|member| member.standing == Standing::Voter).count();
@@ -177,7 +168,7 @@ async fn nightly_five_members_of_which_three_vote() -> Result<()> {
 /// A start of replication deletes the relay logs of a server that has just started. They hold rows that clients count on.
 #[tokio::test(flavor = "multi_thread")]
 async fn unapplied_rows_outlive_the_replica_and_then_the_primary() -> Result<()> {
-    let Some((story, leader)) = begin(3).await? else { return Ok(()) };
+    let (story, leader) = begin(3).await?;
     let (only, away) = ((leader + 1) % 3, (leader + 2) % 3);
     let held = story.strike(Fault::Behind(only)).await?;
     story.cluster.kill_node(away)?;
@@ -197,7 +188,7 @@ async fn unapplied_rows_outlive_the_replica_and_then_the_primary() -> Result<()>
 /// The server itself may cut such a row off its binlog when it starts again as a replica, and then has to get it back.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_keeps_row_acknowledged_just_before_crash() -> Result<()> {
-    let Some((story, mut leader)) = begin(3).await? else { return Ok(()) };
+    let (story, mut leader) = begin(3).await?;
     let mut sql = story.cluster.admin(leader).await?;
     sql.run("CREATE TABLE app.last (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
     for id in 1..=3_u64 {
@@ -224,7 +215,7 @@ async fn nightly_keeps_row_acknowledged_just_before_crash() -> Result<()> {
 /// Any account with RELOAD can do so, and it would end the replication of that node.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_hosts_are_flushed_on_a_replica() -> Result<()> {
-    let Some((story, leader)) = begin(3).await? else { return Ok(()) };
+    let (story, leader) = begin(3).await?;
     let replica = (leader + 1) % 3;
     story.cluster.admin(replica).await?.run("FLUSH HOSTS", STATEMENT_TIMEOUT).await?;
     let flushed = Instant::now();
@@ -241,7 +232,7 @@ async fn nightly_hosts_are_flushed_on_a_replica() -> Result<()> {
 /// The new one still receives from the old one for a moment, and refuses what is of an earlier term.
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_are_flushed_on_the_old_primary_just_after_a_switchover() -> Result<()> {
-    let Some((story, first)) = begin(3).await? else { return Ok(()) };
+    let (story, first) = begin(3).await?;
     let second = (first + 1) % 3;
     hand_over(&story, first, second).await?;
     // The old primary's sessions are ended in these moments, this one among them.
@@ -275,7 +266,7 @@ async fn hosts_are_flushed_on_the_old_primary_just_after_a_switchover() -> Resul
 /// At moments from "it is being closed" to "it has opened": binlogs that end with rows, with a marker, or with both.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_the_target_is_killed_in_the_middle_of_a_switchover() -> Result<()> {
-    let Some((story, mut leader)) = begin(3).await? else { return Ok(()) };
+    let (story, mut leader) = begin(3).await?;
     for after_ms in [0, 20, 50, 100, 200] {
         let target = (leader + 1) % 3;
         let begun = story.hand_over(leader, target).await?;
@@ -297,7 +288,7 @@ async fn nightly_the_target_is_killed_in_the_middle_of_a_switchover() -> Result<
 /// `xenoncli playground --server mariadb`: the login works as it is given, and nothing is left afterwards.
 #[test]
 fn nightly_playground_starts_and_stops() -> Result<()> {
-    let Some(base) = base()? else { return Ok(()) };
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
     let parent = tempfile::tempdir()?;
     let dir = parent.path().join("play");
     let playground = |words: &[&str]| -> Result<String> {
@@ -327,7 +318,7 @@ fn nightly_playground_starts_and_stops() -> Result<()> {
 /// It goes on with what it had when its own side of the connections is heard again.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_replaces_hung_primary() -> Result<()> {
-    let Some((mut story, leader)) = begin(3).await? else { return Ok(()) };
+    let (mut story, leader) = begin(3).await?;
     let hung = story.strike(Fault::Stop(leader, FaultTarget::Mysqld)).await?;
     story.taken_over(hung.at, OUTAGE_TIMEOUT).await?;
     story.wait_for_writes().await?;
@@ -338,7 +329,7 @@ async fn nightly_replaces_hung_primary() -> Result<()> {
 /// W1: commits that nobody has acknowledged are in the binlog of the dead primary. Its server undoes them, and it follows.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_crashed_primary_is_rewound() -> Result<()> {
-    let Some((mut story, leader)) = begin(3).await? else { return Ok(()) };
+    let (mut story, leader) = begin(3).await?;
     let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
     let mut replicas = Vec::new();
     for node in &others {

@@ -4,15 +4,12 @@ use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::time::Instant;
 use xenon_backup::Manifest;
-use xenon_testkit::{Executables, Fault, Flavor, Installation, Options, Signal};
+use xenon_testkit::{Executables, Fault, Flavor, Options, Signal};
 use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, REBUILT, STATEMENT_TIMEOUT, Story, strike};
 
-async fn begin(nodes: usize) -> Result<Option<(Story, usize)>> {
-    let Some(base) = Installation::from_environment(Flavor::MariaDb)? else {
-        xenon_skip::missing_mariadb();
-        return Ok(None);
-    };
-    Story::begin_with(Options::new(nodes, base, Executables::find()?), COMES_UP).await.map(Some)
+async fn begin(nodes: usize) -> Result<(Story, usize)> {
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
+    Story::begin_with(Options::new(nodes, base, Executables::find()?), COMES_UP).await
 }
 
 async fn said(story: &Story, node: usize, words: &[&str]) -> Result<String> {
@@ -25,7 +22,7 @@ async fn said(story: &Story, node: usize, words: &[&str]) -> Result<String> {
 /// A replica loses its data, and a former primary is rebuilt by hand; then each of them leads.
 #[tokio::test(flavor = "multi_thread")]
 async fn rebuilt_nodes_follow_and_lead() -> Result<()> {
-    let Some((story, leader)) = begin(3).await? else { return Ok(()) };
+    let (story, leader) = begin(3).await?;
     let (node, third) = ((leader + 1) % 3, (leader + 2) % 3);
     let began = Instant::now();
     story.strike(Fault::DataDeleted(node)).await?;
@@ -59,7 +56,7 @@ async fn rebuilt_nodes_follow_and_lead() -> Result<()> {
 /// A fresh node is restored from a backup, and joins.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
-    let Some((story, leader)) = begin(3).await? else { return Ok(()) };
+    let (story, leader) = begin(3).await?;
     let node = (leader + 1) % 3;
     let mut sql = story.cluster.admin(leader).await?;
     sql.run("CREATE TABLE app.old (id INT) ENGINE = MyISAM", STATEMENT_TIMEOUT).await?;

@@ -57,7 +57,8 @@ async fn connect_with_tls(cluster: &LocalCluster, address: &str) -> Result<Conn>
 
 #[tokio::test(flavor = "multi_thread")]
 async fn serves_with_tls_11_and_without_tls() -> Result<()> {
-    let Some(mut options) = options_of_release(RELEASE, 3)? else { return Ok(()) };
+    xenon_skip::require("openssl");
+    let mut options = options_of_release(RELEASE, 3)?;
     options.has_client_ports = true;
     let cluster = LocalCluster::create(options)?;
     let (encrypted, plain) = (0, 1);
@@ -106,7 +107,7 @@ async fn serves_with_tls_11_and_without_tls() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_explicit_tls_does_not_fall_back() -> Result<()> {
-    let Some(options) = options_of_release(RELEASE, 2)? else { return Ok(()) };
+    let options = options_of_release(RELEASE, 2)?;
     let cluster = LocalCluster::create(options)?;
     configure(&cluster, "replication.ssl", |_, _| true.into())?;
     cluster.start_agents()?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use xenon_api::{BlockCause, BlockedRepair, JobState};
-use xenon_testkit::{Flavor, Installation, LocalCluster, Sql};
+use xenon_testkit::{Flavor, LocalCluster, Sql};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, configure, options_of, xenoncli};
 
 async fn begin(flavor: Flavor) -> Result<(Story, usize, [usize; 2])> {
@@ -86,9 +86,6 @@ async fn mysql_rebuilds_from_an_elected_leader() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_rebuilds_from_an_elected_leader() -> Result<()> {
-    if lacks_mariadb()? {
-        return Ok(());
-    }
     rebuilds_from_an_elected_leader(Flavor::MariaDb).await
 }
 
@@ -124,9 +121,6 @@ async fn lose_replicas_with_unlogged_branch(
 /// The primary's waiting commits block mariadb-backup. `imported_dump` has the same case for CLONE.
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
-    if lacks_mariadb()? {
-        return Ok(());
-    }
     let (story, leader, [empty, lost]) = begin(Flavor::MariaDb).await?;
     let _session = lose_replicas_with_unlogged_branch(&story, leader, [empty, lost]).await?;
     story.rebuilt(empty, REBUILT).await?;
@@ -140,9 +134,6 @@ async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
 /// Without an error log, the agent cannot decide the branch after it has restarted the primary for the copy.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_printed_sql_unblocks_a_donor_with_an_undecided_xa_branch() -> Result<()> {
-    if lacks_mariadb()? {
-        return Ok(());
-    }
     let mut options = options_of(Flavor::MariaDb, 3)?;
     options.server_lines.push("skip-log-error".to_owned());
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
@@ -168,14 +159,6 @@ async fn nightly_printed_sql_unblocks_a_donor_with_an_undecided_xa_branch() -> R
         story.wait_for_count(node, "app.xa", 1).await?;
     }
     story.end(1, vec![lost]).await.map(drop)
-}
-
-fn lacks_mariadb() -> Result<bool> {
-    let is_missing = Installation::from_environment(Flavor::MariaDb)?.is_none();
-    if is_missing {
-        xenon_skip::missing_mariadb();
-    }
-    Ok(is_missing)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -19,27 +19,25 @@ use xenon_tests::{COMES_UP, HEALS, Story, options, options_of_release};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_drop_table_and_loss_of_all_hosts_with_s3() -> Result<()> {
-    let Some(store) = Store::minio().await? else { return Ok(()) };
+    let store = Store::minio().await?;
     Box::pin(survives_drop_table_and_loss_of_all_hosts(options(3)?, &store.encrypted()?)).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_drop_table_and_loss_of_all_hosts_on_mariadb() -> Result<()> {
-    let Some(options) = mariadb_options(3) else { return Ok(()) };
+    let options = mariadb_options(3)?;
     Box::pin(survives_drop_table_and_loss_of_all_hosts(options, &Store::directory()?)).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_survives_drop_table_and_loss_of_all_hosts_on_mysql_57() -> Result<()> {
-    let Some(options) = options_of_release("5.7.20", 3)? else { return Ok(()) };
+    let options = options_of_release("5.7.20", 3)?;
     Box::pin(survives_drop_table_and_loss_of_all_hosts(options, &Store::directory()?)).await
 }
 
 /// Stories that do not depend on the server use MariaDB, which starts faster.
-fn mariadb_options(nodes: usize) -> Option<Options> {
+fn mariadb_options(nodes: usize) -> Result<Options> {
     xenon_tests::options_of(Flavor::MariaDb, nodes)
-        .map_err(|error| xenon_skip::missing(format!("{error:#}")))
-        .ok()
 }
 
 async fn survives_drop_table_and_loss_of_all_hosts(options: Options, store: &Store) -> Result<()> {

@@ -2,17 +2,13 @@
 
 use anyhow::{Result, ensure};
 use assert_cmd::Command;
-use std::path::PathBuf;
 use xenon_testkit::{Executables, Node, Options, Signal};
 use xenon_tests::{COMES_UP, HEALS, Story, options, strike};
 
-/// Returns the programs in the directory that `variable` names.
-fn released(variable: &str) -> Option<Executables> {
-    let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()).map(PathBuf::from) else {
-        xenon_skip::missing(format!("an earlier release (scripts/released, {variable})"));
-        return None;
-    };
-    Some(Executables { xenon: dir.join("xenon"), xenoncli: dir.join("xenoncli") })
+/// Returns the programs of an earlier release, given its name in `scripts/prerequisites`.
+fn released(name: &str) -> Executables {
+    let dir = xenon_skip::require(name);
+    Executables { xenon: dir.join("xenon"), xenoncli: dir.join("xenoncli") }
 }
 
 /// Unlike `Story::begin_with`, does not wait for the server setup that only later agents perform.
@@ -63,7 +59,7 @@ async fn wait_healthy(story: &Story, bins: &Executables) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaces_agents_of_the_previous_release_one_by_one() -> Result<()> {
-    let Some(old) = released("XENON_PREVIOUS_BIN_DIR") else { return Ok(()) };
+    let old = released("previous-release");
     let new = Executables::find()?;
     let (story, last) = Story::begin_with(Options { bins: old.clone(), ..options(3)? }, COMES_UP).await?;
     let (first, second) = ((last + 1) % 3, (last + 2) % 3);
@@ -93,7 +89,7 @@ async fn replaces_agents_of_the_previous_release_one_by_one() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_rolling_operations_refuse_agents_of_the_first_release() -> Result<()> {
-    let Some(old) = released("XENON_RELEASED_BIN_DIR") else { return Ok(()) };
+    let old = released("first-release");
     let (story, primary) = begin_on_first_release(Options { bins: old, ..options(2)? }).await?;
     let node = story.cluster.node(primary)?;
     for words in [
@@ -121,7 +117,7 @@ fn name(node: &Node) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_replaces_agents_of_the_first_release_one_by_one() -> Result<()> {
-    let Some(released) = released("XENON_RELEASED_BIN_DIR") else { return Ok(()) };
+    let released = released("first-release");
     let mut options = options(3)?;
     let current = std::mem::replace(&mut options.bins, released).xenon;
     let (story, leader) = begin_on_first_release(options).await?;

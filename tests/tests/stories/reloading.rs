@@ -11,7 +11,7 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use xenon_mysql::{PeerTls, peer_grants};
-use xenon_testkit::{Flavor, Installation, LocalCluster, Node, Signal};
+use xenon_testkit::{Flavor, LocalCluster, Node, Signal};
 use xenon_tests::{COMES_UP, HEALS, Story, make_private, options_of, strike, xenoncli};
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -142,6 +142,7 @@ async fn start(flavor: Flavor, volume: &Path, mock_url: &str) -> Result<(Story, 
 }
 
 async fn reloads_changed_files(flavor: Flavor) -> Result<()> {
+    xenon_skip::require("curl");
     let (volume, mock) = (tempfile::tempdir()?, TcpListener::bind("127.0.0.1:0").await?);
     let (mock_url, (recorder, requests)) =
         (format!("http://{}", mock.local_addr()?), watch::channel(String::new()));
@@ -214,9 +215,5 @@ async fn reloads_changed_files_on_mysql() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_reloads_changed_files_on_mariadb() -> Result<()> {
-    if Installation::from_environment(Flavor::MariaDb)?.is_none() {
-        xenon_skip::missing_mariadb();
-        return Ok(());
-    }
     reloads_changed_files(Flavor::MariaDb).await
 }

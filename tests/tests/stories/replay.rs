@@ -26,11 +26,7 @@ async fn replays_every_kind_of_transaction() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replays_every_kind_of_transaction_on_mariadb() -> Result<()> {
-    let Ok(options) =
-        options_of(Flavor::MariaDb, 1).map_err(|error| xenon_skip::missing(format!("{error:#}")))
-    else {
-        return Ok(());
-    };
+    let options = options_of(Flavor::MariaDb, 1)?;
     let store = Store::directory()?;
     let story = Box::pin(replays(options, &store)).await?;
     drills_and_extracts(&story.cluster).await?;
@@ -51,7 +47,7 @@ async fn dump_reports_labels_that_the_server_cannot_print(story: &Story) -> Resu
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_replays_every_kind_of_transaction_on_older_mysql() -> Result<()> {
     for release in ["5.7.20", "8.0"] {
-        let Some(options) = options_of_release(release, 1)? else { continue };
+        let options = options_of_release(release, 1)?;
         Box::pin(replays(options, &Store::directory()?)).await.context(release)?;
     }
     Ok(())

@@ -3,7 +3,6 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use assert_cmd::Command;
-use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_election::Series;
 use xenon_testkit::{Executables, Flavor, Installation, Options, wait_until};
@@ -14,20 +13,17 @@ const SHORT: Duration = Duration::from_secs(10);
 /// The tables of the system are brought up to date within this.
 const UPGRADED: Duration = Duration::from_secs(120);
 
-/// The servers in the directories that these variables name; `None`, and a word about it, where one is missing.
-fn bases(variables: &[&str]) -> Result<Option<Vec<Installation>>> {
+/// Returns the servers with these names in `scripts/prerequisites`, or reports a skip if their series do not ascend.
+fn bases(prerequisites: &[&str]) -> Result<Option<Vec<Installation>>> {
     let mut bases: Vec<Installation> = Vec::new();
-    for variable in variables {
-        let Some(dir) = std::env::var_os(variable).filter(|dir| !dir.is_empty()) else {
-            xenon_skip::missing(format!("a server in {variable} (make nightly-tests)"));
-            return Ok(None);
-        };
-        let base = Installation::at(Path::new(&dir)).with_context(|| format!("{variable} is of no use"))?;
+    for prerequisite in prerequisites {
+        let dir = xenon_skip::require(prerequisite);
+        let base = Installation::at(&dir).with_context(|| format!("{prerequisite} is of no use"))?;
         if let Some(before) = bases.last()
             && !series(before)?.is_too_old_for(series(&base)?)
         {
             xenon_skip::unsupported(format!(
-                "{variable} has {}, which is no newer series than {}",
+                "{prerequisite} has {}, which is no newer series than {}",
                 base.version, before.version
             ));
             return Ok(None);
@@ -109,17 +105,17 @@ impl Upgrade {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_mariadb_from_one_series_to_the_next() -> Result<()> {
-    upgrade_through(&["MARIADB_BASEDIR", "MARIADB_NEWER_BASEDIR"]).await
+    upgrade_through(&["mariadb", "newer-mariadb"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_mysql_from_8_0_over_8_4_to_9() -> Result<()> {
-    upgrade_through(&["MYSQL_80_BASEDIR", "MYSQL_84_BASEDIR", "MYSQL_BASEDIR"]).await
+    upgrade_through(&["mysql-8.0", "mysql-8.4", "mysql"]).await
 }
 
 /// One cluster and one client all the way.
-async fn upgrade_through(variables: &[&str]) -> Result<()> {
-    let Some(bases) = bases(variables)? else { return Ok(()) };
+async fn upgrade_through(prerequisites: &[&str]) -> Result<()> {
+    let Some(bases) = bases(prerequisites)? else { return Ok(()) };
     let mut options = Options::new(3, bases[0].clone(), Executables::find()?);
     // On a busy machine somebody else would be elected meanwhile, and that ends the session of mariadb-upgrade.
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3_000.into()));

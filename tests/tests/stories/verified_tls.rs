@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::path::Path;
-use xenon_testkit::{Flavor, Installation, LocalCluster};
+use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{HEALS, REBUILT, Story, configure, make_private, options_of};
 
 fn write_authority(path: &Path, name: &str) -> Result<CertifiedIssuer<'static, KeyPair>> {
@@ -72,14 +72,6 @@ async fn verifies_the_source(flavor: Flavor) -> Result<()> {
     cluster.end()
 }
 
-fn has_mariadb() -> Result<bool> {
-    let has = Installation::from_environment(Flavor::MariaDb)?.is_some();
-    if !has {
-        xenon_skip::missing_mariadb();
-    }
-    Ok(has)
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_verifies_the_source() -> Result<()> {
     verifies_the_source(Flavor::MySql).await
@@ -87,14 +79,11 @@ async fn mysql_verifies_the_source() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_verifies_the_source() -> Result<()> {
-    if has_mariadb()? { verifies_the_source(Flavor::MariaDb).await } else { Ok(()) }
+    verifies_the_source(Flavor::MariaDb).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_in_clear_text_is_reported_and_refused_with_a_ca() -> Result<()> {
-    if !has_mariadb()? {
-        return Ok(());
-    }
     let mut options = options_of(Flavor::MariaDb, 2)?;
     options.server_lines.push("skip-ssl".to_owned());
     let (story, leader) = Story::quiet_on(LocalCluster::create(options)?).await?;

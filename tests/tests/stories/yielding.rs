@@ -202,10 +202,7 @@ async fn the_old_primary_leads_again_on_mariadb() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_leader_yields_to_an_agent_of_the_previous_release() -> Result<()> {
-    let Some(directory) = std::env::var_os("XENON_PREVIOUS_BIN_DIR").filter(|it| !it.is_empty()) else {
-        xenon_skip::missing("the previous release (scripts/released, XENON_PREVIOUS_BIN_DIR)");
-        return Ok(());
-    };
+    let directory = xenon_skip::require("previous-release");
     let it = Backlogged::start(Flavor::MariaDb).await?;
     let cluster = &it.story.cluster;
     it.crash_after(async { Ok(()) }).await?;

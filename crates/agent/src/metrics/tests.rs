@@ -423,12 +423,7 @@ fn sample_dashboard_is_valid() {
 fn passes_promtool() {
     use std::io::Write as _;
     use std::process::{Command, Stdio};
-    let promtool =
-        std::env::var_os("PROMTOOL").filter(|path| !path.is_empty()).unwrap_or_else(|| "promtool".into());
-    if Command::new(&promtool).arg("--version").output().is_err() {
-        xenon_skip::missing("promtool (scripts/promtool, PROMTOOL)");
-        return;
-    }
+    let promtool = xenon_skip::require("promtool");
     let rules = repository().join("docs/samples/alerts.yml");
     let checked = Command::new(&promtool).args(["check", "rules"]).arg(rules).output().expect("promtool");
     assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stdout));

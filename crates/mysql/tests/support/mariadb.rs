@@ -19,13 +19,9 @@ const SQL_FILES: [&str; 5] = [
 ];
 
 impl Server {
-    /// Starts a MariaDB server, or reports a skip and returns `None` if MariaDB is not installed.
-    pub async fn start_mariadb(number: u8, settings: &str) -> Option<Self> {
-        let Some(base) = std::env::var_os("MARIADB_BASEDIR").filter(|base| !base.is_empty()) else {
-            xenon_skip::missing_mariadb();
-            return None;
-        };
-        let base = PathBuf::from(base);
+    /// Starts a MariaDB server, or ends the test as skipped if MariaDB is not installed.
+    pub async fn start_mariadb(number: u8, settings: &str) -> Self {
+        let base = xenon_skip::require("mariadb");
         let dir = tempfile::Builder::new().prefix("xenon-mariadb-").tempdir_in(scratch()).unwrap();
         let copied = Command::new("cp").arg("-a").arg(template(&base)).arg(dir.path().join("data")).status();
         assert!(copied.unwrap().success());
@@ -36,7 +32,7 @@ impl Server {
         let mysqld = Mysqld::start(&options).await.expect("start");
         let server = Self { mysql_client, mysqld, options, host, port, dir };
         server.wait_connecting().await;
-        Some(server)
+        server
     }
 
     /// Waits until a plain client can connect.

@@ -32,9 +32,7 @@ pub(crate) type Case = (&'static str, fn(&mut Fixture<'_>));
 
 /// Runs each case with a new router and empty tables.
 pub(crate) fn run(flavor: Flavor, cases: &[Case]) {
-    let Some(base) = Installation::from_environment(flavor).unwrap() else {
-        return xenon_skip::missing(flavor);
-    };
+    let base = xenon_testkit::require_server(flavor).unwrap();
     let server = PlainServer::start(&base).unwrap();
     Fixture::new(&server, &base).admin.run(SCHEMA);
     let fails = |(name, case): &&Case| {

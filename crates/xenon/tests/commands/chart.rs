@@ -2,7 +2,6 @@
 
 use assert_cmd::Command;
 use serde_json::{Value, json};
-use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -29,20 +28,11 @@ fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().unwrap_or_else(|| panic!("{value} is not a list")).iter()
 }
 
-/// Returns the program that a variable names, or reports the test as skipped.
-fn prerequisite(variable: &str) -> Option<OsString> {
-    let path = std::env::var_os(variable).filter(|path| !path.is_empty());
-    if path.is_none() {
-        xenon_skip::missing(format_args!("{variable}, which `make test` sets"));
-    }
-    path
-}
-
-struct Helm(OsString);
+struct Helm(PathBuf);
 
 impl Helm {
-    fn find() -> Option<Self> {
-        prerequisite("HELM").map(Self)
+    fn find() -> Self {
+        Self(xenon_skip::require("helm"))
     }
 
     fn template(&self, chart: &Path, files: &[PathBuf], values: &Value) -> Result<String, String> {
@@ -136,7 +126,7 @@ impl Release {
 
 #[test]
 fn the_agent_accepts_the_rendered_configuration() {
-    let Some(helm) = Helm::find() else { return };
+    let helm = Helm::find();
     let minimal = helm.render("minimal", &json!({})).load_config();
     assert_eq!(
         minimal.server.endpoint.to_string(),
@@ -152,8 +142,8 @@ fn the_agent_accepts_the_rendered_configuration() {
 
 #[test]
 fn values_arrive_unchanged() {
-    let Some(helm) = Helm::find() else { return };
-    let Some(basedir) = prerequisite("MYSQL_BASEDIR") else { return };
+    let helm = Helm::find();
+    let basedir = xenon_skip::require("mysql");
     let awkward = r#"{{ .Release.Name }} a: "b" # 'c' \n $(HOME) <ü>"#;
     let options = json!({"a": 8_589_934_592_u64, "b": false, "c": 0.5, "d": ["x", 0], "e": "", "f": awkward, "g": null});
     let release = helm.render(
@@ -181,7 +171,7 @@ fn values_arrive_unchanged() {
 
 #[test]
 fn a_new_configuration_restarts_the_pods_and_scaling_does_not() {
-    let Some(helm) = Helm::find() else { return };
+    let helm = Helm::find();
     let pod = |values| helm.render("minimal", &values).pod("StatefulSet").clone();
     let original = pod(json!({}));
     assert_eq!(pod(json!({"replicas": 5})), original);
@@ -191,7 +181,7 @@ fn a_new_configuration_restarts_the_pods_and_scaling_does_not() {
 
 #[test]
 fn selectors_match_only_database_pods_and_all_pods_are_unprivileged() {
-    let Some(helm) = Helm::find() else { return };
+    let helm = Helm::find();
     let release = helm.render("full", &json!({}));
     let services = release.all("Service").map(|service| &service["spec"]["selector"]);
     let others = ["StatefulSet", "PodDisruptionBudget", "PodMonitor"];
@@ -216,7 +206,7 @@ fn selectors_match_only_database_pods_and_all_pods_are_unprivileged() {
 /// The release is broken by a missing Secret, so the command fails before it contacts a node.
 #[test]
 fn the_resize_job_of_a_broken_release_fails_only_when_scaling() {
-    let Some(helm) = Helm::find() else { return };
+    let helm = Helm::find();
     let release = helm.render("minimal", &json!({}));
     let dir = tempfile::tempdir().unwrap();
     let relocate = |text: &str| text.replace("/etc/xenon", dir.path().to_str().unwrap());
@@ -238,7 +228,7 @@ fn the_resize_job_of_a_broken_release_fails_only_when_scaling() {
 
 #[test]
 fn bad_values_are_refused() {
-    let Some(helm) = Helm::find() else { return };
+    let helm = Helm::find();
     for (values, named) in [
         (json!({"replicas": 0}), "replicas"),
         (json!({"replicaCount": 3}), "replicaCount"),
@@ -266,8 +256,8 @@ fn bad_values_are_refused() {
 
 #[test]
 fn alert_rules_are_valid_and_limited_to_the_release() {
-    let Some(helm) = Helm::find() else { return };
-    let Some(promtool) = prerequisite("PROMTOOL") else { return };
+    let helm = Helm::find();
+    let promtool = xenon_skip::require("promtool");
     let rules = helm.render("full", &json!({})).get("PrometheusRule")["spec"].clone();
     for rule in items(&rules["groups"]).flat_map(|group| items(&group["rules"])) {
         let count = |part| text(&rule["expr"]).matches(part).count();

@@ -18,6 +18,7 @@ mod majority;
 mod names;
 mod reports;
 mod rolling;
+mod scripts;
 mod status;
 mod tables;
 mod top;

@@ -120,8 +120,7 @@ async fn has_options_and_accounts(story: &Story, admin: &Account) -> Result<()> 
     Ok(())
 }
 
-async fn initializes(nodes: Option<NewNodes>) -> Result<()> {
-    let Some(nodes) = nodes else { return Ok(()) };
+async fn initializes(nodes: NewNodes) -> Result<()> {
     let admin = Account { user: "dba".to_owned(), password: format!("two;\nlines {AGENT_PASSWORD}") };
     nodes.set("bootstrap.admin-user", &admin.user)?;
     nodes.set("bootstrap.admin-passwd", &admin.password)?;
@@ -145,8 +144,8 @@ async fn initializes_mariadb() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_initializes_older_mysql() -> Result<()> {
     for version in ["5.7.20", "8.0.20", "8.4"] {
-        let Some(options) = options_of_release(version, 1)? else { continue };
-        initializes(Some(NewNodes::create(options, None)?)).await?;
+        let options = options_of_release(version, 1)?;
+        initializes(NewNodes::create(options, None)?).await?;
     }
     Ok(())
 }

@@ -112,7 +112,7 @@ async fn rescues_without_privileges(nodes: &NewNodes, leader: usize) -> Result<(
 }
 
 async fn returns_from_its_store(flavor: Flavor) -> Result<()> {
-    let Some(nodes) = NewNodes::unprivileged(flavor, 2)? else { return Ok(()) };
+    let nodes = NewNodes::unprivileged(flavor, 2)?;
     let story = &nodes.story;
     let store = story.cluster.dir().join("store").display().to_string();
     forms_once_the_store_is_readable(&nodes, &store).await?;

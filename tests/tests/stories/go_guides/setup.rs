@@ -22,7 +22,7 @@ pub(super) fn on_release(
         xenon_skip::unsupported(obstacle);
         return Ok(());
     }
-    let Some(mut options) = options_of_release(release, nodes)? else { return Ok(()) };
+    let mut options = options_of_release(release, nodes)?;
     let network = Arc::new(Network::create()?);
     options.network = Some(Arc::clone(&network));
     options.without_secret = true;

@@ -25,11 +25,12 @@ pub(crate) struct Session(Sql);
 impl Haproxy {
     /// `None` when it is not installed.
     pub(crate) async fn start(cluster: &LocalCluster) -> Result<Option<Haproxy>> {
-        let places = ["/usr/sbin/haproxy", "/usr/local/sbin/haproxy", "/usr/bin/haproxy"];
-        let Some(program) = places.iter().map(Path::new).find(|path| path.is_file()) else {
-            xenon_skip::missing_package("haproxy");
+        if !xenon_skip::has("haproxy") {
             return Ok(None);
-        };
+        }
+        // An ordinary user's PATH lacks /usr/sbin.
+        let packaged = Path::new("/usr/sbin/haproxy");
+        let program = if packaged.is_file() { packaged } else { Path::new("haproxy") };
         let file = config(cluster)?;
         let checked = Command::new(program).arg("-c").arg("-f").arg(&file).output()?;
         ensure!(

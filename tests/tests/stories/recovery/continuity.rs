@@ -10,8 +10,8 @@ use xenon_tests::{HEALS, REBUILT, Story, options_of, wait_for_success};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn continues_after_a_rebuild_and_forks_after_a_forced_majority() -> Result<()> {
-    let Some(options) = mariadb_options(2) else { return Ok(()) };
-    let Some(mut store) = Store::minio().await? else { return Ok(()) };
+    let options = mariadb_options(2)?;
+    let mut store = Store::minio().await?;
     let mut shop = Shop::start(options, &store).await?;
     member_supplies_what_a_rebuilt_leader_lacks(&mut shop, store.minio.as_mut().context("MinIO")?).await?;
     forced_majority_leaves_the_degraded_primarys_history(&mut shop).await
@@ -69,7 +69,7 @@ async fn covers_idle_time_and_reports_imports() -> Result<()> {
 /// The empty cluster has the same server ID and a later term, so its GTID set contains the archived one.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_cluster_does_not_take_over_the_store() -> Result<()> {
-    let Some(options) = mariadb_options(1) else { return Ok(()) };
+    let options = mariadb_options(1)?;
     let store = Store::directory()?;
     let options = Shop::options(options, &store);
     let (lost, _) = Story::quiet_on(LocalCluster::create(options.clone())?).await?;
@@ -88,7 +88,7 @@ async fn an_empty_cluster_does_not_take_over_the_store() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn warns_about_encrypted_binary_logs() -> Result<()> {
-    let Some(mut options) = mariadb_options(1) else { return Ok(()) };
+    let mut options = mariadb_options(1)?;
     let (store, dir) = (Store::directory()?, tempfile::tempdir()?);
     let keys = dir.path().join("keys");
     std::fs::write(&keys, format!("1;{}\n", "5a".repeat(32)))?;

@@ -10,8 +10,8 @@ use xenon_tests::{HEALS, REBUILT, configure, wait_for_success};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn store_outage_neither_blocks_commits_nor_fills_the_disk() -> Result<()> {
-    let Some(mut options) = mariadb_options(1) else { return Ok(()) };
-    let Some(mut store) = Store::minio().await? else { return Ok(()) };
+    let mut options = mariadb_options(1)?;
+    let mut store = Store::minio().await?;
     set(&mut options, "raft", "purge-binlog-interval", 300);
     let mut shop = Shop::start(options, &store).await?;
     let minio = store.minio.as_mut().context("MinIO")?;

@@ -12,7 +12,7 @@ use xenon_tests::{HEALS, wait_for_success};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refuses_bad_targets_keys_and_pieces_before_replacing_data() -> Result<()> {
-    let Some(options) = mariadb_options(1) else { return Ok(()) };
+    let options = mariadb_options(1)?;
     let store = Store::directory()?.encrypted()?;
     let mut shop = Shop::start(options, &store).await?;
     shop.add_orders().await?;

@@ -9,7 +9,7 @@ use xenon_tests::{HEALS, REBUILT, wait_for_success};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keeps_the_logs_for_a_lagging_replicas_backup() -> Result<()> {
-    let Some(mut options) = mariadb_options(3) else { return Ok(()) };
+    let mut options = mariadb_options(3)?;
     set(&mut options, "backup", "keep", "1s");
     let store = Store::directory()?;
     let mut shop = Shop::start(options, &store).await?;

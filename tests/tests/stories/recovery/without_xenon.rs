@@ -17,7 +17,7 @@ const SELECT: &str =
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restores_with_standard_tools_on_mariadb() -> Result<()> {
-    let Some(options) = mariadb_options(1) else { return Ok(()) };
+    let options = mariadb_options(1)?;
     Box::pin(restores(options)).await
 }
 
@@ -27,12 +27,7 @@ async fn nightly_restores_with_standard_tools() -> Result<()> {
 }
 
 async fn restores(options: Options) -> Result<()> {
-    let has_tools =
-        Command::new("/usr/bin/python3").args(["-c", "import cryptography, zstandard"]).output().await;
-    if !has_tools.is_ok_and(|output| output.status.success()) {
-        xenon_skip::missing_package("python3-cryptography and python3-zstandard");
-        return Ok(());
-    }
+    xenon_skip::require("python-modules");
     let store = Store::directory()?.encrypted()?;
     let mut shop = Shop::start(options, &store).await?;
     for _ in 0..2 {

@@ -23,8 +23,7 @@ pub(crate) struct Keepalived {
 impl Keepalived {
     /// `None` when it is not installed.
     pub(crate) fn start(story: &Story, network: &Network) -> Result<Option<Self>> {
-        if ![PROGRAM, "/usr/bin/curl"].iter().all(|program| Path::new(program).is_file()) {
-            xenon_skip::missing_package("keepalived and curl");
+        if !xenon_skip::has("keepalived") || !xenon_skip::has("curl") {
             return Ok(None);
         }
         let mut started = Self { hosts: Vec::new() };

@@ -1,0 +1,133 @@
+//! The scripts behind `make play` and `make test`, in a checkout whose downloads and installer are substitutes.
+
+use assert_cmd::Command;
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+use std::time::Duration;
+use tempfile::TempDir;
+
+struct Checkout(TempDir);
+
+#[derive(Debug)]
+struct Outcome {
+    code: Option<i32>,
+    out: String,
+    err: String,
+}
+
+impl Checkout {
+    fn new() -> Self {
+        let checkout = Self(TempDir::new().unwrap());
+        let root = checkout.0.path();
+        let real = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        fs::create_dir(root.join("scripts")).unwrap();
+        for file in ["Cargo.toml", "scripts/setup", "scripts/play-server", "scripts/test-summary"] {
+            symlink(real.join(file), root.join(file)).unwrap();
+        }
+        for program in ["install-packages", "sudo", "apt-get", "micromamba"] {
+            checkout.write(program, "exit 1");
+        }
+        checkout
+    }
+
+    fn write(&self, script: &str, text: &str) {
+        let path = self.0.path().join("scripts").join(script);
+        fs::write(&path, format!("#!/bin/sh\n{text}\n")).unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    fn run(&self, line: &str) -> Outcome {
+        let mut shell = Command::new("sh");
+        shell.current_dir(&self.0).args(["-c", &format!("PATH=$PWD/scripts:$PATH; {line}")]);
+        for variable in ["XENON_REQUIRE_PREREQUISITES", "XENON_MISSING", "MYSQL_BASEDIR", "MARIADB_BASEDIR"] {
+            shell.env_remove(variable);
+        }
+        let output = shell.timeout(Duration::from_secs(60)).output().unwrap();
+        Outcome {
+            code: output.status.code(),
+            out: String::from_utf8(output.stdout).unwrap(),
+            err: String::from_utf8(output.stderr).unwrap(),
+        }
+    }
+}
+
+#[test]
+fn a_missing_optional_prerequisite_is_announced_once_and_fails_only_in_ci() {
+    let checkout = Checkout::new();
+    let list = "package tool 'play?' tool-package false\n\
+                package unused lint unused-package false\n\
+                download good play GOOD_DIR scripts/good\n\
+                download bad 'play?' BAD_DIR scripts/bad";
+    checkout.write("prerequisites", list);
+    checkout.write("good", "echo \"/Ann's cache\"");
+    checkout.write("bad", "echo 'download failed' >&2; exit 100");
+
+    let outcome = checkout.run("eval \"$(setup --exports play)\"; setup --find good && setup --find bad");
+    assert_eq!((outcome.code, outcome.out.as_str()), (Some(1), "/Ann's cache\n"), "{outcome:?}");
+    assert!(outcome.err.contains("install-packages tool-package\n"), "{outcome:?}");
+    assert!(outcome.err.contains("continuing without tool bad."), "{outcome:?}");
+    assert_eq!(outcome.err.matches("download failed").count(), 1, "{outcome:?}");
+
+    assert_eq!(checkout.run("setup play").code, Some(0));
+    assert_eq!(checkout.run("XENON_REQUIRE_PREREQUISITES=1 setup play").code, Some(1));
+    assert_eq!(checkout.run("BAD_DIR=mistyped setup play").code, Some(1));
+    assert_eq!(checkout.run("setup --find unlisted").code, Some(2));
+}
+
+#[test]
+fn play_takes_the_first_available_server_of_the_requested_family() {
+    let checkout = Checkout::new();
+    for (mysql, mariadb, line, options) in [
+        ("*", "*", "play-server", Some("--server mysql --basedir '/basedir'")),
+        ("older", "*", "play-server", Some("--server mariadb --basedir '/installed'")),
+        ("older", "basedir", "play-server", Some("--server mysql --basedir '/older'")),
+        ("none", "basedir", "play-server", Some("--server mariadb --basedir '/basedir'")),
+        ("*", "*", "play-server --server=mariadb", Some("--basedir '/installed'")),
+        ("none", "none", "play-server --basedir /opt/mysql", Some("")),
+        ("none", "*", "play-server --server mysql", None),
+        ("none", "*", "MYSQL_BASEDIR=/mistyped play-server", None),
+    ] {
+        for (script, working) in [("mysql", mysql), ("mariadb", mariadb)] {
+            checkout.write(script, &format!("case $1 in {working}) echo /$1 ;; *) exit 1 ;; esac"));
+        }
+        let outcome = checkout.run(line);
+        assert_eq!((outcome.code == Some(0)).then(|| outcome.out.trim()), options, "{line}: {outcome:?}");
+    }
+}
+
+#[test]
+fn play_without_a_server_prints_the_command_of_the_distribution() {
+    let checkout = Checkout::new();
+    checkout.write("mysql", "exit 1");
+    checkout.write("mariadb", "exit 1");
+    for (release, advice) in [
+        ("ID=linuxmint\nID_LIKE='ubuntu debian'", "apt-get install mariadb-server"),
+        ("ID=fedora", "dnf install mariadb-server"),
+        ("ID=unknown", "Set MYSQL_BASEDIR"),
+    ] {
+        checkout.write("os-release", release);
+        let outcome = checkout.run("XENON_OS_RELEASE=scripts/os-release play-server");
+        assert!(outcome.code == Some(1) && outcome.err.contains(advice), "{outcome:?}");
+    }
+}
+
+#[test]
+fn the_summary_counts_each_test_once() {
+    let checkout = Checkout::new();
+    let report = r#"
+        <testcase name="passes"/>
+        <testcase name="skips_twice">
+            <system-err>SKIPPED: needs root
+SKIPPED: needs jq</system-err>
+        </testcase>
+        <testcase name="skips_a_part_and_fails">
+            <failure type="test failure"/>
+            <system-err>SKIPPED: needs root</system-err>
+        </testcase>
+        <testcase name="passes_too"/>"#;
+    fs::write(checkout.0.path().join("junit.xml"), report).unwrap();
+    let summary = checkout.run("test-summary junit.xml").out;
+    assert!(summary.starts_with("FAILED skips_a_part_and_fails\n"), "{summary}");
+    assert!(summary.ends_with(" 1 needs root\n\n2 passed, 1 skipped, 1 failed\n"), "{summary}");
+}
