@@ -42,7 +42,6 @@ mod peer_tls;
 mod persisted;
 mod process_list;
 mod purge;
-mod redact;
 mod relay_log_names;
 mod running_statements;
 mod semi_sync_replicas;

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use mysql_async::Row;
 use tokio::time::Instant;
+use xenon_dialect::without_credentials;
 use xenon_dialect::{Dialect, new_semi_sync_name};
 use xenon_plan::SqlError;
 use xenon_plan::observation::{
@@ -13,7 +14,6 @@ use xenon_plan::observation::{
 };
 
 use crate::link::{Link, Rows, named, text};
-use crate::redact::without_credentials;
 use crate::{lag, mariadb};
 
 pub(crate) const WHAT: &str = "observing mysqld";

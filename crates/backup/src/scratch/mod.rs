@@ -112,8 +112,8 @@ impl Scratch {
             if record.last_lines.is_empty() {
                 let path = options.work.path().join(OUTPUT_FILE);
                 let output = tokio::fs::read_to_string(&path).await.unwrap_or_default();
-                record.last_lines =
-                    output.lines().filter(|line| line.contains("ERROR")).map(str::to_owned).collect();
+                record.last_lines = xenon_dialect::log_without_credentials(&output, false);
+                record.last_lines.retain(|line| line.contains("ERROR"));
                 record.log_file = Some(path);
             }
             return Err(CopyError::Scratch { what: what.to_owned(), output: record.to_string() });

@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use xenon_dialect::without_credentials;
 use xenon_plan::SqlError;
 
 use super::{Control, Stopped};
 use crate::link::{named, text, until};
 use crate::literal::quoted;
 use crate::mariadb::replay_options;
-use crate::redact::without_credentials;
 use crate::relay_log_names::{relay_log_basename, relay_log_index};
 
 /// The channel's name; small letters, as in the names of its files.

@@ -110,7 +110,9 @@ fn end_of(path: &Path, from: u64, bytes_max: u64) -> String {
 
 fn last_lines(path: &Path, from: u64) -> Vec<String> {
     let text = end_of(path, from, CLOSING_EVENT_BYTES_MAX);
-    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    let is_excerpt = text.len() as u64 >= CLOSING_EVENT_BYTES_MAX;
+    let redacted = xenon_dialect::log_without_credentials(&text, is_excerpt);
+    let lines: Vec<&str> = redacted.iter().map(String::as_str).collect();
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(LAST_LINES));
     let this_run = match last.iter().any(|line| line.contains(STARTING)) {
         true => earlier.len(),
@@ -177,6 +179,15 @@ mod tests {
         assert_eq!(last_lines(&path, old.len() as u64), ["line 0"]);
         assert_eq!(last_lines(&path, 1_000_000), ["old line", "line 0"]);
         assert!(last_lines(Path::new("/nowhere"), 0).is_empty());
+    }
+
+    #[test]
+    fn the_last_lines_quote_no_password() {
+        let log = tempfile::NamedTempFile::new().expect("file");
+        let entry = "2026-01-02 10:00:00 5 [ERROR] Slave SQL: Query: 'CREATE USER a IDENTIFIED BY 'secret''";
+        std::fs::write(&log, entry).expect("write");
+        let shown = last_lines(log.path(), 0).concat();
+        assert!(shown.contains("CREATE USER a") && !shown.contains("secret"), "{shown}");
     }
 
     /// The log imitates a MySQL 5.7 server that fails to start.
