@@ -1,6 +1,7 @@
 //! Runs one command line of the configuration, with a deadline and bounded output.
 
 use rustix::process::{Pid, Signal, kill_process_group};
+use std::os::fd::AsFd;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -11,8 +12,7 @@ use xenon_node::HookFailure;
 
 /// The number of bytes that are kept of a command's output.
 const OUTPUT_BYTES_MAX: usize = 4096;
-/// The time for killed processes to close their pipes. A process that left the group, and so lives on, never
-/// does.
+/// The time for a killed command to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -93,14 +93,24 @@ impl ShellCommand {
                 let _ = stdin.write_all(&self.stdin).await;
             }
         };
+        let mut stderr = Capture::new(child.stderr.take());
+        let mut stdout = Capture::new(child.stdout.take());
         // Serve all pipes concurrently, because a command blocks when one is full.
-        let ((), stderr, stdout) = tokio::join!(feed, drain(child.stderr.take()), drain(child.stdout.take()));
-        let mut text = String::from_utf8_lossy(&[stderr, stdout].concat()).into_owned();
+        let serve = async {
+            tokio::join!(feed, stderr.read_to_end(), stdout.read_to_end());
+            std::future::pending().await
+        };
+        // The exit decides. A process that the command leaves in the background keeps the pipes open.
+        let exited = tokio::select! {
+            exited = child.wait() => exited,
+            never = serve => never,
+        };
+        let mut text = String::from_utf8_lossy(&[stderr.finish(), stdout.finish()].concat()).into_owned();
         if let Some(secret) = self.secret.as_ref().filter(|secret| !secret.is_empty()) {
             text = text.replace(secret.expose(), "***");
         }
         let text = text.trim();
-        match child.wait().await {
+        match exited {
             Ok(status) if status.code().is_some_and(|code| code == 0 || Some(code) == self.also_success) => {
                 Ok(text.to_owned())
             }
@@ -114,16 +124,37 @@ pub(super) fn pid_of(child: &Child) -> Option<Pid> {
     Pid::from_raw(child.id()?.try_into().ok()?)
 }
 
-/// Reads to the end and keeps the beginning.
-async fn drain(from: Option<impl AsyncReadExt + Unpin>) -> Vec<u8> {
-    let mut output = Vec::new();
-    let Some(mut from) = from else { return output };
-    let mut bytes = [0; 1024];
-    while let Ok(read @ 1..) = from.read(&mut bytes).await {
-        let room = OUTPUT_BYTES_MAX.saturating_sub(output.len());
-        output.extend(bytes.iter().take(read.min(room)));
+/// The beginning of a command's output on one pipe.
+struct Capture<P> {
+    pipe: Option<P>,
+    output: Vec<u8>,
+}
+
+impl<P: AsyncReadExt + AsFd + Unpin + Send + 'static> Capture<P> {
+    fn new(pipe: Option<P>) -> Self {
+        Self { pipe, output: Vec::new() }
     }
-    output
+
+    async fn read_to_end(&mut self) {
+        let Some(pipe) = &mut self.pipe else { return };
+        let mut bytes = [0; 1024];
+        while let Ok(read @ 1..) = pipe.read(&mut bytes).await {
+            let room = OUTPUT_BYTES_MAX.saturating_sub(self.output.len());
+            self.output.extend(bytes.iter().take(read.min(room)));
+        }
+    }
+
+    /// Returns the output of a command that has exited, including the part that is still in the pipe.
+    fn finish(mut self) -> Vec<u8> {
+        let Some(mut pipe) = self.pipe else { return self.output };
+        let mut rest = vec![0; OUTPUT_BYTES_MAX.saturating_sub(self.output.len())];
+        // The pipe does not block.
+        let read = rustix::io::read(&pipe, rest.as_mut_slice()).unwrap_or(0);
+        self.output.extend(rest.iter().take(read));
+        // Closing the pipe would kill a background process at its next output.
+        tokio::spawn(async move { tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await });
+        self.output
+    }
 }
 
 #[cfg(test)]
@@ -147,6 +178,17 @@ mod tests {
         assert!(matches!(error, HookFailure::Exited(_)));
         let error = error.to_string();
         assert!(error.contains("exit status: 2") && error.contains("no such device"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn the_exit_code_decides_whatever_stays_in_the_background() {
+        // The background process ends with this directory.
+        let dir = tempfile::tempdir().unwrap();
+        let background = format!("while [ -d {} ]; do sleep 0.1; done &", dir.path().display());
+        let success = ended(&format!("{background} echo fenced"), Vec::new(), TEST_TIMEOUT).await;
+        assert_eq!(success.unwrap(), "fenced");
+        let failure = ended(&format!("{background} exit 3"), Vec::new(), TEST_TIMEOUT).await;
+        assert!(matches!(failure, Err(HookFailure::Exited(_))), "{failure:?}");
     }
 
     #[tokio::test]
