@@ -83,7 +83,9 @@ async fn drain_commits(client: &MysqlClient, descriptors: &Path) -> anyhow::Resu
         ensure!(closed == ReadOnlyOutcome::Done, "writes did not finish within {CLOSE_TIMEOUT:?}");
         // XA statements and some routines can still write under read_only.
         control.set_offline(true, QUERY_TIMEOUT).await?;
-        control.kill_sessions(QUERY_TIMEOUT).await?;
+        if let Some(error) = control.kill_sessions(QUERY_TIMEOUT).await?.refused {
+            bail!("a client session cannot be ended, and could still commit: {error}");
+        }
         let source = client.observe(QUERY_TIMEOUT).await?.semi_sync_source;
         ensure!(source.is_none_or(|source| source.waiting_sessions == 0), "commits wait for a replica");
     }

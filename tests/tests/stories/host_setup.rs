@@ -135,3 +135,25 @@ async fn status_reports_statement_logging_and_repeated_crashes() -> Result<()> {
     println!("{}", cluster.wait_until(HEALS, "status counts the crashes", reports).await?.value);
     cluster.end()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_is_killed_if_a_session_cannot_be_ended() -> Result<()> {
+    let options = xenon_tests::options_of(xenon_testkit::Flavor::MySql, 2)?;
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    let cluster = &story.cluster;
+    let mut privileged = cluster.admin(primary).await?;
+    let account = "CREATE USER limited IDENTIFIED BY 'limited-password'; GRANT ALL ON *.* TO limited; \
+                   REVOKE SYSTEM_USER ON *.* FROM limited";
+    privileged.run(account, HEALS).await?;
+    (0..2).try_for_each(|node| cluster.kill_agent(node))?;
+    // The limited account could not end the sessions of the killed agent either.
+    let agent_sessions =
+        "performance_schema.session_connect_attrs WHERE ATTR_NAME = 'program_name' AND ATTR_VALUE = 'xenon'";
+    story.wait_for_count(primary, agent_sessions, 0).await?;
+    xenon_tests::configure(cluster, "mysql.admin", |_, _| "limited".into())?;
+    xenon_tests::configure(cluster, "mysql.passwd", |_, _| "limited-password".into())?;
+    let output = stop_mysqld(cluster, primary).await?;
+    let log = String::from_utf8([output.stdout, output.stderr].concat())?;
+    ensure!(log.contains("killing mysqld") && log.contains("a client session cannot be ended"), "{log}");
+    cluster.end()
+}
