@@ -179,8 +179,11 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     reload::server_certificate(&reloader, &context);
     let mut process = Process::default();
     let mysqld = found.map(|mysqld| process.watch(mysqld, &context));
-    let observe =
-        if witness { Arc::default() } else { observer::spawn(mysql_client, times, inputs.clone())? };
+    let observe = if witness {
+        Arc::default()
+    } else {
+        observer::spawn(mysql_client, process.subscribe(), times, inputs.clone())?
+    };
     let (left, dead, rebuild) = load_previous_state(dir, &events).await;
     let http = http::start(&config, inputs.clone(), api_client, events.clone(), &reloader);
     // A bad certificate for the client ports must not stop the agent from managing its server.

@@ -61,6 +61,13 @@ pub fn read_stat(pid: Pid) -> Option<Stat> {
     StatFile::open(pid).ok()?.read().ok()?
 }
 
+/// Returns whether any thread of the process is using a CPU or waiting for one.
+pub fn has_runnable_thread(pid: i32) -> bool {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let mut stats = threads.filter_map(|thread| parse(&std::fs::read(thread.path().join("stat")).ok()?));
+    stats.any(|stat| stat.state == 'R')
+}
+
 fn parse(line: &[u8]) -> Option<Stat> {
     // The second field is the name in parentheses, which may itself hold spaces and parentheses.
     let close = line.iter().rposition(|byte| *byte == b')')?;

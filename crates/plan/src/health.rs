@@ -8,7 +8,7 @@ pub enum Verdict {
     Dead,
     /// The process has not answered yet. A long crash recovery is not a hang.
     Starting,
-    /// The server answers.
+    /// The server answers, or is busy.
     Serving,
     /// The server answered before, but missed this many probes in a row.
     Missing(u32),
@@ -25,6 +25,9 @@ pub enum Probe {
     Answered,
     /// The server did not answer within the deadline.
     TimedOut,
+    /// The server did not answer within the deadline, but its threads are running. Probes queue behind clients in a
+    /// thread pool, and on a host without free CPU time.
+    Busy,
     /// The server (or the kernel) refused the connection, or said that it shuts down.
     Refused,
     /// The server is alive, but has no free connection or refuses the login.
@@ -86,6 +89,8 @@ impl Health {
             // Ignore late results for a process that has exited.
             (_, Verdict::Dead) => Verdict::Dead,
             (Probe::Answered | Probe::Rejected, _) => Verdict::Serving,
+            (Probe::Busy, Verdict::Missing(_)) => Verdict::Serving,
+            (Probe::Busy, verdict) => verdict,
             (_, Verdict::Starting) if self.silences_to_hang.is_some_and(|bound| self.silences >= bound) => {
                 Verdict::Hung
             }

@@ -30,6 +30,7 @@ mod locks;
 mod logins;
 mod non_members;
 pub mod observation;
+mod overload;
 pub mod primary_tasks;
 mod promote;
 pub mod purge;
@@ -70,6 +71,7 @@ pub use logins::Logins;
 pub use non_members::{
     Acknowledgers, AcknowledgingList, AcknowledgingReplica, NON_MEMBER_TIMEOUT_MS, NonMembers,
 };
+pub use overload::Overload;
 pub use promote::{NO_TIMEOUT_MS, is_promoted};
 pub use query_results::{
     AccountCheck, BinlogPosition, Classification, Committing, LogPaths, Purged, Search, ServerPaths,

@@ -63,6 +63,7 @@ mod mount_point;
 mod mysql57;
 mod new_addresses;
 mod no_candidate;
+mod overload;
 mod parallel_applier;
 mod partition;
 mod paused;

@@ -4,7 +4,7 @@ use crate::alarm::{Alarm, next_tick};
 use crate::input::Input;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use xenon_config::Timers;
 use xenon_mysql::MysqlClient;
 use xenon_plan::SqlError;
@@ -20,13 +20,14 @@ const SESSION_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Starts the monitoring tasks. Notifying the returned handle triggers an immediate observation.
 pub(crate) fn spawn(
     mysql_client: MysqlClient,
+    pid: watch::Receiver<Option<i32>>,
     times: Timers,
     inputs: mpsc::Sender<Input>,
 ) -> std::io::Result<Arc<Notify>> {
     let (poke, first) = (Arc::new(Notify::new()), Instant::now());
     tokio::spawn(observe(mysql_client.clone(), Arc::clone(&poke), first, Alarm::new()?, inputs.clone()));
-    tokio::spawn(probes(mysql_client.clone(), times, first, Alarm::new()?, inputs.clone()));
-    tokio::spawn(session(mysql_client, times, inputs));
+    tokio::spawn(probes(mysql_client.clone(), pid.clone(), times, first, Alarm::new()?, inputs.clone()));
+    tokio::spawn(session(mysql_client, pid, times, inputs));
     Ok(poke)
 }
 
@@ -55,6 +56,7 @@ async fn observe(
 /// after one deadline plus one interval instead of two deadlines.
 async fn probes(
     mysql_client: MysqlClient,
+    pid: watch::Receiver<Option<i32>>,
     times: Timers,
     first: Instant,
     mut alarm: Alarm,
@@ -64,20 +66,36 @@ async fn probes(
     let deadline = Duration::from_millis(times.probe_deadline_ms);
     while !inputs.is_closed() {
         let (mysql_client, inputs) = (mysql_client.clone(), inputs.clone());
-        tokio::spawn(async move { probe(&mysql_client, deadline, &inputs).await });
+        let pid = *pid.borrow();
+        tokio::spawn(async move { probe(&mysql_client, pid, deadline, &inputs).await });
         // Keep a gap after a late probe, so that one short stall cannot cause two misses.
         alarm.wait_until(next_tick(first, interval, Instant::now() + interval / 2)).await;
     }
 }
 
-async fn probe(mysql_client: &MysqlClient, deadline: Duration, inputs: &mpsc::Sender<Input>) {
+async fn probe(
+    mysql_client: &MysqlClient,
+    pid: Option<i32>,
+    deadline: Duration,
+    inputs: &mpsc::Sender<Input>,
+) {
     let began = Instant::now();
     let result = mysql_client.probe(deadline).await;
     let detail = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
-    match classify_probe(&result, deadline) {
-        Some(probe) => drop(inputs.send(Input::Probed { began, probe, detail }).await),
-        None => tracing::warn!(detail, "mysqld could not be probed"),
+    let Some(mut probe) = classify_probe(&result, deadline) else {
+        return tracing::warn!(detail, "mysqld could not be probed");
+    };
+    if matches!(result, Err(SqlError::Timeout { .. })) && is_working(pid, deadline).await {
+        probe = Probe::Busy;
     }
+    let _ = inputs.send(Input::Probed { began, probe, detail }).await;
+}
+
+/// Asks the kernel for a second sign, which clients cannot delay. No thread of a stopped or deadlocked server runs.
+async fn is_working(pid: Option<i32>, deadline: Duration) -> bool {
+    let Some(pid) = pid else { return false };
+    let scan = tokio::task::spawn_blocking(move || xenon_host::has_runnable_thread(pid));
+    matches!(tokio::time::timeout(deadline, scan).await, Ok(Ok(true)))
 }
 
 /// Classifies a probe result. Returns `None` if the failure lies with the agent or its host.
@@ -98,7 +116,12 @@ fn classify_probe(result: &Result<(), SqlError>, deadline: Duration) -> Option<P
 }
 
 /// Holds an idle session to detect a shutdown early: mysqld closes sessions about a second before it exits.
-async fn session(mysql_client: MysqlClient, times: Timers, inputs: mpsc::Sender<Input>) {
+async fn session(
+    mysql_client: MysqlClient,
+    pid: watch::Receiver<Option<i32>>,
+    times: Timers,
+    inputs: mpsc::Sender<Input>,
+) {
     let deadline = Duration::from_millis(times.probe_deadline_ms);
     loop {
         let (held, error) = mysql_client.hold_session().await;
@@ -108,7 +131,8 @@ async fn session(mysql_client: MysqlClient, times: Timers, inputs: mpsc::Sender<
         if held {
             tracing::debug!(%error, "the monitoring connection to mysqld was lost");
             // The cause may also be an operator's KILL, so probe to see whether the server is shutting down.
-            probe(&mysql_client, deadline, &inputs).await;
+            let pid = *pid.borrow();
+            probe(&mysql_client, pid, deadline, &inputs).await;
         }
         tokio::time::sleep(SESSION_RETRY_INTERVAL).await;
     }

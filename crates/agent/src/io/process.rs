@@ -5,6 +5,7 @@ use crate::input::Input;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use xenon_config::Config;
 use xenon_mysqld::{ExitRecord, Mysqld, MysqldOptions, StartError};
 use xenon_node::Input as NodeInput;
@@ -37,6 +38,7 @@ pub(crate) fn options(config: &Config) -> MysqldOptions {
 #[derive(Default)]
 pub(crate) struct Process {
     mysqld: Option<Arc<Mysqld>>,
+    pid: watch::Sender<Option<i32>>,
 }
 
 impl Process {
@@ -46,7 +48,13 @@ impl Process {
         let mysqld = Arc::new(mysqld);
         tokio::spawn(report_end(Arc::clone(&mysqld), Arc::clone(context)));
         self.mysqld = Some(mysqld);
+        self.pid.send_replace(Some(known.pid));
         known
+    }
+
+    /// Returns a handle that always has the ID of the latest process.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<i32>> {
+        self.pid.subscribe()
     }
 
     pub(super) fn pid(&self) -> Option<i32> {

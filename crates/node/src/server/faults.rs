@@ -14,8 +14,8 @@ use xenon_plan::disk::worst;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::ServerState;
 use xenon_plan::{
-    ApplierWatch, CommitGroupWatch, Commits, Committing, DataDirState, Faults, LockedOut, ReadOnlyWatch,
-    ServerPaths, SqlError,
+    ApplierWatch, CommitGroupWatch, Commits, Committing, DataDirState, Faults, LockedOut, Overload,
+    ReadOnlyWatch, ServerPaths, SqlError,
 };
 
 /// The agent counts as locked out after the server has rejected it for this long.
@@ -35,6 +35,7 @@ pub(crate) struct FaultWatch {
     commits: Commits,
     commit_groups: CommitGroupWatch,
     pub(super) applier: ApplierWatch,
+    pub(super) overload: Overload,
     data: PathBuf,
     /// The current mysqld process has reported its file paths.
     paths_known: bool,
@@ -255,6 +256,7 @@ impl Server {
     pub(super) fn reset_watch(&mut self, cx: &ServerContext, out: &mut Out) {
         let watch = &mut self.watch;
         watch.commits = Commits::default();
+        watch.overload = Overload::default();
         watch.commit_groups.on_process_change();
         (watch.rejected_since, watch.unobserved) = (None, None);
         watch.paths_known = false;

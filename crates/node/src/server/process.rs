@@ -282,6 +282,13 @@ impl Server {
             return true;
         }
         let before = self.local.health.verdict();
+        let elsewhere = cx.core.heard_reports().map(|report| report.failures);
+        let failures = elsewhere.fold(self.local.recent_failures(cx.now), u32::saturating_add);
+        // A starting server is busy with its recovery.
+        let probe = match before {
+            Verdict::Starting => probe,
+            _ => self.watch.overload.weigh(cx.now_ms(), probe, failures),
+        };
         self.local.health.on_probe(probe);
         self.local.has_answered |= probe == Probe::Answered;
         // A primary that is read-only for a handover is not serving.
@@ -318,7 +325,9 @@ impl Server {
                 ask_paths(out);
                 self.local.observe_soon = true;
             }
-            (_, Verdict::Serving) => out.log(EventKind::Mysqld, "mysqld answers again"),
+            (_, Verdict::Serving) if probe != Probe::Busy => {
+                out.log(EventKind::Mysqld, "mysqld answers again")
+            }
             _ => {}
         }
         // The verdict affects eligibility, which peers must know before they choose this node as a successor.

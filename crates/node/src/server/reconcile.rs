@@ -332,6 +332,7 @@ impl Server {
             )));
         }
         if self.local.health.verdict() == Verdict::Serving {
+            warnings.extend(self.watch.overload.warning());
             warnings.extend(
                 self.watch
                     .unobserved(now, &self.local.observe_error)

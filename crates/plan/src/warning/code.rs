@@ -51,6 +51,8 @@ codes! {
     MonitorOff "monitor-off" Note;
     /// mysqld runs and does not answer.
     ServerUnresponsive "server-unresponsive" Critical;
+    /// mysqld is too busy to answer probes in time.
+    ServerOverloaded "server-overloaded" Warning;
     /// mysqld has been starting for a long time.
     SlowStart "slow-start" Warning;
     /// mysqld exits repeatedly.
