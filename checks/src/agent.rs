@@ -22,6 +22,7 @@ impl Cluster {
         mysqld: Mysqld,
         local: LocalView,
         boots: u8,
+        recorded: Option<(Uuid, GtidSet)>,
     ) -> (Node, Vec<Effect>) {
         let term = record.term;
         let is_primary = mysqld.writable && mysqld.primary.is_some_and(|primary| primary.term == term);
@@ -32,6 +33,7 @@ impl Cluster {
             primary_of_term: is_primary || !self.agent_rules.keep(AgentRule::ResumeAsPrimary),
             boot: (self.bounds.power_losses + self.bounds.row_losses + self.bounds.binlog_losses > 0)
                 .then(|| boots.to_string()),
+            recorded,
             rules: self.rules,
         });
         let node = Node {
@@ -65,9 +67,19 @@ impl Cluster {
 
     /// The agent crashes and starts again with its record and its server.
     pub(crate) fn restart(&self, state: &mut State, at: usize) -> Option<()> {
+        self.restart_with(state, at, None)
+    }
+
+    /// Like [`Self::restart`], with the position that the last agent has recorded (S3).
+    pub(crate) fn restart_with(
+        &self,
+        state: &mut State,
+        at: usize,
+        recorded: Option<(Uuid, GtidSet)>,
+    ) -> Option<()> {
         let old = Arc::clone(state.nodes.get(at)?);
         let (mut node, effects) =
-            self.start(at, old.record.clone(), old.mysqld.clone(), self.view(state, at), old.boots);
+            self.start(at, old.record.clone(), old.mysqld.clone(), self.view(state, at), old.boots, recorded);
         node.rounds = old.rounds;
         node.over = old.over;
         node.address = old.address;

@@ -2,6 +2,7 @@
 
 use crate::agent_rules::AgentRules;
 use crate::model::Action;
+use crate::volume_loss::VolumeLoss;
 use std::fmt;
 use xenon_election::{Rules, Standing, Term};
 
@@ -29,6 +30,8 @@ pub struct Cluster {
     pub losable: Vec<usize>,
     /// S4: the nodes that can lose their volume. The length of the list bounds the number of losses.
     pub volumes: Vec<usize>,
+    /// What those nodes lose.
+    pub volume_loss: VolumeLoss,
     /// C7: start without a cluster. The `candidates` may found one.
     pub forms_itself: bool,
     /// How elections begin.
@@ -190,6 +193,7 @@ impl Cluster {
             changes: Vec::new(),
             losable: Vec::new(),
             volumes: Vec::new(),
+            volume_loss: VolumeLoss::Everything,
             forms_itself: false,
             elections: Elections::CampaignNow,
             candidates: (0..count).collect(),

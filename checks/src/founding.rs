@@ -25,7 +25,7 @@ pub(crate) struct Survey {
 
 /// Builds the initial state: all servers are empty, and no node has a record.
 pub(crate) fn unformed(cluster: &Cluster) -> State {
-    let node = |at| cluster.start(at, Record::default(), Mysqld::new(at), LocalView::default(), 0).0;
+    let node = |at| cluster.start(at, Record::default(), Mysqld::new(at), LocalView::default(), 0, None).0;
     let mut state = State {
         nodes: (0..cluster.slots.len()).map(node).map(Arc::new).collect(),
         network: Network::default(),

@@ -5,8 +5,9 @@ use crate::cluster::{Change, Cluster, Elections};
 use crate::model::Action;
 use crate::runs::{
     alone, alone_with_a_tail, crash_behind_a_backlog, election_behind_a_handover, five_after_relay_log_loss,
-    fourth_that_waits_for_one, lost_volume_beside_a_stale_leader, replaced_volume, restored, rewound_too_far,
-    self_forming, three_left_of_seven, two_lost_volumes,
+    fourth_that_waits_for_one, lost_volume_beside_a_stale_leader, renamed_relay_log, replaced_volume,
+    reset_primary, restored, rewound_too_far, self_forming, three_left_of_seven, two_empty_servers,
+    two_lost_volumes,
 };
 use crate::search::Run;
 use std::time::Duration;
@@ -74,7 +75,13 @@ fn election_mutants() -> Vec<Run> {
         mutant("V3 votes before its receiver stops", Rule::FreezeBeforeVote, plain(), "I2"),
         mutant("V3 compares no positions", Rule::ComparePositions, plain(), "I2"),
         mutant("V3 spares any receiver", AgentRule::SpareCandidatesOnly, plain(), "I2"),
-        mutant("V4 an unreadable position is empty", AgentRule::ReadPosition, plain().crashes(1), "I2"),
+        // An agent that remembers a position would notice the loss (S3), so this one restarts.
+        mutant(
+            "V4 an unreadable position is empty",
+            AgentRule::ReadPosition,
+            plain().crashes(1).restarts(1).once().only_candidates(&[1]),
+            "I2",
+        ),
         mutant("F2 all own transactions are harmless", AgentRule::ClassifyFromBinlog, plain().once(), "I2"),
         mutant("V5 a primary votes and acknowledges", AgentRule::CloseBeforeReading, plain().slow(), "I2"),
         mutant("V6 an idle member votes", Rule::OnlyVotersVote, with_idle, "I2"),
@@ -239,6 +246,9 @@ fn volume_mutants() -> Vec<Run> {
         mutant("C7 the first member begins", AgentRule::FirstMemberAsksToo, self_forming(), "I10"),
         mutant("C7 ignores a rival founder", AgentRule::ClaimBeforeFounding, self_forming(), "I10"),
         mutant("C7 trusts a restarted agent", AgentRule::DistrustNewAgents, self_forming(), "I10"),
+        mutant("S3 trusts shorter logs", Rule::ContinueRecordedLogs, renamed_relay_log(), "I2"),
+        mutant("S3 leads after a reset", Rule::LossEndsLeadership, reset_primary(), "I4"),
+        mutant("S3 counts a majority without data", Rule::MajorityKeepsData, two_empty_servers(), "I2"),
         mutant("S4 takes a candidate's config", Rule::RecordFromLeaderOnly, two_lost_volumes(), "I2"),
         mutant("S4 renews a stale leader's lease", Rule::LeaseNeedsRecords, stale(), "I2"),
         mutant(

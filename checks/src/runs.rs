@@ -3,6 +3,7 @@
 use crate::cluster::{Change, Cluster, Elections};
 use crate::model::Action;
 use crate::search::Run;
+use crate::volume_loss::VolumeLoss;
 use std::time::Duration;
 use xenon_election::{Standing, Timer};
 
@@ -69,6 +70,28 @@ pub(crate) fn replaced_volume() -> Cluster {
 /// S4: the primary and a replica may lose their volumes.
 pub(crate) fn two_lost_volumes() -> Cluster {
     three().writes(1).once().only_candidates(&[1]).may_lose_volumes(&[0, 2])
+}
+
+/// S3: n3 has acknowledged a write that n2 lacks, and then these nodes may suffer a loss.
+fn loss_after_a_write(volume_loss: VolumeLoss, nodes: &[usize]) -> Cluster {
+    let cluster = three().writes(2).once().only_candidates(&[1]).may_lose_volumes(nodes);
+    Cluster { volume_loss, ..cluster }.then(vec![
+        Action::Write(0),
+        Action::Receive(2),
+        Action::Acknowledge(0),
+    ])
+}
+
+pub(crate) fn renamed_relay_log() -> Cluster {
+    loss_after_a_write(VolumeLoss::Tail, &[2])
+}
+
+pub(crate) fn reset_primary() -> Cluster {
+    loss_after_a_write(VolumeLoss::Gtids, &[0])
+}
+
+pub(crate) fn two_empty_servers() -> Cluster {
+    loss_after_a_write(VolumeLoss::Data, &[0, 2]).writes(1)
 }
 
 /// C5: the primary of a pair has acknowledged a write alone, for its replica was down, and then died.
@@ -225,6 +248,9 @@ fn test() -> Vec<Named> {
         ("a cluster forms itself", self_forming()),
         ("a lost volume", one_lost_volume().beats(0)),
         ("a replaced volume", replaced_volume()),
+        ("a renamed relay log", renamed_relay_log()),
+        ("a reset primary", reset_primary()),
+        ("two empty servers", two_empty_servers()),
         ("two lost volumes", two_lost_volumes().may_lose(&[], 1)),
         ("elections and writes", three().writes(1).slow().only_candidates(&[1])),
         ("voters freeze early", three().writes(1).slow().freezes_early().once().only_candidates(&[1])),

@@ -29,7 +29,7 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
         let record = Record { config: slot.map(|_| config.clone()), ..Record::default() };
         let mut mysqld = Mysqld::new(at);
         mysqld.log.extend(cluster.inherits_marker.then_some(Item::Marker(1)));
-        cluster.start(at, record, mysqld, LocalView::default(), 0).0
+        cluster.start(at, record, mysqld, LocalView::default(), 0, None).0
     });
     let mut state = State {
         nodes: nodes.map(Arc::new).collect(),

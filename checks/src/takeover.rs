@@ -76,7 +76,7 @@ pub(crate) fn existing_topology(cluster: &Cluster, set_up: &[usize]) -> State {
             (mysqld.source, mysqld.acknowledges) = (Some(0), true);
         }
         let record = Record { config: Some(config.clone()), ..Record::default() };
-        let (mut node, _) = cluster.start(at, record, mysqld, LocalView::default(), 0);
+        let (mut node, _) = cluster.start(at, record, mysqld, LocalView::default(), 0, None);
         node.takeover.not_started = true;
         Arc::new(node)
     };

@@ -1,11 +1,24 @@
-//! S4: a node loses its record and its data, and starts again under the same name with an empty server.
+//! S3, S4: a node loses its volume, or a part of what was on it, and continues under the same name.
 
 use crate::cluster::Cluster;
 use crate::model::Action;
-use crate::mysqld::Mysqld;
+use crate::mysqld::{Mysqld, uuid_of};
 use crate::network::{Envelope, Network};
 use crate::state::{Node, State, index};
 use xenon_election::{Directive, Event, Message, Record, State as Shown, Timer};
+
+/// What a node loses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum VolumeLoss {
+    /// The record and the data. The node restarts with an empty server.
+    Everything,
+    /// The data. The node restarts with its record and an empty server.
+    Data,
+    /// The last transaction, as with a renamed relay log or an older snapshot. The node restarts without a reboot.
+    Tail,
+    /// The GTIDs of the running server, by a reset of its binary log. The agent notices that before the next write.
+    Gtids,
+}
 
 impl Cluster {
     pub(crate) fn volume_actions(&self, at: usize, node: &Node, state: &State, actions: &mut Vec<Action>) {
@@ -27,11 +40,25 @@ impl Cluster {
     pub(crate) fn lose_volume(&self, state: &mut State, at: usize) -> Option<()> {
         state.spent.volumes += 1;
         let log = state.nodes.get(at)?.mysqld.log.clone();
+        if self.volume_loss == VolumeLoss::Tail {
+            let mysqld = &mut state.node(at)?.mysqld;
+            let recorded = (uuid_of(mysqld.uuid), mysqld.received());
+            mysqld.close();
+            state.lose(at, &[*log.last()?]);
+            return self.restart_with(state, at, Some(recorded));
+        }
         state.lose(at, &log);
+        if self.volume_loss == VolumeLoss::Gtids {
+            state.node(at)?.mysqld.waiting.clear();
+            self.observe(state, at);
+            return Some(());
+        }
         let node = state.node(at)?;
         node.mysqld = Mysqld { uuid: node.mysqld.uuid, lost: node.mysqld.lost.clone(), ..Mysqld::new(at) };
         node.mysqld.uuid.generation += 1;
-        node.record = Record::default();
+        if self.volume_loss == VolumeLoss::Everything {
+            node.record = Record::default();
+        }
         self.restart(state, at)?;
         // S4.7: the new agent waits until the messages, campaigns and leases from before the loss have ended.
         state.network = Network::default();

@@ -275,6 +275,7 @@ async fn load_previous_state(dir: &Path, events: &Events) -> (xenon_node::SavedS
     };
     let notes = xenon_node::SavedState {
         history: notes::read(dir, StateFile::RunHistory),
+        position: notes::read(dir, StateFile::Position),
         logs: notes::read(dir, StateFile::Logs),
         tasks: notes::read(dir, StateFile::PrimaryTasks),
         throttle: notes::read(dir, StateFile::Throttle),

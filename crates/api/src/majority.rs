@@ -35,6 +35,9 @@ pub struct SurvivorFacts {
     /// The node's GTID set may have holes, so its marker does not prove that it has the earlier transactions.
     #[serde(default)]
     pub has_holes: bool,
+    /// S3: the node's data directory was replaced, or its executed set has shrunk.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_lost_data: bool,
     /// Why its server could not be the primary now.
     pub unfit: Option<String>,
     /// The effect on the node's data of the repair that would make it fit; `None` if no repair is needed or possible.

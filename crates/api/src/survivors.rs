@@ -36,8 +36,16 @@ impl<'a> Survivors<'a> {
         };
         let votes = || self.answering_voters().map(|(_, facts)| facts).filter(grants);
         let certain = votes().filter(|facts| !facts.is_in_doubt).count();
+        let last_term = self.facts.values().map(|facts| facts.config.term).max();
+        let led_last = position.and_then(|own| own.led.as_ref()).map(|led| led.term) == last_term;
         self.voters.contains_key(candidate)
+            && (led_last || !self.majority_has_lost_data())
             && (certain > self.voters.len() / 2 || votes().count() == self.voters.len())
+    }
+
+    /// S3: returns whether acknowledged transactions may be on no voter any more.
+    pub fn majority_has_lost_data(&self) -> bool {
+        self.answering_voters().filter(|(_, facts)| facts.has_lost_data).count() > self.voters.len() / 2
     }
 
     /// Returns the soundest of the most recent nodes, and `preferred` among equals.

@@ -8,8 +8,11 @@ use crate::message::{FinalSet, Message, Refusal};
 use crate::position::{Position, Recency};
 use crate::rescue::Rescue;
 use crate::rules::Rule;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use xenon_gtid::mariadb::last_term;
+
+/// S3: the voters in doubt that have voted, and whether each has lost its data.
+type DoubtfulVotes = BTreeMap<NodeId, bool>;
 
 /// A node that asks for votes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -22,14 +25,14 @@ pub(crate) struct Candidate {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Stage {
     /// Collecting pre-votes. `doubtful` ones come from voters that may have lost transactions (S3).
-    Asking { granted: BTreeSet<NodeId>, doubtful: BTreeSet<NodeId> },
+    Asking { granted: BTreeSet<NodeId>, doubtful: DoubtfulVotes },
     /// Term and own vote saved; the local server is being frozen.
     Freezing { ticket: Ticket },
     /// Collecting votes.
     Voting {
         position: Position,
         granted: BTreeSet<NodeId>,
-        doubtful: BTreeSet<NodeId>,
+        doubtful: DoubtfulVotes,
         /// T1: the old primary, if the receiver is still connected to it. Its vote proves that nothing more will
         /// arrive, so a majority counts only with that vote.
         unfrozen: Option<OldPrimary>,
@@ -113,8 +116,8 @@ impl Election {
             return;
         };
         match refusal {
-            Some(Refusal::Doubtful { .. }) => {
-                doubtful.insert(from);
+            Some(Refusal::Doubtful { lost_data, .. }) => {
+                doubtful.insert(from, lost_data);
                 self.count_pre_votes(out);
             }
             Some(refusal) => {
@@ -131,19 +134,20 @@ impl Election {
     }
 
     fn asking(&self) -> Stage {
-        let (mut granted, mut doubtful) = (BTreeSet::new(), BTreeSet::new());
+        let (mut granted, mut doubtful) = (BTreeSet::new(), DoubtfulVotes::new());
         self.own_vote(&mut granted, &mut doubtful);
         Stage::Asking { granted, doubtful }
     }
 
     /// Adds this node's own vote, to which S3 also applies.
-    fn own_vote(&self, granted: &mut BTreeSet<NodeId>, doubtful: &mut BTreeSet<NodeId>) {
-        let doubts = self.record.possible_loss.is_some() && self.rules.keep(Rule::WeighPossibleLoss);
-        if doubts {
-            doubtful.insert(self.id.clone())
+    fn own_vote(&self, granted: &mut BTreeSet<NodeId>, doubtful: &mut DoubtfulVotes) {
+        if let Some(loss) = &self.record.possible_loss
+            && self.rules.keep(Rule::WeighPossibleLoss)
+        {
+            doubtful.insert(self.id.clone(), loss.lost_data);
         } else {
-            granted.insert(self.id.clone())
-        };
+            granted.insert(self.id.clone());
+        }
     }
 
     fn count_pre_votes(&mut self, out: &mut Out) {
@@ -159,18 +163,28 @@ impl Election {
 
     /// V6, S3: requires a majority that has lost nothing, or all voters. Either includes a holder of every acknowledged
     /// transaction.
-    fn count(&self, granted: &BTreeSet<NodeId>, doubtful: &BTreeSet<NodeId>) -> Tally {
+    fn count(&self, granted: &BTreeSet<NodeId>, doubtful: &DoubtfulVotes) -> Tally {
         let Some(config) = self.config() else { return Tally::TooFew };
         let all = granted.len() + doubtful.len();
         // C6: a voter that does not know the forced config yet does not mark its vote as doubtful.
         let needs_all = self.record.possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.forced);
+        // A majority may have held the only copies of a transaction, unless this node was the last to lead.
+        let without_data = doubtful.values().filter(|lost_data| **lost_data).count();
+        let led_last = self.led.is_some_and(|led| led.term == config.id.term);
+        if without_data >= config.majority()
+            && !led_last
+            && !needs_all
+            && self.rules.keep(Rule::MajorityKeepsData)
+        {
+            return Tally::TooFew;
+        }
         if granted.len() >= config.majority() && !needs_all || all >= config.voters().count() {
             return Tally::Elected;
         }
         if all < config.majority() {
             return Tally::TooFew;
         }
-        let missing = config.voters().filter(|id| !granted.contains(id) && !doubtful.contains(id));
+        let missing = config.voters().filter(|id| !granted.contains(id) && !doubtful.contains_key(id));
         Tally::WaitsFor(missing.cloned().collect())
     }
 
@@ -280,7 +294,7 @@ impl Election {
                 ));
             }
         };
-        let (mut granted, mut doubtful) = (BTreeSet::new(), BTreeSet::new());
+        let (mut granted, mut doubtful) = (BTreeSet::new(), DoubtfulVotes::new());
         self.own_vote(&mut granted, &mut doubtful);
         let elects_alone = |old: &&OldPrimary| {
             let with_it = granted.iter().chain([&old.id]).cloned().collect();
@@ -333,8 +347,8 @@ impl Election {
             return;
         };
         match refusal {
-            Some(refusal @ Refusal::Doubtful { .. }) => {
-                doubtful.insert(from.clone());
+            Some(refusal @ Refusal::Doubtful { lost_data, .. }) => {
+                doubtful.insert(from.clone(), lost_data);
                 out.note(Note::VoteRefused { from, term, why: refusal.to_string() });
                 self.count_votes(out);
                 self.consider_rescue(out);
@@ -375,7 +389,7 @@ impl Election {
         };
         match self.count(granted, doubtful) {
             Tally::Elected => {
-                let has_voted = |id: &NodeId| granted.contains(id) || doubtful.contains(id);
+                let has_voted = |id: &NodeId| granted.contains(id) || doubtful.contains_key(id);
                 if unfrozen.as_ref().is_some_and(|old| !has_voted(&old.id))
                     && self.rules.keep(Rule::SourceVotesFirst)
                 {

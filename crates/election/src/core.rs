@@ -51,6 +51,8 @@ pub struct Election {
     pub(crate) observations: u64,
     /// S3: the last observed `server_uuid` and received GTID set.
     pub(crate) last_received: Option<(Uuid, GtidSet)>,
+    /// S3: the same from the previous agent, until the first observation.
+    pub(crate) recorded: Option<(Uuid, GtidSet)>,
     pub(crate) recovery: Option<Recovery>,
     /// The host's boot ID.
     pub(crate) boot: Option<String>,
@@ -125,6 +127,8 @@ pub struct Start {
     pub primary_of_term: bool,
     /// S3: the host's boot ID, if known.
     pub boot: Option<String>,
+    /// S3: the `server_uuid` and the received GTID set that the previous agent recorded last.
+    pub recorded: Option<(Uuid, GtidSet)>,
     /// The rules to enforce: all of them, except in mutation checks.
     pub rules: Rules,
 }
@@ -193,6 +197,7 @@ impl Election {
             local: start.local,
             observations: 0,
             last_received: None,
+            recorded: start.recorded,
             recovery: None,
             boot: None,
             resumed_here: false,

@@ -54,6 +54,10 @@ impl Election {
         if followed_before || !self.rules.keep(Rule::ErrantDoNotFollow) {
             return follow;
         }
+        if self.local.server.as_ref().is_some_and(|server| server.has_shrunk) {
+            // S3: the server would apply its history a second time.
+            return Directive::Fence { reason: "its GTID set has shrunk, so it needs a rebuild".to_owned() };
+        }
         // F2: follow only without errant transactions, unless the leader needs this node's acknowledgements.
         if !self.record.errant.is_empty() && known.info.reserves < Reserves::Invalid {
             return Directive::Invalid { errant: self.record.errant.clone() };

@@ -237,6 +237,8 @@ pub struct ServerView {
     /// S3: the previous run synced binlog, relay log and redo log for every transaction, so a power failure lost
     /// nothing.
     pub synced: bool,
+    /// S3: the executed GTID set has shrunk, so it no longer describes the tables.
+    pub has_shrunk: bool,
     /// S3: the reason why tables may lack rows that the GTID set includes, such as an unclean shutdown without synced
     /// commits. Replication cannot repair that.
     pub lost_rows: Option<String>,

@@ -251,10 +251,13 @@ impl Election {
             // This must also work without a leader, or no node might be eligible.
             self.set_errant(self.record.errant.subtract(&self.local.harmless), out);
         }
+        if !matches!(self.role, Role::Leader(_)) {
+            self.observe_first = false;
+        }
+        self.withdraw_after_loss(out);
         if let Role::Leader(_) = self.role {
             return self.on_observed_as_leader(out);
         }
-        self.observe_first = false;
         self.declare_own_writes_errant(out);
         if self.leader.is_some() {
             self.compare_with_leader(out);

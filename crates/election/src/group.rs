@@ -179,7 +179,7 @@ impl GroupConfig {
     }
 
     /// C6: returns the node whose repaired data replaces that of the other members.
-    pub(crate) fn repaired(&self) -> Option<&NodeId> {
+    pub fn repaired(&self) -> Option<&NodeId> {
         self.forced.as_ref()?.repaired.as_ref()
     }
 

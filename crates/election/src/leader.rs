@@ -421,11 +421,15 @@ impl Election {
 
     /// L6: names a successor (T2) and steps down, without waiting for the lease to expire.
     pub(crate) fn on_cannot_serve(&mut self, term: Term, reason: String, out: &mut Out) {
-        let Role::Leader(leader) = &self.role else { return };
         // T4: a paused leader keeps its role, and its mysqld is restarted.
-        if term != self.record.term || self.pause_has_settled() {
-            return;
+        if term == self.record.term && !self.pause_has_settled() {
+            self.resign(&reason, out);
         }
+    }
+
+    pub(crate) fn resign(&mut self, reason: &str, out: &mut Out) {
+        let Role::Leader(leader) = &self.role else { return };
+        let term = self.record.term;
         let successor = self.most_recent(leader);
         match &successor {
             Some(id) => {
@@ -435,7 +439,7 @@ impl Election {
             }
             None => out.warning(format!("{reason}, and no other member may lead")),
         }
-        self.step_down(&reason, out);
+        self.step_down(reason, out);
     }
 
     /// Selects the successor of a failed leader: the most recent voter, with ties broken by V8.

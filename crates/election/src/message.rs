@@ -367,6 +367,9 @@ pub enum Refusal {
     Doubtful {
         /// Why the answering node may have lost what it had acknowledged.
         reason: String,
+        /// See [`crate::PossibleLoss::lost_data`]; `false` from an older agent.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        lost_data: bool,
     },
     /// The answering node could not stop its receiver or read its position.
     Unreadable {
@@ -422,7 +425,7 @@ impl fmt::Display for Refusal {
                 write!(f, "the candidate is behind the voter, which may not lead (see its status): {mine}")
             }
             Refusal::NotVoter => write!(f, "not a voter"),
-            Refusal::Doubtful { reason } => {
+            Refusal::Doubtful { reason, .. } => {
                 write!(f, "granted, but it counts only if all voters vote: {reason}")
             }
             Refusal::Unreadable { reason } => write!(f, "the voter's GTID set cannot be read: {reason}"),

@@ -75,7 +75,7 @@ impl Election {
             if known.is_some() {
                 self.possible_loss(
                     "mysqld has another server_uuid: its data directory was replaced",
-                    PossibleLoss::with_holes,
+                    PossibleLoss::of_data,
                     out,
                 );
             }
@@ -84,22 +84,25 @@ impl Election {
         if server.dir.is_some() && dir != self.record.dir {
             self.dirty = true;
             if std::mem::replace(&mut self.record.dir, dir).is_some() {
-                self.possible_loss("mysqld runs on another data directory", PossibleLoss::with_holes, out);
+                self.possible_loss("mysqld runs on another data directory", PossibleLoss::of_data, out);
             }
         }
-        if let Some((uuid, received)) = &self.last_received {
-            // MariaDB: unapplied transactions that the server rejects since its marker are not part of that term.
-            let lost = applicable(received, &server.received).subtract(&server.received);
-            let lost = lost.subtract(&self.record.errant).subtract(&self.local.harmless);
-            // C6: a repair removes the GTIDs of this replica's own writes.
-            let lost = if self.may_repair_data() { lost.without_uuid(uuid) } else { lost };
+        if let Some(recorded) = self.recorded.take().filter(|(uuid, _)| *uuid == server.server_uuid) {
+            self.require_continuation(&recorded, &server.received, out);
+        }
+        if let Some(before @ (uuid, _)) = &self.last_received {
+            let lost = self.lost_since(before, &server.received);
             if *uuid == server.server_uuid && !lost.is_empty() {
                 let reason = format!("{} received transaction(s) are gone", lost.count());
                 self.possible_loss(&reason, PossibleLoss::with_holes, out);
             }
         }
         self.remember_received(server);
-        if let Some(why) = &server.lost_rows
+        if server.has_shrunk && !self.has_the_only_data() {
+            let reason = "executed transactions are gone from its GTID set, as after a reset of the binary log or a \
+                          return to an older snapshot";
+            self.possible_loss(reason, PossibleLoss::of_executed, out);
+        } else if let Some(why) = &server.lost_rows
             && self.rules.keep(Rule::NoticeLostRows)
             && !self.has_the_only_data()
         {
@@ -112,6 +115,47 @@ impl Election {
                 "its server syncs every transaction, so the restart of the host lost nothing",
                 out,
             );
+        }
+    }
+
+    /// Returns the transactions of an earlier position that the server should still have, and does not.
+    fn lost_since(&self, (uuid, before): &(Uuid, GtidSet), now: &GtidSet) -> GtidSet {
+        // MariaDB: unapplied transactions that the server rejects since its marker are not part of that term.
+        let lost = applicable(before, now).subtract(now);
+        let lost = lost.subtract(&self.record.errant).subtract(&self.local.harmless);
+        // C6: a repair removes the GTIDs of this replica's own writes.
+        if self.may_repair_data() { lost.without_uuid(uuid) } else { lost }
+    }
+
+    /// V4: checks the position in a stopped server's files before the node votes with it.
+    pub(crate) fn compare_files(&mut self, received: &GtidSet, out: &mut Out) {
+        if let Some(known) = self.last_received.clone().or_else(|| self.recorded.clone()) {
+            self.require_continuation(&known, received, out);
+        }
+    }
+
+    /// The node may still campaign, because a power failure shortens the relay logs of all nodes at once.
+    fn require_continuation(&mut self, recorded: &(Uuid, GtidSet), received: &GtidSet, out: &mut Out) {
+        let lost = self.lost_since(recorded, received);
+        if !lost.is_empty() && self.rules.keep(Rule::ContinueRecordedLogs) {
+            let reason = format!("its logs lack {} transaction(s) that they had before", lost.count());
+            self.possible_loss(&reason, PossibleLoss::of_tail, out);
+        }
+    }
+
+    /// Ends the campaign or leadership of a node that a loss has made unfit. A primary would reuse GTIDs (I4).
+    pub(crate) fn withdraw_after_loss(&mut self, out: &mut Out) {
+        let Some(loss) = self.record.possible_loss.as_ref().filter(|loss| loss.holes || loss.rows) else {
+            return;
+        };
+        if self.chosen_by_operator || self.has_the_only_data() || !self.rules.keep(Rule::LossEndsLeadership) {
+            return;
+        }
+        let reason = loss.reason.clone();
+        match self.role {
+            Role::Leader(_) => self.resign(&reason, out),
+            Role::Candidate(_) => self.step_down(&reason, out),
+            Role::Follower => {}
         }
     }
 
@@ -139,6 +183,7 @@ impl Election {
         self.suspect = None;
         self.observe_first = true;
         self.last_received = None;
+        self.recorded = None;
         self.dirty = true;
         (self.record.server_uuid, self.record.dir) = match by {
             // Any other UUID still counts as an unexpected data directory.
@@ -163,6 +208,7 @@ impl Election {
             .filter(|possible_loss| possible_loss.holes || possible_loss.rows)
         {
             (possible_loss.holes, possible_loss.rows) = (false, false);
+            possible_loss.lost_data = false;
             self.dirty = true;
         }
     }
@@ -178,6 +224,7 @@ impl Election {
             possible_loss.by_reboot &= before.by_reboot;
             possible_loss.holes |= before.holes;
             possible_loss.rows |= before.rows;
+            possible_loss.lost_data |= before.lost_data;
             possible_loss.forced |= before.forced;
         }
         if self.record.possible_loss.as_ref() == Some(&possible_loss) {
@@ -280,11 +327,19 @@ impl PossibleLoss {
 
     /// Only the last received transactions may be gone, and replication fetches them again in order.
     pub(crate) fn of_tail(reason: String) -> PossibleLoss {
-        PossibleLoss { reason, by_reboot: false, holes: false, rows: false, forced: false }
+        PossibleLoss { reason, by_reboot: false, holes: false, rows: false, lost_data: false, forced: false }
     }
 
     pub(crate) fn with_holes(reason: String) -> PossibleLoss {
         PossibleLoss { holes: true, ..PossibleLoss::of_tail(reason) }
+    }
+
+    fn of_data(reason: String) -> PossibleLoss {
+        PossibleLoss { lost_data: true, ..PossibleLoss::with_holes(reason) }
+    }
+
+    fn of_executed(reason: String) -> PossibleLoss {
+        PossibleLoss { rows: true, ..PossibleLoss::of_data(reason) }
     }
 
     pub(crate) fn of_rows(reason: String) -> PossibleLoss {

@@ -59,6 +59,9 @@ pub struct PossibleLoss {
     /// Tables may lack rows that the GTID set includes. Only a rebuild repairs that, and the node must not campaign.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rows: bool,
+    /// The node has lost executed transactions, which no crash or reboot does to a durable server.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost_data: bool,
     /// C6: this node lost nothing, but members were declared lost. Any survivor may hold the only copy of an
     /// acknowledged transaction, so this node needs every voter's vote.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -99,8 +99,9 @@ impl Election {
         if granted.len() + doubtful.len() + 1 < config.majority() {
             return;
         }
-        let is_pending =
-            |id: &&NodeId| !granted.contains(*id) && !doubtful.contains(*id) && !rescue.refused.contains(*id);
+        let is_pending = |id: &&NodeId| {
+            !granted.contains(*id) && !doubtful.contains_key(*id) && !rescue.refused.contains(*id)
+        };
         if !rescue.waited && config.voters().any(|id| is_pending(&id)) {
             // The outstanding votes will probably elect this node without a rescue.
             return out.arm(Timer::Rescue, Delay::Heartbeat);

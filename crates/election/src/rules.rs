@@ -76,6 +76,12 @@ pub enum Rule {
     OutwaitCommits,
     /// S3: a node whose tables may lack what its GTID set has does not lead, however much it catches up.
     NoticeLostRows,
+    /// S3: a node whose logs lack a part of the recorded position is in doubt.
+    ContinueRecordedLogs,
+    /// S3: a loss that forbids campaigning also ends a campaign or a leadership.
+    LossEndsLeadership,
+    /// S3: the votes of all voters do not suffice if a majority has lost its data.
+    MajorityKeepsData,
     /// S4: a voter that has lost its record and its data does not accept the config from a candidate.
     RecordFromLeaderOnly,
     /// S4: a voter without a record does not accept the config from a leader that has no lease.

@@ -207,6 +207,12 @@ impl Election {
         let Some(cluster) = self.config().map(|config| config.cluster) else { return };
         let is_current = self.freezing.as_ref().is_some_and(|freezing| freezing.ticket == ticket)
             || matches!(&self.role, Role::Candidate(candidate) if candidate.stage == Stage::Freezing { ticket });
+        if is_current
+            && self.local.server.is_none()
+            && let Ok(received) = &result
+        {
+            self.compare_files(received, out);
+        }
         if is_current && let (Ok(received), Some(server)) = (&result, &mut self.local.server) {
             // This set is exact: it cannot grow until the node follows a leader.
             server.received = received.clone();
@@ -279,7 +285,7 @@ impl Election {
     fn doubtful(&self) -> Option<Refusal> {
         let possible_loss =
             self.record.possible_loss.as_ref().filter(|_| self.rules.keep(Rule::WeighPossibleLoss))?;
-        Some(Refusal::Doubtful { reason: possible_loss.reason.clone() })
+        Some(Refusal::Doubtful { reason: possible_loss.reason.clone(), lost_data: possible_loss.lost_data })
     }
 
     fn deny(&self, from: &NodeId, refusal: Refusal, out: &mut Out) {

@@ -47,6 +47,8 @@ pub struct Start {
 pub struct SavedState {
     /// [`StateFile::RunHistory`](crate::StateFile::RunHistory).
     pub history: Option<Vec<u8>>,
+    /// [`StateFile::Position`](crate::StateFile::Position).
+    pub position: Option<Vec<u8>>,
     /// [`StateFile::Logs`](crate::StateFile::Logs).
     pub logs: Option<Vec<u8>>,
     /// [`StateFile::PrimaryTasks`](crate::StateFile::PrimaryTasks).

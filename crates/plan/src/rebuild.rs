@@ -142,7 +142,7 @@ pub struct Journal {
     pub copied: bool,
     /// Transactions of the old data that the leader lacks (W3): without a quarantine the old data is kept.
     pub errant: GtidSet,
-    /// The old data was never part of this cluster. It is kept whole, because GTIDs may not cover all of it.
+    /// The old data is kept whole, because the cluster's GTIDs may not cover all of it.
     #[serde(default)]
     pub foreign: bool,
     /// How many attempts have begun.

@@ -114,6 +114,7 @@ fn core() -> Election {
         forced: None,
     };
     let (core, _) = Election::start(Start {
+        recorded: None,
         id: NodeId::new(MEMBERS[0]),
         record: Record { config: Some(config), ..Record::default() },
         local: local(),

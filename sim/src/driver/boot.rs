@@ -107,6 +107,7 @@ impl World {
             has_program: true,
             notes: SavedState {
                 history: note(StateFile::RunHistory),
+                position: note(StateFile::Position),
                 logs: note(StateFile::Logs),
                 tasks: note(StateFile::PrimaryTasks),
                 throttle: note(StateFile::Throttle),

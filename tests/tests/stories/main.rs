@@ -52,6 +52,7 @@ mod layouts;
 mod local_transactions;
 mod logical_copy;
 mod lost_acknowledgement;
+mod lost_logs;
 mod lost_rows;
 mod majority_lost;
 mod mariadb;

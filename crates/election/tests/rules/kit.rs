@@ -99,6 +99,7 @@ impl Node {
 
     pub(crate) fn start_as(name: &str, record: Record, received: &str, primary_of_term: bool) -> Node {
         let start = Start {
+            recorded: None,
             id: id(name),
             record,
             local: view(name, received),
@@ -113,7 +114,15 @@ impl Node {
     /// A node whose host runs in this boot.
     pub(crate) fn start_in(name: &str, record: Record, local: LocalView, boot: &str) -> Node {
         let boot = Some(boot.to_owned());
-        let start = Start { id: id(name), record, local, primary_of_term: false, boot, rules: Rules::all() };
+        let start = Start {
+            recorded: None,
+            id: id(name),
+            record,
+            local,
+            primary_of_term: false,
+            boot,
+            rules: Rules::all(),
+        };
         let (core, effects) = Election::start(start);
         Node { core, effects }
     }

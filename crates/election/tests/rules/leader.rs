@@ -124,6 +124,7 @@ fn t3_w_is_not_lowered_while_a_leaving_voter_may_acknowledge() {
 #[test]
 fn t3_f2_followers_are_not_measured_against_a_server_that_was_not_looked_at() {
     let start = Start {
+        recorded: None,
         id: id("n1"),
         record: record(2, Some("n1"), Some(config(2, 1, "n1 n2 n3"))),
         local: LocalView::default(),

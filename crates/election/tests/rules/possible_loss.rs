@@ -19,7 +19,10 @@ fn yes(term: Term) -> Message {
 }
 
 fn doubtful(term: Term) -> Message {
-    Message::VoteReply { term, refusal: Some(Refusal::Doubtful { reason: "rebooted".to_owned() }) }
+    Message::VoteReply {
+        term,
+        refusal: Some(Refusal::Doubtful { reason: "rebooted".to_owned(), lost_data: false }),
+    }
 }
 
 #[test]
@@ -236,7 +239,7 @@ fn s3_a_node_in_doubt_may_lead_on_the_votes_of_those_that_are_not() {
 fn s3_pre_votes_count_the_same() {
     let mut node = Node::start("n1", record(1, None, Some(three())), "n2:1");
     node.fire(Timer::Election);
-    let no = Some(Refusal::Doubtful { reason: "rebooted".to_owned() });
+    let no = Some(Refusal::Doubtful { reason: "rebooted".to_owned(), lost_data: false });
     node.hear("n2", Message::PreVoteReply { term: 1, asked: 2, refusal: no.clone() });
     node.did_not("save");
     node.hear("n3", Message::PreVoteReply { term: 1, asked: 2, refusal: no })

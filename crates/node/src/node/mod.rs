@@ -174,7 +174,7 @@ const CHECKS: &[fn(&mut Node)] = &[
 impl Node {
     /// Creates a node. Its initial actions are available from [`Node::poll`].
     pub fn start(start: Start, now: Instant, unix_ms: u64) -> Node {
-        let Start { id, config, record, server, mysqld, notes, address, .. } = start;
+        let Start { id, config, record, server, mysqld, mut notes, address, .. } = start;
         let witness = config.raft.witness;
         let server = server.filter(|_| !witness);
         let primary_of_term = is_primary_of(server.as_ref(), &record);
@@ -188,12 +188,15 @@ impl Node {
             wish: Some(Box::new(wish(&config))),
             ..LocalView::default()
         };
+        let server = Server::new(now, &config, server, primary_of_term, &mut notes);
         let (core, first) = Election::start(xenon_election::Start {
             id,
             record,
             local: view,
             primary_of_term,
             boot: start.boot.clone(),
+            // A primary has applied all that it needs, and its executed set is checked separately.
+            recorded: if primary_of_term { None } else { server.recorded_position() },
             rules: start.rules,
         });
         let Start { calendar, boot, pid, has_program, config_path, .. } = start;
@@ -209,15 +212,7 @@ impl Node {
             core,
             pending: Pending::default(),
             clock: Clock::new(config.timers()),
-            server: Server::new(
-                now,
-                &config,
-                server,
-                primary_of_term,
-                notes.logs,
-                notes.history,
-                notes.until,
-            ),
+            server,
             recovery: Recovery::new(notes.rewind),
             rebuild: Rebuild::default(),
             switchover: Switchover::new(notes.planned.transpose(), notes.pause_end),

@@ -411,6 +411,8 @@ pub enum Query {
 pub enum StateFile {
     /// The run history of mysqld.
     RunHistory,
+    /// The last observed GTID sets of mysqld.
+    Position,
     /// The scheduled switchover.
     ScheduledSwitchover,
     /// The end of this node's maintenance.

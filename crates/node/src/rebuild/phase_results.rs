@@ -74,6 +74,10 @@ impl Rebuild {
                     |cluster| server.is_some_and(|server| server.received().last_number(cluster).is_none());
                 job.journal.foreign =
                     !record.errant.is_empty() && config.is_some_and(|config| has_no_marker(&config.cluster));
+                // Reused GTIDs and a forced repair both hide rows that only the old data has.
+                let predates_repair = config.is_some_and(|config| config.repaired().is_some())
+                    && record.possible_loss.as_ref().is_some_and(|loss| loss.rows);
+                job.journal.foreign |= predates_repair || cx.server.has_shrunk();
                 job.journal.errant = record.errant.clone();
                 self.enter(
                     cx,

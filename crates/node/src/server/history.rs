@@ -239,6 +239,7 @@ impl Server {
         }
         if let DesiredRole::Primary { term, acknowledgements, only_while_connected, .. } = self.local.role {
             self.history.leads(term);
+            self.position.on_leading(term);
             if only_while_connected || acknowledgements == 0 {
                 self.history
                     .degrade("commits waited for a replica only while one was connected (too few voters)");

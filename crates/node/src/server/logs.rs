@@ -1,6 +1,7 @@
 //! V4: persists the log paths of a running mysqld, so that its position can be read from the files after a crash.
 
 use super::Server;
+use super::position::PositionFile;
 use crate::{Action, Out, Query, ServerContext, StateFile, StateWrite};
 use std::time::{Duration, Instant};
 use xenon_gtid::Uuid;
@@ -42,11 +43,13 @@ impl Server {
         out.act(Action::Query(Query::Logs));
     }
 
-    /// W4: forgets the paths when the data directory is replaced. If the file survives an agent crash, its outdated
+    /// W4: forgets the paths and the position when the data directory is replaced. If the file survives an agent crash, its outdated
     /// `server_uuid` invalidates it.
     pub(crate) fn forget_logs(&mut self, out: &mut Out) {
         self.logs = Logs::new(None);
         out.act(Action::WriteState(StateWrite::removed(StateFile::Logs)));
+        self.position = PositionFile::default();
+        out.act(Action::WriteState(StateWrite::removed(StateFile::Position)));
     }
 
     pub(crate) fn on_logs(&mut self, out: &mut Out, paths: LogPaths) {

@@ -15,6 +15,7 @@ pub(crate) mod locks;
 mod logs;
 mod non_members;
 pub(crate) mod observation;
+mod position;
 pub(crate) mod process;
 mod reconcile;
 mod repair;
@@ -25,7 +26,7 @@ pub(crate) mod steps;
 pub(crate) mod tail;
 mod until;
 
-use crate::{Mysqld, Out, ServerContext};
+use crate::{Mysqld, Out, SavedState, ServerContext};
 use connections::ConnectionWatch;
 use faults::FaultWatch;
 use harmless::HarmlessTransactions;
@@ -34,6 +35,7 @@ use local::Local;
 use locks::LockWatch;
 use logs::Logs;
 use non_members::NonMemberWatch;
+use position::PositionFile;
 use startup::Startup;
 use std::path::PathBuf;
 use std::time::Instant;
@@ -50,6 +52,7 @@ pub(crate) struct Server {
     local: Local,
     logs: Logs,
     history: HistoryFile,
+    position: PositionFile,
     harmless: HarmlessTransactions,
     pending_reset: Option<binlog_reset::PendingReset>,
     watch: FaultWatch,
@@ -70,16 +73,15 @@ impl Server {
         config: &Config,
         state: Option<ServerState>,
         primary: bool,
-        logs: Option<Vec<u8>>,
-        history: Option<Vec<u8>>,
-        until: Option<Vec<u8>>,
+        notes: &mut SavedState,
     ) -> Server {
         let monitor = !config.mysql.monitor_disabled && !config.raft.witness;
         Server {
-            until: until::Until::new(until, state.as_ref()),
+            until: until::Until::new(notes.until.take(), state.as_ref()),
             local: Local::new(now, config.timers().probe_misses, monitor, state, primary),
-            logs: Logs::new(logs),
-            history: HistoryFile::new(history),
+            logs: Logs::new(notes.logs.take()),
+            history: HistoryFile::new(notes.history.take()),
+            position: PositionFile::new(notes.position.take()),
             harmless: HarmlessTransactions::default(),
             pending_reset: None,
             watch: FaultWatch::default(),

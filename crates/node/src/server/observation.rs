@@ -2,6 +2,7 @@
 
 use super::Server;
 use super::local::ProcessState;
+use super::position::reused_gtids;
 use crate::{Action, Out, ServerContext};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,10 +10,7 @@ use xenon_config::Config;
 use xenon_election::{Event, LocalView, Series, ServerView, Wish};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, ServerState};
-use xenon_plan::{
-    DesiredRole, SqlError, Step, cannot_apply, is_ahead_of_source, is_promoted, plan, reused_gtids_reason,
-    unfit,
-};
+use xenon_plan::{DesiredRole, SqlError, Step, cannot_apply, is_ahead_of_source, is_promoted, plan, unfit};
 
 /// The polling interval while the receiver is connecting.
 const FAST_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -47,11 +45,10 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         semi_sync_on: state.semi_sync_source.is_some_and(|source| source.enabled && source.operational),
         start: None,
         drops_relay_logs: state.relay_log_recovery,
-        // `Server::view` sets this from the run history.
+        // `Server::view` sets these three from what the agent has recorded.
         synced: false,
-        lost_rows: replication
-            .and_then(|replication| reused_gtids_reason(&replication.receiver_error))
-            .map(str::to_owned),
+        has_shrunk: false,
+        lost_rows: None,
         receives_from: replication
             .filter(|replication| replication.receiver == ReceiverState::Running)
             .and_then(|replication| replication.source_uuid),
@@ -135,6 +132,7 @@ impl Server {
         self.watch_state(cx, out, state);
         self.until.observe(cx, state);
         self.non_members.on_observation(cx, &self.local, out, state);
+        self.record_position(cx, out, state);
         self.record_observation(state, cx.core.may_repair_data());
     }
 
@@ -226,6 +224,8 @@ impl Server {
         if let Some(server) = &mut server {
             server.cannot_apply = cannot_apply(&seen);
             server.history_pending = !seen.history_applied;
+            server.has_shrunk = self.has_shrunk();
+            server.lost_rows = self.local.server().and_then(|state| reused_gtids(cx, state));
         }
         if let (Some(server), Some(mysqld)) = (&mut server, self.local.mysqld()) {
             server.start = Some(mysqld.start_id.clone());

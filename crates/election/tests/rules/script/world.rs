@@ -162,6 +162,7 @@ impl World {
             && node.server.writable
             && node.server.leads.is_some_and(|(term, _)| term == node.record.term);
         let start = Start {
+            recorded: None,
             id: id.clone(),
             record: node.record.clone(),
             local: node.server.view(id, 0),

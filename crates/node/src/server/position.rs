@@ -1,0 +1,121 @@
+//! S3: records the server's position outside its data directory, and notices when the executed set shrinks.
+
+use super::Server;
+use crate::{Action, Out, ServerContext, StateFile, StateWrite};
+use serde::{Deserialize, Serialize};
+use std::time::{Duration, Instant};
+use xenon_gtid::{GtidSet, Uuid};
+use xenon_plan::observation::ServerState;
+use xenon_plan::reused_gtids_reason;
+
+/// Regular observations are further apart. The frequent ones during a change of primary must not compete with commits.
+const SAVE_INTERVAL_MIN: Duration = Duration::from_millis(500);
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct SavedPosition {
+    server_uuid: Uuid,
+    dir: Option<Uuid>,
+    executed: GtidSet,
+    received: GtidSet,
+    /// Commits were not synced, so a crash may shorten the executed set. The run history judges that case.
+    unsynced_in_boot: Option<String>,
+    /// The term in which the executed set was found to have shrunk.
+    shrunk_in: Option<u64>,
+}
+
+/// The position in the last observation, by this agent or an earlier one.
+#[derive(Default)]
+pub(super) struct PositionFile {
+    last: Option<SavedPosition>,
+    is_unsaved: bool,
+    saved_at: Option<Instant>,
+}
+
+impl PositionFile {
+    /// Loads the saved position. Agents of earlier versions leave none.
+    pub(super) fn new(saved: Option<Vec<u8>>) -> Self {
+        Self { last: saved.and_then(|text| serde_json::from_slice(&text).ok()), ..Self::default() }
+    }
+
+    /// C6: an operator has had this node elected in a later term, so its data is the cluster's.
+    pub(super) fn on_leading(&mut self, term: u64) {
+        if let Some(last) = &mut self.last {
+            self.is_unsaved |= last.shrunk_in.take_if(|shrunk_in| *shrunk_in < term).is_some();
+        }
+    }
+}
+
+impl Server {
+    /// Compares an observation with the recorded position, and then records it.
+    pub(super) fn record_position(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
+        let is_same_data =
+            |last: &&SavedPosition| last.server_uuid == state.server_uuid && last.dir == state.dir;
+        let mut shrunk_in = None;
+        if let Some(last) = self.position.last.as_ref().filter(is_same_data)
+            && shares_history(cx)
+        {
+            shrunk_in = last.shrunk_in;
+            if self.has_lost_executed(cx, last, state) {
+                shrunk_in = Some(cx.core.record().term);
+            }
+        }
+        let position = SavedPosition {
+            server_uuid: state.server_uuid,
+            dir: state.dir,
+            executed: state.executed.clone(),
+            received: state.received().subtract(&self.harmless.known()),
+            unsynced_in_boot: if state.commits.binlog { None } else { cx.agent.boot.clone() },
+            shrunk_in,
+        };
+        let file = &mut self.position;
+        file.is_unsaved |= file.last.as_ref() != Some(&position);
+        let is_due = file.saved_at.is_none_or(|at| cx.now - at >= SAVE_INTERVAL_MIN);
+        if file.is_unsaved
+            && is_due
+            && let Ok(text) = serde_json::to_vec(&position)
+        {
+            out.act(Action::WriteState(StateWrite::new(StateFile::Position, text)));
+            file.is_unsaved = false;
+            file.saved_at = Some(cx.now);
+        }
+        file.last = Some(position);
+    }
+
+    fn has_lost_executed(&self, cx: &ServerContext, last: &SavedPosition, state: &ServerState) -> bool {
+        if last.unsynced_in_boot.is_some() && last.unsynced_in_boot != cx.agent.boot {
+            return false;
+        }
+        // On MariaDB, crash recovery and the agent itself shorten the log of a replica.
+        let stayed_open = state.is_writable() && self.local.server().is_some_and(ServerState::is_writable);
+        (stayed_open || !state.has_ordered_gtids) && !state.reaches(&state.executed, &last.executed)
+    }
+
+    /// Returns whether the executed set has shrunk since the data was last replaced.
+    pub(crate) fn has_shrunk(&self) -> bool {
+        self.position.last.as_ref().is_some_and(|last| last.shrunk_in.is_some())
+    }
+
+    /// Returns the recorded `server_uuid` and received set.
+    pub(crate) fn recorded_position(&self) -> Option<(Uuid, GtidSet)> {
+        self.position.last.as_ref().map(|last| (last.server_uuid, last.received.clone()))
+    }
+}
+
+/// An operator may reset a server that is not a member yet, or that is the only voter with data.
+fn shares_history(cx: &ServerContext) -> bool {
+    let has_had_leader = cx.core.config().is_some_and(|config| config.id.term > 0);
+    has_had_leader && cx.core.has_member(cx.core.id()) && !cx.core.has_the_only_data()
+}
+
+/// I4: returns why this replica lacks rows, if its leader was elected without transactions whose GTIDs it now reuses.
+/// A leader that loses them during its term steps down instead, and its voters have the complete data.
+pub(super) fn reused_gtids(cx: &ServerContext, state: &ServerState) -> Option<String> {
+    let replication = state.replication.as_ref()?;
+    let reason = reused_gtids_reason(&replication.receiver_error)?;
+    let (_, leader) = cx.core.followed()?;
+    let config = cx.core.config()?;
+    let is_from_leader = replication.source_uuid.is_none() || replication.source_uuid == leader.server_uuid;
+    let has_marker = state.received().last_number(&config.cluster) == Some(cx.core.record().term);
+    let leader_steps_down = has_marker && config.data_voters().count() > 1;
+    (is_from_leader && !leader_steps_down).then(|| reason.to_owned())
+}
