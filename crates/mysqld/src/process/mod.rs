@@ -6,6 +6,7 @@ pub(crate) mod data_dir;
 pub(crate) mod error;
 pub(crate) mod exit;
 pub(crate) mod find;
+mod log_names;
 mod mariadb;
 pub(crate) mod mysql57;
 pub(crate) mod not_running;

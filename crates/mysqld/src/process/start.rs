@@ -10,6 +10,7 @@ use xenon_dialect::{Dialect, Flavor};
 
 use super::arguments::{applier_workers, dependency_tracking, forced_arguments, same_server_id_argument};
 use super::error::StartError;
+use super::log_names::log_name_arguments;
 use super::program::{built_in_data_dir, path_option, program_dialect, spawn};
 use super::record::ProcessRecord;
 use super::{mariadb, mysql57};
@@ -86,6 +87,10 @@ impl Mysqld {
         arguments.extend(others.into_iter().map(translate_argument));
         arguments.extend(forced_arguments(&dialect, &prepared.defaults).into_iter().map(OsString::from));
         let data_dir = named.or_else(|| options.data_dir.clone()).or_else(|| recorded_data_dir(options));
+        if let Some(data_dir) = &data_dir {
+            arguments
+                .extend(log_name_arguments(&prepared.defaults, data_dir).into_iter().map(OsString::from));
+        }
         let persisted = data_dir.and_then(|dir| persisted::value(&dir, "gtid_mode"));
         arguments.extend(
             same_server_id_argument(&dialect, &prepared.defaults, persisted.as_deref()).map(OsString::from),
