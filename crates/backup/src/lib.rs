@@ -28,6 +28,7 @@ mod task;
 mod work_dir;
 
 pub use backup_dir::check::BackupDestination;
+pub use backup_dir::files::check_table_pages;
 pub use backup_dir::manifest::{BackupFile, BackupOrigin, Manifest};
 pub use backup_dir::method::backup_method;
 pub use backup_dir::reseal::reseal_backup;
@@ -43,6 +44,7 @@ pub use data_dir::keyring::Keyring;
 pub use data_dir::layout::{Layout, LogsOutside};
 pub use data_dir::node_files::copy_node_files;
 pub use data_dir::required_keys::check_keys;
+pub use data_dir::tables::tables_only_in;
 pub use data_dir::{
     DirectorySize, check_complete, chown_like, dir_facts, strip_identity, sync_all, sync_generated_files,
 };

@@ -41,6 +41,12 @@ impl Statement {
         })
     }
 
+    /// Returns whether the statement is a `CREATE TABLE`.
+    #[must_use]
+    pub fn creates_table(&self) -> bool {
+        self.kind == "CREATE TABLE"
+    }
+
     fn parse(text: &[u8], schema: &str) -> Option<Self> {
         let mut lexer = Lexer::new(text, Syntax::default());
         let mut verb = lexer.next_token();

@@ -15,7 +15,7 @@ mod process;
 mod quarantine;
 mod rewind;
 
-pub use changed_tables::{Table, tables_changed_by};
+pub use changed_tables::{Table, tables_changed_by, tables_created_in};
 pub use logs::DiskLimits;
 pub use logs::classify::classify_transactions;
 pub use logs::continuity::{is_applied, last_in_domain};

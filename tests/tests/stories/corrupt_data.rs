@@ -1,9 +1,9 @@
-//! A replica whose InnoDB files cannot be recovered after a crash is rebuilt without an operator.
+//! Rebuilds replace damaged data, and neither spread it nor delete the only copy of a table.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::FileExt;
-use xenon_testkit::{Fault, FaultTarget, Flavor, Signal};
-use xenon_tests::{COMES_UP, REBUILT, Story, options_of};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Signal};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_innodb_cannot_recover_is_rebuilt() -> Result<()> {
@@ -18,4 +18,44 @@ async fn a_replica_that_innodb_cannot_recover_is_rebuilt() -> Result<()> {
     let job = story.rebuilt(replica, REBUILT).await?;
     ensure!(job.by == "policy", "{job:?}");
     story.end(2, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rebuild_rejects_a_damaged_page_and_keeps_an_unlogged_table() -> Result<()> {
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MySql, 3)?)?).await?;
+    let damaged = (primary + 1) % 3;
+    let recipient = (primary + 2) % 3;
+    story.insert_ids(primary, 0..5).await?;
+    story.wait_for_count(damaged, "app.t", 5).await?;
+    story.run_on(damaged, "FLUSH LOCAL TABLES app.t FOR EXPORT; UNLOCK TABLES").await?;
+    let tablespace = story.cluster.node(damaged)?.data().join("app/t.ibd");
+    // The server does not write the insert buffer bitmap again, which is the second page.
+    std::fs::OpenOptions::new().write(true).open(tablespace)?.write_all_at(&[0x55; 64], 16_384 + 9_000)?;
+    let unlogged = "SET GLOBAL super_read_only = 0; SET sql_log_bin = 0; CREATE TABLE app.imported (id INT)";
+    story.write_on_replica(recipient, unlogged).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
+
+    story.begin_rebuild(recipient, None).await?;
+    let job = story.rebuilt(recipient, REBUILT).await?;
+    let log = job.lines.concat();
+    ensure!(
+        log.contains("page 1 is damaged") && job.donor == Some(story.cluster.node(primary)?.id()),
+        "{job:#?}"
+    );
+    let (_, rest) = log.split_once("(app.imported), and is kept in ").context(log.clone())?;
+    let (kept, _) = rest.split_once(':').context(log.clone())?;
+    ensure!(std::path::Path::new(kept).join("app/imported.ibd").exists(), "{job:#?}");
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_with_the_checksum_of_mysql_56_are_valid() -> Result<()> {
+    let mut options = options_of(Flavor::MySql, 1)?;
+    options.server_lines.push("innodb-checksum-algorithm=innodb".to_owned());
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    story.insert_ids(primary, 0..5).await?;
+    story.run_on(primary, "FLUSH LOCAL TABLES app.t FOR EXPORT; UNLOCK TABLES").await?;
+    story.cluster.kill_node(primary)?;
+    xenon_backup::check_table_pages(&story.cluster.node(primary)?.data())?;
+    story.cluster.end()
 }

@@ -82,6 +82,23 @@ pub(super) fn digest(
     Ok(BackupFile { path: name, bytes, sha256: hex(&sum.finalize()) })
 }
 
+/// Verifies the pages of the tables in a copy. CLONE copies damaged pages unnoticed (seen on 8.4 and 9.7). Blocking.
+pub fn check_table_pages(data: &Path) -> Result<(), CopyError> {
+    let mut chunk = vec![0; CHUNK_BYTES];
+    walk(data, &mut |path, meta| {
+        if !meta.is_file() || path.extension().is_none_or(|extension| extension != "ibd") {
+            return Ok(());
+        }
+        let cannot = |error| CopyError::io("cannot read", path, error);
+        let mut file = File::open(path).map_err(cannot)?;
+        let mut pages = PageCheck::new(path);
+        while let count @ 1.. = fill(&mut file, &mut chunk).map_err(cannot)? {
+            pages.feed(&chunk[..count]).map_err(|why| CopyError::incomplete(path, why))?;
+        }
+        Ok(())
+    })
+}
+
 /// Reads until the buffer is full or the file ends.
 pub(super) fn fill(file: &mut File, chunk: &mut [u8]) -> std::io::Result<usize> {
     let mut filled = 0;

@@ -10,7 +10,7 @@
 //! complete. An older backup of that name is removed only afterwards.
 
 pub(crate) mod check;
-mod files;
+pub(crate) mod files;
 pub(crate) mod manifest;
 pub(crate) mod method;
 mod pages;

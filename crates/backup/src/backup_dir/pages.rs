@@ -118,7 +118,15 @@ fn has_valid_checksum(page: &[u8]) -> bool {
     }
     // Accept pages that were never written, and those of a server with checksums disabled.
     const NONE: u32 = 0xDEAD_BEEF;
-    stored == NONE || page.iter().all(|byte| *byte == 0)
+    stored == NONE || page.iter().all(|byte| *byte == 0) || stored == fold(header).wrapping_add(fold(body))
+}
+
+/// The hash of `innodb_checksum_algorithm=innodb`. Pages keep it until they are written again, also after upgrades.
+fn fold(bytes: &[u8]) -> u32 {
+    bytes.iter().map(|byte| u32::from(*byte)).fold(0, |hash, byte| {
+        let mixed = ((hash ^ byte ^ 1_653_893_711) << 8).wrapping_add(hash);
+        (mixed ^ 1_463_735_687).wrapping_add(byte)
+    })
 }
 
 #[cfg(test)]

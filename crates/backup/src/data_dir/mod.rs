@@ -6,6 +6,7 @@ pub(crate) mod keyring;
 pub(crate) mod layout;
 pub(crate) mod node_files;
 pub(crate) mod required_keys;
+pub(crate) mod tables;
 
 use std::fs::File;
 use std::io::ErrorKind;

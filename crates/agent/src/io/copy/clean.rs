@@ -1,15 +1,16 @@
 //! W3, W4: cleanup after a successful rebuild. Quarantines transactions that only the old data has, then removes it.
 
 use super::{CopyRequest, blocking};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
-use xenon_backup::{OldData, Swap, rebuild_dir};
+use xenon_backup::{CopyError, OldData, Swap, rebuild_dir};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::DiskLimits;
 
 /// If the quarantine would be larger, the whole old data directory is kept instead.
 const QUARANTINE_BYTES_MAX: u64 = 1 << 30;
 const QUARANTINE_LIMITS: DiskLimits = DiskLimits { bytes_max: 16 << 30, deadline: Duration::from_secs(120) };
+const TABLES_SHOWN: usize = 5;
 
 /// Describes the transactions to quarantine.
 #[derive(Debug, Clone)]
@@ -47,9 +48,21 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String>
     // Search even if no errant transactions are known: the server may have died before they were observed.
     match quarantine(order, dropped, &swap).await {
         Ok(kept) => {
-            blocking(move || swap.remove_old()).await?;
-            Ok(kept
-                .map(|dir| format!("transactions that only its old data had are kept in {}", dir.display())))
+            let quarantined = kept
+                .as_ref()
+                .map(|dir| format!("transactions that only its old data had are kept in {}", dir.display()));
+            let of = swap.clone();
+            let tables = blocking(move || lost_tables(&of, kept.as_deref())).await?;
+            if tables.is_empty() {
+                blocking(move || swap.remove_old()).await?;
+                return Ok(quarantined);
+            }
+            let tables = xenon_plan::brief_list(tables.iter().map(String::as_str), TABLES_SHOWN);
+            let quarantined = quarantined.map(|text| format!("; {text}")).unwrap_or_default();
+            Ok(Some(format!(
+                "the old data has tables that the copy lacks ({tables}), and is kept in {aside}: check it, then \
+                 remove it{quarantined}"
+            )))
         }
         Err(why) => {
             let has = if dropped.errant.is_empty() { "may have" } else { "has" };
@@ -59,6 +72,15 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String>
             )))
         }
     }
+}
+
+/// Returns the tables that neither the new data nor the quarantine has. Blocking.
+fn lost_tables(swap: &Swap, quarantine: Option<&Path>) -> Result<Vec<String>, CopyError> {
+    let mut tables = xenon_backup::tables_only_in(swap.old(), swap.data())?;
+    for (database, table) in quarantine.map(xenon_mysqld::tables_created_in).unwrap_or_default() {
+        tables.retain(|name| *name != format!("{database}.{table}"));
+    }
+    Ok(tables)
 }
 
 /// W3: extracts the dropped transactions. After an error, the caller must keep all of the old data.

@@ -191,6 +191,8 @@ pub(crate) async fn verify(order: &CopyRequest, progress_tx: &ProgressSender) ->
         None => GtidSet::new(),
     };
     check_keys(&order.mysqld).await?;
+    // A backup tool verifies the pages that it streams, and a logical copy writes new ones.
+    let is_streamed = order.stream.is_some();
     let (options, stamp) = (order.mysqld.clone(), order.stamp.clone());
     let progress_tx = progress_tx.clone();
     blocking(move || {
@@ -198,6 +200,9 @@ pub(crate) async fn verify(order: &CopyRequest, progress_tx: &ProgressSender) ->
         let (like, had_data) = rebuild_dir::ownership_source(&layout);
         let copy = rebuild_dir::open(&layout)?.path().join(COPY_DIR);
         xenon_backup::check_complete(&copy)?;
+        if !is_streamed {
+            xenon_backup::check_table_pages(&copy)?;
+        }
         xenon_backup::strip_identity(&copy)?;
         xenon_backup::copy_node_files(&layout.data, &copy)?;
         xenon_backup::Keyring::of(&options)?.copy_key_files(&copy)?;
