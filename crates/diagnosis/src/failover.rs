@@ -122,10 +122,16 @@ impl Cluster<'_> {
             _ if status.warns_of(&[Code::RebuildNeeded, Code::RebuildBlocked]) => {
                 (Acknowledge, "needs a rebuild")
             }
+            _ if self.fails_logins(member) => (Acknowledge, "accepts no new logins"),
             _ if member.priority == 0 => (Acknowledge, "has priority 0"),
             None | Some(Code::Paused) => (Lead, ""),
             Some(_) => (Acknowledge, "may not lead"),
         }
+    }
+
+    fn fails_logins(&self, member: &MemberStatus) -> bool {
+        let mut findings = self.primary().into_iter().flat_map(|primary| &primary.findings);
+        findings.any(|it| it.code == Code::LoginFailing && it.subject == member.id.as_str())
     }
 
     fn has_current_copy(&self, member: &MemberStatus) -> bool {

@@ -128,7 +128,7 @@ impl Cluster<'_> {
         let members = self.statuses().filter(|status| !self.is_foreign(status));
         let count = members.map(|status| status.mysqld.primary_failures).fold(0, u32::saturating_add);
         let text = format!(
-            "the primary's mysqld has ended or hung {count} times in the last 10 minutes; look for a common cause in \
+            "a primary has failed {count} times in the last 10 minutes; look for a common cause in \
              the error logs and in: xenoncli events --since 10m"
         );
         (count >= REPEATED_FAILURES)

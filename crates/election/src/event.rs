@@ -6,6 +6,7 @@ use crate::message::{Message, Wish};
 use crate::position::Position;
 use crate::series::Series;
 use crate::yielding::Backlog;
+use std::collections::BTreeMap;
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -193,6 +194,19 @@ pub struct LocalView {
     pub failures: u32,
     /// F2: transactions known to change no rows, whether or not others have them. Also set while mysqld is down.
     pub harmless: GtidSet,
+    /// L7: the other voters whose servers are not proved to accept new logins from this node.
+    pub unproved: BTreeMap<NodeId, Unproved>,
+}
+
+/// L7: why a server is not proved to accept new logins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Unproved {
+    /// No login was tried, or logins have only just begun to fail.
+    Unknown,
+    /// The server keeps rejecting the replication account, which says nothing about clients.
+    Rejects,
+    /// The server accepts no new connections.
+    Closed,
 }
 
 /// A mysqld that answers.

@@ -196,6 +196,9 @@ impl Election {
         if config.data_voters().count() > 1 && !report.acknowledging {
             why.push("it acknowledges no commits at the moment".to_owned());
         }
+        if self.fails_logins(id) {
+            why.push("the leader cannot log in to its server, so others are preferred".to_owned());
+        }
         if report.failures > 0 {
             why.push(format!(
                 "its mysqld failed {} time(s) as the primary recently, so others are preferred",

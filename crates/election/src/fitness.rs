@@ -81,6 +81,7 @@ impl Election {
             series: server.and_then(|server| server.series),
             targets: self.record.targets.clone(),
             trusted: self.leader_applying().is_some() && self.record.possible_loss.is_none(),
+            primary_closed: self.finds_primary_closed(),
             offers_tail: self.offers_tail(),
         }
     }

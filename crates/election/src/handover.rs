@@ -189,6 +189,12 @@ impl Election {
             Some(target) => target.clone(),
             None => match self.best_successor(leader) {
                 Some(best) => best,
+                None if self.has_successor() && !self.has_usable_successor() => {
+                    return refused(
+                        "the replication account cannot log in to the server of any member that could lead",
+                        "see why: xenoncli status",
+                    );
+                }
                 None => {
                     return refused(
                         "no other member is fit to lead and has caught up",
@@ -226,7 +232,8 @@ impl Election {
     }
 
     fn best_successor(&self, leader: &Leader) -> Option<NodeId> {
-        let order = self.succession(leader);
+        let mut order = self.succession(leader);
+        order.retain(|id| !self.fails_logins(id));
         let now = order.iter().find(|id| self.could_take_over(leader, id));
         now.or_else(|| order.iter().find(|id| self.has_caught_up(leader, id))).cloned()
     }
@@ -371,11 +378,13 @@ impl Election {
         }
         let mine = config.priority(&self.id);
         let preferred = self.succession(leader).into_iter().find(|id| {
-            let failed = leader.peers.get(id).is_some_and(|peer| peer.report.failures > 0);
             // A reachable member will soon catch up, so waiting saves it a rebuild.
             let waits = || self.left_behind(leader, id).iter().any(|member| leader.hears(member));
             let leaves = || waits() || !self.too_old_for(leader, id).is_empty();
-            config.priority(id) > mine && !failed && self.could_take_over(leader, id) && !leaves()
+            config.priority(id) > mine
+                && self.is_proved_usable(leader, id)
+                && self.could_take_over(leader, id)
+                && !leaves()
         });
         let Some(target) = preferred else { return };
         let next = self.observations + OBSERVATIONS_BETWEEN_PREFERENCES;

@@ -454,7 +454,7 @@ impl Election {
                 let position = peer.report.position.as_ref();
                 let is_ready = peer.report.unapplied <= least.saturating_add(SMALL_BACKLOG_MAX);
                 let has = position.map(|position| (position.marker, is_ready, position.common().count()));
-                (has, Reverse(self.place(leader, config, id, &peer.report)))
+                (!self.fails_logins(id), has, Reverse(self.place(leader, config, id, &peer.report)))
             })
             .map(|(id, _)| id.clone())
     }
@@ -476,6 +476,7 @@ impl Election {
         report: &Report,
     ) -> impl Ord + use<> {
         (
+            self.fails_logins(id),
             // Servers that are too old to replicate from the node cannot acknowledge its commits.
             self.too_old_for(leader, id).len(),
             // A recent failure overrides priority, or leadership would flap.

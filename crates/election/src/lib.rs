@@ -20,6 +20,7 @@ mod group;
 mod handover;
 mod ids;
 mod leader;
+mod logins;
 mod lost_record;
 mod message;
 mod peer_reports;
@@ -41,7 +42,7 @@ mod yielding;
 
 pub use crate::core::{Election, Start};
 pub use effect::{Delay, Directive, Effect, KnownLeader, Note, Refused};
-pub use event::{Event, LocalView, Replaced, Request, ServerView, State, Timer};
+pub use event::{Event, LocalView, Replaced, Request, ServerView, State, Timer, Unproved};
 pub use explain::{Explained, ExplainedNode};
 pub use group::{ConfigId, Forced, GroupConfig, MEMBERS_MAX, Member, NotOneVoterApart, Rejoin, Standing};
 pub use handover::HandoverPlan;

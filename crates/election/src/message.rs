@@ -309,6 +309,9 @@ pub struct Report {
     /// T5: the node is the old primary, and is unfit only because of its unacknowledged tail.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub offers_tail: bool,
+    /// L7: the leader's server accepts no new connections from this node; `false` from an older agent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub primary_closed: bool,
 }
 
 /// The membership settings in a node's config file. The leader copies them into the cluster config.

@@ -15,8 +15,8 @@ pub(crate) enum ReplyTo {
     Pause(Caller, Option<u64>),
     /// A timed pause has expired.
     PauseEnd,
-    /// A leader in maintenance hands over.
-    Maintenance,
+    /// A leader hands over by itself, and the core logs the result.
+    Nobody,
     /// A cluster is being formed. `what` describes its initial data.
     Form { caller: Caller, what: Option<String> },
     /// A switchover has no blockers left.

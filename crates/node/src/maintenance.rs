@@ -188,7 +188,7 @@ impl MaintenanceWatch {
         self.next_handover = Some(cx.now + HANDOVER_RETRY_INTERVAL);
         out.log(EventKind::Handover, "this node is in maintenance, and others can lead again");
         // The election core logs the result.
-        Some((Ask::HandOver { target: None }, ReplyTo::Maintenance))
+        Some((Ask::HandOver { target: None }, ReplyTo::Nobody))
     }
 
     /// `until_unix_ms`: 0 when it is over.

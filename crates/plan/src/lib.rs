@@ -31,6 +31,7 @@ mod logins;
 mod non_members;
 pub mod observation;
 mod overload;
+mod peer_logins;
 pub mod primary_tasks;
 mod promote;
 pub mod purge;
@@ -72,6 +73,7 @@ pub use non_members::{
     Acknowledgers, AcknowledgingList, AcknowledgingReplica, NON_MEMBER_TIMEOUT_MS, NonMembers,
 };
 pub use overload::Overload;
+pub use peer_logins::PeerLogins;
 pub use promote::{NO_TIMEOUT_MS, is_promoted};
 pub use query_results::{
     AccountCheck, BinlogPosition, Classification, Committing, LogPaths, Purged, Search, ServerPaths,

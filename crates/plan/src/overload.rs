@@ -7,8 +7,9 @@ use crate::warning::{Code, Warning};
 const SILENCE_MAX_MS: u64 = 60_000;
 /// Each recent failure of a primary doubles that time, because an overload follows the primary role.
 const DOUBLINGS_MAX: u32 = 4;
-/// The server counts as overloaded for this long after a probe found it busy.
-const MEMORY_MS: u64 = 10_000;
+/// The server counts as overloaded for this long after a probe found it busy. Other members need that time to
+/// repeat the logins that failed meanwhile (L7).
+const MEMORY_MS: u64 = 60_000;
 
 /// The probes that found the current process busy.
 #[derive(Debug, Clone, Default)]
@@ -34,7 +35,7 @@ impl Overload {
         probe
     }
 
-    /// Returns whether a probe has found the server busy in the last seconds.
+    /// Returns whether a probe has found the server busy in the last minute.
     pub fn is_recent(&self, now_ms: u64) -> bool {
         self.last_busy_ms.is_some_and(|at| now_ms.saturating_sub(at) < MEMORY_MS)
     }

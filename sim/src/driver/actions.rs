@@ -77,6 +77,7 @@ impl World {
             }
             Action::ClosePorts => self.send_input(at, 20 * MS, Input::PortsClosed),
             Action::AwaitDrain { .. } | Action::ListPinned { .. } | Action::DescribeSession { .. } => {}
+            Action::LogIn { attempt, node, timeout, .. } => self.log_in(at, attempt, &node, timeout),
             Action::AskSources { own, servers } => {
                 let answers = servers.into_iter().filter_map(|(id, ..)| {
                     let server = &self.nodes[node_of(id.as_str())?];

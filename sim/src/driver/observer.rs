@@ -108,6 +108,7 @@ impl World {
     pub(crate) fn on_probe_ends(&mut self, at: usize, number: u64, began_us: Us) {
         let server = &self.nodes[at].mysqld;
         let probe = match server.process {
+            Process::Running if server.hung && server.is_busy => Probe::Busy,
             Process::Running | Process::Ending if server.hung => Probe::TimedOut,
             Process::Running if server.denies_agent => Probe::Rejected,
             Process::Running => Probe::Answered,

@@ -5,14 +5,28 @@ use crate::mutants::Mutant;
 use crate::world::World;
 use crate::world::queue::MS;
 use std::path::PathBuf;
+use std::time::Duration;
+use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_node::{Input, Query};
-use xenon_plan::{AcknowledgingList, AcknowledgingReplica, Committing, LogPaths, Purged, ServerPaths};
+use xenon_plan::{
+    AcknowledgingList, AcknowledgingReplica, Committing, LogPaths, Purged, ServerPaths, SqlError,
+};
 
 /// The data directory of every server.
 pub(crate) const DATA_DIR: &str = "/data";
 
 impl World {
+    pub(super) fn log_in(&mut self, at: usize, attempt: u64, node: &NodeId, timeout: Duration) {
+        let Some(target) = self.nodes.iter().find(|target| target.id == *node) else { return };
+        if target.host_up && target.mysqld.answers() && self.network.connects(at, target.at) {
+            return self.send_input(at, 3 * MS, Input::LoggedIn { attempt, result: Ok(()) });
+        }
+        let after_ms = u64::try_from(timeout.as_millis()).unwrap_or(0);
+        let result = Err(SqlError::Timeout { what: "connecting".to_owned(), after_ms });
+        self.send_input(at, after_ms * MS, Input::LoggedIn { attempt, result });
+    }
+
     pub(super) fn ask(&mut self, at: usize, question: Query) {
         let (server, began) = (&self.nodes[at].mysqld, self.host_clock(at, self.now));
         if !server.accepts_agent() {

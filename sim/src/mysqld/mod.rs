@@ -156,6 +156,8 @@ pub(crate) struct Mysqld {
     pub(crate) pooled: Option<Pooled>,
     /// Clients hold every connection but the one that the agent observes through.
     pub(crate) is_full: bool,
+    /// The threads of a server that does not answer are running.
+    pub(crate) is_busy: bool,
     pub(crate) source_on: bool,
     /// W; 1 by default.
     pub(crate) wait_for: u32,
@@ -259,6 +261,7 @@ impl Mysqld {
             waiting: VecDeque::new(),
             pooled: None,
             is_full: false,
+            is_busy: false,
             source_on: false,
             wait_for: 1,
             only_while_connected: false,

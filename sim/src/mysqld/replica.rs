@@ -123,10 +123,7 @@ impl World {
         let channel = self.nodes[at].mysqld.channel.as_ref()?;
         let source = node_of(&channel.source.host)?;
         let node = self.nodes.get(source).filter(|_| source != at)?;
-        let open = node.host_up
-            && !self.network.servers_cut(at, source)
-            && !self.network.servers_cut(source, at)
-            && node.mysqld.answers();
+        let open = node.host_up && self.network.connects(at, source) && node.mysqld.answers();
         open.then_some(source)
     }
 

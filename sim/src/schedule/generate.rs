@@ -83,6 +83,7 @@ pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     let mariadb = wanted.mariadb.unwrap_or_else(|| Rng::of(seed, SERVER_STREAM).percent(MARIADB_PERCENT));
     let mut schedule = Schedule { mariadb, ..of_size(seed, nodes, &mut rng) };
     schedule.containers = Rng::of(seed, CONTAINER_STREAM).percent(CONTAINER_PERCENT);
+    super::half_working::add(&mut schedule);
     super::volumes::add(&mut schedule);
     if !schedule.listed {
         super::correlated::add(&mut schedule);

@@ -2,6 +2,7 @@
 
 mod correlated;
 pub(crate) mod generate;
+mod half_working;
 pub(crate) mod shrink;
 pub(crate) mod text;
 mod volumes;
@@ -123,6 +124,10 @@ pub(crate) enum Fault {
     AgentDenied { node: usize, for_ms: u64 },
     /// Clients take every free connection: the agent can observe the server, and change nothing.
     ConnectionsFull { node: usize, for_ms: u64 },
+    /// A firewall drops new connections from other nodes to mysqld. Existing ones continue.
+    PortClosed { node: usize, for_ms: u64 },
+    /// mysqld answers nothing, although its threads run.
+    Overload { node: usize, for_ms: u64 },
     /// A long write statement runs, unless its session is killed.
     LongStatement { node: usize, for_ms: u64 },
     /// A long write statement runs, and its rollback would take as long.
@@ -182,6 +187,8 @@ impl Fault {
             | F::DiskFull { node, .. }
             | F::AgentDenied { node, .. }
             | F::ConnectionsFull { node, .. }
+            | F::Overload { node, .. }
+            | F::PortClosed { node, .. }
             | F::LongStatement { node, .. }
             | F::HugeStatement { node, .. }
             | F::DropRelayLogs { node }
@@ -244,6 +251,8 @@ impl Fault {
             | F::DiskFull { for_ms, .. }
             | F::AgentDenied { for_ms, .. }
             | F::ConnectionsFull { for_ms, .. }
+            | F::Overload { for_ms, .. }
+            | F::PortClosed { for_ms, .. }
             | F::LongStatement { for_ms, .. }
             | F::HugeStatement { for_ms, .. }
             | F::Pause { for_ms }

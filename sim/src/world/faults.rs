@@ -40,6 +40,12 @@ impl World {
             }
             F::ServerKill { node } => self.end_server(node, "killed"),
             F::ServerHang { node, .. } => self.hang_server(node),
+            F::Overload { node, for_ms } => {
+                self.disturb(node, for_ms);
+                self.hang_server(node);
+                self.nodes[node].mysqld.is_busy = true;
+            }
+            F::PortClosed { node, .. } => self.network.set_port_closed(node, true),
             F::ServerStop { node } => self.shut_server_down(node),
             F::ServerSlow { node, for_ms } => {
                 self.disturb(node, for_ms);
@@ -115,6 +121,11 @@ impl World {
         match fault {
             F::AgentHang { node, .. } => self.hang_agent(node, false),
             F::ServerHang { node, .. } => self.continue_server(node),
+            F::Overload { node, .. } => {
+                self.nodes[node].mysqld.is_busy = false;
+                self.continue_server(node);
+            }
+            F::PortClosed { node, .. } => self.network.set_port_closed(node, false),
             F::ServerSlow { node, .. } => self.nodes[node].mysqld.slow = false,
             F::ApplierSlow { node, .. } => self.nodes[node].mysqld.applier_slow = false,
             F::ApplierBroken { node, .. } => self.nodes[node].mysqld.has_stray_row = false,

@@ -2,11 +2,13 @@
 
 use super::queue::{MS, Us};
 use crate::rng::Rng;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The current network faults.
 #[derive(Debug, Default)]
 pub(crate) struct Network {
+    /// The nodes whose servers accept no new connections.
+    closed_ports: BTreeSet<usize>,
     /// The number of active faults that block each direction, by sender and receiver.
     agents: BTreeMap<(usize, usize), u32>,
     servers: BTreeMap<(usize, usize), u32>,
@@ -49,6 +51,19 @@ impl Network {
 
     pub(crate) fn servers_cut(&self, from: usize, to: usize) -> bool {
         !self.servers.is_empty() && self.servers.contains_key(&(from, to))
+    }
+
+    pub(crate) fn set_port_closed(&mut self, node: usize, is_closed: bool) {
+        if is_closed {
+            self.closed_ports.insert(node);
+        } else {
+            self.closed_ports.remove(&node);
+        }
+    }
+
+    /// Returns whether a new connection reaches a node's server.
+    pub(crate) fn connects(&self, from: usize, to: usize) -> bool {
+        !self.servers_cut(from, to) && !self.servers_cut(to, from) && !self.closed_ports.contains(&to)
     }
 
     pub(crate) fn loses(&self, rng: &mut Rng) -> bool {

@@ -3,6 +3,7 @@
 #![allow(clippy::panic, reason = "a panic here is a failed test")]
 
 mod broken_applier;
+mod closed_port;
 mod containers;
 mod denied;
 mod disabling;

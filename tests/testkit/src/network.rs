@@ -57,6 +57,8 @@ struct Hosts {
     namespaces: BTreeMap<usize, Namespace>,
     partitions: BTreeSet<(usize, Direction, Reach)>,
     firewall: BTreeSet<FirewallRule>,
+    /// The host and port of each server that gets no new connections.
+    closed_ports: BTreeSet<(usize, u16)>,
     is_relayed: bool,
 }
 
@@ -184,6 +186,14 @@ impl Network {
         self.change(|hosts| hosts.firewall = firewall.iter().copied().collect())
     }
 
+    /// Drops new connections to these ports of these hosts, and to no others. Existing connections continue.
+    ///
+    /// # Errors
+    /// The rules cannot be set.
+    pub fn close_ports(&self, ports: &[(usize, u16)]) -> Result<()> {
+        self.change(|hosts| hosts.closed_ports = ports.iter().copied().collect())
+    }
+
     /// Starts a relay program with the nodes' bridge ports as arguments. The relay then carries traffic between nodes,
     /// and the bridge forwards only client traffic.
     ///
@@ -270,6 +280,13 @@ fn rules(hosts: &Hosts) -> String {
         let _ = writeln!(
             text,
             "add rule bridge faults cuts iifname \"{from}\" oifname \"{to}\" tcp dport {number} drop"
+        );
+    }
+    for (host, number) in &hosts.closed_ports {
+        let to = port(*host);
+        let _ = writeln!(
+            text,
+            "add rule bridge faults cuts oifname \"{to}\" tcp dport {number} tcp flags syn drop"
         );
     }
     for (host, way, reach) in &hosts.partitions {

@@ -13,6 +13,7 @@ mod broken_applier;
 mod cli;
 mod client_port;
 mod clone_deadlock;
+mod closed_port;
 mod connection_limit;
 mod containers;
 mod corrupt_data;

@@ -69,6 +69,16 @@ pub(super) async fn list_blockers(
     context.report(Input::Preflight(Box::new(Preflight { work, login, purged, activity }))).await;
 }
 
+/// L7: makes a new connection to a member's server, as a replica would.
+pub(super) async fn log_in(context: Arc<Context>, attempt: u64, host: String, port: u16, timeout: Duration) {
+    let user = &context.replication_user;
+    let password = &context.replication_password;
+    let until = tokio::time::Instant::now() + timeout;
+    let result =
+        xenon_mysql::log_in(&host, port, user, password, &context.replication_tls, until).await.map(drop);
+    context.report(Input::LoggedIn { attempt, result }).await;
+}
+
 /// A query that fails counts as no activity. The XA check is repeated, strictly, when writes are closed.
 async fn client_activity(context: &Context, dry_run_ports: Option<Vec<NodeId>>) -> ClientActivity {
     let prepared_xa = context.mysql_client.unfenced_xa(STATUS_TIMEOUT).await.unwrap_or_default();

@@ -187,6 +187,9 @@ impl Io {
             Action::DrainPorts { drain, ports, timeout_ms } => {
                 tokio::spawn(drain::drain_ports(context, drain, ports, timeout_ms));
             }
+            Action::LogIn { attempt, host, port, timeout, .. } => {
+                tokio::spawn(agents::log_in(context, attempt, host, port, timeout));
+            }
             Action::AskSources { own, servers } => {
                 tokio::spawn(agents::ask_sources(context, own, servers));
             }

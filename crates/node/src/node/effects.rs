@@ -204,7 +204,7 @@ impl Node {
             ReplyTo::Caller(caller) => self.out.answer(caller, reply),
             ReplyTo::Pause(caller, until) => self.switchover.on_pause_asked(cx, out, reply, caller, until),
             ReplyTo::PauseEnd => self.switchover.on_pause_ended(out, &reply),
-            ReplyTo::Maintenance => {}
+            ReplyTo::Nobody => {}
             ReplyTo::Form { caller, what } => on_formed(out, reply, caller, what),
             ReplyTo::Switchover => self.switchover.on_handover_to_switch(cx, out, reply),
             ReplyTo::Shutdown(caller) => self.server.on_handover_to_shut_down(out, reply, caller),

@@ -120,6 +120,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.switchover.answer_pause(&context!(node), &mut node.out),
     |node| node.server.unblock_copy(&server_context!(node), &mut node.out),
     Node::check_serving,
+    Node::replace_closed_primary,
     |node| {
         if node.departure.begin_leaving(&context!(node), &mut node.out) {
             node.switchover.on_stop(&context!(node), &mut node.out);
@@ -388,6 +389,7 @@ impl Node {
             Input::Locks(result) => self.server.on_locks(out, result),
             Input::SessionKillFailed(why) => self.out.log_warning(kill_failed_warning(&why)),
             Input::Connections(result) => self.server.on_connections(server_cx, out, result),
+            Input::LoggedIn { attempt, result } => self.server.on_logged_in(server_cx, attempt, result),
             Input::Woken(result) => self.server.on_woken(out, result),
             Input::Inspected(newcomers, entry) => {
                 let request = on_newcomers(cx, out, &mut self.rng, newcomers, entry);

@@ -2,12 +2,13 @@
 
 use super::Node;
 use crate::context::{context, server_context};
+use crate::server::logins::Replacement;
 use crate::server::steps::StepEffect;
-use crate::{Mysqld, Op, OperationDone, OperationOutcome, ScanScope, StepReport};
+use crate::{Mysqld, Op, OperationDone, OperationOutcome, ReplyTo, ScanScope, StepReport};
 use std::path::PathBuf;
 use std::time::Instant;
 use xenon_api::Code;
-use xenon_election::{Event, LocalView, State};
+use xenon_election::{Event, LocalView, Request, State};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Classification, SqlError};
 
@@ -111,6 +112,17 @@ impl Node {
         self.step_if(event);
         let event = self.server.hand_over_if_stuck(&server_context!(self));
         self.step_if(event);
+    }
+
+    /// L7: gives up a primary that accepts no new connections.
+    pub(super) fn replace_closed_primary(&mut self) {
+        match self.server.replace_if_closed(&server_context!(self), &mut self.out) {
+            Some(Replacement::HandOver(target)) => {
+                self.ask_core(Request::HandOver { target: Some(target) }, ReplyTo::Nobody);
+            }
+            Some(Replacement::StepDown(event)) => self.step(*event),
+            None => {}
+        }
     }
 
     pub(super) fn operate(&mut self, op: Op) {

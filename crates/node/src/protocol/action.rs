@@ -137,6 +137,19 @@ pub enum Action {
         /// The sessions block a promotion, so a failure to kill one must be reported.
         for_promotion: bool,
     },
+    /// L7: log in to another member's server with the replication account.
+    LogIn {
+        /// The number of the login.
+        attempt: u64,
+        /// The member.
+        node: NodeId,
+        /// The name or address of its server.
+        host: String,
+        /// The port of its server.
+        port: u16,
+        /// The time limit.
+        timeout: Duration,
+    },
     /// Set `max_connections`.
     SetMaxConnections(u32),
     /// F2: scan the binary log to find out whether these transactions change rows.

@@ -124,6 +124,13 @@ pub enum Input {
     Locks(Result<Vec<LockWait>, SqlError>),
     /// The agent could not kill a session that blocks a promotion, for this reason.
     SessionKillFailed(String),
+    /// L7: a login to another member's server has ended.
+    LoggedIn {
+        /// The number of the login.
+        attempt: u64,
+        /// Its result.
+        result: Result<(), SqlError>,
+    },
     /// The server's connection limit and usage.
     Connections(Result<Connections, SqlError>),
     /// The number of replication threads that slept because the disk was full, and were killed.

@@ -279,7 +279,7 @@ impl Local {
         u32::try_from(recent.count()).unwrap_or(u32::MAX)
     }
 
-    /// Notes that the server died or hung as the primary.
+    /// Notes that the server has failed as the primary, or could not be promoted.
     pub(super) fn record_failure(&mut self, now: Instant) {
         self.failed_at.push_front(now);
         self.failed_at.truncate(FAILURES_MAX);

@@ -12,6 +12,7 @@ pub(crate) mod history;
 mod host_names;
 pub(crate) mod local;
 pub(crate) mod locks;
+pub(crate) mod logins;
 mod logs;
 mod non_members;
 pub(crate) mod observation;
@@ -60,6 +61,7 @@ pub(crate) struct Server {
     non_members: NonMemberWatch,
     connections: ConnectionWatch,
     locks: LockWatch,
+    logins: logins::LoginWatch,
     clone_watch: clone_deadlock::CloneWatch,
     applier_wait: Option<backlog::ApplierWait>,
     donor: donor::DonorState,
@@ -89,6 +91,7 @@ impl Server {
             non_members: NonMemberWatch::default(),
             connections: ConnectionWatch::default(),
             locks: LockWatch::default(),
+            logins: logins::LoginWatch::default(),
             clone_watch: clone_deadlock::CloneWatch::default(),
             applier_wait: None,
             donor: donor::DonorState::default(),
@@ -103,6 +106,7 @@ impl Server {
     /// Runs the periodic queries that are due. Called in every turn, after planning.
     pub(crate) fn run_due_queries(&mut self, cx: &ServerContext, out: &mut Out) {
         self.check_connections(cx, out);
+        self.check_logins(cx, out);
         self.check_clone(cx.now, out);
         self.locks.check(cx, &self.local, out);
         self.startup.check(cx.now, &self.local, &self.watch.faults.disk, out);

@@ -174,7 +174,7 @@ impl Server {
         self.local.corrupt_starts >= CORRUPT_STARTS
     }
 
-    /// Returns how often mysqld has recently ended or hung as the primary.
+    /// Returns how often mysqld has recently failed as the primary.
     pub(crate) fn primary_failures(&self, now: Instant) -> u32 {
         self.local.recent_failures(now)
     }

@@ -355,6 +355,7 @@ impl Server {
                 .map(|text| Code::ConnectionsExhausted.warning(text)),
         );
         warnings.extend(self.locks.warning(&self.local));
+        warnings.extend(self.logins.warnings());
         warnings.extend(others);
         self.local.warnings = warnings;
         let waits_for_recovery =
@@ -407,6 +408,7 @@ impl Server {
         let term = cx.core.record().term;
         let reason = format!("its promotion made no progress for {} s", PROMOTION_STUCK_TIMEOUT.as_secs());
         self.local.not_promoted = Some((term, reason.clone()));
+        self.local.record_failure(cx.now);
         Some(Event::CannotServe { term, reason })
     }
 

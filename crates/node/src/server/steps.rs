@@ -231,6 +231,7 @@ impl Server {
             && (self.local.failures >= PROMOTION_ATTEMPTS_MAX || matches!(step, Step::WriteMarker { .. }))
         {
             // L2: a failed step is never skipped; another node may succeed.
+            self.local.record_failure(cx.now);
             let term = cx.core.record().term;
             let reason = format!("it could not be promoted: {step}: {why}");
             return Some(Event::CannotServe { term, reason });

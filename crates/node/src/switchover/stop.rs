@@ -145,7 +145,13 @@ impl Switchover {
             Reply::Refused(no) => {
                 // T4: a pause prevents elections only after a quorum has it.
                 let is_paused = cx.core.is_paused() && cx.core.outlives_its_lease();
-                let for_good = !cx.core.has_successor() || is_paused;
+                // L7: a server that keeps running serves clients better than a successor that can get no replica.
+                let has_successor = if cx.config.mysql.stop_with_agent {
+                    cx.core.has_successor()
+                } else {
+                    cx.core.has_usable_successor()
+                };
+                let for_good = !has_successor || is_paused;
                 if cx.core.is_open_leader() && for_good {
                     self.leave_open(cx, out, &no.what);
                 }

@@ -117,6 +117,8 @@ codes! {
     ReceiverStopped "receiver-stopped" Critical;
     /// The receiver cannot connect to the primary.
     SourceUnreachable "source-unreachable" Critical;
+    /// New logins to another member's server fail.
+    LoginFailing "login-failing" Critical;
     /// A replica does not replicate.
     NotReplicating "not-replicating" Critical;
     /// The replication account is missing or lacks privileges.

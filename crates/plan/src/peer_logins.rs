@@ -1,0 +1,165 @@
+//! L7: schedules the logins to one other member's server, and judges their results.
+
+use crate::SqlError;
+use crate::warning::{Code, Warning};
+
+const INTERVAL_MS: u64 = 3_000;
+const TIMEOUT_MS: u64 = 2_000;
+/// Logins must fail for this long, so that a restart or the repair of an account is not reported.
+const CONFIRMED_AFTER_MS: u64 = 5_000;
+const RETRY_MIN_MS: u64 = 500;
+const RETRY_MAX_MS: u64 = 15_000;
+/// The server cannot create a thread (1135), is out of memory (1041), or has blocked this host (1129).
+const NO_SESSION: [u16; 3] = [1135, 1041, 1129];
+
+/// The logins to one server.
+#[derive(Debug, Clone, Default)]
+pub struct PeerLogins {
+    next_ms: u64,
+    began_ms: u64,
+    /// How long the last successful login took.
+    took_ms: u64,
+    is_proved: bool,
+    failure: Option<Failure>,
+}
+
+#[derive(Debug, Clone)]
+struct Failure {
+    since_ms: u64,
+    lasted_ms: u64,
+    error: SqlError,
+}
+
+impl PeerLogins {
+    /// Begins a login if one is due, and returns its timeout in milliseconds.
+    pub fn begin(&mut self, now_ms: u64) -> Option<u64> {
+        if now_ms < self.next_ms {
+            return None;
+        }
+        self.began_ms = now_ms;
+        // A login that is merely slow must get through, because only that resets the server's count of errors.
+        let failing_ms = self.confirmed().map_or(0, |failure| failure.lasted_ms);
+        Some(failing_ms.max(2 * self.took_ms).clamp(TIMEOUT_MS, 2 * RETRY_MAX_MS))
+    }
+
+    /// Makes the next login due, after an operator may have removed the cause.
+    pub fn retry_now(&mut self) {
+        if self.failure.is_some() {
+            self.next_ms = 0;
+        }
+    }
+
+    /// Records the result of the login that began last.
+    pub fn on_result(&mut self, now_ms: u64, result: Result<(), SqlError>) {
+        self.is_proved = result.is_ok();
+        let earlier = self.failure.take();
+        let Err(error) = result else {
+            self.took_ms = now_ms - self.began_ms;
+            self.next_ms = now_ms + INTERVAL_MS;
+            return;
+        };
+        // One timeout proves nothing, however long it took: this agent may have been suspended.
+        let since_ms = earlier.map_or(self.began_ms.max(now_ms.saturating_sub(TIMEOUT_MS)), |it| it.since_ms);
+        let lasted_ms = now_ms - since_ms;
+        let pause_ms = if lasted_ms < CONFIRMED_AFTER_MS { RETRY_MIN_MS } else { lasted_ms / 2 };
+        // The server blocks a host after `max_connect_errors` broken handshakes, however far apart they are.
+        let is_broken_handshake = matches!(error, SqlError::Lost { .. } | SqlError::Unsupported { .. });
+        self.next_ms = now_ms + if is_broken_handshake { pause_ms } else { pause_ms.min(RETRY_MAX_MS) };
+        self.failure = Some(Failure { since_ms, lasted_ms, error });
+    }
+
+    fn confirmed(&self) -> Option<&Failure> {
+        self.failure.as_ref().filter(|failure| failure.lasted_ms >= CONFIRMED_AFTER_MS)
+    }
+
+    /// Returns whether the last login has succeeded.
+    pub fn is_proved(&self) -> bool {
+        self.is_proved
+    }
+
+    /// Returns the last error of logins that keep failing.
+    pub fn error(&self) -> Option<&SqlError> {
+        self.confirmed().map(|failure| &failure.error)
+    }
+
+    /// Returns whether the failure would hit any account.
+    pub fn is_closed(&self) -> bool {
+        match self.error() {
+            Some(SqlError::Unreachable { .. } | SqlError::Timeout { .. } | SqlError::Lost { .. }) => true,
+            Some(SqlError::Server { code, .. }) => NO_SESSION.contains(code),
+            _ => false,
+        }
+    }
+
+    /// Returns the warning about the server of `member`.
+    pub fn warning(&self, member: &str) -> Option<Warning> {
+        // The errors' own advice is for the agent's local connection.
+        let cause = match self.error()? {
+            SqlError::TooManyConnections { .. } => {
+                let text = format!(
+                    "the server of {member} has no free connection; look for blocked sessions there (SHOW \
+                     PROCESSLIST), or raise max_connections"
+                );
+                return Some(Code::ConnectionsExhausted.warning(text).about(member));
+            }
+            SqlError::Timeout { .. } => "no answer",
+            SqlError::Unreachable { cause, .. } | SqlError::Lost { cause, .. } => cause,
+            SqlError::AccessDenied { message, .. } | SqlError::Server { message, .. } => message,
+            SqlError::Unsupported { why, .. } => why,
+            SqlError::Decode { detail, .. } => detail,
+        };
+        let text = format!(
+            "new logins to the server of {member} fail ({cause}); check its firewall, certificate and limits with: \
+             xenoncli doctor"
+        );
+        Some(Code::LoginFailing.warning(text).about(member))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fails every login for a time, and returns the number of logins.
+    fn fail(logins: &mut PeerLogins, error: &SqlError, for_ms: u64) -> usize {
+        let mut count = 0;
+        while logins.next_ms <= for_ms {
+            let now_ms = logins.next_ms;
+            assert!(logins.begin(now_ms).is_some());
+            logins.on_result(now_ms, Err(error.clone()));
+            count += 1;
+        }
+        count
+    }
+
+    #[test]
+    fn a_month_of_broken_handshakes_does_not_get_the_host_blocked() {
+        let expired = SqlError::unsupported("connecting", "expired certificate");
+        // A failed login can make a second connection to read the greeting.
+        assert!(2 * fail(&mut PeerLogins::default(), &expired, 30 * 86_400_000) < 100);
+    }
+
+    #[test]
+    fn only_lasting_failures_of_every_account_close_a_server() {
+        let what = String::new;
+        for (error, is_closed, code) in [
+            (SqlError::Timeout { what: what(), after_ms: 0 }, true, Code::LoginFailing),
+            (
+                SqlError::Server { what: what(), code: 1135, state: what(), message: what() },
+                true,
+                Code::LoginFailing,
+            ),
+            (SqlError::AccessDenied { what: what(), code: 1045, message: what() }, false, Code::LoginFailing),
+            (SqlError::TooManyConnections { what: what(), code: 1040 }, false, Code::ConnectionsExhausted),
+        ] {
+            let mut logins = PeerLogins::default();
+            fail(&mut logins, &error, 4_000);
+            assert!(!logins.is_proved() && logins.warning("db2").is_none(), "{error}");
+            fail(&mut logins, &error, 6_000);
+            assert_eq!(logins.is_closed(), is_closed, "{error}");
+            assert_eq!(logins.warning("db2").map(|warning| warning.code), Some(code));
+            logins.on_result(7_000, Ok(()));
+            assert!(logins.is_proved() && logins.warning("db2").is_none(), "{error}");
+        }
+    }
+}
