@@ -17,7 +17,10 @@ use crate::mariadb::log_readers::LogReader;
 const WHAT: &str = "reading scheduled events and channels";
 
 /// Channels, and readers of the binary log.
-const OTHERS: &str = "SELECT CHANNEL_NAME, HOST, PORT FROM performance_schema.replication_connection_configuration \
+const OTHERS: &str = "SELECT CHANNEL_NAME, HOST, PORT, r.SERVICE_STATE = 'ON' AND a.SERVICE_STATE = 'ON' \
+     FROM performance_schema.replication_connection_configuration \
+     LEFT JOIN performance_schema.replication_connection_status r USING (CHANNEL_NAME) \
+     LEFT JOIN performance_schema.replication_applier_status a USING (CHANNEL_NAME) \
      WHERE CHANNEL_NAME NOT IN ('', 'xenon_rescue') AND CHANNEL_NAME NOT LIKE 'group\\\\_replication%'; \
      SELECT DISTINCT t.PROCESSLIST_USER, t.PROCESSLIST_HOST, CONVERT(u.VARIABLE_VALUE USING utf8mb4) \
      FROM performance_schema.threads t LEFT JOIN performance_schema.user_variables_by_thread u \
@@ -52,7 +55,18 @@ impl MysqlClient {
             }
             false => (rows(2).filter_map(channel_of).collect(), rows(3).filter_map(log_session_of).collect()),
         };
+        let stopped_channels = if is_mariadb {
+            let is_stopped = |row: &&Row| {
+                ["Slave_IO_Running", "Slave_SQL_Running"]
+                    .iter()
+                    .any(|thread| named(row, &[thread]).as_deref() != Some("Yes"))
+            };
+            rows(2).filter(is_stopped).filter_map(connection_of).collect()
+        } else {
+            rows(2).filter(|row| text(row, 3).as_deref() != Some("1")).filter_map(channel_of).collect()
+        };
         Ok(ServerActivity {
+            stopped_channels,
             events: rows(0).filter_map(event_of).collect(),
             scheduler: rows(1).next().and_then(|row| text(row, 0)).unwrap_or_default().to_ascii_uppercase(),
             channels,

@@ -8,7 +8,7 @@ use crate::{Action, Context, FollowUp, KnownTasks, Out, StateFile, StateWrite, T
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::NodeId;
-use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
+use xenon_plan::primary_tasks::{Channel, PrimaryTasks, take_over};
 use xenon_plan::readers::{MemberServers, Readers, failover_note};
 use xenon_plan::xa::UnfinishedXa;
 use xenon_plan::{Code, Warning};
@@ -40,6 +40,7 @@ pub(crate) struct PrimaryTaskWatch {
     /// The binlog readers of this server and of the former primary.
     readers: Readers,
     xa: UnfinishedXa,
+    stopped_channels: Vec<Channel>,
 }
 
 impl PrimaryTaskWatch {
@@ -55,6 +56,7 @@ impl PrimaryTaskWatch {
             last_observation: None,
             readers: Readers::default(),
             xa: UnfinishedXa::default(),
+            stopped_channels: Vec::new(),
         }
     }
 
@@ -64,7 +66,11 @@ impl PrimaryTaskWatch {
 
     pub(crate) fn warnings(&self, now_ms: u64) -> impl Iterator<Item = Warning> + '_ {
         let all = self.manual_steps.iter().chain(&self.failed).cloned().chain(self.readers.warning(now_ms));
-        all.map(|text| Code::PrimaryDuties.warning(text)).chain(self.xa.warning()).filter(|_| self.led)
+        let stopped = self.stopped_channels.iter().map(Channel::stopped_warning);
+        all.map(|text| Code::PrimaryDuties.warning(text))
+            .chain(stopped)
+            .chain(self.xa.warning())
+            .filter(|_| self.led)
     }
 
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
@@ -130,6 +136,7 @@ impl PrimaryTaskWatch {
         self.running = false;
         self.last_observation.take_if(|last| *last == LastObservation::UnderWay);
         let now_ms = cx.now_ms();
+        self.stopped_channels = outcome.here.iter().flat_map(|here| here.stopped_channels.clone()).collect();
         let was_reported = self.xa.warning().is_some();
         // Branches that a crash left undecided need other advice, because their end must not be logged.
         outcome

@@ -1,7 +1,7 @@
 //! Plans what a new primary inherits besides writes: scheduled events, external channels and binlog readers.
 
-use crate::brief_list;
 use crate::readers::{LogSession, Reader, switchover_warning};
+use crate::{Code, Warning, brief_list};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use xenon_gtid::GtidSet;
@@ -53,6 +53,19 @@ pub struct Channel {
     pub source: String,
 }
 
+impl Channel {
+    /// Returns the warning for this channel of a primary, while it does not apply.
+    pub fn stopped_warning(&self) -> Warning {
+        let Channel { name, source } = self;
+        let text = format!(
+            "no rows arrive from {source}, because the channel '{name}' does not run. SHOW REPLICA STATUS FOR CHANNEL \
+             '{name}' shows why; then run START REPLICA for that channel, or remove it with RESET REPLICA ALL FOR \
+             CHANNEL '{name}'"
+        );
+        Code::ChannelStopped.warning(text).about(name)
+    }
+}
+
 /// A scheduled event of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ScheduledEvent {
@@ -95,6 +108,8 @@ pub struct ServerActivity {
     pub scheduler: String,
     /// Channels other than the cluster's own.
     pub channels: Vec<Channel>,
+    /// Those whose receiver or applier does not run.
+    pub stopped_channels: Vec<Channel>,
     /// The binlog dump sessions, including those of members.
     pub log_sessions: Vec<LogSession>,
 }

@@ -49,6 +49,9 @@ cases! {
             Gives(On::Primary, STATES, "off`ed 1,tick 0"),
             Sql(On::Primary, CHANNEL),
             NoStatus(On::Primary, "by the channel 'legacy'"),
+            Status(On::Primary, "no rows arrive from 127.0.0.1:1"),
+            Sql(On::Primary, "RESET REPLICA ALL FOR CHANNEL 'legacy'"),
+            NoStatus(On::Primary, "no rows arrive"),
         ],
     },
     a_channel_that_runs: Case {

@@ -105,6 +105,8 @@ codes! {
     PromotionFailed "promotion-failed" Warning;
     /// Scheduled events, external channels or binlog readers did not follow the primary.
     PrimaryDuties "primary-duties" Warning;
+    /// A channel from another system does not run on the primary.
+    ChannelStopped "channel-stopped" Warning;
     /// XA transactions stay prepared on the primary.
     XaUnfinished "xa-unfinished" Warning;
 
