@@ -201,6 +201,13 @@ fn a_cluster_forms_itself() {
 }
 
 #[test]
+fn logs_are_lost() {
+    holds("a renamed relay log");
+    holds("a reset primary");
+    holds("two empty servers");
+}
+
+#[test]
 fn volumes_are_lost() {
     holds("a lost volume");
     holds("a replaced volume");

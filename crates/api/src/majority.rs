@@ -38,6 +38,9 @@ pub struct SurvivorFacts {
     /// S3: the node's data directory was replaced, or its executed set has shrunk.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_lost_data: bool,
+    /// The node was the leader that stamped its member list.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub led_last: bool,
     /// Why its server could not be the primary now.
     pub unfit: Option<String>,
     /// The effect on the node's data of the repair that would make it fit; `None` if no repair is needed or possible.

@@ -4,7 +4,7 @@
 use crate::SurvivorFacts;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use xenon_election::{NodeId, Position};
+use xenon_election::{NodeId, Position, PossibleLoss};
 
 /// The members of a cluster without a leader.
 #[derive(Debug)]
@@ -37,15 +37,17 @@ impl<'a> Survivors<'a> {
         let votes = || self.answering_voters().map(|(_, facts)| facts).filter(grants);
         let certain = votes().filter(|facts| !facts.is_in_doubt).count();
         let last_term = self.facts.values().map(|facts| facts.config.term).max();
-        let led_last = position.and_then(|own| own.led.as_ref()).map(|led| led.term) == last_term;
+        let led_last =
+            self.facts.get(candidate).is_some_and(|own| own.led_last && Some(own.config.term) == last_term);
         self.voters.contains_key(candidate)
-            && (led_last || !self.majority_has_lost_data())
+            && (led_last || !self.too_many_lost_data())
             && (certain > self.voters.len() / 2 || votes().count() == self.voters.len())
     }
 
     /// S3: returns whether acknowledged transactions may be on no voter any more.
-    pub fn majority_has_lost_data(&self) -> bool {
-        self.answering_voters().filter(|(_, facts)| facts.has_lost_data).count() > self.voters.len() / 2
+    pub fn too_many_lost_data(&self) -> bool {
+        self.answering_voters().filter(|(_, facts)| facts.has_lost_data).count()
+            >= PossibleLoss::fewest_holders(self.voters.len())
     }
 
     /// Returns the soundest of the most recent nodes, and `preferred` among equals.

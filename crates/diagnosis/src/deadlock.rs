@@ -82,8 +82,8 @@ impl Cluster<'_> {
             "the data of the most recent node conflicts with its logs and needs a repair, which can skip acknowledged changes"
         } else if facts.incomplete.is_some() {
             "every node with the most recent transactions may lack rows"
-        } else if survivors.majority_has_lost_data() {
-            "a majority of the voters has lost its data, so acknowledged transactions may be gone"
+        } else if survivors.too_many_lost_data() {
+            "too many voters have lost their data, so acknowledged transactions may be gone"
         } else if !blank.is_empty() {
             &lost_volumes
         } else if survivors.facts.values().any(|facts| facts.is_in_doubt) {

@@ -6,6 +6,7 @@ use crate::event::Timer;
 use crate::ids::{NodeId, Term, Ticket};
 use crate::message::{FinalSet, Message, Refusal};
 use crate::position::{Position, Recency};
+use crate::record::PossibleLoss;
 use crate::rescue::Rescue;
 use crate::rules::Rule;
 use std::collections::{BTreeMap, BTreeSet};
@@ -168,11 +169,10 @@ impl Election {
         let all = granted.len() + doubtful.len();
         // C6: a voter that does not know the forced config yet does not mark its vote as doubtful.
         let needs_all = self.record.possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.forced);
-        // A majority may have held the only copies of a transaction, unless this node was the last to lead.
+        // Those voters may have held the only copies of a transaction, unless this node was the last to lead.
         let without_data = doubtful.values().filter(|lost_data| **lost_data).count();
-        let led_last = self.led.is_some_and(|led| led.term == config.id.term);
-        if without_data >= config.majority()
-            && !led_last
+        if without_data >= PossibleLoss::fewest_holders(config.voters().count())
+            && !self.led_last()
             && !needs_all
             && self.rules.keep(Rule::MajorityKeepsData)
         {

@@ -53,6 +53,8 @@ pub struct Election {
     pub(crate) last_received: Option<(Uuid, GtidSet)>,
     /// S3: the same from the previous agent, until the first observation.
     pub(crate) recorded: Option<(Uuid, GtidSet)>,
+    /// S3: the stopped server's files lack a part of that set. Only its start shows whether that part was executed.
+    pub(crate) files_lack_transactions: bool,
     pub(crate) recovery: Option<Recovery>,
     /// The host's boot ID.
     pub(crate) boot: Option<String>,
@@ -198,6 +200,7 @@ impl Election {
             observations: 0,
             last_received: None,
             recorded: start.recorded,
+            files_lack_transactions: false,
             recovery: None,
             boot: None,
             resumed_here: false,

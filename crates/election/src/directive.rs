@@ -3,6 +3,7 @@
 use crate::core::{Election, Role};
 use crate::effect::{Directive, KnownLeader};
 use crate::message::Reserves;
+use crate::record::PossibleLoss;
 use crate::rules::Rule;
 
 impl Election {
@@ -54,7 +55,7 @@ impl Election {
         if followed_before || !self.rules.keep(Rule::ErrantDoNotFollow) {
             return follow;
         }
-        if self.local.server.as_ref().is_some_and(|server| server.has_shrunk) {
+        if self.record.possible_loss.as_ref().is_some_and(PossibleLoss::has_shrunk) {
             // S3: the server would apply its history a second time.
             return Directive::Fence { reason: "its GTID set has shrunk, so it needs a rebuild".to_owned() };
         }

@@ -7,7 +7,7 @@ use crate::event::{LocalView, Replaced, ServerView, Timer};
 use crate::ids::Term;
 use crate::record::PossibleLoss;
 use crate::rules::Rule;
-use xenon_gtid::mariadb::applicable;
+use xenon_gtid::mariadb::{applicable, without_deleted_domains};
 use xenon_gtid::{GtidSet, Uuid};
 
 /// The required number of observations without a waiting commit. One is not enough: it may fall between two commit
@@ -47,6 +47,7 @@ impl Election {
     /// Compares a new observation with the previous one, before that is replaced.
     pub(crate) fn detect_loss(&mut self, view: &LocalView, out: &mut Out) {
         let Some(server) = &view.server else { return };
+        self.files_lack_transactions = false;
         if self.record.config.is_none() {
             return;
         }
@@ -91,7 +92,15 @@ impl Election {
             self.require_continuation(&recorded, &server.received, out);
         }
         if let Some(before @ (uuid, _)) = &self.last_received {
-            let lost = self.lost_since(before, &server.received);
+            let mut lost = self.lost_since(before, &server.received);
+            if self.is_open_leader() {
+                // An operator may delete an unused domain, or reset the only copy before importing a dump.
+                lost = if self.has_the_only_data() {
+                    GtidSet::new()
+                } else {
+                    without_deleted_domains(&lost, &server.received)
+                };
+            }
             if *uuid == server.server_uuid && !lost.is_empty() {
                 let reason = format!("{} received transaction(s) are gone", lost.count());
                 self.possible_loss(&reason, PossibleLoss::with_holes, out);
@@ -130,6 +139,7 @@ impl Election {
     /// V4: checks the position in a stopped server's files before the node votes with it.
     pub(crate) fn compare_files(&mut self, received: &GtidSet, out: &mut Out) {
         if let Some(known) = self.last_received.clone().or_else(|| self.recorded.clone()) {
+            self.files_lack_transactions = !self.lost_since(&known, received).is_empty();
             self.require_continuation(&known, received, out);
         }
     }
@@ -191,6 +201,12 @@ impl Election {
             Replaced::Copied => (None, None),
         };
         self.possible_loss(reason, PossibleLoss::of_tail, out);
+    }
+
+    /// Returns whether this node was the leader that stamped its config, so that no other node has acknowledged more.
+    pub fn led_last(&self) -> bool {
+        let led = self.led.map(|led| led.term).max(self.record.settled.map(|config| config.term));
+        self.config().is_some_and(|config| Some(config.id.term) == led)
     }
 
     /// Returns whether this node is the only voter with data.
@@ -320,6 +336,17 @@ impl Election {
 }
 
 impl PossibleLoss {
+    /// Returns whether the GTID set no longer describes the tables, which may hold rows that no other node has.
+    pub fn has_shrunk(&self) -> bool {
+        self.rows && self.lost_data
+    }
+
+    /// Returns how many of these voters can hold all copies of an acknowledged transaction. The primary of a pair
+    /// acknowledges alone while its replica is away (C5).
+    pub fn fewest_holders(voters: usize) -> usize {
+        if voters == 2 { 1 } else { voters / 2 + 1 }
+    }
+
     /// Power was lost: the end of the relay log may be gone.
     fn after_reboot(reason: String) -> PossibleLoss {
         PossibleLoss { by_reboot: true, ..PossibleLoss::of_tail(reason) }

@@ -285,7 +285,10 @@ impl Election {
     fn doubtful(&self) -> Option<Refusal> {
         let possible_loss =
             self.record.possible_loss.as_ref().filter(|_| self.rules.keep(Rule::WeighPossibleLoss))?;
-        Some(Refusal::Doubtful { reason: possible_loss.reason.clone(), lost_data: possible_loss.lost_data })
+        Some(Refusal::Doubtful {
+            reason: possible_loss.reason.clone(),
+            lost_data: possible_loss.lost_data || self.files_lack_transactions,
+        })
     }
 
     fn deny(&self, from: &NodeId, refusal: Refusal, out: &mut Out) {

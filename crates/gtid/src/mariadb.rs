@@ -136,6 +136,16 @@ pub fn applicable(received: &GtidSet, executed: &GtidSet) -> GtidSet {
     late.fold(received.clone(), |set, uuid| set.without_uuid(&uuid).union(&executed.only_uuid(&uuid)))
 }
 
+/// Removes from `before` the domains that `now` lacks altogether, as after `FLUSH BINARY LOGS DELETE_DOMAIN_ID`. The
+/// cluster's own domain 0 stays.
+#[must_use]
+pub fn without_deleted_domains(before: &GtidSet, now: &GtidSet) -> GtidSet {
+    let present = last_of_domains(now);
+    let is_deleted = |domain: u32| domain != 0 && present.iter().all(|last| last.domain != domain);
+    let deleted = before.uuids().filter(|uuid| server_of(uuid).is_some_and(|(domain, _)| is_deleted(domain)));
+    deleted.fold(before.clone(), |set, uuid| set.without_uuid(&uuid))
+}
+
 /// Adds `markers:1-term` to a MariaDB set, in the form that MySQL sets have. A MySQL set is unchanged.
 #[must_use]
 pub fn with_terms(mut set: GtidSet, markers: &Uuid) -> GtidSet {

@@ -59,7 +59,7 @@ async fn finds_its_relay_logs_under_another_host_name(mut options: Options) -> R
     cluster.start_agent(holder)?;
     cluster.start_agent(stale)?;
     story.wait_for_count(stale, "app.t", 20).await?;
-    story.end(1, vec![primary]).await.map(drop)
+    story.cluster.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -115,7 +115,7 @@ async fn an_operator_decides_when_a_majority_has_lost_its_data() -> Result<()> {
         std::fs::rename(unused.data(), cluster.node(node)?.data())?;
     }
     (0..3).try_for_each(|node| cluster.start_agent(node))?;
-    story.wait_for_output(stale, &["status"], "a majority of the voters has lost its data").await?;
+    story.wait_for_output(stale, &["status"], "too many voters have lost their data").await?;
 
     let chosen = cluster.node(stale)?.endpoint;
     let output = story.xenoncli(stale, &["cluster", "force-majority", "--confirm", &chosen]).await?;
@@ -141,7 +141,7 @@ async fn a_reset_primary_is_replaced_and_keeps_its_data(flavor: Flavor, reset: &
         let status = story.cluster.status(replica).await?;
         ensure!(status.possible_loss.is_none() && status.job.is_none(), "{status:#?}");
     }
-    story.end(2, Vec::new()).await.map(drop)
+    story.cluster.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -77,7 +77,8 @@ impl Rebuild {
                 // Reused GTIDs and a forced repair both hide rows that only the old data has.
                 let predates_repair = config.is_some_and(|config| config.repaired().is_some())
                     && record.possible_loss.as_ref().is_some_and(|loss| loss.rows);
-                job.journal.foreign |= predates_repair || cx.server.has_shrunk();
+                job.journal.foreign |=
+                    predates_repair || record.possible_loss.as_ref().is_some_and(|loss| loss.has_shrunk());
                 job.journal.errant = record.errant.clone();
                 self.enter(
                     cx,

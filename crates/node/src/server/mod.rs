@@ -19,6 +19,7 @@ pub(crate) mod observation;
 mod position;
 pub(crate) mod process;
 mod reconcile;
+mod rejection;
 mod repair;
 mod requests;
 mod space_waiters;
@@ -54,6 +55,7 @@ pub(crate) struct Server {
     logs: Logs,
     history: HistoryFile,
     position: PositionFile,
+    rejection: Option<rejection::Rejection>,
     harmless: HarmlessTransactions,
     pending_reset: Option<binlog_reset::PendingReset>,
     watch: FaultWatch,
@@ -85,6 +87,7 @@ impl Server {
             history: HistoryFile::new(notes.history.take()),
             position: PositionFile::new(notes.position.take()),
             harmless: HarmlessTransactions::default(),
+            rejection: None,
             pending_reset: None,
             watch: FaultWatch::default(),
             startup: Startup::new(now),

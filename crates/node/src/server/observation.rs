@@ -2,7 +2,7 @@
 
 use super::Server;
 use super::local::ProcessState;
-use super::position::reused_gtids;
+use super::rejection::Rejection;
 use crate::{Action, Out, ServerContext};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -132,6 +132,7 @@ impl Server {
         self.watch_state(cx, out, state);
         self.until.observe(cx, state);
         self.non_members.on_observation(cx, &self.local, out, state);
+        self.rejection = Rejection::after(self.rejection.take(), cx, state);
         self.record_position(cx, out, state);
         self.record_observation(state, cx.core.may_repair_data());
     }
@@ -225,7 +226,7 @@ impl Server {
             server.cannot_apply = cannot_apply(&seen);
             server.history_pending = !seen.history_applied;
             server.has_shrunk = self.has_shrunk();
-            server.lost_rows = self.local.server().and_then(|state| reused_gtids(cx, state));
+            server.lost_rows = self.rejection.as_ref().and_then(|rejection| rejection.lost_rows(cx));
         }
         if let (Some(server), Some(mysqld)) = (&mut server, self.local.mysqld()) {
             server.start = Some(mysqld.start_id.clone());

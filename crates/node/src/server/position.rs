@@ -4,9 +4,9 @@ use super::Server;
 use crate::{Action, Out, ServerContext, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
+use xenon_gtid::mariadb::without_deleted_domains;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::observation::ServerState;
-use xenon_plan::reused_gtids_reason;
 
 /// Regular observations are further apart. The frequent ones during a change of primary must not compete with commits.
 const SAVE_INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -87,11 +87,12 @@ impl Server {
         }
         // On MariaDB, crash recovery and the agent itself shorten the log of a replica.
         let stayed_open = state.is_writable() && self.local.server().is_some_and(ServerState::is_writable);
-        (stayed_open || !state.has_ordered_gtids) && !state.reaches(&state.executed, &last.executed)
+        let expected = without_deleted_domains(&last.executed, &state.executed);
+        (stayed_open || !state.has_ordered_gtids) && !state.reaches(&state.executed, &expected)
     }
 
     /// Returns whether the executed set has shrunk since the data was last replaced.
-    pub(crate) fn has_shrunk(&self) -> bool {
+    pub(super) fn has_shrunk(&self) -> bool {
         self.position.last.as_ref().is_some_and(|last| last.shrunk_in.is_some())
     }
 
@@ -105,17 +106,4 @@ impl Server {
 fn shares_history(cx: &ServerContext) -> bool {
     let has_had_leader = cx.core.config().is_some_and(|config| config.id.term > 0);
     has_had_leader && cx.core.has_member(cx.core.id()) && !cx.core.has_the_only_data()
-}
-
-/// I4: returns why this replica lacks rows, if its leader was elected without transactions whose GTIDs it now reuses.
-/// A leader that loses them during its term steps down instead, and its voters have the complete data.
-pub(super) fn reused_gtids(cx: &ServerContext, state: &ServerState) -> Option<String> {
-    let replication = state.replication.as_ref()?;
-    let reason = reused_gtids_reason(&replication.receiver_error)?;
-    let (_, leader) = cx.core.followed()?;
-    let config = cx.core.config()?;
-    let is_from_leader = replication.source_uuid.is_none() || replication.source_uuid == leader.server_uuid;
-    let has_marker = state.received().last_number(&config.cluster) == Some(cx.core.record().term);
-    let leader_steps_down = has_marker && config.data_voters().count() > 1;
-    (is_from_leader && !leader_steps_down).then(|| reason.to_owned())
 }

@@ -94,6 +94,7 @@ impl Members {
             replica_uuid: record.server_uuid.filter(|_| was_replica),
             has_holes: loss.is_some_and(|loss| loss.holes),
             has_lost_data: loss.is_some_and(|loss| loss.lost_data),
+            led_last: cx.core.led_last(),
             is_in_doubt: loss.is_some(),
             incomplete: loss.filter(|loss| loss.rows || loss.holes).map(|loss| loss.reason.clone()),
             unfit: cx.core.unfit_server().or_else(|| {
