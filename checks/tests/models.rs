@@ -217,6 +217,9 @@ fn volumes_are_lost() {
 #[test]
 fn mutants_of_lost_volumes_are_found() {
     are_found(&[
+        "S3 trusts shorter logs",
+        "S3 leads after a reset",
+        "S3 counts a majority without data",
         "S4 takes a candidate's config",
         "S4 renews a stale leader's lease",
         "S4 follows a resuming leader",

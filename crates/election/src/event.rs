@@ -194,7 +194,7 @@ pub struct LocalView {
     pub failures: u32,
     /// F2: transactions known to change no rows, whether or not others have them. Also set while mysqld is down.
     pub harmless: GtidSet,
-    /// L7: the other voters whose servers are not proved to accept new logins from this node.
+    /// L7: the members whose servers are not proved to accept new logins from this node.
     pub unproved: BTreeMap<NodeId, Unproved>,
 }
 

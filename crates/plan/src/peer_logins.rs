@@ -7,6 +7,7 @@ const INTERVAL_MS: u64 = 3_000;
 const TIMEOUT_MS: u64 = 2_000;
 /// Logins must fail for this long, so that a restart or the repair of an account is not reported.
 const CONFIRMED_AFTER_MS: u64 = 5_000;
+const URGENT_LOGINS: u8 = 2;
 const RETRY_MIN_MS: u64 = 500;
 const RETRY_MAX_MS: u64 = 15_000;
 /// The server cannot create a thread (1135), is out of memory (1041), or has blocked this host (1129).
@@ -20,6 +21,8 @@ pub struct PeerLogins {
     /// How long the last successful login took.
     took_ms: u64,
     is_proved: bool,
+    /// The number of coming logins that somebody waits for.
+    urgent: u8,
     failure: Option<Failure>,
 }
 
@@ -37,21 +40,28 @@ impl PeerLogins {
             return None;
         }
         self.began_ms = now_ms;
+        if self.urgent > 0 {
+            return Some(TIMEOUT_MS);
+        }
         // A login that is merely slow must get through, because only that resets the server's count of errors.
         let failing_ms = self.confirmed().map_or(0, |failure| failure.lasted_ms);
         Some(failing_ms.max(2 * self.took_ms).clamp(TIMEOUT_MS, 2 * RETRY_MAX_MS))
     }
 
-    /// Makes the next login due, after an operator may have removed the cause.
-    pub fn retry_now(&mut self) {
-        if self.failure.is_some() {
+    /// Repeats failing logins at once, because their cause may be gone. Returns whether they were failing.
+    pub fn retry_now(&mut self) -> bool {
+        let is_failing = self.confirmed().is_some() && self.urgent == 0;
+        if is_failing {
             self.next_ms = 0;
+            self.urgent = URGENT_LOGINS;
         }
+        is_failing
     }
 
     /// Records the result of the login that began last.
     pub fn on_result(&mut self, now_ms: u64, result: Result<(), SqlError>) {
         self.is_proved = result.is_ok();
+        self.urgent = self.urgent.saturating_sub(1);
         let earlier = self.failure.take();
         let Err(error) = result else {
             self.took_ms = now_ms - self.began_ms;
@@ -61,9 +71,15 @@ impl PeerLogins {
         // One timeout proves nothing, however long it took: this agent may have been suspended.
         let since_ms = earlier.map_or(self.began_ms.max(now_ms.saturating_sub(TIMEOUT_MS)), |it| it.since_ms);
         let lasted_ms = now_ms - since_ms;
-        let pause_ms = if lasted_ms < CONFIRMED_AFTER_MS { RETRY_MIN_MS } else { lasted_ms / 2 };
+        let pause_ms =
+            if lasted_ms < CONFIRMED_AFTER_MS || self.urgent > 0 { RETRY_MIN_MS } else { lasted_ms / 2 };
         // The server blocks a host after `max_connect_errors` broken handshakes, however far apart they are.
-        let is_broken_handshake = matches!(error, SqlError::Lost { .. } | SqlError::Unsupported { .. });
+        let is_broken_handshake = matches!(
+            error,
+            SqlError::Lost { .. }
+                | SqlError::Unsupported { .. }
+                | SqlError::Unreachable { nobody_listens: false, .. }
+        );
         self.next_ms = now_ms + if is_broken_handshake { pause_ms } else { pause_ms.min(RETRY_MAX_MS) };
         self.failure = Some(Failure { since_ms, lasted_ms, error });
     }

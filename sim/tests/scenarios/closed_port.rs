@@ -28,9 +28,7 @@ fn a_primary_that_accepts_no_connections_is_replaced_once() {
             let faults = faults.replace('P', &leader.to_string());
             let faults = faults.replace('A', &a.to_string()).replace('B', &b.to_string());
             faults.split("; ").for_each(|fault| cluster.fault(fault));
-            // A simulated receiver takes up to 20 s to give up a blocked connection.
-            let within = if faults.starts_with("cut") { 25 } else { 15 };
-            let new = another_serves(cluster, leader, within * SECOND);
+            let new = another_serves(cluster, leader, 15 * SECOND);
             cluster.run_for(2 * SECOND);
             serves_for(cluster, 20 * SECOND);
             heals_below(cluster, new);

@@ -58,5 +58,5 @@ async fn exhausted_connections_are_reported_and_cause_no_handover() -> Result<()
     admin.run("SET GLOBAL max_connections = 100", HEALS).await?;
     story.wait_for_output(primary, &["status"], "HEALTHY").await?;
     ensure!(story.cluster.leader().await == Some(primary));
-    story.end(1, Vec::new()).await.map(drop)
+    story.cluster.end()
 }

@@ -9,9 +9,6 @@ use xenon_election::State;
 
 impl Node {
     pub(super) fn on_admin_call(&mut self, request: Request, caller: Caller) {
-        if matches!(request, Request::Doctor { .. }) {
-            self.server.retry_logins();
-        }
         if let Some(refused) = self.refuse_admin_call(&request) {
             return self.out.answer(caller, refused);
         }

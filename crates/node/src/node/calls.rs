@@ -13,6 +13,9 @@ use xenon_election::{NodeId, Request as Ask, State};
 impl Node {
     pub(super) fn on_call(&mut self, call: Call, reply: Caller) {
         self.out.audit(&call, reply);
+        if matches!(call.request, Request::Doctor { .. } | Request::Switchover { .. }) {
+            self.server.retry_logins();
+        }
         let (cx, server_cx, out) = (&context!(self), &server_context!(self), &mut self.out);
         if let Some(refused) = cx.must_lead().filter(|_| requires_leader(&call.request)) {
             return out.answer(reply, refused);

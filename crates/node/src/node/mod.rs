@@ -179,6 +179,7 @@ impl Node {
         let witness = config.raft.witness;
         let server = server.filter(|_| !witness);
         let primary_of_term = is_primary_of(server.as_ref(), &record);
+        let members = record.config.iter().flat_map(|config| config.members.keys());
         // T3: the first view must be complete, because a resuming leader announces its server's address at once.
         let view = LocalView {
             server: server.as_ref().map(server_view),
@@ -187,6 +188,7 @@ impl Node {
             source_host: config.replication_host().to_owned(),
             source_port: config.mysql.port,
             wish: Some(Box::new(wish(&config))),
+            unproved: members.map(|id| (id.clone(), xenon_election::Unproved::Unknown)).collect(),
             ..LocalView::default()
         };
         let server = Server::new(now, &config, server, primary_of_term, &mut notes);
@@ -461,6 +463,7 @@ impl Node {
                 if self.departure.on_stop(cx, out) {
                     self.switchover.on_stop(cx, out);
                 }
+                self.server.retry_logins();
             }
             Input::PortsClosed => self.departure.on_ports_closed(self.now),
         }

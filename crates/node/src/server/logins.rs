@@ -36,10 +36,10 @@ pub(crate) enum Replacement {
 }
 
 impl LoginWatch {
-    /// Returns the voters whose servers are not proved to accept a login.
+    /// Returns the members whose servers are not proved to accept a login.
     pub(super) fn unproved(&self, cx: &ServerContext) -> BTreeMap<NodeId, Unproved> {
-        let voters = cx.core.config().into_iter().flat_map(|config| config.data_voters());
-        let unproved = voters.filter_map(|id| {
+        let members = cx.core.config().into_iter().flat_map(|config| config.members.keys());
+        let unproved = members.filter_map(|id| {
             let why = match self.servers.get(id).map(|server| &server.logins) {
                 Some(logins) if logins.is_proved() => return None,
                 Some(logins) if logins.is_closed() => Unproved::Closed,
@@ -87,13 +87,20 @@ impl Server {
         if let Some(server) = self.logins.servers.values_mut().find(|server| server.running == Some(attempt))
         {
             server.running = None;
+            let was_failing = server.logins.error().is_some();
             server.logins.on_result(cx.now_ms(), result);
+            // The election core learns of the change with the next observation.
+            self.local.observe_soon |= was_failing != server.logins.error().is_some();
         }
     }
 
     /// Repeats the failed logins without their usual pause.
     pub(crate) fn retry_logins(&mut self) {
-        self.logins.servers.values_mut().for_each(|server| server.logins.retry_now());
+        for server in self.logins.servers.values_mut() {
+            if server.logins.retry_now() {
+                server.running = None;
+            }
+        }
     }
 
     #[must_use]
@@ -107,7 +114,8 @@ impl Server {
         let is_due = |last: Option<Instant>| last.is_none_or(|at| cx.now - at >= HANDOVER_RETRY_INTERVAL);
         let commits_wait = self.local.server()?.semi_sync_source.is_some_and(|it| it.waiting_sessions > 0);
         let has_replica = cx.core.serving_voters().iter().any(|(_, report)| report.receives_from.is_some());
-        let replacement = if commits_wait && !has_replica && !cx.core.outlives_its_lease() {
+        let is_stalled = commits_wait && (!has_replica || self.watch.faults.slow_receivers);
+        let replacement = if is_stalled && !cx.core.outlives_its_lease() {
             // Those commits would never drain for a planned handover.
             if !is_due(self.logins.stepped_down_at) {
                 return None;

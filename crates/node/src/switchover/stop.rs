@@ -145,13 +145,7 @@ impl Switchover {
             Reply::Refused(no) => {
                 // T4: a pause prevents elections only after a quorum has it.
                 let is_paused = cx.core.is_paused() && cx.core.outlives_its_lease();
-                // L7: a server that keeps running serves clients better than a successor that can get no replica.
-                let has_successor = if cx.config.mysql.stop_with_agent {
-                    cx.core.has_successor()
-                } else {
-                    cx.core.has_usable_successor()
-                };
-                let for_good = !has_successor || is_paused;
+                let for_good = !cx.core.has_successor() || is_paused;
                 if cx.core.is_open_leader() && for_good {
                     self.leave_open(cx, out, &no.what);
                 }
@@ -186,7 +180,8 @@ impl Switchover {
 
 /// Returns whether the others would elect a new leader. They do not during a pause (T4) or with two voters (C5).
 fn would_be_replaced(cx: &Context) -> bool {
-    cx.core.has_successor() && !cx.core.is_paused() && !cx.core.outlives_its_lease()
+    // L7: a server that keeps running serves clients better than a successor that can get no replica.
+    cx.core.has_usable_successor() && !cx.core.is_paused() && !cx.core.outlives_its_lease()
 }
 
 /// Steps down, so that the server is fenced (D1 to D3) and another node campaigns (T2). Simply exiting would leave it
