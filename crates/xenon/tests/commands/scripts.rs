@@ -25,7 +25,7 @@ impl Checkout {
         for file in ["Cargo.toml", "scripts/setup", "scripts/play-server", "scripts/test-summary"] {
             symlink(real.join(file), root.join(file)).unwrap();
         }
-        for program in ["install-packages", "sudo", "apt-get", "micromamba"] {
+        for program in ["install-packages", "sudo", "apt-get"] {
             checkout.write(program, "exit 1");
         }
         checkout
@@ -85,6 +85,7 @@ fn play_takes_the_first_available_server_of_the_requested_family() {
         ("none", "basedir", "play-server", Some("--server mariadb --basedir '/basedir'")),
         ("*", "*", "play-server --server=mariadb", Some("--basedir '/installed'")),
         ("none", "none", "play-server --basedir /opt/mysql", Some("")),
+        ("*", "*", "MARIADB_BASEDIR=/usr play-server", Some("--server mariadb --basedir '/installed'")),
         ("none", "*", "play-server --server mysql", None),
         ("none", "*", "MYSQL_BASEDIR=/mistyped play-server", None),
     ] {
