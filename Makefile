@@ -127,7 +127,7 @@ nightly: ## Run nightly-packages, nightly-bare, nightly-tests, servers and 50 mi
 nightly-tests: ## Run the tests named nightly_…, in four shards of at most 55 minutes (SHARDS=2 runs one)
 	@$(call setup,nightly) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	$(call released,first) && $(call released,previous) && failed=0 && \
+	$(call released,first) && $(call released,second) && failed=0 && \
 	for shard in $(SHARDS); do \
 		TIME_LIMIT=55m scripts/run-tests nightly --cargo-profile $(PROFILE) \
 			--partition hash:$$shard/4 $(ARGS) || failed=1; \

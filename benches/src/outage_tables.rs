@@ -41,7 +41,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         let ours = &gaps[0];
         let (target, is_met) = match (previous, fault.target_ms()) {
             (Some(previous), _) => (
-                format!("version 0.1.0: {}", previous.cell()),
+                format!("previous release: {}", previous.cell()),
                 ours.numbers.is_within(previous.numbers.median()),
             ),
             (None, Some(ms)) => (format_ms(ms), ours.numbers.is_within(ms)),

@@ -59,7 +59,15 @@ async fn wait_healthy(story: &Story, bins: &Executables) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaces_agents_of_the_previous_release_one_by_one() -> Result<()> {
-    let old = released("previous-release");
+    replace_one_by_one(released("previous-release")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_replaces_agents_of_the_second_release_one_by_one() -> Result<()> {
+    replace_one_by_one(released("second-release")).await
+}
+
+async fn replace_one_by_one(old: Executables) -> Result<()> {
     let new = Executables::find()?;
     let (story, last) = Story::begin_with(Options { bins: old.clone(), ..options(3)? }, COMES_UP).await?;
     let (first, second) = ((last + 1) % 3, (last + 2) % 3);

@@ -201,8 +201,8 @@ async fn the_old_primary_leads_again_on_mariadb() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_leader_yields_to_an_agent_of_the_previous_release() -> Result<()> {
-    let directory = xenon_skip::require("previous-release");
+async fn nightly_a_leader_yields_to_an_agent_of_the_second_release() -> Result<()> {
+    let directory = xenon_skip::require("second-release");
     let it = Backlogged::start(Flavor::MariaDb).await?;
     let cluster = &it.story.cluster;
     it.crash_after(async { Ok(()) }).await?;
