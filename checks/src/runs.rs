@@ -91,7 +91,7 @@ pub(crate) fn reset_primary() -> Cluster {
 }
 
 pub(crate) fn two_empty_servers() -> Cluster {
-    loss_after_a_write(VolumeLoss::Data, &[0, 2]).writes(1)
+    loss_after_a_write(VolumeLoss::Data, &[0, 2])
 }
 
 /// C5: the primary of a pair has acknowledged a write alone, for its replica was down, and then died.

@@ -60,7 +60,8 @@ impl Server {
     pub(super) fn check_logins(&mut self, cx: &ServerContext, out: &mut Out) {
         let watch = &mut self.logins;
         let targets = targets(cx);
-        let is_same_term = std::mem::replace(&mut watch.term, cx.core.record().term) == cx.core.record().term;
+        let is_same_term = watch.term == cx.core.record().term;
+        watch.term = cx.core.record().term;
         watch.servers.retain(|id, _| is_same_term && targets.contains_key(id));
         if self.local.clients_first.is_some_and(|until| until > cx.now) {
             return;
@@ -107,14 +108,16 @@ impl Server {
     pub(crate) fn replace_if_closed(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Replacement> {
         let may_act = cx.core.is_open_leader() && !cx.core.is_paused() && !cx.core.is_handing_over();
         // An overload would follow the primary role.
-        if !may_act || self.has_operation() || self.watch.overload.is_recent(cx.now_ms()) {
+        if !may_act || self.watch.overload.is_recent(cx.now_ms()) {
             return None;
         }
         let target = cx.core.replacement_of_closed_primary()?;
         let is_due = |last: Option<Instant>| last.is_none_or(|at| cx.now - at >= HANDOVER_RETRY_INTERVAL);
         let commits_wait = self.local.server()?.semi_sync_source.is_some_and(|it| it.waiting_sessions > 0);
         let has_replica = cx.core.serving_voters().iter().any(|(_, report)| report.receives_from.is_some());
-        let is_stalled = commits_wait && (!has_replica || self.watch.faults.slow_receivers);
+        let faults = &self.watch.faults;
+        let is_stalled =
+            commits_wait && (!has_replica || faults.slow_receivers || faults.unreleased.is_some());
         let replacement = if is_stalled && !cx.core.outlives_its_lease() {
             // Those commits would never drain for a planned handover.
             if !is_due(self.logins.stepped_down_at) {
@@ -126,7 +129,8 @@ impl Server {
             Replacement::StepDown(Box::new(Event::CannotServe { term, reason: CLOSED.to_owned() }))
         } else {
             let plan = cx.core.plan_handover(Some(&target)).ok()?;
-            if !is_due(self.logins.handed_over_at) || plan.behind.is_some() || plan.too_old.is_some() {
+            let is_ready = plan.behind.is_none() && plan.too_old.is_none() && !self.has_operation();
+            if !is_due(self.logins.handed_over_at) || !is_ready {
                 return None;
             }
             self.logins.handed_over_at = Some(cx.now);
