@@ -222,6 +222,14 @@ impl Link {
         self.query(what, sql, until).await.map(drop)
     }
 
+    /// Ends the session with `COM_QUIT`. MariaDB logs every connection that is closed without it.
+    pub async fn quit(mut self, until: Instant) {
+        let Some(conn) = self.conn.take() else { return };
+        self.abandoned.closed(self.opened);
+        // The connection is closed in any case.
+        let _ = timeout_at(until, conn.disconnect()).await;
+    }
+
     /// Closes an idle connection.
     pub(crate) fn close(&mut self) {
         if let Some(conn) = self.conn.take() {

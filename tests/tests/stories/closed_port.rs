@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
-use xenon_testkit::{FirewallRule, Sql};
-use xenon_tests::{HEALS, Story, on_hosts};
+use xenon_testkit::{FirewallRule, Flavor, LocalCluster, Sql};
+use xenon_tests::{HEALS, Story, on_hosts, options_of};
 
 async fn wait_for_primary(story: &Story, is_wanted: impl Fn(usize) -> bool) -> Result<usize> {
     let found = async || story.cluster.leader().await.filter(|leader| is_wanted(*leader));
@@ -58,5 +58,19 @@ async fn exhausted_connections_are_reported_and_cause_no_handover() -> Result<()
     admin.run("SET GLOBAL max_connections = 100", HEALS).await?;
     story.wait_for_output(primary, &["status"], "HEALTHY").await?;
     ensure!(story.cluster.leader().await == Some(primary));
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_logins_leave_nothing_in_the_error_log_of_mariadb() -> Result<()> {
+    let mut options = options_of(Flavor::MariaDb, 2)?;
+    options.server_lines.push("userstat=1".to_owned());
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    let replica = 1 - primary;
+    let logins = "information_schema.USER_STATISTICS WHERE USER = 'repl' AND TOTAL_CONNECTIONS >= 5";
+    story.wait_for_count(replica, logins, 1).await?;
+    let log = std::fs::read_to_string(story.cluster.node(replica)?.server_log())?;
+    // The formation and the check of the account may each log in once.
+    ensure!(log.matches("user: 'repl'").count() <= 2, "{log}");
     story.cluster.end()
 }

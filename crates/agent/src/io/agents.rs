@@ -74,8 +74,14 @@ pub(super) async fn log_in(context: Arc<Context>, attempt: u64, host: String, po
     let user = &context.replication_user;
     let password = &context.replication_password;
     let until = tokio::time::Instant::now() + timeout;
-    let result =
-        xenon_mysql::log_in(&host, port, user, password, &context.replication_tls, until).await.map(drop);
+    let result = match xenon_mysql::log_in(&host, port, user, password, &context.replication_tls, until).await
+    {
+        Ok(link) => {
+            link.quit(until).await;
+            Ok(())
+        }
+        Err(error) => Err(error),
+    };
     context.report(Input::LoggedIn { attempt, result }).await;
 }
 
