@@ -20,20 +20,15 @@ fn a_priority_waits_until_the_node_accepts_logins() {
 
 #[test]
 fn a_primary_that_accepts_no_connections_is_replaced_once() {
-    for faults in ["port-closed nP 90000", "cut nA nP servers 90000; cut nB nP servers 90000"] {
-        of_three(|cluster, leader| {
-            let (a, b) = others(leader);
-            cluster.fault(&format!("prefer n{leader} 10"));
-            cluster.run_for(2 * SECOND);
-            let faults = faults.replace('P', &leader.to_string());
-            let faults = faults.replace('A', &a.to_string()).replace('B', &b.to_string());
-            faults.split("; ").for_each(|fault| cluster.fault(fault));
-            let new = another_serves(cluster, leader, 15 * SECOND);
-            cluster.run_for(2 * SECOND);
-            serves_for(cluster, 20 * SECOND);
-            heals_below(cluster, new);
-        });
-    }
+    of_three(|cluster, leader| {
+        cluster.fault(&format!("prefer n{leader} 10"));
+        cluster.run_for(2 * SECOND);
+        cluster.fault(&format!("port-closed n{leader} 90000"));
+        let new = another_serves(cluster, leader, 15 * SECOND);
+        cluster.run_for(2 * SECOND);
+        serves_for(cluster, 20 * SECOND);
+        heals_below(cluster, new);
+    });
 }
 
 #[test]

@@ -64,7 +64,10 @@ async fn mariadb_recovers_when_a_dump_thread_hangs_on_exit() -> Result<()> {
     cluster.kill_node((leader + 2) % 3)?;
     cluster.mysqld(replica)?.signal(Signal::STOP)?;
     sql.run("KILL USER repl", HEALS).await?;
-    story.wait_for_count(leader, &format!("{SESSIONS} WHERE USER = 'repl'"), 0).await?;
+    // A login that overlaps the KILL can leave an idle session, which is no dump thread.
+    story
+        .wait_for_count(leader, &format!("{SESSIONS} WHERE USER = 'repl' AND COMMAND != 'Sleep'"), 0)
+        .await?;
     let sleeps = async || threads(primary, "wchan", "futex").contains(&receiver).then_some(());
     cluster.wait_until(HEALS, "the acknowledgement receiver sleeps", sleeps).await?;
     let Some(suspended) = suspend(receiver) else { return Ok(()) };
