@@ -30,7 +30,7 @@ pub struct Cluster {
     pub losable: Vec<usize>,
     /// S4: the nodes that can lose their volume. The length of the list bounds the number of losses.
     pub volumes: Vec<usize>,
-    /// What those nodes lose.
+    /// The kind of loss that the nodes in `volumes` suffer.
     pub volume_loss: VolumeLoss,
     /// C7: start without a cluster. The `candidates` may found one.
     pub forms_itself: bool,

@@ -7,7 +7,7 @@ use crate::network::{Envelope, Network};
 use crate::state::{Node, State, index};
 use xenon_election::{Directive, Event, Message, Record, State as Shown, Timer};
 
-/// What a node loses.
+/// The part of a node's state that is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VolumeLoss {
     /// The record and the data. The node restarts with an empty server.

@@ -108,7 +108,7 @@ pub struct ServerActivity {
     pub scheduler: String,
     /// Channels other than the cluster's own.
     pub channels: Vec<Channel>,
-    /// Those whose receiver or applier does not run.
+    /// The channels whose receiver or applier does not run.
     pub stopped_channels: Vec<Channel>,
     /// The binlog dump sessions, including those of members.
     pub log_sessions: Vec<LogSession>,

@@ -128,7 +128,7 @@ pub enum Input {
     LoggedIn {
         /// The number of the login.
         attempt: u64,
-        /// Its result.
+        /// The result of the login.
         result: Result<(), SqlError>,
     },
     /// The server's connection limit and usage.
