@@ -1,7 +1,9 @@
 //! `doctor`: this node checks its server, its host, and its connections to every other node.
 
 use super::checks::{self, CheckContext, Findings};
-use super::{address, backup_store, busy, host_facts, next_start, preflight, replication_tls, reverse_dns};
+use super::{
+    address, backup_store, busy, hooks, host_facts, next_start, preflight, replication_tls, reverse_dns,
+};
 use crate::io::{Context, address as service_address};
 use crate::storage::events::{blocking_with_timeout, unix_ms};
 use futures_util::StreamExt;
@@ -183,6 +185,7 @@ impl DoctorRun {
             reverse_dns::check(settings, &self.addresses, &mut found).await;
         }
         found.0.extend(store_findings.0);
+        hooks::check(&self.context.config, &mut found).await;
         checks::network_security(&self.context.config, &mut found);
         if let Some(settings) = service_address::settings(&self.context.config) {
             address::check(settings, &mut found).await;

@@ -11,6 +11,7 @@ mod doctor;
 mod formation;
 mod frames;
 mod globals;
+mod hooks;
 mod host_facts;
 mod next_start;
 mod preflight;
