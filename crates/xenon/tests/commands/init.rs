@@ -202,6 +202,7 @@ fn imports_an_mha_file_however_it_was_saved() {
         );
         assert_eq!(config.mha.shutdown_script.command(), None);
         assert_eq!(config.failover.on_fence_failure, xenon_config::FencePolicy::Wait);
+        assert_eq!(config.failover.fence_timeout_ms, 120_000);
         let refusal = xenon_config::load(&dir.path().join("app.cnf")).unwrap_err().to_string();
         assert!(refusal.contains("xenoncli init --from-mha"), "{refusal}");
     }

@@ -14,6 +14,8 @@ const GLOBAL_FILE: &str = "/etc/masterha_default.cnf";
 const MYSQL_PORT: u16 = 3306;
 /// The priority of a `candidate_master`. The default is 1.
 const CANDIDATE_PRIORITY: u32 = 2;
+/// MHA does not limit its scripts, and a power-off that waits for confirmation can outlast Xenon's default.
+const FENCE_TIMEOUT_S: u64 = 120;
 
 #[derive(Serialize)]
 pub(super) struct Omitted {
@@ -30,6 +32,8 @@ pub(super) struct Import {
     pub(super) omitted: Vec<Omitted>,
     pub(super) warnings: Vec<String>,
     other_hosts: Vec<String>,
+    /// A script runs as part of fencing.
+    fences: bool,
     /// The keys of the `mha` section.
     script_keys: Map<String, Value>,
 }
@@ -62,9 +66,12 @@ impl Import {
                 json!(std::path::absolute(path).unwrap_or_default().to_string_lossy()),
             );
         }
-        if keys.contains_key("shutdown-script") || keys.contains_key("master-ip-failover-script") {
+        import.fences =
+            keys.contains_key("shutdown-script") || keys.contains_key("master-ip-failover-script");
+        if import.fences {
             // MHA aborts a failover when either script fails.
-            import.sections.push(("failover", json!({"on-fence-failure": "wait"})));
+            let failover = json!({"on-fence-failure": "wait", "fence-timeout": FENCE_TIMEOUT_S * 1000});
+            import.sections.push(("failover", failover));
         }
         if !keys.is_empty() {
             import.sections.push(("mha", keys.into()));
@@ -153,6 +160,12 @@ impl Import {
         });
         for Omitted { key, place, reason } in &self.omitted {
             text += &format!("\n  {key} ({place}): {reason}");
+        }
+        if self.fences {
+            text += &format!(
+                "\nUnlike MHA, the agent kills the fencing scripts after {FENCE_TIMEOUT_S} s, and tries again. If they \
+                 need longer, raise failover.fence-timeout."
+            );
         }
         if !self.other_hosts.is_empty() {
             text += &format!("\nImport the same file on: {}", self.other_hosts.join(", "));
