@@ -14,7 +14,7 @@ mod tests;
 mod version;
 
 pub use keywords::{Keywords, new_semi_sync_name, old_semi_sync_name};
-pub use redact::{log_without_credentials, without_credentials};
+pub use redact::{error_without_credentials, log_without_credentials, without_credentials};
 pub use series::Series;
 pub use support::UnsupportedServer;
 pub use version::{Dialect, Flavor, ServerVersion, server_name};

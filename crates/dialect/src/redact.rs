@@ -1,10 +1,25 @@
 //! Removes credentials from the statements that a server quotes in its errors.
 
 /// Keywords after which a statement can hold a password or its hash.
-const KEYWORDS: [&str; 2] = ["IDENTIFIED", "PASSWORD"];
+const KEYWORDS: [&str; 4] = ["IDENTIFIED", "PASSWORD", "MASTER_PASSWORD", "SOURCE_PASSWORD"];
 
 /// The server's own messages that contain such a keyword and quote no statement.
-const HARMLESS: [&str; 2] = ["password: YES)", "password: NO)"];
+const HARMLESS: [&str; 3] = ["password: YES)", "password: NO)", "password has expired"];
+
+const LEFT_OUT: &str = "(the rest is left out, because it may hold credentials)";
+
+/// `ER_PARSE_ERROR` quotes a statement from the point of the error, which may follow the keyword.
+const SYNTAX_ERROR: u16 = 1064;
+
+/// Returns the message of a server's error without credentials. The text before the first quote is the server's own, as
+/// in "Your password does not satisfy the current policy requirements".
+pub fn error_without_credentials(code: u16, message: &str) -> String {
+    let Some((own, quoted)) = message.split_once('\'') else { return message.to_owned() };
+    if code == SYNTAX_ERROR {
+        return format!("{own}{LEFT_OUT}");
+    }
+    format!("{own}'{}", without_credentials(quoted))
+}
 
 /// Cuts the message after the first such keyword. A hash can contain quotes and the server truncates long statements, so
 /// the end of the secret cannot be found reliably.
@@ -16,7 +31,7 @@ pub fn without_credentials(message: &str) -> String {
         let rest = message.get(kept.len()..).unwrap_or_default();
         let is_keyword = KEYWORDS.iter().any(|keyword| word.eq_ignore_ascii_case(keyword));
         if is_keyword && !HARMLESS.iter().any(|phrase| rest.starts_with(phrase)) {
-            return format!("{kept}{word} (the rest is left out, because it may hold credentials)");
+            return format!("{kept}{word} {LEFT_OUT}");
         }
         kept.push_str(piece);
     }
@@ -55,6 +70,7 @@ mod tests {
         for statement in [
             "CREATE USER 'rép'@'%' IDENTIFIED WITH 'caching_sha2_password' AS '$A$005$\\'secret'",
             "grant all on *.* to 'a'identified\nby 'secret'",
+            "CHANGE MASTER TO MASTER_PASSWORD='secret'",
             "SET PASSWORD FOR 'a'@'%'='*secret",
         ] {
             let shown = without_credentials(&format!("Operation failed. Query: '{statement}'"));
@@ -71,6 +87,23 @@ mod tests {
         let lines = log_without_credentials(log, true);
         assert!(!lines.concat().contains("secret"), "{lines:?}");
         assert_eq!(lines[1..], log.lines().skip(3).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn errors_lose_quoted_credentials_and_keep_their_own_words() {
+        for (code, message, kept) in [
+            (1064, "check the syntax to use near 'secret'' at line 1", "check the syntax to use near "),
+            (1105, "Query: 'ALTER USER a IDENTIFIED BY 'secret''", "Query: 'ALTER USER a IDENTIFIED "),
+        ] {
+            assert_eq!(error_without_credentials(code, message), format!("{kept}{LEFT_OUT}"));
+        }
+        for (code, message) in [
+            (1819, "Your password does not satisfy the current policy requirements"),
+            (1045, "Access denied for user 'a'@'b' (using password: YES)"),
+            (1862, "Error connecting to source 'a@b:1'. Message: Your password has expired."),
+        ] {
+            assert_eq!(error_without_credentials(code, message), message);
+        }
     }
 
     #[test]

@@ -16,8 +16,6 @@ use crate::literal::quoted_line;
 use crate::{MysqlClient, Secret};
 
 const LISTED: usize = 10_000;
-/// `ER_PARSE_ERROR`.
-const SYNTAX: u16 = 1064;
 /// `ER_CANNOT_USER`: the account already exists, or does not exist.
 const ACCOUNT: u16 = 1396;
 
@@ -115,12 +113,12 @@ impl MysqlClient {
         let tls = if require_tls { " REQUIRE SSL" } else { "" };
         // A replica on which somebody has made that account by hand would stop at a plain CREATE USER.
         let create = format!("CREATE USER IF NOT EXISTS {} IDENTIFIED BY {password}{tls}", account.sql);
-        run(&mut link, what, create, until).await?;
+        link.run(what, create, until).await?;
         for grant in grant {
-            let Err(error) = run(&mut link, what, grant, until).await else { continue };
+            let Err(error) = link.run(what, grant, until).await else { continue };
             if link.is_usable() {
                 // The first error is the one to show; an account without rights does no harm.
-                let _ = run(&mut link, what, format!("DROP USER IF EXISTS {}", account.sql), until).await;
+                let _ = link.run(what, format!("DROP USER IF EXISTS {}", account.sql), until).await;
             }
             return Err(error.into());
         }
@@ -137,7 +135,7 @@ impl MysqlClient {
             return Err(AccountError::Missing(account.shown()));
         }
         // A replica without it would stop at a plain DROP USER.
-        Ok(run(&mut link, what, format!("DROP USER IF EXISTS {}", account.sql), until).await?)
+        Ok(link.run(what, format!("DROP USER IF EXISTS {}", account.sql), until).await?)
     }
 
     /// Changes an account's password on the primary.
@@ -157,7 +155,7 @@ impl MysqlClient {
             return Err(AccountError::Missing(account.shown()));
         }
         let sql = format!("ALTER USER IF EXISTS {} IDENTIFIED BY {password}", account.sql);
-        Ok(run(&mut link, what, sql, until).await?)
+        Ok(link.run(what, sql, until).await?)
     }
 
     /// Opens a connection and checks that the server is writable and logs its writes. A write on a replica would be an
@@ -279,16 +277,6 @@ fn identifier(what: &str, name: &str) -> Result<String, SqlError> {
         return Err(SqlError::unsupported(what, "a name is empty or has a control character in it"));
     }
     Ok(format!("`{}`", name.replace('`', "``")))
-}
-
-/// Runs a statement that may contain a password, and hides syntax errors, which would quote it.
-async fn run(link: &mut Link, what: &str, sql: String, until: Instant) -> Result<(), SqlError> {
-    link.run(what, sql, until).await.map_err(|error| match error {
-        SqlError::Server { code: SYNTAX, .. } => {
-            SqlError::unsupported(what, "the server cannot parse the statement")
-        }
-        other => other,
-    })
 }
 
 impl AccountError {

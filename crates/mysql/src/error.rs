@@ -1,7 +1,8 @@
-//! Maps mysql_async errors to `SqlError`.
+//! Maps mysql_async errors to `SqlError`. Every error of a statement passes here, and loses its credentials.
 
 use mysql_async::{DriverError, Error, IoError};
 use std::io::ErrorKind;
+use xenon_dialect::error_without_credentials;
 use xenon_plan::SqlError;
 
 /// Wrong account, password, or right.
@@ -46,7 +47,10 @@ impl FromDriver for SqlError {
         }
     }
 
-    fn from_statement(what: &str, error: Error) -> Self {
+    fn from_statement(what: &str, mut error: Error) -> Self {
+        if let Error::Server(answer) = &mut error {
+            answer.message = error_without_credentials(answer.code, &answer.message);
+        }
         let what_owned = what.to_owned();
         match error {
             Error::Server(e) if DENIED.contains(&e.code) => {
@@ -85,6 +89,14 @@ impl FromDriver for SqlError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_syntax_error_does_not_quote_the_password() {
+        let message = "You have an error in your SQL syntax near 'hush' REQUIRE' at line 1".to_owned();
+        let answer = mysql_async::ServerError { code: 1064, message, state: "42000".to_owned() };
+        let shown = SqlError::from_statement("following", Error::Server(answer)).to_string();
+        assert!(shown.contains("SQL syntax") && !shown.contains("hush"), "{shown}");
+    }
 
     #[test]
     fn unknown_auth_plugin_means_access_denied() {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row, SslOpts, Value};
 use tokio::time::{Instant, timeout_at};
-use xenon_dialect::Dialect;
+use xenon_dialect::{Dialect, without_credentials};
 use xenon_plan::SqlError;
 
 use crate::abandoned::{Abandoned, Opened};
@@ -371,6 +371,12 @@ pub fn named(row: &Row, names: &[&str]) -> Option<String> {
         row.columns_ref().iter().position(|column| column.name_str().eq_ignore_ascii_case(name))
     })?;
     text(row, index)
+}
+
+/// Like [`named`], for a column in which the server can quote a client's statement: an error, or the process list.
+/// Returns the text without credentials, and an empty text for NULL.
+pub fn redacted(row: &Row, name: &str) -> String {
+    without_credentials(&named(row, &[name]).unwrap_or_default())
 }
 
 fn as_text(value: &Value) -> Option<String> {

@@ -5,7 +5,6 @@ use std::str::FromStr;
 
 use mysql_async::Row;
 use tokio::time::Instant;
-use xenon_dialect::without_credentials;
 use xenon_dialect::{Dialect, new_semi_sync_name};
 use xenon_plan::SqlError;
 use xenon_plan::observation::{
@@ -13,7 +12,7 @@ use xenon_plan::observation::{
     SourceAddress,
 };
 
-use crate::link::{Link, Rows, named, text};
+use crate::link::{Link, Rows, named, redacted, text};
 use crate::{lag, mariadb};
 
 pub(crate) const WHAT: &str = "observing mysqld";
@@ -175,9 +174,11 @@ async fn read_worker_error(link: &mut Link, state: &mut ServerState, until: Inst
         Err(error) if error.code().is_some() => return Ok(()),
         Err(error) => return Err(error),
     };
-    if let Some((number, message)) = rows.first().and_then(|row| Some((text(row, 0)?, text(row, 1)?))) {
+    if let Some(row) = rows.first()
+        && let Some(number) = text(row, 0)
+    {
         replication.applier_errno = number.parse().unwrap_or(0);
-        replication.applier_error = format!("error {number}: {}", without_credentials(&message));
+        replication.applier_error = format!("error {number}: {}", redacted(row, "LAST_ERROR_MESSAGE"));
     }
     Ok(())
 }
@@ -213,13 +214,13 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
         receiver,
         applier_running: get(&["Replica_SQL_Running", "Slave_SQL_Running"]) == "Yes",
         retrieved: parse("the retrieved GTID set", &get(&["Retrieved_Gtid_Set"]))?,
-        receiver_error: get(&["Last_IO_Error"]),
+        receiver_error: redacted(row, "Last_IO_Error"),
         receiver_errno: get(&["Last_IO_Errno"]).parse().unwrap_or(0),
         applier_errno: get(&["Last_SQL_Errno"]).parse().unwrap_or(0),
         // The agent causes this error when it kills the applier. The transaction is retried from its start.
         applier_error: match get(&["Last_SQL_Errno"]).as_str() {
             APPLIER_INTERRUPTED => String::new(),
-            _ => without_credentials(&get(&["Last_SQL_Error"])),
+            _ => redacted(row, "Last_SQL_Error"),
         },
         seconds_behind: named(row, &["Seconds_Behind_Source", "Seconds_Behind_Master"])
             .map(|text| parse("the delay", &text))

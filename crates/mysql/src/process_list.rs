@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use tokio::time::Instant;
 use xenon_plan::SqlError;
 
-use crate::link::{Link, MYSQL_CLIENT_ATTRIBUTE, PROGRAM, PROGRAM_ATTRIBUTE, Rows, named, text};
+use crate::link::{Link, MYSQL_CLIENT_ATTRIBUTE, PROGRAM, PROGRAM_ATTRIBUTE, Rows, named, redacted, text};
 use crate::literal::quoted;
 use crate::mariadb::NO_OP_PREFIX;
 
@@ -104,7 +104,7 @@ pub(crate) async fn sessions(link: &mut Link, what: &str, until: Instant) -> Res
                 user: named(row, &["User"]).unwrap_or_default(),
                 command: named(row, &["Command"]).unwrap_or_default(),
                 state: named(row, &["State"]).unwrap_or_default(),
-                statement: named(row, &["Info"]).unwrap_or_default(),
+                statement: redacted(row, "Info"),
             })
         })
         .collect())

@@ -7,7 +7,7 @@ use xenon_dialect::Dialect;
 use xenon_plan::{SessionActivity, SqlError};
 
 use crate::MysqlClient;
-use crate::link::text;
+use crate::link::{redacted, text};
 
 const WHAT: &str = "reading what clients do";
 const SESSIONS: usize = 1_000;
@@ -19,7 +19,7 @@ const SESSIONS: usize = 1_000;
 /// Start times are whole seconds, so a new statement can look one second old. One second is subtracted, so that it does
 /// not prevent a switchover.
 const STATEMENTS: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
-       IF(t.PROCESSLIST_COMMAND = 'Sleep', '', COALESCE(LEFT(t.PROCESSLIST_INFO, 200), '')), \
+       IF(t.PROCESSLIST_COMMAND = 'Sleep', '', COALESCE(LEFT(t.PROCESSLIST_INFO, 200), '')) AS Info, \
        GREATEST(CAST(COALESCE(t.PROCESSLIST_TIME, 0) AS SIGNED) - 1, 0), \
        (SELECT MAX(m.LOCK_TYPE) FROM performance_schema.metadata_locks AS m \
          WHERE m.OWNER_THREAD_ID = t.THREAD_ID AND m.LOCK_STATUS = 'GRANTED' \
@@ -34,7 +34,8 @@ const STATEMENTS: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
        AND t.PROCESSLIST_COMMAND NOT IN ('Daemon', 'Binlog Dump', 'Binlog Dump GTID') LIMIT 1000";
 
 /// MariaDB reports milliseconds, and its locks need a separate query.
-const STATEMENTS_MARIADB: &str = "SELECT p.ID, p.USER, IF(p.COMMAND = 'Sleep', '', COALESCE(LEFT(p.INFO, 200), '')), \
+const STATEMENTS_MARIADB: &str = "SELECT p.ID, p.USER, \
+       IF(p.COMMAND = 'Sleep', '', COALESCE(LEFT(p.INFO, 200), '')) AS Info, \
        FLOOR(p.TIME_MS / 1000), '', COALESCE(x.trx_rows_modified, 0), \
        GREATEST(COALESCE(TIMESTAMPDIFF(SECOND, x.trx_started + INTERVAL 1 SECOND, NOW(6)), 0), 0), \
        COALESCE(p.STATE, '') \
@@ -77,7 +78,7 @@ fn work_of(row: &Row) -> Option<SessionActivity> {
     Some(SessionActivity {
         session: text(row, 0)?.parse().ok()?,
         user: text(row, 1).unwrap_or_default(),
-        statement: text(row, 2).unwrap_or_default(),
+        statement: redacted(row, "Info"),
         seconds: number(3),
         locks_tables: lock == "SHARED_NO_READ_WRITE",
         holds_writes: lock == "SHARED",

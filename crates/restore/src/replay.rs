@@ -119,13 +119,13 @@ async fn is_applied(batch: &Batch, server: &Scratch) -> Result<bool> {
 
 /// Returns the error number and transaction of a failed MySQL worker, which the channel's own message omits.
 async fn worker_error(server: &Scratch) -> Option<String> {
-    let sql = "SELECT CONCAT('error ', LAST_ERROR_NUMBER, ': ', SUBSTRING_INDEX(LAST_ERROR_MESSAGE, ' Query: ', 1)) \
+    let sql = "SELECT CONCAT('error ', LAST_ERROR_NUMBER, ': ', LAST_ERROR_MESSAGE) AS Message \
          FROM performance_schema.replication_applier_status_by_worker WHERE LAST_ERROR_NUMBER <> 0 \
          ORDER BY LAST_ERROR_TIMESTAMP";
     let client = server.mysql_client();
     let sets =
         client.query_once("reading the applier's error", |_| sql.to_owned(), STATEMENT_TIMEOUT).await.ok()?;
-    xenon_mysql::link::text(sets.first()?.first()?, 0)
+    Some(xenon_mysql::link::redacted(sets.first()?.first()?, "Message"))
 }
 
 /// Makes `relay_log` the only file of the rescue channel.

@@ -250,6 +250,21 @@ async fn joins_after_applying_the_history(flavor: Flavor) -> Result<()> {
         ensure!(!["$A$", "AS '*", "report-secret"].iter().any(|secret| shown.contains(secret)), "{shown}");
     }
 
+    if flavor == Flavor::MariaDb {
+        // The report of an exit quotes the error log, in which MariaDB has the statement too.
+        let killed = Instant::now();
+        cluster.mysqld(joiner)?.signal(xenon_testkit::Signal::KILL)?;
+        let exit = story.event(joiner, "(its log: ", killed, HEALS).await?.text;
+        ensure!(exit.contains("IDENTIFIED (the rest is left out"), "the log is not quoted: {exit}");
+        let status = story.wait_for_output(primary, &["status", "-o", "json"], "findings").await?;
+        let events = format!("{:?}", story.events(joiner).await?);
+        for shown in [status, events, std::fs::read_to_string(node.agent_log())?] {
+            ensure!(!shown.contains("report-secret"), "{shown}");
+        }
+        let answers = async || cluster.admin(joiner).await.ok().map(drop);
+        cluster.wait_until(HEALS, "the server has restarted", answers).await?;
+    }
+
     run_unlogged(cluster, flavor, joiner, "DROP USER report").await?;
     cluster
         .wait_until(HEALS, "the node votes", async || standing().await.filter(|it| *it == Standing::Voter))

@@ -8,11 +8,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::Instant;
-use xenon_dialect::without_credentials;
 use xenon_plan::SqlError;
 
 use super::{Control, Stopped};
-use crate::link::{named, text, until};
+use crate::link::{named, redacted, text, until};
 use crate::literal::quoted;
 use crate::mariadb::replay_options;
 use crate::relay_log_names::{relay_log_basename, relay_log_index};
@@ -202,7 +201,7 @@ impl Control {
         if get(&["Replica_SQL_Running", "Slave_SQL_Running"]) == "Yes" {
             return Ok(None);
         }
-        let error = without_credentials(&get(&["Last_SQL_Error"]));
+        let error = redacted(row, "Last_SQL_Error");
         let error =
             if error.is_empty() { "its applier was stopped by another client".to_owned() } else { error };
         Ok(Some(error))
