@@ -49,6 +49,26 @@ async fn a_rebuild_rejects_a_damaged_page_and_keeps_an_unlogged_table() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_lacks_a_table_is_not_a_donor() -> Result<()> {
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
+    let recipient = (primary + 1) % 3;
+    let other = story.cluster.node((primary + 2) % 3)?.id().to_string();
+    let load = "SET sql_log_bin = 0; CREATE TABLE app.imported (id INT); INSERT INTO app.imported VALUES (1)";
+    story.run_on(primary, load).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
+
+    let from_other = ["rebuild", "--dry-run", "--from", &other];
+    story.wait_for_output(recipient, &from_other, "lacks what the primary has in app").await?;
+    story.wait_for_output(recipient, &[&from_other[..], &["--force"]].concat(), "would be rebuilt").await?;
+
+    story.begin_rebuild(recipient, None).await?;
+    let job = story.rebuilt(recipient, REBUILT).await?;
+    ensure!(job.donor == Some(story.cluster.node(primary)?.id()), "{job:#?}");
+    story.wait_for_count(recipient, "app.imported", 1).await?;
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn pages_with_the_checksum_of_mysql_56_are_valid() -> Result<()> {
     let mut options = options_of(Flavor::MySql, 1)?;
     options.server_lines.push("innodb-checksum-algorithm=innodb".to_owned());

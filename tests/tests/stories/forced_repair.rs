@@ -1,7 +1,7 @@
 //! C6, I8: the command that `status` prints opens a primary whose data conflicts with its logs.
 
 use crate::encrypted_logs::{encrypted_mariadb, encrypted_mysql};
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use std::time::Instant;
 use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of, xenoncli};
@@ -105,6 +105,22 @@ async fn mariadb_with_all_appliers_stopped() -> Result<()> {
     acknowledged_rows_win(Flavor::MariaDb, "SET sql_log_bin = 0; ", "").await
 }
 
+/// Only the old primary has the rows that the repair has skipped.
+async fn the_old_primary_keeps_its_data(story: &Story, old: usize, chosen: usize) -> Result<()> {
+    let cluster = &story.cluster;
+    cluster.start_agent(old)?;
+    let node = cluster.node(old)?.id().to_string();
+    let add = async || {
+        story.xenoncli(chosen, &["cluster", "add", &node]).await.ok()?.status.success().then_some(())
+    };
+    cluster.wait_until(REBUILT, "the old primary is added", add).await?;
+    let log = story.rebuilt(old, REBUILT).await?.lines.concat();
+    let (_, rest) = log.split_once("the only copy of some rows and is kept in ").context(log.clone())?;
+    let (kept, _) = rest.split_once(':').context(log.clone())?;
+    ensure!(std::path::Path::new(kept).join("app/t.ibd").exists(), "{log}");
+    Ok(())
+}
+
 /// Repairs transactions whose rows the agent cannot restore. `expected` lists the rows that have their acknowledged value.
 async fn skips_only_announced_changes(cluster: LocalCluster, flavor: Flavor, expected: &[u32]) -> Result<()> {
     let (story, primary) = Story::quiet_on(cluster).await?;
@@ -158,6 +174,9 @@ async fn skips_only_announced_changes(cluster: LocalCluster, flavor: Flavor, exp
     );
     story.rebuilt(3 - primary - chosen, REBUILT).await?;
     cluster.wait_for_successor(HEALS).await?;
+    if flavor == Flavor::MySql {
+        the_old_primary_keeps_its_data(&story, primary, chosen).await?;
+    }
     let status = cluster.status(chosen).await?;
     ensure!(status.unfit.is_none(), "{:?}", status.unfit);
     story.cluster.end()

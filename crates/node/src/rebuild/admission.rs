@@ -1,9 +1,11 @@
 //! W4: rebuild admission. Checks the cluster, the donor and the disk, and takes the rebuild lock.
 
 use super::bytes;
+use super::import::missing_names;
 use super::member_status::{Polled, being_rebuilt, candidates, cluster_seen, leader_of};
 use crate::host::{DiskSpace, Host, status_of};
 use crate::{Admission, CheckRequest};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, DonorFacts, Refusal, Reply, Request, Response};
 use xenon_election::NodeId;
@@ -175,7 +177,7 @@ async fn find_donor(
             ));
         }
         let is_last = retries == RETRIES;
-        let best = best_donor(request, &statuses, is_last);
+        let best = best_donor(host, request, &statuses, is_last).await;
         // A replica that lags for a moment is still a better donor than the primary.
         let is_final = |best: &Candidate| !best.leads || request.from.is_some() || statuses.len() == 1;
         if is_last || best.as_ref().is_ok_and(is_final) {
@@ -186,14 +188,40 @@ async fn find_donor(
     }
 }
 
-fn best_donor(request: &CheckRequest, statuses: &[Polled], waited: bool) -> Result<Candidate, BlockedRepair> {
+async fn best_donor(
+    host: &impl Host,
+    request: &CheckRequest,
+    statuses: &[Polled],
+    waited: bool,
+) -> Result<Candidate, BlockedRepair> {
     if !request.force {
         permit(&cluster_seen(request, statuses, waited)).map_err(denied)?;
     }
     let hint = "fix the problems above, or choose another donor with --from";
-    choose(&candidates(request, statuses), &request.recipient, request.from.as_deref())
-        .cloned()
-        .map_err(|none| BlockedRepair::new(BlockCause::NoDonor, none.to_string(), hint))
+    let mut candidates = candidates(request, statuses);
+    // Listing tables is costly, so only the chosen member is asked. Each round returns or excludes one member.
+    loop {
+        let best = choose(&candidates, &request.recipient, request.from.as_deref())
+            .map_err(|none| BlockedRepair::new(BlockCause::NoDonor, none.to_string(), hint))?
+            .clone();
+        let missing = missing_tables(host, request, &best).await;
+        match candidates.iter_mut().find(|candidate| candidate.id == best.id) {
+            Some(candidate) if !missing.is_empty() => candidate.missing_tables = missing,
+            _ => return Ok(best),
+        }
+    }
+}
+
+/// Returns the primary's tables that a donor lacks. A list that is unavailable excludes nobody, because the old data is
+/// checked again before it is deleted.
+async fn missing_tables(host: &impl Host, request: &CheckRequest, donor: &Candidate) -> BTreeSet<String> {
+    let is_insisted_on = request.force && request.from.is_some();
+    let Some(leader) = &request.leader else { return BTreeSet::new() };
+    if donor.leads || is_insisted_on {
+        return BTreeSet::new();
+    }
+    let missing = missing_names(host, &NodeId::new(donor.id.clone()), leader).await;
+    missing.map(|missing| missing.names).unwrap_or_default()
 }
 
 /// Asks the other members for their status. Also updates the leader, which this node may not have heard yet.

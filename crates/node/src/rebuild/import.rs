@@ -18,10 +18,16 @@ pub async fn compare_data(host: &impl Host, me: &NodeId, leader: &NodeId) -> Opt
     if !purged.is_empty() {
         return Some(MissingData { purged, ..MissingData::default() });
     }
+    missing_names(host, me, leader).await
+}
+
+/// Returns the leader's databases and tables that `node` lacks; `None` if either does not answer.
+pub(super) async fn missing_names(host: &impl Host, node: &NodeId, leader: &NodeId) -> Option<MissingData> {
     // The leader is asked first, so that its newest tables have time to replicate.
     let (theirs, their_limit) = data_of(host, leader).await?;
-    let (own, own_limit) = data_of(host, me).await?;
-    Some(MissingData { names: lacked(&own, &theirs), not_compared: their_limit.or(own_limit), purged })
+    let (own, own_limit) = data_of(host, node).await?;
+    let not_compared = their_limit.or(own_limit);
+    Some(MissingData { names: lacked(&own, &theirs), not_compared, purged: GtidSet::new() })
 }
 
 async fn missing_purged(host: &impl Host, me: &NodeId, leader: &NodeId) -> Option<GtidSet> {

@@ -121,6 +121,7 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
                 idle: status.state == NodeState::Idle,
                 executed: status.mysql.executed.clone(),
                 missing_purged: missing_purged(request, statuses, status),
+                missing_tables: Default::default(),
                 follows: replication.is_some_and(|r| r.io_running && r.sql_running),
                 lag_s: replication.and_then(|r| r.seconds_behind),
                 unapplied: replication

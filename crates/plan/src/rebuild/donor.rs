@@ -1,12 +1,14 @@
 //! Chooses the donor of a rebuild, preferring a recent replica to the primary. A member is excluded if it is in doubt,
-//! lagging or busy, or lacks transactions of the recipient.
+//! lagging or busy, or lacks transactions of the recipient or tables of the primary.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use xenon_dialect::{ServerVersion, server_name};
 use xenon_gtid::GtidSet;
 
 /// The donor's maximum lag, which limits the catch-up. The Go version of Xenon has the same limit.
 const LAG_MAX_S: u64 = 100;
+const TABLES_SHOWN: usize = 3;
 
 /// A possible donor's reported state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -27,6 +29,9 @@ pub struct Candidate {
     pub executed: GtidSet,
     /// The part of the leader's `gtid_purged` that the member lacks: a copy of it could never replicate.
     pub missing_purged: GtidSet,
+    /// The primary's databases and tables that the member is known to lack. GTIDs do not show those that were loaded
+    /// without the binary log.
+    pub missing_tables: BTreeSet<String>,
     /// Receiver and applier run; true of a leader.
     pub follows: bool,
     /// Seconds behind its source; `None` = not known.
@@ -112,6 +117,10 @@ fn objection(candidate: &Candidate, recipient: &Recipient) -> Option<String> {
             "lacks transactions that the primary has in no binary log: {}",
             crate::brief(&candidate.missing_purged)
         ));
+    }
+    if !candidate.missing_tables.is_empty() {
+        let names = crate::brief_list(candidate.missing_tables.iter().map(String::as_str), TABLES_SHOWN);
+        return Some(format!("lacks what the primary has in {names}"));
     }
     if !candidate.leads && !candidate.follows {
         return Some("does not replicate".to_owned());
