@@ -118,6 +118,7 @@ impl Cluster<'_> {
             }
             _ if lacks_rows(status) => (Acknowledge, "may lack rows"),
             _ if applier_stopped => (Acknowledge, "has a stopped applier"),
+            _ if status.warns_of(&[Code::ReplicationStalled]) => (Acknowledge, "makes no progress"),
             _ if !replication.is_some_and(|it| it.io_running) => (Acknowledge, "does not replicate"),
             _ if status.warns_of(&[Code::RebuildNeeded, Code::RebuildBlocked]) => {
                 (Acknowledge, "needs a rebuild")

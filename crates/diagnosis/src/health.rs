@@ -104,7 +104,7 @@ impl Cluster<'_> {
             return (worst.min(State::NodeDown), format!("{who} leads, but is unreachable from this host"));
         };
         let text = format!("{} has been the primary for {}", primary.id, text::span(primary.state_uptime_s));
-        if primary.warns_of(&[Code::Degraded]) {
+        if primary.warns_of(&[Code::Degraded, Code::NoVotingReplica]) {
             return (State::Degraded, format!("{text}, and commits wait for no replica"));
         }
         if let Some(why) = commits_blocked(primary) {

@@ -5,6 +5,9 @@ use crate::{Cluster, Remedy};
 use xenon_api::{Code, Command, NodeStatus};
 use xenon_election::NodeId;
 
+/// A leader's warnings that explain why it is closed, and name the way out.
+const WAITS: [Code; 2] = [Code::ReplicationStalled, Code::AwaitingReplica];
+
 /// The reason why no server takes writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NoPrimary {
@@ -54,6 +57,14 @@ impl Cluster<'_> {
                     leader.id
                 );
                 return Some(NoPrimary { text, remedy: Some(Remedy::new(&leader.id, command)) });
+            }
+            if let Some(wait) = WAITS.iter().find_map(|code| leader.warning(*code)) {
+                let text = format!("no primary: {} leads, and waits; see below", leader.id);
+                let command = wait.command.filter(|command| *command != Command::Unknown);
+                return Some(NoPrimary {
+                    text,
+                    remedy: command.map(|command| Remedy::new(&leader.id, command)),
+                });
             }
             let missing = self.servers_missing(own).unwrap_or_default();
             return Some(NoPrimary::because(format!(

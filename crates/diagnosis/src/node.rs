@@ -269,6 +269,8 @@ fn agent_warning(status: &NodeStatus, mut warning: Warning, condition: State) ->
         // The finding about the errant transactions says the same.
         (Code::ErrantTransactions, _) if is_errant => return None,
         (Code::RebuildNeeded, _) if is_errant && !awaits_automatic_rebuild(status) => return None,
+        (Code::NoVotingReplica, _) => State::Degraded,
+        (Code::AwaitingReplica, _) => State::NoPrimary,
         (Code::RebuildBlocked, _) => condition.min(State::RepairBlocked),
         (_, Severity::Note) => State::Healthy,
         (_, Severity::Critical) => condition.min(State::Weakened),

@@ -24,11 +24,15 @@ impl Election {
                     next.forget_lost_member(&id);
                     added.push(id.to_string());
                 }
-                Some(Standing::Idle) if !idle => {
+                Some(Standing::Idle) if !idle && self.is_configured_idle(&id) => {
                     return out.refuse(
-                        format!("{id} is an idle member"),
-                        format!("remove it first: xenoncli cluster removeidle {id}"),
+                        format!("{id} is configured as an idle node"),
+                        "remove raft.super-idle there, restart its agent, and repeat the command",
                     );
+                }
+                Some(Standing::Idle) if !idle => {
+                    next.members.entry(id.clone()).and_modify(|member| member.standing = standing);
+                    added.push(id.to_string());
                 }
                 Some(Standing::Voter | Standing::Joining | Standing::Leaving) if idle => {
                     return out.refuse(
@@ -492,6 +496,11 @@ impl Election {
             return self.local.wish.as_deref();
         }
         leader.peers.get(id).filter(|_| leader.hears(id)).and_then(|peer| peer.report.wish.as_deref())
+    }
+
+    /// Returns whether a member has told this leader that its config file keeps it idle.
+    pub fn is_configured_idle(&self, id: &NodeId) -> bool {
+        matches!(&self.role, Role::Leader(leader) if self.wishes_to_be_idle(leader, id))
     }
 
     /// Always false for the leader, which must hand over first. Its configured priority makes it do so.

@@ -12,12 +12,12 @@ use crate::mariadb::locks;
 const WHAT: &str = "asking where mysqld keeps its files";
 
 impl MysqlClient {
-    /// Queries the data, binlog and redo directories. Also remembers the administrative interface, which is used when
-    /// `max_connections` is reached.
+    /// Queries the data, binlog, redo and temporary directories. Also remembers the administrative interface, which is
+    /// used when `max_connections` is reached.
     pub async fn server_paths(&self, deadline: Duration) -> Result<ServerPaths, SqlError> {
         let until = until(deadline);
         let mut link = self.open(Purpose::Reading, until).await?;
-        let sql = "SELECT @@datadir, @@log_bin_basename, @@innodb_log_group_home_dir";
+        let sql = "SELECT @@datadir, @@log_bin_basename, @@innodb_log_group_home_dir, @@tmpdir";
         let sets = link.query(WHAT, sql, until).await?;
         let row =
             sets.first().and_then(|rows| rows.first()).ok_or_else(|| SqlError::decode(WHAT, "no row"))?;
@@ -26,13 +26,14 @@ impl MysqlClient {
         let dir = |path: String| (!path.is_empty()).then(|| data.join(path));
         let binlog = text(row, 1).and_then(dir).and_then(|base| base.parent().map(Path::to_path_buf));
         let redo = text(row, 2).and_then(dir);
+        let tmp = text(row, 3).unwrap_or_default().split(':').map(str::to_owned).filter_map(dir).collect();
         if link.dialect().has_extra_port() {
             // MariaDB's extra port has its own connection limit.
             let sets = link.query(WHAT, "SELECT @@extra_port", until).await?;
             let port = sets.first().and_then(|rows| text(rows.first()?, 0)?.parse().ok()).unwrap_or(0);
             self.set_admin_interface((port > 0).then(|| (self.options().host.clone(), port)));
             locks::load_plugin(link, until).await;
-            return Ok(ServerPaths { data, binlog, redo });
+            return Ok(ServerPaths { data, binlog, redo, tmp });
         }
         // These variables exist since 8.0.14.
         if let Ok(sets) = link.query(WHAT, "SELECT @@admin_address, @@admin_port", until).await {
@@ -41,6 +42,6 @@ impl MysqlClient {
             let port = row.and_then(|row| text(row, 1)?.parse().ok()).unwrap_or(0);
             self.set_admin_interface((!address.is_empty() && port > 0).then_some((address, port)));
         }
-        Ok(ServerPaths { data, binlog, redo })
+        Ok(ServerPaths { data, binlog, redo, tmp })
     }
 }

@@ -275,6 +275,7 @@ fn facts(places: &LogPaths, tail: &BinlogTail) -> Facts {
         what: describe_kind(first).to_owned(),
     };
     Facts {
+        was_open: false,
         tail: Ok(Tail {
             gtids: tail.gtids.clone(),
             empty: tail.empty.clone(),

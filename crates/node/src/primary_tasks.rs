@@ -2,7 +2,7 @@
 //! primary takes them over or tells the operator what to do, as `xenon_plan::primary_tasks` decides.
 //!
 //! The leader polls its server every few seconds. Followers fetch and persist the result, because they need it after
-//! the leader has died.
+//! the leader has died. A leader that steps down polls once more, and its successor asks it for that result.
 
 use crate::{Action, Context, FollowUp, KnownTasks, Out, StateFile, StateWrite, TasksOutcome};
 use std::time::{Duration, Instant};
@@ -17,16 +17,23 @@ use xenon_plan::{Code, Warning};
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Gives a new primary's first clients priority.
 const AFTER_PROMOTION_DELAY: Duration = Duration::from_secs(1);
+/// The longest time for which a stopping agent waits for its successor to fetch the tasks.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 enum LastObservation {
-    Due,
+    /// A leader that had not taken the tasks over yet asks its own predecessor, which is named here.
+    Due(Option<NodeId>),
     UnderWay,
 }
 
 /// Tracks the primary's tasks.
 pub(crate) struct PrimaryTaskWatch {
     known: Option<KnownTasks>,
+    /// The last other primary, until this node has taken over its tasks. `known` may be older than its leadership.
+    predecessor: Option<NodeId>,
+    /// The successor has not fetched the final poll yet, and is given until this time.
+    fetch_deadline: Option<Instant>,
     next: Instant,
     running: bool,
     led: bool,
@@ -47,6 +54,8 @@ impl PrimaryTaskWatch {
     pub(crate) fn new(now: Instant, saved: Option<Vec<u8>>) -> PrimaryTaskWatch {
         PrimaryTaskWatch {
             known: saved.and_then(|text| serde_json::from_slice(&text).ok()),
+            predecessor: None,
+            fetch_deadline: None,
             next: now,
             running: false,
             led: false,
@@ -61,7 +70,7 @@ impl PrimaryTaskWatch {
     }
 
     pub(crate) fn wake_at(&self) -> Option<Instant> {
-        (!self.running).then_some(self.next)
+        (!self.running).then_some(self.next).into_iter().chain(self.fetch_deadline).min()
     }
 
     pub(crate) fn warnings(&self, now_ms: u64) -> impl Iterator<Item = Warning> + '_ {
@@ -73,7 +82,7 @@ impl PrimaryTaskWatch {
             .filter(|_| self.led)
     }
 
-    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
+    pub(crate) fn check(&mut self, cx: &Context, out: &mut Out, is_stopping: bool) {
         let Context { now, core, .. } = *cx;
         let leads = core.is_open_leader();
         // Reset only when another node leads. Open tasks must survive a brief loss of the lease.
@@ -84,8 +93,19 @@ impl PrimaryTaskWatch {
         if leads != self.led {
             self.led = leads;
             self.last_observation =
-                (!leads && self.primary() == Some(core.id())).then_some(LastObservation::Due);
-            self.next = now + if leads { AFTER_PROMOTION_DELAY } else { AFTER_PROMOTION_DELAY / 2 };
+                (!leads).then(|| LastObservation::Due(self.former_primary(core.id()).cloned()));
+            self.fetch_deadline = (!leads).then_some(now + FETCH_TIMEOUT);
+            self.next = match leads {
+                true => now + AFTER_PROMOTION_DELAY,
+                false if is_stopping => now,
+                false => now + AFTER_PROMOTION_DELAY / 2,
+            };
+        }
+        self.fetch_deadline.take_if(|deadline| *deadline <= now);
+        if let Some((leader, _)) =
+            core.followed().filter(|(id, info)| info.open && self.predecessor.as_ref() != Some(id))
+        {
+            self.predecessor = Some(leader.clone());
         }
         if self.running || self.next > now {
             return;
@@ -94,13 +114,33 @@ impl PrimaryTaskWatch {
         if cx.config.raft.witness {
             return;
         }
-        self.last_observation = self.last_observation.map(|_| LastObservation::UnderWay);
-        let observes = leads || self.last_observation.is_some();
-        let leader = core.leader().filter(|leader| !observes && *leader != core.id()).cloned();
-        if observes || leader.is_some() {
-            self.running = true;
-            out.act(Action::ObservePrimaryTasks { leader, known: self.known.clone() });
-        }
+        let (leader, former) = match self.last_observation.take() {
+            Some(LastObservation::Due(predecessor)) => {
+                self.last_observation = Some(LastObservation::UnderWay);
+                (predecessor, None)
+            }
+            _ if leads => (None, self.former_primary(core.id()).cloned()),
+            _ => {
+                let Some(leader) = core.leader().filter(|leader| *leader != core.id()) else { return };
+                (Some(leader.clone()), None)
+            }
+        };
+        self.running = true;
+        out.act(Action::ObservePrimaryTasks { leader, former, known: self.known.clone() });
+    }
+
+    /// Returns the primary whose tasks this node has to take over when it leads.
+    fn former_primary(&self, me: &NodeId) -> Option<&NodeId> {
+        self.predecessor.as_ref().or(self.primary()).filter(|primary| *primary != me)
+    }
+
+    /// Returns whether a stopping agent must stay, because its successor needs the events of the final poll.
+    pub(crate) fn is_awaited(&self, cx: &Context) -> bool {
+        let has_events =
+            self.known().is_some_and(|tasks| !tasks.events.is_empty() || !tasks.disabled.is_empty());
+        self.fetch_deadline.is_some()
+            && cx.core.followed().is_some()
+            && (has_events || self.last_observation.is_some())
     }
 
     /// Returns the last known primary, which survives an agent restart.
@@ -109,11 +149,19 @@ impl PrimaryTaskWatch {
     }
 
     /// Answers another agent. Refuses during a transfer, when that agent may have newer information.
-    pub(crate) fn reply(&self, me: &NodeId) -> Reply {
-        let takes_up = self.led && self.primary().is_some_and(|primary| primary != me);
-        match takes_up || self.last_observation.is_some() {
-            true => Reply::retry_later("the primary's scheduled events and channels are being handed over"),
-            false => Reply::Ok(Response::Duties(Box::new(self.answer()))),
+    pub(crate) fn reply(&mut self, me: &NodeId) -> Reply {
+        let takes_up = self.led && self.former_primary(me).is_some();
+        if takes_up || self.last_observation.is_some() {
+            return Reply::retry_later("the primary's scheduled events and channels are being handed over");
+        }
+        self.fetch_deadline = None;
+        match self.known() {
+            Some(tasks) => Reply::Ok(Response::Duties(Box::new(tasks.clone()))),
+            // An empty list would make a successor switch its event scheduler off.
+            None => Reply::refused(
+                "the primary's scheduled events and channels are not known here",
+                "ask the leader",
+            ),
         }
     }
 
@@ -135,6 +183,9 @@ impl PrimaryTaskWatch {
     ) {
         self.running = false;
         self.last_observation.take_if(|last| *last == LastObservation::UnderWay);
+        if self.led && outcome.here.is_some() {
+            self.predecessor = None;
+        }
         let now_ms = cx.now_ms();
         self.stopped_channels = outcome.here.iter().flat_map(|here| here.stopped_channels.clone()).collect();
         let was_reported = self.xa.warning().is_some();

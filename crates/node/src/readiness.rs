@@ -82,7 +82,7 @@ impl Readiness {
     }
 }
 
-/// C7: a founder opens as the only voter, and its commits may be on one disk until the other listed nodes vote.
+/// C7: a founder starts as the only voter, and its host cannot be replaced until the other listed nodes vote.
 fn awaits_listed_voters(cx: &Context) -> bool {
     let Some(config) = cx.core.config().filter(|config| config.needs_every_voter()) else { return false };
     let mut standings = cx.config.raft.members.iter().map(|it| config.standing(&NodeId::new(it.to_string())));

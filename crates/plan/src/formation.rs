@@ -203,6 +203,11 @@ impl Server {
         self.writable && !self.is_replica && self.holds_data() == Some(true)
     }
 
+    /// C9: returns whether clients may be writing here, so that the formation must not keep the server closed.
+    pub fn may_have_writers(&self) -> bool {
+        self.writable && self.holds_data() != Some(false)
+    }
+
     /// Returns a sort key that is the same on every node, so that concurrent requests form one cluster.
     fn preference(&self) -> (bool, u64, usize, Reverse<&str>) {
         let tables = self.tables.as_ref().map_or(0, BTreeSet::len);

@@ -43,6 +43,7 @@ mod restart;
 pub mod rewind;
 mod role;
 mod sql_error;
+mod stall;
 mod start_command;
 mod startup;
 mod step;
@@ -74,7 +75,7 @@ pub use non_members::{
 };
 pub use overload::Overload;
 pub use peer_logins::PeerLogins;
-pub use promote::{NO_TIMEOUT_MS, is_promoted};
+pub use promote::{NO_TIMEOUT_MS, has_marker, is_promoted};
 pub use query_results::{
     AccountCheck, BinlogPosition, Classification, Committing, LogPaths, Purged, Search, ServerPaths,
 };
@@ -85,6 +86,7 @@ pub use role::{
     Variables,
 };
 pub use sql_error::SqlError;
+pub use stall::StallWatch;
 pub use start_command::{AfterFailure, StartCommand};
 pub use startup::{ToPersist, is_switched, startup_names, startup_value, to_persist};
 pub use step::{Plan, Planned, Step, brief, brief_list, named};

@@ -14,7 +14,8 @@ pub fn is_promoted(server: &ServerState, term: u64, markers: &Uuid) -> bool {
     server.is_writable() && has_marker(server, term, markers)
 }
 
-fn has_marker(server: &ServerState, term: u64, markers: &Uuid) -> bool {
+/// Returns whether the server has the acknowledged marker of `term`, or of a later one.
+pub fn has_marker(server: &ServerState, term: u64, markers: &Uuid) -> bool {
     server.executed.last_number(markers).is_some_and(|marker| marker >= term)
         && server.unacknowledged_marker != Some(term)
 }

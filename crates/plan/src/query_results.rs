@@ -35,6 +35,8 @@ pub struct ServerPaths {
     pub binlog: Option<PathBuf>,
     /// The redo log directory.
     pub redo: Option<PathBuf>,
+    /// The directories of `@@tmpdir`.
+    pub tmp: Vec<PathBuf>,
 }
 
 /// The result of one round of binlog purging.

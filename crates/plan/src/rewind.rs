@@ -200,6 +200,8 @@ pub struct Facts {
     pub leader_term: u64,
     /// The facts recorded while the server ran, if any.
     pub history: Option<RunHistory>,
+    /// The server had opened as the primary of its last term.
+    pub was_open: bool,
     /// The host's current boot ID.
     pub boot: Option<String>,
 }
@@ -262,7 +264,9 @@ pub fn decide(facts: &Facts) -> Decision {
     }
     let foreign = tail.gtids.without_uuid(&facts.server_uuid).without_uuid(&facts.markers);
     let foreign = foreign.subtract(&tail.empty);
-    if !foreign.is_empty() {
+    // Behind the marker of an open primary, they came from a channel of another system and waited like any commit.
+    let follows_marker = facts.was_open && tail.gtids.only_uuid(&facts.markers).is_empty();
+    if !foreign.is_empty() && !follows_marker {
         return refuse(format!(
             "{} in the tail were not written first by this server",
             crate::brief(&foreign)

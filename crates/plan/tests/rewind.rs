@@ -58,6 +58,7 @@ fn facts() -> Facts {
             boot: Some("b".to_owned()),
             ..RunHistory::default()
         }),
+        was_open: false,
         boot: Some("b".to_owned()),
     }
 }
@@ -197,4 +198,13 @@ fn w1_each_condition_is_named_when_it_fails() {
     }
     let synced = Facts { boot: Some("c".to_owned()), ..history(|history| history.synced = true) };
     assert!(matches!(decide(&synced), Decision::Rewind { .. }), "a restart of the host took nothing from it");
+}
+
+#[test]
+fn w1_rewinds_an_outside_channel_only_behind_the_marker_of_an_open_primary() {
+    let outside = with(|tail| tail.gtids = set(&[(FOREIGN, 7, 8)]));
+    assert!(refused(&outside).contains("not written first"));
+    assert!(matches!(decide(&Facts { was_open: true, ..outside }), Decision::Rewind { .. }));
+    let before_marker = with(|tail| tail.gtids = set(&[(FOREIGN, 7, 7), (MARKERS, 4, 4)]));
+    assert!(refused(&Facts { was_open: true, ..before_marker }).contains("not written first"));
 }

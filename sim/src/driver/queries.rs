@@ -53,7 +53,7 @@ impl World {
                 let paths = ServerPaths {
                     data: PathBuf::from(DATA_DIR),
                     binlog: Some(PathBuf::from(DATA_DIR)),
-                    redo: None,
+                    ..ServerPaths::default()
                 };
                 Input::ServerPaths {
                     paths: Box::new(paths),

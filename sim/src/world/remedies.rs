@@ -8,6 +8,7 @@ use crate::schedule::text::node_of;
 use std::time::Duration;
 use xenon_api::{Command, MajorityPlan, NodeStatus, Request};
 use xenon_diagnosis::{Cluster, Health, Node, Remedy, Silence};
+use xenon_election::NodeId;
 
 /// The operator waits this long before the first look at the status, and between two looks.
 const INTERVAL: Us = 20 * SECOND;
@@ -59,6 +60,9 @@ impl World {
                 self.note_decision();
                 let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
                 self.call(at, &remedy.node, request, ReplyTo::MajorityPlan { at });
+            }
+            Command::RemoveMembers { nodes } => {
+                self.command(at, Request::ClusterRemove { nodes: nodes.iter().map(NodeId::new).collect() });
             }
             // Agents cannot be started on a lost host, and the other commands bring no primary.
             _ => {}

@@ -9,6 +9,7 @@ mod denied;
 mod disabling;
 mod fencing;
 mod flow_control;
+mod guarantees;
 mod history;
 mod idle;
 mod leading;

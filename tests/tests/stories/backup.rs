@@ -302,10 +302,10 @@ async fn nightly_aborted_backup_is_removed_and_restore_needs_force() -> Result<(
 }
 
 /// A small disk of its own, in memory.
-struct SmallDisk(PathBuf);
+pub(crate) struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    fn mount(at: PathBuf, mib: u32) -> Result<Self> {
+    pub(crate) fn mount(at: PathBuf, mib: u32) -> Result<Self> {
         std::fs::create_dir(&at)?;
         let size = format!("size={mib}m");
         let done =

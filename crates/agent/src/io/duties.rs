@@ -15,7 +15,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Fetches the list from `leader`, or from the local server if this node is the primary (`None`).
-pub(super) async fn observe(context: Arc<Context>, leader: Option<NodeId>, known: Option<KnownTasks>) {
+pub(super) async fn observe(
+    context: Arc<Context>,
+    leader: Option<NodeId>,
+    former: Option<NodeId>,
+    known: Option<KnownTasks>,
+) {
     let outcome = match leader {
         Some(leader) => {
             let tasks = ask(&context, &leader).await;
@@ -24,7 +29,7 @@ pub(super) async fn observe(context: Arc<Context>, leader: Option<NodeId>, known
                 ..TasksOutcome::default()
             }
         }
-        None => observe_as_primary(&context, known).await,
+        None => observe_as_primary(&context, former, known.map(|known| known.tasks)).await,
     };
     context.report(Input::PrimaryTasks(Box::new(outcome))).await;
 }
@@ -37,16 +42,20 @@ async fn ask(context: &Context, node: &NodeId) -> Option<PrimaryTasks> {
     }
 }
 
-/// Takes over the former primary's events once, then reads those of the local server.
-async fn observe_as_primary(context: &Context, known: Option<KnownTasks>) -> TasksOutcome {
+/// Takes over the former primary's events once, then reads those of the local server. `known` stands in for a former
+/// primary that does not answer.
+async fn observe_as_primary(
+    context: &Context,
+    former: Option<NodeId>,
+    known: Option<PrimaryTasks>,
+) -> TasksOutcome {
     let (mysql_client, me) = (&context.mysql_client, context.me.clone());
     let mut outcome = TasksOutcome::default();
-    let former = known.filter(|known| known.of != me);
     let mut here = match mysql_client.server_activity(STATEMENT_TIMEOUT).await {
         Ok(here) => here,
         Err(error) => {
             // `known` stays unset, so the next observation retries.
-            outcome.inherited = former;
+            outcome.inherited = former.zip(known).map(|(of, tasks)| KnownTasks { of, tasks });
             outcome.failed.push(format!(
                 "scheduled events and channels of the former primary are not taken over yet: those of this server \
                  cannot be read: {error}"
@@ -54,17 +63,20 @@ async fn observe_as_primary(context: &Context, known: Option<KnownTasks>) -> Tas
             return outcome;
         }
     };
-    if let Some(former) = former {
-        // After a switchover, the former primary is still up and knows the latest changes.
-        let tasks = match context.ask(&former.of, Request::Duties, ANSWER_TIMEOUT).await {
-            Ok(Reply::Ok(Response::Duties(tasks))) => *tasks,
+    // After a switchover, the former primary is still up and knows the latest changes.
+    let tasks = match &former {
+        Some(former) => match context.ask(former, Request::Duties, ANSWER_TIMEOUT).await {
+            Ok(Reply::Ok(Response::Duties(tasks))) => Some(*tasks),
             // The next observation repeats the query.
             Ok(Reply::Refused(refusal)) if refusal.is_transient() => return outcome,
-            _ => former.tasks,
-        };
+            _ => known,
+        },
+        None => None,
+    };
+    if let Some((former, tasks)) = former.zip(tasks) {
         let succession = take_over(&tasks, &here);
         outcome.manual_steps = succession.manual_steps;
-        outcome.inherited = Some(KnownTasks { of: former.of, tasks });
+        outcome.inherited = Some(KnownTasks { of: former, tasks });
         if let Some(on) = succession.scheduler {
             let word = if on { "ON" } else { "OFF" };
             match mysql_client.set_event_scheduler(on, STATEMENT_TIMEOUT).await {

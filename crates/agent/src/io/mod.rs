@@ -193,8 +193,8 @@ impl Io {
             Action::AskSources { own, servers } => {
                 tokio::spawn(agents::ask_sources(context, own, servers));
             }
-            Action::ObservePrimaryTasks { leader, known } => {
-                tokio::spawn(duties::observe(context, leader, known));
+            Action::ObservePrimaryTasks { leader, former, known } => {
+                tokio::spawn(duties::observe(context, leader, former, known));
             }
             Action::AskSurvivors { others, question } => {
                 tokio::spawn(agents::ask_survivors(context, others, question));

@@ -168,7 +168,7 @@ async fn run_step(
     match step {
         Step::StartMysqld | Step::KillMysqld | Step::AddressUp | Step::AddressDown => {}
         Step::CloseWrites => {
-            return Ok(match close_writes(control, around.drain).await? {
+            return Ok(match close_writes(control, around.drain, true).await? {
                 ReadOnlyOutcome::Done => StepOutcome::Done(None),
                 ReadOnlyOutcome::TimedOut => StepOutcome::DrainTimedOut,
             });
@@ -282,11 +282,20 @@ async fn run_step(
 }
 
 /// D1: makes the server read-only. `drain` is the time left for the whole demotion; a retry does not reset it.
-async fn close_writes(control: &mut Control, drain: Duration) -> Result<ReadOnlyOutcome, SqlError> {
+/// `may_be_primary` is off for a replica's vote, which must not wait for another statement.
+async fn close_writes(
+    control: &mut Control,
+    drain: Duration,
+    may_be_primary: bool,
+) -> Result<ReadOnlyOutcome, SqlError> {
     if drain.is_zero() {
         return Ok(ReadOnlyOutcome::TimedOut);
     }
-    control.set_read_only(drain).await
+    let outcome = control.set_read_only(drain).await?;
+    if may_be_primary && outcome == ReadOnlyOutcome::Done {
+        control.stop_external_channels(STATEMENT_TIMEOUT).await?;
+    }
+    Ok(outcome)
 }
 
 /// Runs the steps of a freeze, and returns the observation that has the position.
@@ -304,7 +313,7 @@ async fn freeze(context: &Context, request: Freeze) -> Result<ServerState, Freez
         match step {
             FreezeStep::GoOffline => control.set_offline(true, STATEMENT_TIMEOUT).await.map_err(failed)?,
             FreezeStep::CloseWrites => {
-                match close_writes(&mut control, request.drain).await.map_err(failed)? {
+                match close_writes(&mut control, request.drain, request.is_primary).await.map_err(failed)? {
                     ReadOnlyOutcome::Done => {}
                     ReadOnlyOutcome::TimedOut => return Err(FreezeError::NotDrained),
                 }

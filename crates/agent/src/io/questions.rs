@@ -69,18 +69,19 @@ pub(super) async fn ask(context: Arc<Context>, question: Query, pid: Option<i32>
 }
 
 /// Finds one directory per disk and whether mysqld runs as root. Also records which disk holds the data.
-async fn locate_disks(context: &Context, paths: ServerPaths, pid: Option<i32>) -> Input {
+async fn locate_disks(context: &Context, mut paths: ServerPaths, pid: Option<i32>) -> Input {
     let options = context.mysqld_options(Some(paths.data.clone()).filter(|data| data.is_absolute()));
     tokio::spawn(record_mount(options));
     let asked = paths.clone();
     let found = tokio::task::spawn_blocking(move || (disks(&asked), pid.is_some_and(runs_as_root)));
-    let (disks, as_root) = found.await.unwrap_or_default();
+    let ((disks, tmp), as_root) = found.await.unwrap_or_default();
+    paths.tmp = tmp;
     Input::ServerPaths { paths: Box::new(paths), disks, as_root }
 }
 
 /// Returns one directory for each disk that the agent can see. Always includes the data directory, even if it has been
-/// deleted.
-fn disks(paths: &ServerPaths) -> Vec<PathBuf> {
+/// deleted. The second list has the temporary directories that are on further disks.
+fn disks(paths: &ServerPaths) -> (Vec<PathBuf>, Vec<PathBuf>) {
     let dirs = [Some(&paths.data), paths.binlog.as_ref(), paths.redo.as_ref()];
     let mut devices = BTreeSet::new();
     let mut disks = Vec::new();
@@ -91,7 +92,9 @@ fn disks(paths: &ServerPaths) -> Vec<PathBuf> {
             disks.push(dir.clone());
         }
     }
-    disks
+    let is_on_another_disk =
+        |dir: &&PathBuf| std::fs::metadata(dir).is_ok_and(|meta| devices.insert(meta.dev()));
+    (disks, paths.tmp.iter().filter(is_on_another_disk).cloned().collect())
 }
 
 /// A process's directory in /proc belongs to the user that it runs as.

@@ -7,11 +7,13 @@ use crate::output::{self, Output};
 use crate::session::{ANSWER_TIMEOUT, Answer, Session};
 use std::time::Duration;
 use tokio::time::Instant;
-use xenon_api::{NodeState, NodeStatus, Request};
+use xenon_api::{Code, NodeState, NodeStatus, Request};
 use xenon_election::{NodeId, Standing};
 
 /// Time for every node to learn of the change.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// Further time for a new cluster's first replica, which may need a copy before clients can write.
+const FIRST_REPLICA_TIMEOUT: Duration = Duration::from_secs(80);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay before the command reports what it is waiting for.
 const PROGRESS_DELAY: Duration = Duration::from_secs(1);
@@ -190,6 +192,7 @@ async fn wait(
 ) -> Outcome<String> {
     let begun = Instant::now();
     let mut said = false;
+    let mut extension = Duration::ZERO;
     loop {
         let answers = session.ask_each(asked, ANSWER_TIMEOUT).await;
         let (missing, silent) = match change.adds() {
@@ -209,8 +212,15 @@ async fn wait(
             let silent = silent.iter().map(|(_, why)| (*why).to_owned());
             missing.iter().cloned().chain(silent).collect::<Vec<_>>().join("; ")
         };
-        if now >= until {
-            let what = format!("{message}; but after {} s: {}", PROPAGATION_TIMEOUT.as_secs(), waits_for());
+        if silent.is_empty() && leading(&answers).is_some_and(|it| it.warns_of(&[Code::AwaitingReplica])) {
+            extension = FIRST_REPLICA_TIMEOUT;
+        }
+        if now >= until + extension {
+            let what = format!(
+                "{message}; but after {} s: {}",
+                (PROPAGATION_TIMEOUT + extension).as_secs(),
+                waits_for()
+            );
             return Err(Failure::new(what).hint(
                 "the change completes automatically when the nodes answer; check xenoncli status and the logs of \
                  those agents",
@@ -308,6 +318,12 @@ fn missing_members(nodes: &[NodeId], by: &str, answers: &[Answer]) -> Vec<String
     }
     match leading(answers) {
         Some(leader) if leader.mysql.alive && leader.mysql.writable => {}
+        Some(leader) if leader.warns_of(&[Code::AwaitingReplica]) => {
+            missing.push(format!(
+                "{} leads, and takes writes as soon as a replica acknowledges them",
+                leader.id
+            ));
+        }
         Some(leader) => missing.push(format!("{} leads, and does not take writes yet", leader.id)),
         None if needed_voters(answers) > 0 => {}
         None => missing.push("no leader is elected yet".to_owned()),

@@ -1,13 +1,14 @@
-//! Pauses external replication channels during a switchover. Their appliers ignore `super_read_only`, and would give
-//! the old primary transactions that its successor lacks.
+//! Pauses external replication channels when a primary closes (T1, D1). Their appliers ignore `super_read_only`, and
+//! would give the old primary transactions that its successor lacks.
 
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use tokio::time::Instant;
 use xenon_plan::SqlError;
 
 use super::Control;
-use crate::link::named;
+use crate::link::{named, until};
 use crate::literal::quoted;
 
 const AGENT_CHANNELS: [&str; 2] = ["", "xenon_rescue"];
@@ -27,6 +28,13 @@ impl PausedChannels {
 }
 
 impl Control {
+    /// D1: stops the appliers of external channels on a server that was just made read-only.
+    ///
+    /// That order matters: `STOP` blocks behind a commit that waits for an acknowledgement, and cannot be killed.
+    pub async fn stop_external_channels(&mut self, deadline: Duration) -> Result<(), SqlError> {
+        self.stop_other_appliers(until(deadline)).await
+    }
+
     pub(super) async fn stop_other_appliers(&mut self, until: Instant) -> Result<(), SqlError> {
         let what = "stopping the appliers of channels from other systems";
         let dialect = self.dialect()?;

@@ -144,7 +144,12 @@ impl<H: Host> Inspection<'_, H> {
         }
         if keep == self.known.me.as_str() {
             accept(self.host, &self.known.me, &accepted).await.map_err(Reply::Refused)?;
-            return Ok(JoinMode::FormAlone { what: around(&keep, &accepted, &rebuilt, seen), after });
+            let is_in_use = servers.iter().any(|server| server.id == keep && server.may_have_writers());
+            return Ok(JoinMode::FormAlone {
+                what: around(&keep, &accepted, &rebuilt, seen),
+                after,
+                is_in_use,
+            });
         }
         let keep = NodeId::new(keep);
         let others = nodes.iter().filter(|id| **id != keep).cloned().collect();

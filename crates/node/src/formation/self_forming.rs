@@ -67,7 +67,7 @@ impl SelfForming {
                 self.next = Some(cx.now + REFUSED_INTERVAL);
                 self.report(cx, out, Code::FormationRefused.warning(refusal.to_string()));
             }
-            SurveyOutcome::Found { what, after } if has_claimed => {
+            SurveyOutcome::Found { what, after, .. } if has_claimed => {
                 let (voters, joining) = listed(cx).partition(|id| id == cx.core.id());
                 let form = Ask::Form { cluster: rng.uuid(), voters, joining, idle: Vec::new(), after };
                 return Some((form, ReplyTo::Form { caller: Caller::FORMATION, what: Some(what) }));

@@ -130,5 +130,6 @@ async fn found(
     }
     accept(host, &request.me, &accepted).await?;
     let after = seen.iter().map(|node| node.status.view_id).fold(FIRST_TERM, u64::max);
-    Ok(SurveyOutcome::Found { what: around(&founder, &accepted, &rebuilt, seen), after })
+    let is_in_use = servers.iter().any(|server| server.id == founder && server.may_have_writers());
+    Ok(SurveyOutcome::Found { what: around(&founder, &accepted, &rebuilt, seen), after, is_in_use })
 }

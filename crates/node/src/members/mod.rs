@@ -4,6 +4,7 @@ mod absent;
 pub(crate) mod majority;
 pub(crate) mod peers;
 mod roster;
+pub(crate) mod single_voter;
 
 use crate::{Context, Out};
 use absent::Absent;

@@ -8,7 +8,7 @@ use crate::switchover::SwitchoverRequest;
 use crate::switchover::pause::refuse_pause_end;
 use crate::{Action, Caller, Context, FollowUp, Newcomers, ReplyTo};
 use xenon_api::{Call, PlannedSwitchover, Reply, Request, Response};
-use xenon_election::{NodeId, Request as Ask, State};
+use xenon_election::{NodeId, Request as Ask, Standing, State};
 
 impl Node {
     pub(super) fn on_call(&mut self, call: Call, reply: Caller) {
@@ -37,11 +37,11 @@ impl Node {
                 "this node has no cluster yet, and forms or joins one by itself (raft.members)",
                 "run xenoncli status here to see what it waits for",
             ),
-            Request::ClusterAdd { nodes, idle } => match cannot_add(cx, &nodes) {
+            Request::ClusterAdd { nodes, idle } => match cannot_add(cx, &nodes, idle) {
                 Some(answer) => answer,
                 None => return inspect_newcomers(cx, out, Newcomers { nodes, idle, keep: None, reply }),
             },
-            Request::FormAround { nodes, keep } => match cannot_add(cx, &nodes) {
+            Request::FormAround { nodes, keep } => match cannot_add(cx, &nodes, false) {
                 Some(refused @ Reply::Refused(_)) => refused,
                 // Inspect existing members too, because the cluster's data may not be the data to keep.
                 Some(Reply::Ok(_)) | None => {
@@ -171,7 +171,7 @@ impl Node {
 
 /// Returns the reply if there is nothing to add or the leader must be asked. Returns `None` if this node leads, has no
 /// cluster, or has one that never elected a leader.
-fn cannot_add(cx: &Context, nodes: &[NodeId]) -> Option<Reply> {
+fn cannot_add(cx: &Context, nodes: &[NodeId], idle: bool) -> Option<Reply> {
     if let Some(bad) = nodes.iter().find(|id| id.as_str().parse::<xenon_config::Endpoint>().is_err()) {
         return Some(Reply::refused(format!("{bad:?} is not an endpoint"), "give each node as host:port"));
     }
@@ -179,7 +179,8 @@ fn cannot_add(cx: &Context, nodes: &[NodeId]) -> Option<Reply> {
     if cx.core.has_never_had_a_leader() {
         return None;
     }
-    if nodes.iter().all(|id| config.members.contains_key(id)) {
+    let is_as_wanted = |id| config.standing(id).is_some_and(|standing| (standing == Standing::Idle) == idle);
+    if nodes.iter().all(is_as_wanted) {
         return Some(Reply::done("already members"));
     }
     cx.must_lead()

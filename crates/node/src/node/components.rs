@@ -81,7 +81,8 @@ impl Node {
             // enough, because that work is postponed briefly after a handover.
             false => self.server.is_settled(&server_context!(self)),
         };
-        let is_settled = || !self.address.is_moving() && may_leave_server();
+        let is_settled =
+            || !self.address.is_moving() && !self.tasks.is_awaited(&context!(self)) && may_leave_server();
         let is_done = self.switchover.must_stop(self.now)
             || self.switchover.is_stopping() && self.core.state() != State::Leader && is_settled();
         is_done && self.flow.is_settled()

@@ -37,7 +37,7 @@ use crate::start::Start;
 use crate::store::StoreWatch;
 use crate::switchover::Switchover;
 use crate::switchover::drain::Drain;
-use crate::{Action, Input, Op, Out};
+use crate::{Action, Input, JoinMode, Op, Out, SurveyOutcome};
 use effects::Pending;
 use std::sync::Arc;
 use std::time::Instant;
@@ -120,6 +120,10 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.switchover.answer_pause(&context!(node), &mut node.out),
     |node| node.server.unblock_copy(&server_context!(node), &mut node.out),
     Node::check_serving,
+    |node| {
+        let event = node.server.check_first_opening(&server_context!(node));
+        node.step_if(event);
+    },
     Node::replace_closed_primary,
     |node| {
         if node.departure.begin_leaving(&context!(node), &mut node.out) {
@@ -151,7 +155,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     // A comparison that has just begun sets a condition of its own.
     Node::save_until_owner,
     |node| node.purge.check(&context!(node), &mut node.out),
-    |node| node.tasks.check(&context!(node), &mut node.out),
+    |node| node.tasks.check(&context!(node), &mut node.out, node.switchover.is_stopping()),
     |node| node.server.run_due_queries(&server_context!(node), &mut node.out),
     |node| node.address.hold(&context!(node), &mut node.out),
     |node| node.switchover.check_schedule(&context!(node), &mut node.out, node.tasks.known()),
@@ -381,9 +385,13 @@ impl Node {
                 }
             }
             Input::ServerPaths { paths, disks, as_root } => {
+                self.server.watch_tmpdirs(out, &paths.tmp, as_root);
                 self.server.on_paths(server_cx, out, *paths, disks, as_root)
             }
-            Input::Disk(outcome) => self.server.on_disk(server_cx, *outcome),
+            Input::Disk(probe) => {
+                self.server.on_tmpdir_probe(&probe);
+                self.server.on_disk(server_cx, *probe);
+            }
             Input::DiskProbePending { dir, is_stalled } => self.server.on_disk_waits(&dir, is_stalled),
             Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),
             Input::CloneChecked(result) => self.server.on_clone_checked(self.now, out, &result),
@@ -394,11 +402,18 @@ impl Node {
             Input::LoggedIn { attempt, result } => self.server.on_logged_in(server_cx, attempt, result),
             Input::Woken(result) => self.server.on_woken(out, result),
             Input::Inspected(newcomers, entry) => {
-                let request = on_newcomers(cx, out, &mut self.rng, newcomers, entry);
+                if matches!(entry, JoinMode::FormAlone { is_in_use: true, .. }) {
+                    self.server.on_taken_over(out);
+                }
+                let request = on_newcomers(&context!(self), &mut self.out, &mut self.rng, newcomers, entry);
                 self.ask_core_if(request);
             }
             Input::Surveyed(outcome) => {
-                let request = self.self_forming.on_surveyed(cx, out, &mut self.rng, outcome);
+                if matches!(outcome, SurveyOutcome::Found { is_in_use: true, .. }) {
+                    self.server.on_taken_over(out);
+                }
+                let request =
+                    self.self_forming.on_surveyed(&context!(self), &mut self.out, &mut self.rng, outcome);
                 self.ask_core_if(request);
             }
             Input::MissingData(found) => self.rebuild.missing_data.on_compared(self.now, out, found),

@@ -3,6 +3,7 @@
 use super::Node;
 use crate::clock::millis;
 use crate::context::{context, server_context};
+use crate::members::single_voter;
 use std::fmt::Display;
 use std::path::Path;
 use xenon_api::{
@@ -164,6 +165,7 @@ impl Node {
         all.extend(coded(Code::FormationRefused, self.formation.warning().cloned()));
         all.extend(self.self_forming.warning().cloned());
         all.extend(coded(Code::Degraded, degraded));
+        all.extend(single_voter::warning(&cx));
         all.extend(coded(Code::PossibleLoss, possible_loss));
         all.extend(coded(Code::Paused, paused).map(|it| it.with_command(Command::Resume)));
         // A blocked rebuild stays visible while the repair is pending.

@@ -2,6 +2,7 @@
 
 use super::Node;
 use crate::context::context;
+use crate::members::single_voter;
 use crate::report::metric_counters::MetricCounters;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -93,7 +94,7 @@ impl Node {
             lease: lease.map(|until| until.saturating_duration_since(self.now)),
             heard: heard.map(|(id, at)| (id.clone(), self.now - *at)).collect(),
             paused: self.core.is_paused(),
-            degraded: self.core.degraded().is_some(),
+            degraded: self.core.degraded().is_some() || single_voter::warning(&context!(self)).is_some(),
             address_here: self.address.is_taken(),
             server: self.server.observed().cloned(),
         }

@@ -294,6 +294,8 @@ pub enum Action {
     ObservePrimaryTasks {
         /// The leader to ask; `None`: this node is the primary.
         leader: Option<NodeId>,
+        /// The former primary, whose tasks this node has yet to take over.
+        former: Option<NodeId>,
         /// The last known tasks.
         known: Option<crate::KnownTasks>,
     },

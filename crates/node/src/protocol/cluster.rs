@@ -49,6 +49,8 @@ pub enum JoinMode {
         what: String,
         /// The highest term of any of the nodes.
         after: Term,
+        /// C9: clients already write to this node's server.
+        is_in_use: bool,
     },
 }
 
@@ -77,6 +79,8 @@ pub enum SurveyOutcome {
         what: String,
         /// The term in which the node starts.
         after: Term,
+        /// C9: clients already write to this node's server.
+        is_in_use: bool,
     },
 }
 

@@ -276,6 +276,11 @@ impl Recovery {
             leader_uuid: comparison.leader_uuid,
             leader_term: comparison.term,
             history,
+            was_open: cx
+                .server
+                .history()
+                .primary_in()
+                .is_some_and(|term| cx.server.history().was_promoted_in(term)),
             boot: cx.agent.boot.clone(),
         };
         match decide(&facts) {

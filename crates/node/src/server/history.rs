@@ -8,7 +8,7 @@ use super::Server;
 use crate::{Action, Out, Query, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
-use xenon_plan::observation::ServerState;
+use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::rewind::RunHistory;
 use xenon_plan::{ConnectionLimit, DesiredRole, NO_TIMEOUT_MS, lacks_rows, lost_rows};
 
@@ -40,6 +40,9 @@ struct SavedHistory {
     /// Kept across runs, because removing the unsafe setting does not restore the missing rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     holes: Option<Holes>,
+    /// C9: the server has neither served clients nor replicated since this node was outside any cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_new: bool,
 }
 
 /// Data that was applied with filters, or with errors skipped.
@@ -85,8 +88,16 @@ impl HistoryFile {
         self.note.first_followed.is_some_and(|first| first <= term) && self.note.promoted_in < term
     }
 
-    pub(super) fn was_promoted_in(&self, term: u64) -> bool {
+    pub(crate) fn was_promoted_in(&self, term: u64) -> bool {
         self.note.promoted_in == term
+    }
+
+    pub(super) fn is_new(&self) -> bool {
+        self.note.is_new
+    }
+
+    pub(super) fn set_new(&mut self, is_new: bool) {
+        self.note.is_new = is_new;
     }
 
     pub(crate) fn primary_in(&self) -> Option<u64> {
@@ -124,6 +135,7 @@ impl HistoryFile {
                 kept_closed: is_ours,
                 before,
                 holes,
+                is_new: self.note.is_new,
                 promoted_in: self.note.promoted_in,
                 first_followed: self.note.first_followed,
                 ..SavedHistory::default()
@@ -136,6 +148,7 @@ impl HistoryFile {
         self.note = SavedHistory {
             before: self.run_before(),
             holes: self.note.holes.take(),
+            is_new: self.note.is_new,
             promoted_in: self.note.promoted_in,
             first_followed: self.note.first_followed,
             ..SavedHistory::default()
@@ -201,11 +214,12 @@ impl HistoryFile {
         self.note.history.primary_in = None;
     }
 
-    /// Returns whether an accepted loss, or a reason against a rewind, is not on disk yet.
+    /// Returns whether an accepted loss, the end of C9's wait or a reason against a rewind is not on disk yet.
     fn is_urgent(&self) -> bool {
         let accepts_loss = self.sent.before.is_some() && self.note.before.is_none()
             || self.sent.holes.is_some() && self.note.holes.is_none();
         accepts_loss
+            || self.sent.is_new && !self.note.is_new
             || (self.note.history.degraded.is_some() || self.note.start.is_empty()) && self.note != self.sent
     }
 }
@@ -274,6 +288,10 @@ impl Server {
         }) {
             self.history.degrade("it committed a transaction of its own as a replica");
         }
+        let is_receiving = state.replication.as_ref().is_some_and(|it| it.receiver == ReceiverState::Running);
+        if is_receiving && matches!(self.local.role, DesiredRole::Replica { .. }) {
+            self.history.set_new(false);
+        }
         match &self.local.role {
             DesiredRole::Primary { .. } if state.is_writable() => {
                 let strict = state.semi_sync_source.is_some_and(|source| {
@@ -302,6 +320,7 @@ impl Server {
     pub(super) fn record_promotion(&mut self, promoted: u64) {
         let first = self.history.note.promoted_in < promoted;
         self.history.note.promoted_in = promoted;
+        self.history.set_new(false);
         if let DesiredRole::Primary { only_while_connected: false, acknowledgements: 1.., .. } =
             self.local.role
             && first

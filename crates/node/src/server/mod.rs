@@ -7,6 +7,7 @@ mod connections;
 pub(crate) mod disk;
 mod donor;
 mod faults;
+mod first_opening;
 pub(crate) mod harmless;
 pub(crate) mod history;
 mod host_names;
@@ -23,9 +24,11 @@ mod rejection;
 mod repair;
 mod requests;
 mod space_waiters;
+mod stall;
 mod startup;
 pub(crate) mod steps;
 pub(crate) mod tail;
+mod tmpdir;
 mod until;
 
 use crate::{Mysqld, Out, SavedState, ServerContext};
@@ -47,7 +50,8 @@ use xenon_gtid::GtidSet;
 use xenon_plan::health::{Health, Verdict};
 use xenon_plan::observation::{Replication, ServerState};
 use xenon_plan::{
-    AcknowledgingList, DesiredRole, Faults, LockWait, LogPaths, SqlError, ToPersist, UnsafeSetting,
+    AcknowledgingList, DesiredRole, Faults, LockWait, LogPaths, SqlError, StallWatch, ToPersist,
+    UnsafeSetting,
 };
 
 pub(crate) struct Server {
@@ -68,6 +72,8 @@ pub(crate) struct Server {
     applier_wait: Option<backlog::ApplierWait>,
     donor: donor::DonorState,
     until: until::Until,
+    tmpdirs: tmpdir::Tmpdirs,
+    stall: StallWatch,
 }
 
 impl Server {
@@ -98,6 +104,8 @@ impl Server {
             clone_watch: clone_deadlock::CloneWatch::default(),
             applier_wait: None,
             donor: donor::DonorState::default(),
+            tmpdirs: tmpdir::Tmpdirs::default(),
+            stall: StallWatch::default(),
         }
     }
 

@@ -130,6 +130,7 @@ impl Server {
             self.local.variables = None;
         }
         self.watch_state(cx, out, state);
+        self.watch_stall(cx, state);
         self.until.observe(cx, state);
         self.non_members.on_observation(cx, &self.local, out, state);
         self.rejection = Rejection::after(self.rejection.take(), cx, state);

@@ -317,11 +317,16 @@ impl Server {
         }
         let Plan { mut steps, mut warnings } = plan;
         self.postpone_opening(&mut steps);
-        if cx.awaits_fencing && stop_before_opening(&mut steps) && steps.is_empty() {
-            // Fencing has its own deadline and failure policy.
+        let awaits_replica = self.first_opening_warning(cx);
+        let must_wait = cx.awaits_fencing || awaits_replica.is_some();
+        if must_wait && stop_before_opening(&mut steps) && steps.is_empty() {
+            // Another leader would have to wait too, and both waits have their own remedies.
             self.local.stuck_since = now;
         }
+        warnings.extend(awaits_replica);
         warnings.extend(self.donor_warning(cx));
+        warnings.extend(self.stall_warning(cx, &seen));
+        warnings.extend(self.tmpdirs.warnings());
         let is_starting =
             self.local.health.verdict() == Verdict::Starting && self.watch.faults.locked_out.is_none();
         if is_starting && cx.now - self.local.started > LONG_START_TIMEOUT {

@@ -45,6 +45,8 @@ codes! {
     DiskFailing "disk-failing" Critical;
     /// A disk of the server is nearly full or slow.
     DiskPressure "disk-pressure" Warning;
+    /// The disk of the server's `tmpdir` is full.
+    TmpdirFull "tmpdir-full" Critical;
     /// mysqld does not run.
     ServerDown "server-down" Critical;
     /// The agent would not restart mysqld after a crash.
@@ -97,6 +99,8 @@ codes! {
     PrimaryCannotServe "primary-cannot-serve" Critical;
     /// A promotion waits for a step to finish.
     PromotionWaiting "promotion-waiting" Warning;
+    /// A new cluster accepts no writes until a replica acknowledges commits.
+    AwaitingReplica "awaiting-replica" Critical;
     /// Fencing has failed, and the leader stays read-only.
     FencingBlocked "fencing-blocked" Critical;
     /// Fencing has failed, and the leader accepts writes anyway.
@@ -123,6 +127,8 @@ codes! {
     LoginFailing "login-failing" Critical;
     /// A replica does not replicate.
     NotReplicating "not-replicating" Critical;
+    /// Replication runs and makes no progress.
+    ReplicationStalled "replication-stalled" Critical;
     /// The replication account is missing or lacks privileges.
     ReplicationAccount "replication-account" Warning;
     /// A replica applies transactions late.
@@ -163,6 +169,8 @@ codes! {
     // Members and elections
     /// Commits wait for no replica.
     Degraded "degraded" Critical;
+    /// Commits wait for no replica, because no other member with data votes.
+    NoVotingReplica "no-voting-replica" Critical;
     /// Elections are paused.
     Paused "paused" Critical;
     /// Fewer than a majority of the voters are reachable.

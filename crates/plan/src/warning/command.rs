@@ -14,6 +14,8 @@ pub enum Command {
     RestartAgent,
     /// Starts mysqld and its monitor.
     StartServer,
+    /// Kills mysqld, which the agent then starts again.
+    KillServer,
     /// Lets a disabled node take part again.
     Enable,
     /// Ends a pause.
@@ -31,6 +33,16 @@ pub enum Command {
     AddMember {
         /// The node's endpoint.
         node: String,
+    },
+    /// Lets idle members vote.
+    GiveVotes {
+        /// The members' endpoints.
+        nodes: Vec<String>,
+    },
+    /// Removes members.
+    RemoveMembers {
+        /// The members' endpoints.
+        nodes: Vec<String>,
     },
     /// Ends a node's maintenance.
     EndMaintenance {
@@ -59,6 +71,8 @@ impl Command {
             Self::Resume
                 | Self::Rebuild { .. }
                 | Self::AddMember { .. }
+                | Self::GiveVotes { .. }
+                | Self::RemoveMembers { .. }
                 | Self::ForceMajority { .. }
                 | Self::EndMaintenance { .. }
                 | Self::SkipFencing
@@ -73,12 +87,15 @@ impl fmt::Display for Command {
             Self::StartAgent => f.write_str("systemctl start xenon"),
             Self::RestartAgent => f.write_str("systemctl restart xenon"),
             Self::StartServer => f.write_str("xenoncli mysql start"),
+            Self::KillServer => f.write_str("xenoncli mysql kill"),
             Self::Enable => f.write_str("xenoncli raft enable"),
             Self::Resume => f.write_str("xenoncli cluster resume"),
             Self::SkipFencing => f.write_str("xenoncli cluster skip-fencing"),
             Self::RebuildMe => f.write_str("xenoncli mysql rebuildme"),
             Self::Rebuild { node } => write!(f, "xenoncli rebuild {node}"),
             Self::AddMember { node } => write!(f, "xenoncli cluster add {node}"),
+            Self::GiveVotes { nodes } => write!(f, "xenoncli cluster add {}", nodes.join(",")),
+            Self::RemoveMembers { nodes } => write!(f, "xenoncli cluster remove {}", nodes.join(",")),
             Self::EndMaintenance { node } => write!(f, "xenoncli maintenance {node} --end"),
             Self::LeadWithErrant => f.write_str("xenoncli raft trytoleader --with-errant"),
             Self::ForceMajority { node } => write!(f, "xenoncli cluster force-majority --confirm {node}"),

@@ -1,0 +1,47 @@
+//! Reports a full `tmpdir`. It causes no handover: small transactions still commit, and the statements that filled it
+//! would follow the primary.
+
+use super::Server;
+use crate::{Action, DiskProbe, DiskTarget, Out};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use xenon_api::{Code, Warning};
+use xenon_plan::disk::{Disk, DiskWatch};
+
+/// The temporary directories that share no disk with the server's data or logs.
+#[derive(Default)]
+pub(super) struct Tmpdirs(BTreeMap<PathBuf, DiskWatch>);
+
+impl Tmpdirs {
+    pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
+        let full = self.0.iter().filter(|(_, watch)| watch.verdict() == Disk::Full);
+        full.map(|(dir, _)| {
+            let dir = dir.display();
+            let text = format!(
+                "the disk of mysqld's tmpdir {dir} is full, so large transactions and sorts fail; free space there (df \
+                 -h {dir}), or move tmpdir to a larger disk"
+            );
+            Code::TmpdirFull.warning(text).about(dir.to_string())
+        })
+    }
+}
+
+impl Server {
+    /// Starts probing these directories, and stops probing earlier ones.
+    pub(crate) fn watch_tmpdirs(&mut self, out: &mut Out, dirs: &[PathBuf], as_root: bool) {
+        let mut earlier = std::mem::take(&mut self.tmpdirs.0);
+        for dir in dirs {
+            self.tmpdirs.0.insert(dir.clone(), earlier.remove(dir).unwrap_or_default());
+            out.act(Action::WatchDisk(DiskTarget { dir: dir.clone(), worker: None, as_root, binlog: None }));
+        }
+        for dir in earlier.into_keys() {
+            out.act(Action::UnwatchDisk(dir));
+        }
+    }
+
+    pub(crate) fn on_tmpdir_probe(&mut self, probe: &DiskProbe) {
+        if let Some(watch) = self.tmpdirs.0.get_mut(&probe.dir) {
+            watch.on_report(probe.report.clone());
+        }
+    }
+}
