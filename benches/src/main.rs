@@ -8,11 +8,11 @@ mod client_port;
 mod commit_cost;
 mod load;
 mod long_statement;
+mod network_faults;
 mod network_latency;
 mod outage;
 mod outage_tables;
 mod page;
-mod partition;
 mod phases;
 mod pressure;
 mod rejoin;
@@ -60,7 +60,7 @@ struct Arguments {
     /// Seconds at saturation before the late crash.
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     long_load: u64,
-    /// The agent of the previous release, whose outage after `kill -9` at light load is the target.
+    /// The agent of the previous release, whose outages are the targets of `killed`, `hung` and `host-lost`.
     #[arg(long)]
     previous: Option<PathBuf>,
     /// The Markdown output file (default: docs/bench.md for a full run, otherwise target/bench.md).

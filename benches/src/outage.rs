@@ -4,7 +4,7 @@ use crate::page::Page;
 use crate::phases::Phases;
 use crate::samples::{Samples, format_ms};
 use crate::system::{COMES_UP, Kind, STATEMENT_TIMEOUT, System};
-use crate::{Arguments, partition};
+use crate::{Arguments, network_faults};
 use anyhow::{Context, Result, bail};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -32,11 +32,12 @@ pub(crate) enum Fault {
     Hung,
     HostLost,
     CutOff,
+    PortClosed,
     AgentKilled,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 10] = [
+    pub(crate) const ALL: [Fault; 11] = [
         Fault::Switchover,
         Fault::SwitchoverBusy,
         Fault::SwitchoverMany,
@@ -46,6 +47,7 @@ impl Fault {
         Fault::Hung,
         Fault::HostLost,
         Fault::CutOff,
+        Fault::PortClosed,
         Fault::AgentKilled,
     ];
 
@@ -60,6 +62,7 @@ impl Fault {
             Fault::Hung => "hung",
             Fault::HostLost => "host-lost",
             Fault::CutOff => "cut-off",
+            Fault::PortClosed => "closed-port",
             Fault::AgentKilled => "agent-killed",
         }
     }
@@ -75,6 +78,7 @@ impl Fault {
             Fault::Hung => "hung mysqld (SIGSTOP)",
             Fault::HostLost => "host lost (agent and mysqld killed together)",
             Fault::CutOff => "primary cut off from the others, not from clients",
+            Fault::PortClosed => "a primary that accepts no new connections",
             Fault::AgentKilled => "agent killed, mysqld alive",
         }
     }
@@ -87,7 +91,17 @@ impl Fault {
             Fault::Killed | Fault::KilledOfFive => Some(120.0),
             Fault::Hung => Some(2_500.0),
             Fault::HostLost | Fault::CutOff | Fault::AgentKilled => Some(1_800.0),
+            Fault::PortClosed => Some(15_000.0),
         }
+    }
+
+    /// Returns whether the previous release sets the target, if it is given.
+    pub(crate) fn is_compared_with_previous(self) -> bool {
+        matches!(self, Fault::Killed | Fault::Hung | Fault::HostLost)
+    }
+
+    fn needs_network(self) -> bool {
+        matches!(self, Fault::CutOff | Fault::PortClosed)
     }
 
     pub(crate) fn runs(self, arguments: &Arguments) -> u32 {
@@ -139,7 +153,7 @@ pub(crate) async fn measure_alternately(
     systems: &[System],
 ) -> Vec<Outages> {
     let mut all: Vec<(Outages, Option<LocalCluster>)> = systems.iter().map(|_| Default::default()).collect();
-    let obstacle = xenon_testkit::Network::obstacle().filter(|_| fault == Fault::CutOff);
+    let obstacle = if fault.needs_network() { xenon_testkit::Network::obstacle() } else { None };
     obstacle.iter().for_each(|why| eprintln!("{}: not measured: {why}", fault.title()));
     for _ in (0..runs).filter(|_| obstacle.is_none()) {
         for (system, (gaps, kept)) in systems.iter().zip(&mut all) {
@@ -160,10 +174,11 @@ async fn turn(
     arguments: &Arguments,
     gaps: &mut Outages,
 ) -> Result<()> {
-    match fault {
-        Fault::CutOff => return tokio::task::block_in_place(|| partition::once(system.options, gaps)),
-        Fault::KilledOfFive => system.options.nodes = 5,
-        _ => {}
+    if fault.needs_network() {
+        return tokio::task::block_in_place(|| network_faults::once(fault, system.options, gaps));
+    }
+    if fault == Fault::KilledOfFive {
+        system.options.nodes = 5;
     }
     let cluster = match kept.take() {
         Some(cluster) => cluster,
@@ -315,7 +330,7 @@ pub(crate) async fn strike(fault: Fault, cluster: &LocalCluster, leader: usize) 
             mysqld.signal(Signal::KILL)?;
             Ok(begun)
         }
-        Fault::CutOff => bail!("it is struck where its hosts are"),
+        Fault::CutOff | Fault::PortClosed => bail!("it is struck where its hosts are"),
         Fault::AgentKilled => {
             let agent = cluster.node(leader)?.agent().context("the agent")?;
             let begun = Instant::now();

@@ -25,12 +25,14 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
     let previous = arguments
         .previous
         .as_ref()
-        .map(|program| other_build("version 0.1.0", program, options))
+        .map(|program| other_build("previous release", program, options))
         .transpose()?;
     let (mut rows, mut chart_rows, mut phases, mut acknowledged) = (Vec::new(), Vec::new(), String::new(), 0);
     for fault in Fault::ALL.into_iter().filter(|fault| arguments.wants(fault.name())) {
-        let previous = previous.iter().filter(|_| fault == Fault::Killed);
-        let compared: Vec<_> = systems.iter().chain(previous).cloned().collect();
+        let mut compared = systems.clone();
+        if fault.is_compared_with_previous() {
+            compared.extend(previous.clone());
+        }
         let mut gaps = measure_alternately(page, fault, fault.runs(arguments), arguments, &compared).await;
         let previous = gaps.split_off(systems.len()).pop();
         let peer = gaps
@@ -68,6 +70,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
             "A probe client without TLS is connected to all nodes, and inserts a row every 10 ms on the node that accepts writes. The outage\n\
              lasts from its last OK on the old primary to its first OK on another node, so it includes the client's own pause. The systems\n\
              alternate: {} runs of each switchover without other clients, and {} of the rest. Group Replication has its default settings.\n\
+             A primary that accepts no new connections still serves the probe, so that row has the time from the fault to its replacement.\n\
              All {acknowledged} rows that Xenon's clusters acknowledged were found on the surviving servers.",
             Fault::Switchover.runs(arguments),
             arguments.runs,

@@ -3,7 +3,7 @@
 use crate::{COMES_UP, Story, options};
 use anyhow::{Context, Result};
 use std::sync::Arc;
-use xenon_testkit::{Network, Options};
+use xenon_testkit::{LocalCluster, Network, Options};
 
 /// Runs a test with one network namespace per node. Reports a skip if namespaces are unavailable.
 ///
@@ -22,16 +22,34 @@ pub fn on_hosts_with(
     change: impl FnOnce(&mut Options) + Send,
     story: impl AsyncFnOnce(Story, usize) -> Result<()> + Send,
 ) -> Result<()> {
-    if let Some(obstacle) = Network::obstacle() {
-        xenon_skip::unsupported(obstacle);
-        return Ok(());
-    }
-    let network = Arc::new(Network::create().context("hosts of their own")?);
-    network.clone().run_client(async || {
+    in_network(async |network| {
         let mut options = options(nodes)?;
         options.network = Some(network);
         change(&mut options);
         let (begun, leader) = Story::begin_with(options, COMES_UP).await?;
         story(begun, leader).await
     })
+}
+
+/// Like [`on_hosts`], but the test starts the cluster itself.
+///
+/// # Errors
+/// The test fails.
+pub fn create_on_hosts(
+    mut options: Options,
+    test: impl AsyncFnOnce(LocalCluster) -> Result<()> + Send,
+) -> Result<()> {
+    in_network(async |network| {
+        options.network = Some(network);
+        test(LocalCluster::create(options)?).await
+    })
+}
+
+fn in_network(test: impl AsyncFnOnce(Arc<Network>) -> Result<()> + Send) -> Result<()> {
+    if let Some(obstacle) = Network::obstacle() {
+        xenon_skip::unsupported(obstacle);
+        return Ok(());
+    }
+    let network = Arc::new(Network::create().context("hosts of their own")?);
+    network.clone().run_client(async || test(network).await)
 }

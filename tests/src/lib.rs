@@ -17,7 +17,7 @@ pub mod workload;
 
 pub use cli::xenoncli;
 pub use four_positions::FourPositions;
-pub use hosts::{on_hosts, on_hosts_with};
+pub use hosts::{create_on_hosts, on_hosts, on_hosts_with};
 pub use node_config::configure;
 pub use rebuild::{REBUILT, skip_without_pause_support};
 pub use reports::{last_report, wait_for_report};

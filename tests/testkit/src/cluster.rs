@@ -88,7 +88,7 @@ pub struct LocalCluster {
     network: Option<Arc<Network>>,
     disks: Vec<Volume>,
     environment: Vec<(String, String)>,
-    user: Option<u32>,
+    pub(crate) user: Option<u32>,
 }
 
 impl Deref for LocalCluster {

@@ -6,7 +6,7 @@ use crate::Flavor;
 type Version = (u16, u16, u16);
 
 /// The MySQL version that introduced a term, the term, and its equivalent on older versions and MariaDB.
-const RENAMED: [(Version, &str, &str); 17] = [
+const RENAMED: [(Version, &str, &str); 18] = [
     ((8, 0, 22), "SHOW REPLICA", "SHOW SLAVE"),
     ((8, 0, 22), "START REPLICA", "START SLAVE"),
     ((8, 0, 22), "STOP REPLICA", "STOP SLAVE"),
@@ -18,6 +18,7 @@ const RENAMED: [(Version, &str, &str); 17] = [
     ((8, 0, 26), "_semi_sync_source_", "_semi_sync_master_"),
     ((8, 0, 26), "_semi_sync_replica_", "_semi_sync_slave_"),
     ((8, 0, 26), "wait_for_replica_count", "wait_for_slave_count"),
+    ((8, 2, 0), "RESET BINARY LOGS AND GTIDS", "RESET MASTER"),
     (ALWAYS, "MASTER_AUTO_POSITION = 1", "MASTER_USE_GTID = slave_pos"),
     (ALWAYS, ", GET_MASTER_PUBLIC_KEY = 1", ""),
     (ALWAYS, "super_read_only", "read_only"),

@@ -3,7 +3,7 @@
 //! The faults are real. A full disk returns `ENOSPC` during a transaction, a stalled disk blocks writers even against
 //! SIGKILL, and a read-only disk rejects writes to files that are already open.
 
-use crate::State;
+use crate::{Node, State};
 use anyhow::{Context, Result, anyhow, bail};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::fs::{self, File};
@@ -63,7 +63,7 @@ impl Disk {
     /// Causes a fault.
     pub(crate) fn damage(&self, damage: Damage) -> Result<()> {
         match damage {
-            Damage::Full => self.fill(),
+            Damage::Full => fill(&self.mount_point()),
             Damage::Stalled => run(Command::new("fsfreeze").arg("--freeze").arg(self.mount_point())),
             Damage::ReadOnly => {
                 let mount_point = self.mount_point();
@@ -80,7 +80,7 @@ impl Disk {
     /// Ends a fault that [`Disk::damage`] caused.
     pub(crate) fn mend(&self, damage: Damage) -> Result<()> {
         match damage {
-            Damage::Full => Ok(fs::remove_file(self.mount_point().join(FILLER))?),
+            Damage::Full => free(&self.mount_point()),
             Damage::Stalled => run(Command::new("fsfreeze").arg("--unfreeze").arg(self.mount_point())),
             Damage::ReadOnly => {
                 unmount(&self.mount_point())?;
@@ -113,22 +113,6 @@ impl Disk {
         self.mount()
     }
 
-    fn fill(&self) -> Result<()> {
-        let filler = File::create(self.mount_point().join(FILLER))?;
-        let space = statvfs(self.mount_point())?;
-        let free = space.f_bavail.saturating_mul(space.f_frsize);
-        // `fallocate` is instant. Metadata and concurrent writers also take space, so halve the request after each
-        // failure until no block is left.
-        let mut piece = free;
-        while piece >= space.f_frsize {
-            let length = filler.metadata()?.len();
-            if fallocate(&filler, FallocateFlags::empty(), length, piece).is_err() {
-                piece /= 2;
-            }
-        }
-        Ok(())
-    }
-
     fn mount_point(&self) -> PathBuf {
         self.volume.mount_point(&self.dir)
     }
@@ -136,6 +120,33 @@ impl Disk {
     fn image(&self) -> PathBuf {
         self.dir.join(format!("{}-disk.img", self.volume.name()))
     }
+}
+
+/// Makes everything on a node's disks durable.
+pub(crate) fn sync_all(node: &Node) -> Result<()> {
+    node.disks.iter().try_for_each(|volume| Disk::of(*volume, &node.dir).sync())
+}
+
+/// Takes all free space of a file system.
+pub(crate) fn fill(mount_point: &Path) -> Result<()> {
+    let filler = File::create(mount_point.join(FILLER))?;
+    let space = statvfs(mount_point)?;
+    let free = space.f_bavail.saturating_mul(space.f_frsize);
+    // `fallocate` is instant. Metadata and concurrent writers also take space, so halve the request after each
+    // failure until no block is left.
+    let mut piece = free;
+    while piece >= space.f_frsize {
+        let length = filler.metadata()?.len();
+        if fallocate(&filler, FallocateFlags::empty(), length, piece).is_err() {
+            piece /= 2;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the space that [`fill`] took.
+pub(crate) fn free(mount_point: &Path) -> Result<()> {
+    Ok(fs::remove_file(mount_point.join(FILLER))?)
 }
 
 /// Cleans up abandoned clusters with disks. Their mounts outlive both the owner and the guard.
@@ -162,7 +173,7 @@ fn device(mount_point: &Path) -> Result<String> {
     Ok(source.trim_start_matches("/dev/").to_owned())
 }
 
-fn run(command: &mut Command) -> Result<()> {
+pub(crate) fn run(command: &mut Command) -> Result<()> {
     let output = command
         .output()
         .with_context(|| format!("{} does not run", command.get_program().to_string_lossy()))?;

@@ -1,10 +1,12 @@
-//! Injects and heals network, process, disk and client faults in a local cluster.
+//! Injects and heals network, process, disk, resource and client faults in a local cluster.
 
 use crate::cluster::LocalCluster;
-use crate::disk::{Damage, Disk};
+use crate::disk::{self, Damage, Disk};
+use crate::limits::{LoweredLimit, Resource};
 use crate::network::{Direction, Network, Reach};
+use crate::overload::SlowReads;
 use crate::sql::Sql;
-use crate::{Node, Process, Signal, Volume};
+use crate::{Node, Process, Signal, Volume, tmpdir, wait_until};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::fmt;
 use std::path::PathBuf;
@@ -16,6 +18,10 @@ const FIRST_CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECTIONS_MAX: usize = 2_000;
 /// Time to acquire a table lock behind running statements.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
+/// A login that takes longer counts as refused.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for a server to begin refusing logins.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of attempts to remove a running server's data directory.
 const REMOVAL_PASSES_MAX: usize = 20;
 
@@ -49,6 +55,21 @@ pub enum Fault {
     Connections(usize),
     /// The applier waits behind a lock, so that the node falls behind though it receives and acknowledges.
     Behind(usize),
+    /// A firewall drops new connections to the server, and lets existing ones continue. Requires network namespaces.
+    PortClosed(usize),
+    /// The server has used up a resource, and accepts no new connections.
+    Exhausted(usize, Resource),
+    /// The server's `tmpdir` is full. Requires [`LocalCluster::mount_tmpdir`].
+    TmpdirFull(usize),
+    /// CPU-bound reads keep the server busy for a few seconds. Healing waits for them.
+    Overload(usize),
+    /// The node is killed, and healing starts it under a new host name. Requires network namespaces.
+    Renamed(usize),
+    /// The node is killed, and its data and binary logs return to their state of a few seconds earlier. Clients must
+    /// be writing. Healing starts the node.
+    RolledBack(usize),
+    /// An administrator resets the binary log and its GTIDs. The repair is left to the agents.
+    BinlogReset(usize),
 }
 
 impl Fault {
@@ -62,7 +83,14 @@ impl Fault {
             | Self::DataMoved(node)
             | Self::DataDeleted(node)
             | Self::Connections(node)
-            | Self::Behind(node) => node,
+            | Self::Behind(node)
+            | Self::PortClosed(node)
+            | Self::Exhausted(node, _)
+            | Self::TmpdirFull(node)
+            | Self::Overload(node)
+            | Self::Renamed(node)
+            | Self::RolledBack(node)
+            | Self::BinlogReset(node) => node,
         }
     }
 
@@ -75,16 +103,15 @@ impl Fault {
                 | Self::Disk(_, _, Damage::Stalled)
         )
     }
-}
 
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Describes the fault without its node.
+    pub fn name(&self) -> String {
         let target = |target: &FaultTarget| match target {
             FaultTarget::Mysqld => "mysqld",
             FaultTarget::Agent => "agent",
             FaultTarget::Both => "agent and mysqld",
         };
-        let text = match self {
+        match self {
             Self::Cut(_, way, reach) => {
                 let way = match way {
                     Direction::Both => "all packets dropped",
@@ -111,8 +138,21 @@ impl fmt::Display for Fault {
             Self::DataDeleted(_) => "data directory deleted".to_owned(),
             Self::Connections(_) => "no connection left".to_owned(),
             Self::Behind(_) => "applier held".to_owned(),
-        };
-        f.pad(&format!("node{}: {text}", self.node() + 1))
+            Self::PortClosed(_) => "port closed to new connections".to_owned(),
+            Self::Exhausted(_, Resource::Descriptors) => "no file descriptor left".to_owned(),
+            Self::Exhausted(_, Resource::Threads) => "no thread left".to_owned(),
+            Self::TmpdirFull(_) => "tmpdir full".to_owned(),
+            Self::Overload(_) => "overloaded by reads".to_owned(),
+            Self::Renamed(_) => "host renamed".to_owned(),
+            Self::RolledBack(_) => "volumes rolled back".to_owned(),
+            Self::BinlogReset(_) => "binary log reset".to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&format!("node{}: {}", self.node() + 1, self.name()))
     }
 }
 
@@ -135,13 +175,15 @@ enum Held {
     Processes(Vec<Process>),
     Connections(Vec<Sql>),
     DataDirState(PathBuf),
+    Limit(LoweredLimit),
+    Reads(SlowReads),
 }
 
 impl LocalCluster {
     /// Injects a fault.
     ///
     /// # Errors
-    /// The target process, network namespace or disk does not exist.
+    /// The target process, network namespace or disk does not exist, or the fault has no effect.
     pub async fn strike(&self, fault: Fault) -> Result<InjectedFault> {
         let node = self.node(fault.node())?;
         let mut at = Instant::now();
@@ -199,8 +241,42 @@ impl LocalCluster {
                 sql.run("FLUSH TABLES app.history WITH READ LOCK", LOCK_TIMEOUT).await?;
                 Held::Connections(vec![sql])
             }
+            Fault::PortClosed(index) => {
+                self.hosts()?.close_port(index, node.mysql_port)?;
+                Held::Nothing
+            }
+            Fault::Exhausted(index, resource) => {
+                // A server that is still starting would exit instead of refusing connections.
+                self.admin(index).await?;
+                Held::Limit(LoweredLimit::exhaust(self.mysqld(index)?, self.user, resource)?)
+            }
+            Fault::TmpdirFull(_) => {
+                tmpdir::fill(&node)?;
+                Held::Nothing
+            }
+            Fault::Overload(index) => Held::Reads(SlowReads::start(self, index).await?),
+            Fault::Renamed(index) => {
+                self.hosts()?.rename(index)?;
+                self.kill_node(index)?;
+                Held::Nothing
+            }
+            Fault::RolledBack(index) => {
+                self.roll_back(index).await?;
+                Held::Nothing
+            }
+            Fault::BinlogReset(index) => {
+                self.admin(index).await?.run("RESET BINARY LOGS AND GTIDS", LOCK_TIMEOUT).await?;
+                Held::Nothing
+            }
         };
-        Ok(InjectedFault { fault, at, there: Instant::now(), held })
+        let injected = InjectedFault { fault, at, there: Instant::now(), held };
+        if matches!(fault, Fault::PortClosed(_) | Fault::Exhausted(..))
+            && let Err(error) = self.wait_for_refused_login(&node).await
+        {
+            self.heal(injected).await?;
+            return Err(error);
+        }
+        Ok(injected)
     }
 
     /// Ends a fault. Damage that the agents can repair is left to them.
@@ -218,8 +294,10 @@ impl LocalCluster {
                 }
                 Ok(())
             }
-            (Fault::Kill(_, FaultTarget::Mysqld), _) => Ok(()),
-            (Fault::Kill(index, _), _) => self.start_agent(index),
+            (Fault::Kill(_, FaultTarget::Mysqld) | Fault::BinlogReset(_), _) => Ok(()),
+            (Fault::Kill(index, _) | Fault::Renamed(index) | Fault::RolledBack(index), _) => {
+                self.start_agent(index)
+            }
             (Fault::Disk(index, volume, Damage::ReadOnly), _) => {
                 self.kill_node(index)?;
                 disk(&node, volume)?.mend(Damage::ReadOnly)?;
@@ -236,6 +314,13 @@ impl LocalCluster {
             (Fault::Connections(_) | Fault::Behind(_), Held::Connections(held)) => {
                 // Closing the connections releases their slots and locks.
                 drop(held);
+                Ok(())
+            }
+            (Fault::PortClosed(index), _) => self.hosts()?.open_port(index, node.mysql_port),
+            (Fault::Exhausted(..), Held::Limit(limit)) => limit.restore(),
+            (Fault::TmpdirFull(_), _) => tmpdir::free(&node),
+            (Fault::Overload(_), Held::Reads(reads)) => {
+                reads.finish().await;
                 Ok(())
             }
             (fault, held) => bail!("{fault} cannot be healed with {held:?}"),
@@ -266,10 +351,7 @@ impl LocalCluster {
     /// # Errors
     /// A disk fails.
     pub fn sync_disks(&self) -> Result<()> {
-        let nodes = self.nodes();
-        let disks =
-            nodes.iter().flat_map(|node| node.disks.iter().map(|volume| Disk::of(*volume, &node.dir)));
-        disks.into_iter().try_for_each(|disk| disk.sync())
+        self.nodes().iter().try_for_each(disk::sync_all)
     }
 
     /// Simulates a power failure: the node's processes are killed, and its disks keep only durable data.
@@ -321,6 +403,12 @@ impl LocalCluster {
             FaultTarget::Agent => vec![agent()?],
             FaultTarget::Both => vec![agent()?, mysqld()?],
         })
+    }
+
+    async fn wait_for_refused_login(&self, node: &Node) -> Result<()> {
+        let account = self.accounts().app;
+        let refuses = async || Sql::connect_within(node, &account, LOGIN_TIMEOUT).await.err();
+        wait_until(REFUSAL_TIMEOUT, "the server refuses a login", refuses).await.map(drop)
     }
 
     async fn take_connections(&self, node: &Node) -> Result<Vec<Sql>> {

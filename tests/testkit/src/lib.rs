@@ -2,7 +2,7 @@
 //!
 //! - [`LocalCluster`]: agents and servers on this machine, built on `xenon-playground`.
 //! - [`Network`]: a network namespace for each node, on a bridge that can partition them.
-//! - [`Fault`]: network, process, disk and client faults.
+//! - [`Fault`]: network, process, disk, resource and client faults.
 //! - [`Inserter`]: a client that follows the primary and records its inserts in a [`History`].
 //! - [`check()`]: verifies that no acknowledged row is lost and that there was one writer at a time.
 //! - [`WriterWatch`]: polls all servers to detect two writable ones.
@@ -16,12 +16,17 @@ mod fault;
 mod history;
 mod inserter;
 mod installation;
+mod limits;
 mod minio;
 mod namespace;
 mod network;
+mod option_file;
+mod overload;
 mod plain;
+mod rollback;
 mod settle;
 mod sql;
+mod tmpdir;
 mod watch;
 mod writers;
 
@@ -33,6 +38,7 @@ pub use fault::{Fault, FaultTarget, InjectedFault};
 pub use history::{Attempt, History, Outcome};
 pub use inserter::{Inserter, InserterOptions};
 pub use installation::require_server;
+pub use limits::Resource;
 pub use minio::Minio;
 pub use network::{Direction, FirewallRule, Network, Reach};
 pub use plain::PlainServer;

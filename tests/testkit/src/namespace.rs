@@ -1,4 +1,4 @@
-//! Anonymous Linux network namespaces.
+//! Anonymous Linux namespaces, for a network or a host name.
 //!
 //! A namespace exists only while a process runs in it or holds it open, so it needs no cleanup after this process and
 //! its children exit.
@@ -11,19 +11,33 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// A network namespace, held open.
+/// A namespace, held open.
 #[derive(Debug)]
 pub(crate) struct Namespace {
     file: File,
+    kind: LinkNameSpaceType,
 }
 
 impl Namespace {
     /// Creates a namespace that has only a loopback device, which is down.
     pub(crate) fn create() -> Result<Self> {
+        Self::unshare("net", LinkNameSpaceType::Network)
+    }
+
+    /// Creates a namespace in which the host has this name.
+    pub(crate) fn with_host_name(name: &str) -> Result<Self> {
+        let namespace = Self::unshare("uts", LinkNameSpaceType::HostNameAndNISDomainName)?;
+        // The file belongs to the namespace of the thread that writes it.
+        namespace.within(|| Ok(std::fs::write("/proc/sys/kernel/hostname", name)?))?;
+        Ok(namespace)
+    }
+
+    /// `name` is the namespace's file in `/proc`, and also the option of `unshare`.
+    fn unshare(name: &str, kind: LinkNameSpaceType) -> Result<Self> {
         // A child calls `unshare`, which would need `unsafe` here. The child reports success and waits for EOF on
         // standard input, so it cannot outlive this process.
         let mut child = Command::new("unshare")
-            .args(["--net", "sh", "-c", "echo made; read -r end"])
+            .args([&format!("--{name}"), "sh", "-c", "echo made; read -r end"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -31,19 +45,19 @@ impl Namespace {
             .context("unshare does not run (scripts/setup installs it)")?;
         let mut output_text = [0_u8; 5];
         let made = child.stdout.take().is_some_and(|mut out| out.read_exact(&mut output_text).is_ok());
-        let file = File::open(format!("/proc/{}/ns/net", child.id()));
+        let file = File::open(format!("/proc/{}/ns/{name}", child.id()));
         drop(child.stdin.take());
         let output = child.wait_with_output()?;
         if !made {
-            bail!("no network can be made: {}", String::from_utf8_lossy(&output.stderr).trim());
+            bail!("no {name} namespace can be made: {}", String::from_utf8_lossy(&output.stderr).trim());
         }
-        Ok(Self { file: file.context("the new network cannot be opened")? })
+        Ok(Self { file: file.context("the new namespace cannot be opened")?, kind })
     }
 
     /// Moves the calling thread into the namespace. Threads and processes that it starts inherit the namespace.
     pub(crate) fn enter(&self) -> Result<()> {
-        move_into_link_name_space(self.file.as_fd(), Some(LinkNameSpaceType::Network))
-            .context("a thread cannot change its network")
+        move_into_link_name_space(self.file.as_fd(), Some(self.kind))
+            .context("a thread cannot change its namespace")
     }
 
     /// Runs `work` on a new thread in the namespace. Processes that it starts stay there.
@@ -53,7 +67,7 @@ impl Namespace {
                 self.enter()?;
                 work()
             });
-            inside.join().map_err(|_| anyhow!("a thread in another network has panicked"))?
+            inside.join().map_err(|_| anyhow!("a thread in another namespace has panicked"))?
         })
     }
 

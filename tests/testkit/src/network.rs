@@ -55,6 +55,8 @@ pub struct Network {
 #[derive(Debug, Default)]
 struct Hosts {
     namespaces: BTreeMap<usize, Namespace>,
+    /// The names of the renamed hosts. The others have this machine's name.
+    names: BTreeMap<usize, (String, Namespace)>,
     partitions: BTreeSet<(usize, Direction, Reach)>,
     firewall: BTreeSet<FirewallRule>,
     /// The host and port of each server that gets no new connections.
@@ -132,7 +134,27 @@ impl Network {
     pub(crate) fn spawn(&self, index: usize, command: &mut Command) -> Result<Child> {
         let hosts = self.lock();
         let host = hosts.namespaces.get(&index).ok_or_else(|| anyhow!("there is no host {}", index + 1))?;
-        host.within(|| Ok(command.spawn()?))
+        let mut spawn = || host.within(|| Ok(command.spawn()?));
+        match hosts.names.get(&index) {
+            Some((_, named)) => named.within(spawn),
+            None => spawn(),
+        }
+    }
+
+    /// Gives a host a new name, which programs that start from now on see.
+    ///
+    /// # Errors
+    /// The namespace cannot be created.
+    pub fn rename(&self, host: usize) -> Result<()> {
+        let name = format!("host-{}", crate::random_text(8).to_lowercase());
+        let namespace = Namespace::with_host_name(&name)?;
+        self.lock().names.insert(host, (name, namespace));
+        Ok(())
+    }
+
+    /// Returns the name of a host that was renamed.
+    pub fn host_name(&self, host: usize) -> Option<String> {
+        self.lock().names.get(&host).map(|(name, _)| name.clone())
     }
 
     /// Runs `work` on a new runtime in the clients' namespace, which its threads and processes inherit.
@@ -192,6 +214,19 @@ impl Network {
     /// The rules cannot be set.
     pub fn close_ports(&self, ports: &[(usize, u16)]) -> Result<()> {
         self.change(|hosts| hosts.closed_ports = ports.iter().copied().collect())
+    }
+
+    /// Like [`Network::close_ports`], but leaves the other ports as they are.
+    pub(crate) fn close_port(&self, host: usize, port: u16) -> Result<()> {
+        self.change(|hosts| {
+            hosts.closed_ports.insert((host, port));
+        })
+    }
+
+    pub(crate) fn open_port(&self, host: usize, port: u16) -> Result<()> {
+        self.change(|hosts| {
+            hosts.closed_ports.remove(&(host, port));
+        })
     }
 
     /// Starts a relay program with the nodes' bridge ports as arguments. The relay then carries traffic between nodes,

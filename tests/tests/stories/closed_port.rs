@@ -1,9 +1,21 @@
 //! L7: servers that keep their connections and accept no new ones.
 
+use crate::unprivileged_agent::{USER, public_copy};
+use crate::verified_tls::write_authority;
 use anyhow::{Context, Result, ensure};
-use std::time::Instant;
-use xenon_testkit::{FirewallRule, Flavor, LocalCluster, Sql};
-use xenon_tests::{HEALS, Story, on_hosts, options_of};
+use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use std::time::{Duration, Instant};
+use xenon_api::Request;
+use xenon_testkit::{Fault, FirewallRule, Flavor, LocalCluster, Options, Resource, Sql};
+use xenon_tests::{
+    COMES_UP, HEALS, Story, create_on_hosts, make_private, on_hosts, on_hosts_with, options_of,
+};
+
+const FAILING: &str = "new logins to the server of";
+/// Long enough for several handovers for priority, each of which would fail after five seconds.
+const OBSERVED: Duration = Duration::from_secs(20);
+/// A restart of an agent takes less than this election timeout.
+const SLOW_ELECTION_MS: u32 = 3_000;
 
 async fn wait_for_primary(story: &Story, is_wanted: impl Fn(usize) -> bool) -> Result<usize> {
     let found = async || story.cluster.leader().await.filter(|leader| is_wanted(*leader));
@@ -18,7 +30,7 @@ fn a_primary_that_accepts_no_connections_is_replaced_and_not_chosen_again() -> R
         network.close_ports(&[(closed, story.cluster.node(closed)?.mysql_port)])?;
         let second = wait_for_primary(&story, |leader| leader != closed).await?;
         println!("replaced after {:?}", began.elapsed());
-        story.wait_for_output(second, &["status"], "new logins to the server of").await?;
+        story.wait_for_output(second, &["status"], FAILING).await?;
 
         story.cluster.stop_agent(second, HEALS)?;
         ensure!(wait_for_primary(&story, |leader| leader != second).await? != closed);
@@ -42,6 +54,126 @@ fn nightly_a_primary_that_no_replica_reaches_is_replaced() -> Result<()> {
         story.wait_for_writes().await?;
         story.end_with_returned(old).await.map(drop)
     })
+}
+
+async fn replaces_an_exhausted_primary(options: Options, resource: Resource) -> Result<()> {
+    let (mut story, old) = Story::begin_with(options, COMES_UP).await?;
+    let struck = story.strike(Fault::Exhausted(old, resource)).await?;
+    let new = wait_for_primary(&story, |leader| leader != old).await?;
+    println!("replaced after {:?}", struck.at.elapsed());
+    story.insert_ids(new, 0..1).await?;
+    story.heal(struck).await?;
+    story.end(2, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_mariadb_primary_without_file_descriptors_is_replaced() -> Result<()> {
+    replaces_an_exhausted_primary(options_of(Flavor::MariaDb, 3)?, Resource::Descriptors).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_mysql_primary_without_threads_is_replaced() -> Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        xenon_skip::unsupported("other users need root");
+        return Ok(());
+    }
+    let programs = tempfile::tempdir()?;
+    let mut options = options_of(Flavor::MySql, 3)?;
+    (options.base, options.bins) = public_copy(programs.path(), &options.base, &options.bins)?;
+    options.user = Some(USER);
+    options.server_lines.push("thread-cache-size=0".to_owned());
+    replaces_an_exhausted_primary(options, Resource::Threads).await
+}
+
+fn a_priority_on_a_closed_port_causes_no_handover(flavor: Flavor) -> Result<()> {
+    create_on_hosts(options_of(flavor, 3)?, async |cluster| {
+        let primary = cluster.serve(COMES_UP).await?;
+        let mut story = Story::of(cluster).await?;
+        let preferred = (primary + 1) % 3;
+        let term = story.cluster.status(primary).await?.view_id;
+        let struck = story.strike(Fault::PortClosed(preferred)).await?;
+        story.wait_for_output(primary, &["status"], FAILING).await?;
+        let node = story.cluster.node(preferred)?.id();
+        story.ask_leader(Request::SetPriority { node, priority: Some(10) }).await?;
+
+        let began = Instant::now();
+        while began.elapsed() < OBSERVED {
+            story.wait_for_writes().await?;
+            ensure!(story.cluster.status(primary).await?.view_id == term, "there was an election");
+        }
+        story.heal(struck).await?;
+        wait_for_primary(&story, |leader| leader == preferred).await?;
+        story.end(2, Vec::new()).await.map(drop)
+    })
+}
+
+#[test]
+fn nightly_a_priority_on_a_closed_mysql_port_causes_no_handover() -> Result<()> {
+    a_priority_on_a_closed_port_causes_no_handover(Flavor::MySql)
+}
+
+#[test]
+fn nightly_a_priority_on_a_closed_mariadb_port_causes_no_handover() -> Result<()> {
+    a_priority_on_a_closed_port_causes_no_handover(Flavor::MariaDb)
+}
+
+/// Restarts the primary's agent once it knows that no other server accepts a login, and expects the same primary.
+async fn keeps_its_role_through_a_restart(story: Story, primary: usize) -> Result<()> {
+    for replica in [(primary + 1) % 3, (primary + 2) % 3] {
+        let failing = format!("{FAILING} {}", story.cluster.node(replica)?.endpoint);
+        story.warning(primary, &failing, Instant::now(), HEALS).await?;
+    }
+    let began = Instant::now();
+    story.cluster.stop_agent(primary, HEALS)?;
+    story.cluster.start_agent(primary)?;
+    ensure!(story.cluster.wait_for_leader(HEALS).await?.value == primary, "the primary has changed");
+    story.wait_for_writes().await?;
+    ensure!(story.served_by(began) == [primary]);
+    story.end(2, Vec::new()).await.map(drop)
+}
+
+fn slow_down_elections(options: &mut Options) {
+    options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), SLOW_ELECTION_MS.into()));
+}
+
+#[test]
+fn nightly_a_restarted_agent_does_not_hand_over_to_a_closed_port() -> Result<()> {
+    on_hosts_with(3, slow_down_elections, async |story, primary| {
+        let network = story.cluster.network().context("the network")?;
+        let port = story.cluster.node(primary)?.mysql_port;
+        let replicas = [(primary + 1) % 3, (primary + 2) % 3];
+        // Clients still reach the replicas, which the final check needs.
+        network.wall(&replicas.map(|to| FirewallRule { from: primary, to, port }))?;
+        keeps_its_role_through_a_restart(story, primary).await
+    })
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_restarted_agent_does_not_hand_over_to_an_expired_certificate() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let [ca, cert, key] = ["ca.pem", "cert.pem", "key.pem"].map(|name| dir.path().join(name));
+    let mut options = options_of(Flavor::MySql, 3)?;
+    slow_down_elections(&mut options);
+    options.agent_keys.push(("replication".to_owned(), "ssl-ca".to_owned(), ca.display().to_string().into()));
+    options.server_lines.push(format!("ssl-cert={}", cert.display()));
+    options.server_lines.push(format!("ssl-key={}", key.display()));
+    let cluster = LocalCluster::create(options)?;
+    let addresses: Vec<_> = cluster.nodes().iter().map(|node| node.address.to_string()).collect();
+    let mut params = CertificateParams::new(addresses)?;
+    let pair = KeyPair::generate()?;
+    let authority = write_authority(&ca, "cluster CA")?;
+    std::fs::write(&cert, params.signed_by(&pair, &authority)?.pem())?;
+    std::fs::write(&key, pair.serialize_pem())?;
+    make_private(&key)?;
+    let primary = cluster.serve(COMES_UP).await?;
+    let story = Story::of(cluster).await?;
+
+    params.not_after = date_time_ymd(2020, 1, 1);
+    std::fs::write(&cert, params.signed_by(&pair, &authority)?.pem())?;
+    for node in 0..3 {
+        story.run_on(node, "ALTER INSTANCE RELOAD TLS").await?;
+    }
+    keeps_its_role_through_a_restart(story, primary).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,9 +1,11 @@
 //! S3: a node whose logs do not continue what its agent has recorded.
 
-use anyhow::{Result, ensure};
+use crate::lost_rows::simulate_reboot;
+use anyhow::{Context, Result, ensure};
 use std::process::Command;
-use xenon_testkit::{Flavor, LocalCluster, Options};
-use xenon_tests::{HEALS, REBUILT, Story, options_of};
+use xenon_api::Request;
+use xenon_testkit::{Flavor, LocalCluster, Node, Options, Signal};
+use xenon_tests::{HEALS, OUTAGE_TIMEOUT, REBUILT, Story, create_on_hosts, options_of};
 
 /// The roles in a cluster whose replica `stale` is down, and has one of the rows in `app.t`.
 struct Roles {
@@ -22,10 +24,16 @@ async fn begin_with_a_stale_replica(cluster: LocalCluster) -> Result<(Story, Rol
     Ok((story, roles))
 }
 
-/// Waits until a node has recorded everything that the primary's MySQL server has executed.
+/// Waits until a node has recorded everything that the primary has executed.
 async fn wait_until_recorded(story: &Story, node: usize, primary: usize) -> Result<()> {
-    let executed: String = story.cluster.admin(primary).await?.row("SELECT @@gtid_executed", HEALS).await?;
-    let executed: xenon_gtid::GtidSet = executed.parse()?;
+    let mut sql = story.cluster.admin(primary).await?;
+    let executed: xenon_gtid::GtidSet = match story.cluster.base().flavor {
+        Flavor::MySql => sql.row::<String>("SELECT @@gtid_executed", HEALS).await?.parse()?,
+        Flavor::MariaDb => {
+            let state: String = sql.row("SELECT @@gtid_binlog_state", HEALS).await?;
+            xenon_gtid::mariadb::set_of(&state).context("a GTID state")?
+        }
+    };
     let file = story.cluster.node(node)?.meta().join("mysqld.position");
     let is_recorded = async || {
         let position: serde_json::Value = serde_json::from_slice(&std::fs::read(&file).ok()?).ok()?;
@@ -35,19 +43,13 @@ async fn wait_until_recorded(story: &Story, node: usize, primary: usize) -> Resu
     story.cluster.wait_until(HEALS, "the position is recorded", is_recorded).await.map(drop)
 }
 
-fn edit_option_file(cluster: &LocalCluster, node: usize, old: &str, new: &str) -> Result<()> {
-    let file = cluster.node(node)?.defaults_file();
-    let text = std::fs::read_to_string(&file)?;
-    ensure!(text.contains(old), "{text}");
-    Ok(std::fs::write(file, text.replace(old, new))?)
-}
-
-/// The option gives the relay logs the name of another host. Removing it has the effect of a new host name.
-async fn finds_its_relay_logs_under_another_host_name(mut options: Options) -> Result<()> {
-    const OLD_NAME: &str = "relay-log=oldhost-relay-bin";
-    options.server_lines.push(OLD_NAME.to_owned());
-    let (story, Roles { primary, holder, stale }) =
-        begin_with_a_stale_replica(LocalCluster::create(options)?).await?;
+/// The holder acknowledges 19 rows without applying them, and stops together with the primary. After `change`, it must
+/// pass them on to the stale replica.
+async fn finds_its_relay_logs(
+    cluster: LocalCluster,
+    change: impl FnOnce(&LocalCluster, usize) -> Result<()>,
+) -> Result<()> {
+    let (story, Roles { primary, holder, stale }) = begin_with_a_stale_replica(cluster).await?;
     let cluster = &story.cluster;
     let mut lock = cluster.admin(holder).await?;
     lock.run("LOCK TABLES app.t READ", HEALS).await?;
@@ -55,43 +57,97 @@ async fn finds_its_relay_logs_under_another_host_name(mut options: Options) -> R
     cluster.kill_node(holder)?;
     cluster.kill_node(primary)?;
 
-    edit_option_file(cluster, holder, "\nrelay-log=", "\n# relay-log=")?;
+    change(cluster, holder)?;
     cluster.start_agent(holder)?;
     cluster.start_agent(stale)?;
     story.wait_for_count(stale, "app.t", 20).await?;
+    if let Some(name) = cluster.network().and_then(|network| network.host_name(holder)) {
+        let found: String = cluster.admin(holder).await?.row("SELECT @@hostname", HEALS).await?;
+        ensure!(found == name, "the server runs as {found}, not as {name}");
+    }
     story.cluster.end()
+}
+
+/// The option gives the relay logs the name of another host. Removing it has the effect of a new host name, without root.
+async fn finds_its_relay_logs_without_their_option(mut options: Options) -> Result<()> {
+    options.server_lines.push("relay-log=oldhost-relay-bin".to_owned());
+    let remove = |cluster: &LocalCluster, holder| cluster.set_server_option(holder, "relay-log", None);
+    finds_its_relay_logs(LocalCluster::create(options)?, remove).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_finds_its_relay_logs_under_another_host_name() -> Result<()> {
-    finds_its_relay_logs_under_another_host_name(options_of(Flavor::MySql, 3)?).await
+    finds_its_relay_logs_without_their_option(options_of(Flavor::MySql, 3)?).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_finds_its_relay_logs_with_only_their_index_named() -> Result<()> {
     let mut options = options_of(Flavor::MariaDb, 3)?;
     options.server_lines.push("relay-log-index=relays.index".to_owned());
-    finds_its_relay_logs_under_another_host_name(options).await
+    finds_its_relay_logs_without_their_option(options).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_rolled_back_volume_elects_nobody_until_the_other_holder_returns() -> Result<()> {
-    let cluster = LocalCluster::create(options_of(Flavor::MySql, 3)?)?;
+/// Runs [`finds_its_relay_logs`] on servers that name their relay logs after the host.
+fn with_default_relay_log_names(
+    flavor: Flavor,
+    server_lines: &[&str],
+    change: impl FnOnce(&LocalCluster, usize) -> Result<()> + Send,
+) -> Result<()> {
+    let mut options = options_of(flavor, 3)?;
+    options.server_lines.extend(server_lines.iter().copied().map(str::to_owned));
+    create_on_hosts(options, async |cluster| {
+        (0..3).try_for_each(|node| cluster.set_server_option(node, "relay-log", None))?;
+        finds_its_relay_logs(cluster, change).await
+    })
+}
+
+fn rename(cluster: &LocalCluster, node: usize) -> Result<()> {
+    cluster.network().context("the network")?.rename(node)
+}
+
+#[test]
+fn nightly_mysql_finds_its_relay_logs_on_a_renamed_host() -> Result<()> {
+    with_default_relay_log_names(Flavor::MySql, &[], rename)
+}
+
+#[test]
+fn nightly_mariadb_finds_its_synced_relay_logs_on_a_renamed_and_rebooted_host() -> Result<()> {
+    with_default_relay_log_names(Flavor::MariaDb, &["sync-relay-log=1"], |cluster, holder| {
+        rename(cluster, holder)?;
+        simulate_reboot(&cluster.node(holder)?)
+    })
+}
+
+#[test]
+fn nightly_mariadb_finds_its_relay_logs_with_relay_log_index_alone() -> Result<()> {
+    with_default_relay_log_names(Flavor::MariaDb, &["relay-log-index=relays.index"], |_, _| Ok(()))
+}
+
+/// Copies the data directory of a running server, as a snapshot of its volume would.
+fn take_snapshot(cluster: &LocalCluster, index: usize) -> Result<()> {
+    let node = cluster.node(index)?;
+    let mysqld = cluster.mysqld(index)?;
+    mysqld.signal(Signal::STOP)?;
+    ensure!(Command::new("cp").arg("-a").args([node.data(), node.dir.join("snapshot")]).status()?.success());
+    Ok(mysqld.signal(Signal::CONT)?)
+}
+
+fn restore_snapshot(node: &Node) -> Result<()> {
+    std::fs::remove_dir_all(node.data())?;
+    Ok(std::fs::rename(node.dir.join("snapshot"), node.data())?)
+}
+
+async fn elects_nobody_after_a_rollback(flavor: Flavor) -> Result<()> {
+    let cluster = LocalCluster::create(options_of(flavor, 3)?)?;
     let (story, Roles { primary, holder, stale }) = begin_with_a_stale_replica(cluster).await?;
     let cluster = &story.cluster;
-    let data = cluster.node(holder)?.data();
-    let snapshot = cluster.node(holder)?.dir.join("snapshot");
-    let mysqld = cluster.mysqld(holder)?;
-    mysqld.signal(xenon_testkit::Signal::STOP)?;
-    ensure!(Command::new("cp").arg("-a").args([&data, &snapshot]).status()?.success());
-    mysqld.signal(xenon_testkit::Signal::CONT)?;
+    take_snapshot(cluster, holder)?;
     story.insert_ids(primary, 1..20).await?;
     wait_until_recorded(&story, holder, primary).await?;
     cluster.kill_node(holder)?;
     cluster.kill_node(primary)?;
 
-    std::fs::remove_dir_all(&data)?;
-    std::fs::rename(&snapshot, &data)?;
+    restore_snapshot(&cluster.node(holder)?)?;
     cluster.start_agent(holder)?;
     cluster.start_agent(stale)?;
     story.wait_for_output(stale, &["status"], "too many voters may have lost what they acknowledged").await?;
@@ -99,6 +155,41 @@ async fn a_rolled_back_volume_elects_nobody_until_the_other_holder_returns() -> 
     cluster.start_agent(primary)?;
     story.wait_for_count(stale, "app.t", 20).await?;
     story.wait_for_count(holder, "app.t", 20).await?;
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rolled_back_volume_elects_nobody_until_the_other_holder_returns() -> Result<()> {
+    elects_nobody_after_a_rollback(Flavor::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_rolled_back_mariadb_volume_elects_nobody_until_the_other_holder_returns() -> Result<()> {
+    elects_nobody_after_a_rollback(Flavor::MariaDb).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_mariadb_primary_that_is_rolled_back_in_a_pause_is_replaced() -> Result<()> {
+    let (story, old) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
+    let cluster = &story.cluster;
+    story.insert_ids(old, 0..1).await?;
+    story.ask_leader(Request::Pause).await?;
+    take_snapshot(cluster, old)?;
+    story.insert_ids(old, 1..20).await?;
+    wait_until_recorded(&story, old, old).await?;
+    cluster.kill_node(old)?;
+    restore_snapshot(&cluster.node(old)?)?;
+    cluster.start_agent(old)?;
+    story.wait_for_status(old, "the loss is noticed", |status| status.possible_loss.is_some()).await?;
+
+    let resumed = async || {
+        story.xenoncli((old + 1) % 3, &["cluster", "resume"]).await.ok()?.status.success().then_some(())
+    };
+    cluster.wait_until(HEALS, "the pause ends", resumed).await?;
+    let new = cluster.wait_for_leader(OUTAGE_TIMEOUT).await?.value;
+    ensure!(new != old, "the rolled-back node leads");
+    story.insert_ids(new, 20..21).await?;
+    story.wait_for_count(old, "app.t", 21).await?;
     story.cluster.end()
 }
 
@@ -152,6 +243,27 @@ async fn a_reset_mysql_primary_is_replaced_and_keeps_its_data() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_reset_mariadb_primary_is_replaced_and_keeps_its_data() -> Result<()> {
     a_reset_primary_is_replaced_and_keeps_its_data(Flavor::MariaDb, "RESET MASTER").await
+}
+
+/// After a switchover the primary has written few transactions, so it soon has more again. No replica then rejects it.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_reset_primary_that_reuses_its_gtids_is_replaced_and_keeps_its_data() -> Result<()> {
+    let (story, first) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MySql, 3)?)?).await?;
+    let old = (first + 1) % 3;
+    story.hand_over(first, old).await?;
+    story.wait_for_status(old, "it is the primary", |status| status.leads() && status.mysql.writable).await?;
+    story.cluster.wait_until_settled(HEALS).await?;
+    story.insert_ids(old, 0..5).await?;
+    story.cluster.wait_for_replication(old, HEALS).await?;
+
+    story.run_on(old, "RESET BINARY LOGS AND GTIDS").await?;
+    let refused = story.insert_ids(old, 5..100_000).await;
+    ensure!(refused.is_err(), "the reset primary keeps acknowledging");
+    let job = story.rebuilt(old, REBUILT).await?;
+    ensure!(job.lines.concat().contains("the old data may hold the only copy"), "{job:#?}");
+    let new = story.cluster.wait_all_following(2, HEALS).await?.value;
+    story.wait_for_count(new, "app.t WHERE id < 5", 5).await?;
+    story.cluster.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -55,7 +55,7 @@ async fn lose_power(story: &Story, node: usize) -> Result<()> {
 }
 
 /// As if the host had been started anew since the agent wrote its notes.
-fn simulate_reboot(node: &Node) -> Result<()> {
+pub(crate) fn simulate_reboot(node: &Node) -> Result<()> {
     let file = node.meta().join("mysqld.life");
     let text = std::fs::read_to_string(&file)?;
     let note = text.lines().find(|line| line.starts_with('{')).context("a note")?;

@@ -10,7 +10,7 @@ use xenon_testkit::{Executables, Installation, Volume};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
 
 /// `nobody`, on every system that has one.
-const USER: u32 = 65_534;
+pub(crate) const USER: u32 = 65_534;
 
 /// Copies the server and the agent to a directory that all users can read.
 pub(crate) fn public_copy(

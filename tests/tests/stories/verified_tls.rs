@@ -6,7 +6,7 @@ use std::path::Path;
 use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{HEALS, REBUILT, Story, configure, make_private, options_of};
 
-fn write_authority(path: &Path, name: &str) -> Result<CertifiedIssuer<'static, KeyPair>> {
+pub(crate) fn write_authority(path: &Path, name: &str) -> Result<CertifiedIssuer<'static, KeyPair>> {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

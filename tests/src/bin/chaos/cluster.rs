@@ -1,9 +1,10 @@
 //! The cluster that is broken.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use std::sync::Arc;
-use xenon_testkit::{LocalCluster, Network, Volume};
+use xenon_testkit::{Flavor, LocalCluster, Network, Volume};
 use xenon_tests::archive::Store;
+use xenon_tests::{HEALS, STATEMENT_TIMEOUT, wait_for_success};
 
 /// On hosts of its own, everything on disks of its own, with few connections, so that they can be used up.
 pub(crate) fn create(nodes: usize, network: Arc<Network>, store: Option<&Store>) -> Result<LocalCluster> {
@@ -18,5 +19,57 @@ pub(crate) fn create(nodes: usize, network: Arc<Network>, store: Option<&Store>)
     let cluster = LocalCluster::create(options)?;
     // The default is the record's disk, which is too small for a backup.
     xenon_tests::configure(&cluster, "backup.work-dir", |_, node| node.dir.display().to_string().into())?;
+    (0..nodes).try_for_each(|index| vary(&cluster, index))?;
     Ok(cluster)
+}
+
+/// Gives a node the options that some faults need to have an effect. The nodes differ, so that a run covers both cases.
+fn vary(cluster: &LocalCluster, index: usize) -> Result<()> {
+    cluster.mount_tmpdir(index)?;
+    if cluster.base().flavor == Flavor::MySql {
+        return Ok(());
+    }
+    if index != 0 {
+        // The relay logs are then named after the host, as they are on MySQL.
+        cluster.set_server_option(index, "relay-log", None)?;
+    }
+    if index != 1 {
+        cluster.set_server_option(index, "thread-handling", Some("pool-of-threads"))?;
+        cluster.set_server_option(index, "thread-pool-size", Some("2"))?;
+    }
+    Ok(())
+}
+
+/// Fails unless the server of each renamed host runs under the new name.
+pub(crate) async fn check_host_names(cluster: &LocalCluster) -> Result<()> {
+    for index in 0..cluster.nodes().len() {
+        let Some(name) = cluster.network().and_then(|network| network.host_name(index)) else { continue };
+        let read = async || cluster.admin(index).await?.row("SELECT @@hostname", STATEMENT_TIMEOUT).await;
+        let found: String = wait_for_success(cluster, HEALS, "the server tells its host name", read).await?;
+        ensure!(found == name, "node{} runs as {found}, not as {name}", index + 1);
+    }
+    Ok(())
+}
+
+/// Deletes the old data that rebuilds have kept, as an operator does after checking it. It would fill the disks.
+/// Returns the number of deleted directories.
+pub(crate) async fn delete_old_data(cluster: &LocalCluster) -> Result<usize> {
+    let mut deleted = 0;
+    for (node, status) in cluster.nodes().iter().zip(cluster.statuses().await) {
+        // A running rebuild still needs its old data.
+        if status.is_none_or(|status| status.job.is_some_and(|job| job.is_active())) {
+            continue;
+        }
+        let disks = [Volume::Data, Volume::Binlog].map(|volume| volume.mount_point(&node.dir));
+        for dir in disks.into_iter().chain([node.data()]).chain(node.binlog()) {
+            for entry in std::fs::read_dir(dir)? {
+                let entry = entry?;
+                if entry.file_name().to_string_lossy().contains(".xenon-old-") {
+                    std::fs::remove_dir_all(entry.path())?;
+                    deleted += 1;
+                }
+            }
+        }
+    }
+    Ok(deleted)
 }

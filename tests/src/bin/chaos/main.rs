@@ -5,10 +5,12 @@
 
 mod cluster;
 mod excuse;
+mod priorities;
 mod report;
 mod restores;
 mod run;
 mod schedule;
+mod tally;
 
 use anyhow::{Context, Result};
 use clap::Parser;
@@ -38,7 +40,8 @@ struct Arguments {
     /// Nodes of the cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=7))]
     nodes: u8,
-    /// Only faults with one of these words in their names; the names are those in the lines.
+    /// Only faults with one of these words in their names; the names are those in the lines. `switchover` and
+    /// `priority` select those actions.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// No faults with one of these words in their names.
@@ -71,7 +74,7 @@ fn begin(arguments: &Arguments) -> Result<()> {
     }
     let seed = arguments.seed.unwrap_or_else(rand::random);
     let server = xenon_tests::options(1)?.base.flavor.to_string().to_lowercase();
-    let flags = if arguments.archive { " ARGS=--archive" } else { "" };
+    let flags = arguments.flags();
     let again = format!("make chaos XENON_SERVER={server} MINUTES={} SEED={seed}{flags}", arguments.minutes);
     println!("seed {seed}; the same faults again: {again}");
     let rounds = schedule::Schedule::new(seed, usize::from(arguments.nodes), |name| arguments.wants(name));
@@ -113,6 +116,20 @@ fn begin(arguments: &Arguments) -> Result<()> {
 }
 
 impl Arguments {
+    /// Returns the `ARGS` with which `make chaos` repeats this run's schedule.
+    fn flags(&self) -> String {
+        let mut flags = vec![format!("--nodes {}", self.nodes)];
+        for (name, words) in [("only", &self.only), ("without", &self.without)] {
+            if !words.is_empty() {
+                flags.push(format!("--{name} '{}'", words.join(",")));
+            }
+        }
+        if self.archive {
+            flags.push("--archive".to_owned());
+        }
+        format!(" ARGS=\"{}\"", flags.join(" "))
+    }
+
     fn wants(&self, name: &str) -> bool {
         let has = |words: &[String]| words.iter().any(|word| name.contains(word.as_str()));
         (self.only.is_empty() || has(&self.only)) && !has(&self.without)

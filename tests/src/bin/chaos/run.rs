@@ -1,8 +1,10 @@
 //! The rounds, one after the other, and what must be so after each.
 
 use crate::excuse::Excuses;
+use crate::priorities::Priorities;
 use crate::report::Report;
-use crate::schedule::{Round, Settle};
+use crate::schedule::{Round, Settle, destroys_data};
+use crate::tally::Tally;
 use anyhow::{Context, Result, bail, ensure};
 use jiff::Timestamp;
 use std::time::{Duration, Instant};
@@ -11,7 +13,7 @@ use xenon_testkit::{
     Check, Delay, Fault, History, InjectedFault, Inserter, InserterOptions, LocalCluster, WritableOverlap,
     WriterWatch, check,
 };
-use xenon_tests::workload::Workload;
+use xenon_tests::workload::{Job, Workload};
 
 /// The cluster comes up within this.
 const COMES_UP: Duration = Duration::from_secs(90);
@@ -63,6 +65,8 @@ pub(crate) async fn run(
         delays: Vec::new(),
         excuses: Excuses::default(),
         gaps: Vec::new(),
+        priorities: Priorities::default(),
+        tally: Tally::default(),
     };
     report.line(0, "begin", &format!("node{} leads {} nodes", leader + 1, cluster.nodes().len()));
     let (begun, until) = (Timestamp::now(), Instant::now() + time);
@@ -93,6 +97,8 @@ struct Chaos<'a> {
     delays: Vec<Delay>,
     excuses: Excuses,
     gaps: Vec<Duration>,
+    priorities: Priorities,
+    tally: Tally,
 }
 
 impl Chaos<'_> {
@@ -101,9 +107,14 @@ impl Chaos<'_> {
     }
 
     async fn play(&mut self, round: &Round) -> Result<()> {
-        if round.faults.iter().any(|(_, kind, _)| matches!(kind(0), Fault::DataDeleted(_))) {
+        let resets = round.has(|fault| matches!(fault, Fault::BinlogReset(_)));
+        if round.switchover.is_some() || resets {
+            self.clear_priorities().await?;
+        }
+        if round.has(destroys_data) {
             // Only one copy may be lost at a time, and the last round may have left a node that needs a rebuild.
             self.whole().await?;
+            self.cluster.wait_until_settled(WHOLE).await?;
         }
         let leader = self.cluster.wait_for_leader(SERVES).await?.value;
         let nodes = self.cluster.nodes().len();
@@ -118,20 +129,20 @@ impl Chaos<'_> {
                 self.await_switchover(target, is_accepted).await?;
             }
         }
+        if let Some((target, priority)) = round.priority {
+            let node = target.node(leader, nodes);
+            self.priorities.set(self.cluster, node, priority, SERVES).await?;
+            self.say("priority", &format!("node{}: {priority}", node + 1));
+        }
         let mut struck = Vec::new();
         for (target, kind, pause) in &round.faults {
             // The schedule's own time, not a wait for anything.
             tokio::time::sleep(*pause).await;
-            let node = target.node(leader, nodes);
-            let fault = kind(node);
-            self.excuses.on_strike(self.cluster, fault);
-            match self.cluster.strike(fault).await {
-                Ok(done) => {
-                    self.say("strike", &format!("{fault}{}", if node == leader { " (leads)" } else { "" }));
-                    struck.push(done);
-                }
-                // The process does not run, or the server does not answer: an earlier fault has seen to that.
-                Err(error) => self.say("skip", &format!("{fault}: {error}")),
+            let fault = kind(target.node(leader, nodes));
+            if fault == Fault::BinlogReset(leader) {
+                self.reset_primary(leader).await?;
+            } else {
+                struck.extend(self.strike(fault, leader).await);
             }
         }
         tokio::time::sleep(round.hold).await;
@@ -149,10 +160,52 @@ impl Chaos<'_> {
             self.whole().await?;
         }
         if self.round.is_multiple_of(CHECK_EVERY) {
+            self.clear_priorities().await?;
             self.whole().await?;
             self.check(Vec::new()).await?;
-            self.workload.resume();
-            self.client = Inserter::start(self.cluster, self.options.clone()).await?;
+            self.resume().await?;
+        }
+        Ok(())
+    }
+
+    async fn strike(&mut self, fault: Fault, leader: usize) -> Option<InjectedFault> {
+        self.excuses.on_strike(self.cluster, fault);
+        let result = self.cluster.strike(fault).await;
+        self.tally.add(fault, result.is_ok());
+        match &result {
+            Ok(_) if fault.node() == leader => self.say("strike", &format!("{fault} (leads)")),
+            Ok(_) => self.say("strike", &fault.to_string()),
+            // The process does not run, or the server does not answer: an earlier fault has seen to that.
+            Err(error) => self.say("skip", &format!("{fault}: {error}")),
+        }
+        if matches!(fault, Fault::TmpdirFull(_)) {
+            // Small transactions need no temporary file.
+            self.workload.begin(Job::LargeTransaction);
+        }
+        result.ok()
+    }
+
+    /// Resets the primary's binary log while no client writes. Until its agent notices, the server would reuse GTIDs,
+    /// and the replicas would acknowledge and skip those transactions. The protocol does not cover that (S3.19).
+    async fn reset_primary(&mut self, leader: usize) -> Result<()> {
+        self.check(Vec::new()).await?;
+        self.strike(Fault::BinlogReset(leader), leader).await.context("the reset has failed")?;
+        let is_replaced = async || self.cluster.leader().await.filter(|new| *new != leader);
+        self.cluster.wait_until(SERVES, "another node replaces the reset primary", is_replaced).await?;
+        self.resume().await
+    }
+
+    /// Starts the clients again after a check.
+    async fn resume(&mut self) -> Result<()> {
+        self.workload.resume();
+        self.client = Inserter::start(self.cluster, self.options.clone()).await?;
+        Ok(())
+    }
+
+    /// Restores the default priorities, which would undo a switchover or move the primary during a check.
+    async fn clear_priorities(&mut self) -> Result<()> {
+        if self.priorities.clear(self.cluster, SERVES).await? {
+            self.say("priority", "all nodes have the default");
         }
         Ok(())
     }
@@ -265,6 +318,7 @@ impl Chaos<'_> {
             tokio::time::sleep(OBSERVE_INTERVAL).await;
         }
         self.applied(until).await?;
+        crate::cluster::check_host_names(self.cluster).await?;
         self.say("whole", "all nodes follow");
         Ok(())
     }
@@ -300,15 +354,22 @@ impl Chaos<'_> {
         };
         let checked = check(self.cluster, what).await?;
         self.say("check", &checked.to_string());
+        let deleted = crate::cluster::delete_old_data(self.cluster).await?;
+        if deleted > 0 {
+            self.say("delete", &format!("{deleted} directories that rebuilds have kept"));
+        }
         Ok(())
     }
 
     async fn end(&mut self) -> Result<()> {
+        self.clear_priorities().await?;
         self.serves(Instant::now()).await?;
         self.whole().await?;
         let sightings = self.watch.take().map_or(Ok(Vec::new()), WriterWatch::finish)?;
         let sightings = self.excuses.unexcused(sightings);
         self.check(sightings).await?;
+        self.say("end", &self.tally.to_string());
+        self.tally.check()?;
         let moved = self.switchovers.iter().filter(|has_moved| **has_moved).count();
         self.say(
             "end",

@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use std::time::Duration;
-use xenon_testkit::{Damage, Direction, Fault, FaultTarget, Reach, Volume};
+use xenon_testkit::{Damage, Direction, Fault, FaultTarget, Reach, Resource, Volume};
 use xenon_tests::workload::Job;
 
 /// Whom a fault strikes, before it is known who leads then.
@@ -40,6 +40,8 @@ pub(crate) enum Settle {
 pub(crate) struct Round {
     /// A planned switchover to this replica is requested first. Faults of the same round interrupt it.
     pub(crate) switchover: Option<Target>,
+    /// This node gets a priority before the faults. It lasts until the next switchover or check.
+    pub(crate) priority: Option<(Target, u32)>,
     /// Each on a node of its own, with the pause before it.
     pub(crate) faults: Vec<(Target, Kind, Duration)>,
     /// How long all of them are there.
@@ -49,11 +51,33 @@ pub(crate) struct Round {
     pub(crate) settle: Settle,
 }
 
+impl Round {
+    /// Returns whether one of the round's faults matches.
+    pub(crate) fn has(&self, matches: impl Fn(Fault) -> bool) -> bool {
+        self.faults.iter().any(|(_, kind, _)| matches(kind(0)))
+    }
+}
+
+/// Returns whether a fault destroys a node's copy of acknowledged transactions. The other copies must be complete.
+pub(crate) fn destroys_data(fault: Fault) -> bool {
+    matches!(fault, Fault::DataDeleted(_) | Fault::RolledBack(_) | Fault::BinlogReset(_))
+}
+
+/// Returns whether two faults together leave every acknowledged transaction on a node that can prove it.
+fn may_coincide(one: Fault, another: Fault) -> bool {
+    let only_interrupts =
+        |fault| matches!(fault, Fault::Kill(..) | Fault::Stop(..) | Fault::Cut(..) | Fault::PortClosed(_));
+    match (one, another) {
+        (Fault::RolledBack(_), other) | (other, Fault::RolledBack(_)) => only_interrupts(other),
+        _ => !destroys_data(one) && !destroys_data(another),
+    }
+}
+
 /// A fault, without its node.
 pub(crate) type Kind = fn(usize) -> Fault;
 
 /// Every fault, with how often it comes relative to the others.
-const KINDS: [(u32, Kind); 22] = [
+const KINDS: [(u32, Kind); 29] = [
     (4, |node| Fault::Kill(node, FaultTarget::Mysqld)),
     (3, |node| Fault::Kill(node, FaultTarget::Agent)),
     (3, |node| Fault::Kill(node, FaultTarget::Both)),
@@ -76,7 +100,19 @@ const KINDS: [(u32, Kind); 22] = [
     (1, Fault::DataDeleted),
     (2, Fault::Connections),
     (2, Fault::Behind),
+    (3, Fault::PortClosed),
+    (2, |node| Fault::Exhausted(node, Resource::Descriptors)),
+    (1, Fault::TmpdirFull),
+    (2, Fault::Overload),
+    (3, Fault::Renamed),
+    (2, Fault::RolledBack),
+    (2, Fault::BinlogReset),
 ];
+
+/// The default priority is 1. A node of priority 0 does not campaign by itself.
+const PRIORITIES: [u32; 4] = [0, 5, 10, 10];
+/// L7: the agents act on failing logins only after about ten seconds.
+const LOGINS_FAIL: Duration = Duration::from_secs(9);
 
 /// Rounds without end.
 pub(crate) struct Schedule {
@@ -84,17 +120,32 @@ pub(crate) struct Schedule {
     nodes: usize,
     kinds: Vec<(u32, Kind)>,
     has_switchovers: bool,
+    has_priorities: bool,
 }
 
 impl Schedule {
     /// The one of a seed, with the faults whose names are wanted.
     pub(crate) fn new(seed: u64, nodes: usize, wanted: impl Fn(&str) -> bool) -> Self {
-        let kinds = KINDS.into_iter().filter(|(_, kind)| wanted(&kind(0).to_string())).collect();
-        Self { random: StdRng::seed_from_u64(seed), nodes, kinds, has_switchovers: wanted("switchover") }
+        let kinds = KINDS.into_iter().filter(|(_, kind)| wanted(&kind(0).name())).collect();
+        Self {
+            random: StdRng::seed_from_u64(seed),
+            nodes,
+            kinds,
+            has_switchovers: wanted("switchover"),
+            has_priorities: wanted("priority"),
+        }
     }
 
     fn kind(&mut self) -> Option<Kind> {
         self.kinds.choose_weighted(&mut self.random, |(weight, _)| *weight).ok().map(|(_, kind)| *kind)
+    }
+
+    fn priority(&mut self) -> Option<(Target, u32)> {
+        if !self.has_priorities || !(self.kinds.is_empty() || self.random.random_bool(0.25)) {
+            return None;
+        }
+        let target = self.target();
+        Some((target, *PRIORITIES.choose(&mut self.random)?))
     }
 
     fn target(&mut self) -> Target {
@@ -123,16 +174,25 @@ impl Iterator for Schedule {
         if switches && (self.kinds.is_empty() || self.random.random_bool(0.7)) {
             return Some(Round {
                 switchover,
+                priority: None,
                 faults: Vec::new(),
                 hold: Duration::ZERO,
                 job,
                 settle: Settle::Whole,
             });
         }
+        let priority = if switches { None } else { self.priority() };
+        let hold = Duration::from_millis(self.random.random_range(100..7_000));
+        let settle = if self.random.random_bool(0.6) { Settle::Whole } else { Settle::Serving };
+        let mut round = Round { switchover, priority, faults: Vec::new(), hold, job, settle };
+        if self.kinds.is_empty() {
+            return priority.map(|_| round);
+        }
         let first = self.target();
         // The pause spreads the first fault over the phases of the job or the switchover.
         let pause = Duration::from_millis(self.random.random_range(0..500));
-        let mut faults = vec![(first, self.kind()?, pause)];
+        let first_kind = self.kind()?;
+        round.faults.push((first, first_kind, pause));
         // Two at once, sometimes at the same moment, sometimes while the first one is being dealt with.
         if self.random.random_bool(0.35) {
             let second = match first {
@@ -140,22 +200,23 @@ impl Iterator for Schedule {
                 Target::Replica(_) => Target::Primary,
             };
             let pause = if self.random.random_bool(0.5) { 0 } else { self.random.random_range(50..2500) };
-            faults.push((second, self.kind()?, Duration::from_millis(pause)));
+            let kind = self.kind()?;
+            if may_coincide(first_kind(0), kind(0)) {
+                round.faults.push((second, kind, Duration::from_millis(pause)));
+            }
         }
-        // A node whose data is gone is one copy less: alone, and until it has caught up.
-        let deleted = faults.iter().any(|(_, kind, _)| matches!(kind(0), Fault::DataDeleted(_)));
-        if deleted {
-            faults.truncate(1);
+        if round.has(destroys_data) {
+            round.settle = Settle::Whole;
         }
-        let hold = Duration::from_millis(self.random.random_range(100..7_000));
-        let whole = self.random.random_bool(0.6) || deleted;
-        Some(Round {
-            switchover,
-            faults,
-            hold,
-            job,
-            settle: if whole { Settle::Whole } else { Settle::Serving },
-        })
+        if round.has(|fault| matches!(fault, Fault::PortClosed(_) | Fault::Exhausted(..))) {
+            round.hold += LOGINS_FAIL;
+        }
+        if round.has(|fault| matches!(fault, Fault::BinlogReset(_))) {
+            // A handover could turn the reset replica into a primary that has clients.
+            round.switchover = None;
+            round.priority = None;
+        }
+        Some(round)
     }
 }
 
@@ -180,6 +241,18 @@ mod tests {
         assert_ne!(text(7, ""), text(8, ""));
         assert_eq!(text(7, "nothing that has this name"), "");
         assert!(!text(7, "killed").contains("stopped"));
+    }
+
+    #[test]
+    fn a_round_destroys_at_most_one_copy() {
+        let loses_writes = |fault| destroys_data(fault) || matches!(fault, Fault::Disk(..));
+        let rounds: Vec<Round> =
+            Schedule::new(1, 3, |_| true).take(3_000).filter(|round| round.has(destroys_data)).collect();
+        assert!(rounds.iter().any(|round| round.faults.len() == 2));
+        for round in rounds {
+            assert_eq!(round.faults.iter().filter(|(_, kind, _)| loses_writes(kind(0))).count(), 1);
+            assert_eq!(round.settle, Settle::Whole);
+        }
     }
 
     #[test]
