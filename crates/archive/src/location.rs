@@ -53,15 +53,19 @@ impl Location {
     }
 
     /// Builds a client, and sends no request. The configuration overrides the environment. Blocking.
-    pub(crate) fn s3_client(&self, bucket: &str, environment: AmazonS3Builder) -> Result<AmazonS3> {
+    pub(crate) fn s3_client(
+        &self,
+        bucket: &str,
+        environment: AmazonS3Builder,
+        options: ClientOptions,
+    ) -> Result<AmazonS3> {
         let inherited = |key| environment.get_config_value(&key);
         let endpoint = self.s3_endpoint.clone().or(inherited(Key::S3Endpoint)).or(inherited(Key::Endpoint));
         let region = self.s3_region.clone().or(inherited(Key::Region));
         let is_plain = endpoint.as_ref().is_some_and(|url| url.starts_with("http://"));
         // Loading the system's CA certificates fails on a host that has none.
         let needs_no_tls = is_plain && !self.s3_instance_credentials;
-        let options =
-            ClientOptions::new().with_allow_http(is_plain).with_no_system_certificates(needs_no_tls);
+        let options = options.with_allow_http(is_plain).with_no_system_certificates(needs_no_tls);
         let mut builder = self.credentials(environment)?;
         for (key, value) in [(Key::S3Endpoint, endpoint), (Key::Region, region)] {
             if let Some(value) = value {

@@ -8,7 +8,8 @@ use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 use object_store::{
-    Error, GetOptions, GetResult, GetResultPayload, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode,
+    ClientOptions, Error, GetOptions, GetResult, GetResultPayload, ObjectMeta, ObjectStore, ObjectStoreExt,
+    PutMode,
 };
 use std::io::Read;
 use std::path::Path;
@@ -35,6 +36,9 @@ pub enum Created {
 #[derive(Clone)]
 pub(crate) struct Objects {
     store: Arc<dyn ObjectStore>,
+    /// The client for requests that are not repeated after a broken connection. It reuses no connection, because MinIO
+    /// closes one without notice after it has refused a write.
+    unpooled: Arc<dyn ObjectStore>,
     /// The store's directory, unless the store is a bucket.
     root: Option<Arc<Path>>,
 }
@@ -52,12 +56,18 @@ impl Objects {
                 }
                 let store =
                     LocalFileSystem::new_with_prefix(root).map_err(|error| unavailable(name, &error))?;
-                Ok(Self { store: Arc::new(store.with_fsync(true)), root: Some(root.into()) })
+                let store = Arc::new(store.with_fsync(true));
+                Ok(Self { store: store.clone(), unpooled: store, root: Some(root.into()) })
             }
             ("s3", path) => {
                 let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
-                let store = location.s3_client(bucket, AmazonS3Builder::from_env())?;
-                Ok(Self { store: Arc::new(PrefixStore::new(store, prefix)), root: None })
+                let client = |options| {
+                    let client = location.s3_client(bucket, AmazonS3Builder::from_env(), options);
+                    client.map(|client| Arc::new(PrefixStore::new(client, prefix)))
+                };
+                let store = client(ClientOptions::new())?;
+                let unpooled = client(ClientOptions::new().with_pool_max_idle_per_host(0))?;
+                Ok(Self { store, unpooled, root: None })
             }
             (scheme, _) => {
                 Err(ArchiveError::Settings(format!("{scheme}:// is not supported; use a directory or s3://")))
@@ -109,7 +119,8 @@ impl Objects {
     async fn write(&self, name: &str, bytes: Vec<u8>, mode: PutMode) -> Result<object_store::Result<()>> {
         // The client creates missing directories, including those of an unmounted store.
         self.require_root(name).await?;
-        Ok(with_deadline(name, self.store.put_opts(&name.into(), bytes.into(), mode.into())).await?.map(drop))
+        let store = if mode == PutMode::Create { &self.unpooled } else { &self.store };
+        Ok(with_deadline(name, store.put_opts(&name.into(), bytes.into(), mode.into())).await?.map(drop))
     }
 
     async fn require_root(&self, name: &str) -> Result {
@@ -178,7 +189,7 @@ impl Objects {
     pub(crate) async fn delete(&self, names: impl Into<Vec<String>>) -> Result {
         const SUBJECT: &str = "an object to delete";
         let mut deletions =
-            self.store.delete_stream(stream::iter(names.into()).map(|name| Ok(name.into())).boxed());
+            self.unpooled.delete_stream(stream::iter(names.into()).map(|name| Ok(name.into())).boxed());
         loop {
             match with_deadline(SUBJECT, deletions.next()).await? {
                 None => return Ok(()),

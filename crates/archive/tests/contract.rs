@@ -22,7 +22,12 @@ async fn server_minio_keeps_the_contract() -> Result<()> {
         s3_secret_key_file: Some(secret.path().to_owned()),
         ..Location::default()
     };
-    keeps_the_contract(&Store::at(location.clone(), Some(KEY)).await?).await?;
+    let store = Store::at(location.clone(), Some(KEY)).await?;
+    keeps_the_contract(&store).await?;
+    // Each probe has writes refused, after which MinIO closes their connections.
+    for _ in 0..200 {
+        store.archive.probe().await?;
+    }
 
     let no_bucket = Location { url: "s3://absent/shop".to_owned(), ..location.clone() };
     let error = Archive::open_or_create(&no_bucket).await.unwrap_err();

@@ -6,6 +6,7 @@ use crate::event::{Event, LocalView, Request, State, Timer};
 use crate::group::Standing;
 use crate::ids::{NodeId, Term, Ticket};
 use crate::leader::Leader;
+use crate::logins::Logins;
 use crate::message::{FinalSet, Message, Refusal};
 use crate::position::{Led, Position};
 use crate::possible_loss::Recovery;
@@ -47,6 +48,7 @@ pub struct Election {
     /// The term of the last freeze. The position read by a freeze is newer than any observation.
     pub(crate) frozen_in: Term,
     pub(crate) local: LocalView,
+    pub(crate) logins: Option<Logins>,
     /// The number of observations in which the server answered.
     pub(crate) observations: u64,
     /// S3: the last observed `server_uuid` and received GTID set.
@@ -197,6 +199,7 @@ impl Election {
             just_started: false,
             frozen_in: 0,
             local: start.local,
+            logins: None,
             observations: 0,
             last_received: None,
             recorded: start.recorded,
@@ -264,6 +267,9 @@ impl Election {
             Event::Saved => {}
             Event::Frozen { ticket, result } => self.on_frozen(ticket, result, out),
             Event::Observed(view) => self.on_observed(*view, out),
+            Event::Logins(logins) => self.on_logins(logins, out),
+            Event::TargetLogin { target, result } => self.on_target_login(&target, result, out),
+            Event::RelayLogsRenamed => self.on_relay_logs_renamed(out),
             Event::Promoted { term } => self.on_promoted(term, out),
             Event::Applying(backlog) => self.on_applying(backlog, out),
             Event::CannotServe { term, reason } => self.on_cannot_serve(term, reason, out),
@@ -391,6 +397,7 @@ impl Election {
             Request::Add { nodes, idle } => self.add_members(nodes, idle, out),
             Request::Remove { nodes } => self.remove_members(nodes, out),
             Request::HandOver { target } => self.hand_over(target, out),
+            Request::ForceHandOver { target } => self.force_handover(target, out),
             Request::Pause => self.pause(out),
             Request::Resume => self.resume(out),
             Request::Rejoin(rejoin) => self.set_rejoin(rejoin, out),

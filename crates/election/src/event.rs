@@ -2,11 +2,11 @@
 
 use crate::group::{Rejoin, Standing};
 use crate::ids::{NodeId, Term, Ticket};
+use crate::logins::Logins;
 use crate::message::{Message, Wish};
 use crate::position::Position;
 use crate::series::Series;
 use crate::yielding::Backlog;
-use std::collections::BTreeMap;
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -43,6 +43,17 @@ pub enum Event {
     /// [`crate::Directive::Fence`] (F2: the GTID set could still grow) or [`crate::Directive::Lead`] (C1: its
     /// acknowledgement count must be in force) was carried out.
     Observed(Box<LocalView>),
+    /// L7: the results of the logins to other members' servers have changed.
+    Logins(Logins),
+    /// L7: the login that [`crate::Election::awaited_login`] asked for has ended.
+    TargetLogin {
+        /// The target of the handover.
+        target: NodeId,
+        /// The cause of a failure.
+        result: Result<(), String>,
+    },
+    /// S3: the restarted server uses other relay log files than before.
+    RelayLogsRenamed,
     /// L2: the promotion is complete. The marker is acknowledged and the server accepts writes.
     Promoted {
         /// The term of the leader.
@@ -143,6 +154,11 @@ pub enum Request {
         /// The wanted successor.
         target: Option<NodeId>,
     },
+    /// T1: hand over without the logins of L7, on an operator's word.
+    ForceHandOver {
+        /// The next leader.
+        target: NodeId,
+    },
     /// T4: no node campaigns, and no leader steps down for a lost lease, until [`Request::Resume`].
     Pause,
     /// T4: end the pause. A node that hears no leader may then campaign although its config is still paused.
@@ -194,19 +210,6 @@ pub struct LocalView {
     pub failures: u32,
     /// F2: transactions known to change no rows, whether or not others have them. Also set while mysqld is down.
     pub harmless: GtidSet,
-    /// L7: the members whose servers are not proved to accept new logins from this node.
-    pub unproved: BTreeMap<NodeId, Unproved>,
-}
-
-/// L7: why a server is not proved to accept new logins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Unproved {
-    /// No login was tried, or logins have only just begun to fail.
-    Unknown,
-    /// The server keeps rejecting the replication account, which says nothing about clients.
-    Rejects,
-    /// The server accepts no new connections.
-    Closed,
 }
 
 /// A mysqld that answers.

@@ -197,7 +197,7 @@ impl Election {
             why.push("it acknowledges no commits at the moment".to_owned());
         }
         if self.fails_logins(id) {
-            why.push("the leader cannot log in to its server, so others are preferred".to_owned());
+            why.push("logins to its server fail, so others are preferred".to_owned());
         }
         if report.failures > 0 {
             why.push(format!(

@@ -82,6 +82,7 @@ impl Election {
             targets: self.record.targets.clone(),
             trusted: self.leader_applying().is_some() && self.record.possible_loss.is_none(),
             primary_closed: self.finds_primary_closed(),
+            failing_logins: self.failing_logins(),
             offers_tail: self.offers_tail(),
         }
     }

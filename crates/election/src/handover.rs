@@ -24,6 +24,8 @@ pub(crate) struct HandOver {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum HandoverStage {
+    /// L7: a new login to the target's server is under way.
+    Proving,
     /// Replicas are being pointed at the target, up to heartbeat round `until`. Writes continue.
     Preparing { until: u64 },
     /// Writes are being closed.
@@ -103,30 +105,57 @@ impl Leader {
 impl Election {
     /// T1: checks the preconditions and starts a handover.
     pub(crate) fn hand_over(&mut self, target: Option<NodeId>, out: &mut Out) {
-        if let (Some(target), Role::Leader(_)) =
-            (target.as_ref().filter(|target| **target == self.id), &self.role)
-        {
-            return out.answer(format!("{target} leads already"));
+        let plan = self.plan_handover(target.as_ref());
+        if let Some(target) = self.accept_handover(target, plan, out) {
+            self.begin_handover(target, "", out);
+            self.prepare_unless_proving(out);
         }
-        if let (Some(target), Some(_)) = (&target, self.backlog()) {
-            return self.yield_on_request(target.clone(), out);
+    }
+
+    /// T1: starts a handover without the logins of L7, which may fail for reasons that do not affect replication.
+    pub(crate) fn force_handover(&mut self, target: NodeId, out: &mut Out) {
+        let plan = self.plan_without_logins(Some(&target));
+        if let Some(target) = self.accept_handover(Some(target), plan, out) {
+            self.begin_handover(target, "", out);
+            self.prepare_handover(out);
         }
-        match self.plan_handover(target.as_ref()) {
-            Err(refused) => out.0.push(Effect::Answer(Err(refused))),
-            Ok(HandoverPlan { behind: Some(refused), .. }) => out.0.push(Effect::Answer(Err(refused))),
+    }
+
+    /// Answers a request for a handover. Returns the target if a handover is to begin.
+    fn accept_handover(
+        &mut self,
+        named: Option<NodeId>,
+        plan: Result<HandoverPlan, Refused>,
+        out: &mut Out,
+    ) -> Option<NodeId> {
+        if named.as_ref() == Some(&self.id) && matches!(self.role, Role::Leader(_)) {
+            out.answer(format!("{} leads already", self.id));
+            return None;
+        }
+        if let (Some(target), Some(_)) = (&named, self.backlog()) {
+            self.yield_on_request(target.clone(), out);
+            return None;
+        }
+        match plan {
+            Err(refused) | Ok(HandoverPlan { behind: Some(refused), .. }) => out.refuse_with(refused),
             // No target is named when an agent or server is stopping, and then any successor will do.
-            Ok(HandoverPlan { too_old: Some(refused), .. }) if target.is_some() => {
-                out.0.push(Effect::Answer(Err(refused)));
-            }
+            Ok(HandoverPlan { too_old: Some(refused), .. }) if named.is_some() => out.refuse_with(refused),
             Ok(plan) => {
-                self.begin_handover(plan.target.clone(), "", out);
                 out.answer(format!("handing over to {}", plan.target));
+                return Some(plan.target);
             }
         }
+        None
     }
 
     /// T1: previews a handover, or returns why none is possible.
     pub fn plan_handover(&self, target: Option<&NodeId>) -> Result<HandoverPlan, Refused> {
+        let plan = self.plan_without_logins(target)?;
+        self.check_logins_of_voters(&plan.target)?;
+        Ok(plan)
+    }
+
+    fn plan_without_logins(&self, target: Option<&NodeId>) -> Result<HandoverPlan, Refused> {
         let target = self.may_hand_over(target)?;
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else {
             return refused("this node does not lead", "ask the leader");
@@ -189,7 +218,7 @@ impl Election {
             Some(target) => target.clone(),
             None => match self.best_successor(leader) {
                 Some(best) => best,
-                None if self.has_successor() && !self.has_usable_successor() => {
+                None if self.has_successor() && self.fit_peers(leader).all(|(id, _)| self.fails_logins(id)) => {
                     return refused(
                         "the replication account cannot log in to the server of any member that could lead",
                         "see why: xenoncli status",
@@ -234,6 +263,7 @@ impl Election {
     fn best_successor(&self, leader: &Leader) -> Option<NodeId> {
         let mut order = self.succession(leader);
         order.retain(|id| !self.fails_logins(id));
+        order.sort_by_key(|id| !self.is_proved(id));
         let now = order.iter().find(|id| self.could_take_over(leader, id));
         now.or_else(|| order.iter().find(|id| self.has_caught_up(leader, id))).cloned()
     }
@@ -243,21 +273,29 @@ impl Election {
     }
 
     fn begin_handover(&mut self, target: NodeId, why: &str, out: &mut Out) {
-        let below = self.replicas_to_repoint(&target);
+        let Role::Leader(leader) = &mut self.role else { return };
         out.arm(Timer::HandOver, Delay::HandOver);
+        out.note(Note::HandOver { what: format!("handing over to {target}{why}"), aborted: false });
+        leader.handover = Some(HandOver { target, below: BTreeSet::new(), stage: HandoverStage::Proving });
+    }
+
+    fn prepare_unless_proving(&mut self, out: &mut Out) {
+        if !self.needs_logins() {
+            self.prepare_handover(out);
+        }
+    }
+
+    /// T1: points other voters at the target.
+    pub(crate) fn prepare_handover(&mut self, out: &mut Out) {
+        let Some(target) = self.handover_target().cloned() else { return };
+        let below = self.replicas_to_repoint(&target);
         let Role::Leader(leader) = &mut self.role else { return };
         let stage = HandoverStage::Preparing { until: leader.round + ROUNDS_TO_PREPARE };
-        let names: Vec<_> = below.iter().map(NodeId::as_str).collect();
-        let what = match names.is_empty() {
-            true => format!("handing over to {target}{why}"),
-            false => {
-                format!("handing over to {target}{why}: {} replicates from it beforehand", names.join(", "))
-            }
-        };
-        let prepares = !below.is_empty();
+        let names = below.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ");
+        let what = format!("{names} replicates from {target} beforehand");
         leader.handover = Some(HandOver { target, below, stage });
-        out.note(Note::HandOver { what, aborted: false });
-        if prepares {
+        if !names.is_empty() {
+            out.note(Note::HandOver { what, aborted: false });
             self.send_heartbeats(out);
         }
         self.advance_handover(out);
@@ -393,6 +431,7 @@ impl Election {
             leader.prefer_after_observation = next;
         }
         self.begin_handover(target, ", which has the higher priority", out);
+        self.prepare_unless_proving(out);
     }
 
     /// Writes are closed and drained, or were opened again.

@@ -253,7 +253,8 @@ impl Election {
             let target = leader.target_server().filter(|_| !hands_over_here);
             let of_targets = Box::new(leader.reported_of_targets(id));
             let applying = leader.applying_for(id);
-            let mut info = LeaderInfo { applying, hands_over_here, target, of_targets, ..info.clone() };
+            let voters = self.voters_to_check(leader, id);
+            let mut info = LeaderInfo { applying, hands_over_here, target, of_targets, voters, ..info.clone() };
             if let Some((host, port)) = below.filter(|_| leader.replicates_from_target(id)) {
                 // T1: the member replicates from the target, but this node remains its leader.
                 info.primary = Some(Box::new((info.source_host, info.source_port)));
@@ -301,6 +302,7 @@ impl Election {
             hands_over_here: false,
             primary: None,
             applying: None,
+            voters: BTreeMap::new(),
             target: None,
             of_targets: Box::default(),
             received_by_all: self.received_by_all().map(Box::new),

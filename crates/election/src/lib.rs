@@ -42,12 +42,13 @@ mod yielding;
 
 pub use crate::core::{Election, Start};
 pub use effect::{Delay, Directive, Effect, KnownLeader, Note, Refused};
-pub use event::{Event, LocalView, Replaced, Request, ServerView, State, Timer, Unproved};
+pub use event::{Event, LocalView, Replaced, Request, ServerView, State, Timer};
 pub use explain::{Explained, ExplainedNode};
 pub use group::{ConfigId, Forced, GroupConfig, MEMBERS_MAX, Member, NotOneVoterApart, Rejoin, Standing};
 pub use handover::HandoverPlan;
 pub use ids::{NodeId, Term, Ticket};
-pub use message::{Applying, FinalSet, LeaderInfo, Message, Refusal, Report, Reserves, Wish};
+pub use logins::{LoginFailure, Logins};
+pub use message::{Applying, FinalSet, LeaderInfo, Message, Refusal, Report, Reserves, Voters, Wish};
 pub use position::{Led, Position, Recency};
 pub use record::{PossibleLoss, Record};
 pub use rules::{Rule, Rules};

@@ -5,7 +5,7 @@ use crate::ids::{NodeId, Term};
 use crate::position::Position;
 use crate::series::Series;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -56,7 +56,13 @@ pub struct LeaderInfo {
     /// T5: the leader's promotion is delayed by its applier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applying: Option<Applying>,
+    /// L7: the other voters that the recipient should check; empty from an older agent.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub voters: Voters,
 }
+
+/// L7: voters that the leader hears, each with the host and port of its server if the leader can log in there.
+pub type Voters = BTreeMap<NodeId, Option<(String, u16)>>;
 
 impl LeaderInfo {
     /// Host and port of the leader's own mysqld.
@@ -312,6 +318,9 @@ pub struct Report {
     /// L7: the leader's server accepts no new connections from this node; `false` from an older agent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub primary_closed: bool,
+    /// L7: the other voters to whose servers this node cannot connect; empty from an older agent.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub failing_logins: BTreeSet<NodeId>,
 }
 
 /// The membership settings in a node's config file. The leader copies them into the cluster config.

@@ -153,6 +153,15 @@ impl Election {
         }
     }
 
+    /// The recorded position is up to a second old, so it may not show what the former files held.
+    pub(crate) fn on_relay_logs_renamed(&mut self, out: &mut Out) {
+        // L2: an open leader had applied everything.
+        if !self.is_open_leader() {
+            let reason = "mysqld was started with other relay log names, as under another host name";
+            self.possible_loss(reason, PossibleLoss::of_tail, out);
+        }
+    }
+
     /// Ends the campaign or leadership of a node that a loss has made unfit. A primary would reuse GTIDs (I4).
     pub(crate) fn withdraw_after_loss(&mut self, out: &mut Out) {
         let Some(loss) = self.record.possible_loss.as_ref().filter(|loss| loss.holes || loss.rows) else {

@@ -58,6 +58,8 @@ pub enum Rule {
     YieldToApplied,
     /// T5: a leader yields only to a node that has everything that the leader and enough voters have received.
     YieldToComplete,
+    /// L7: a voluntary handover needs logins to the target's server.
+    ProveSuccessor,
     /// C1: one voter in or out at a time.
     OneVoterAtATime,
     /// C1: a change settles on a majority before the next begins.

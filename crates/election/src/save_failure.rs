@@ -49,6 +49,7 @@ impl Election {
                 self.resend_offers(out);
             }
             Event::Observed(view) => self.local = *view,
+            Event::Logins(logins) => self.logins = Some(logins),
             Event::Request(_) => out.refuse(
                 "this agent cannot save its record, so it accepts no requests",
                 "free space on the disk of raft.meta-datadir",

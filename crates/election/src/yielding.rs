@@ -148,6 +148,9 @@ impl Election {
                 return Err("too few voters could vote for it".to_owned());
             }
         }
+        if !self.is_proved(target) {
+            return Err("no login to its server has succeeded".to_owned());
+        }
         if !self.would_be_acknowledged(leader, target, report) {
             return Err("too few replicas could acknowledge its commits".to_owned());
         }

@@ -1,6 +1,7 @@
 //! L7: schedules the logins to one other member's server, and judges their results.
 
 use crate::SqlError;
+use crate::account::is_refusal;
 use crate::warning::{Code, Warning};
 
 const INTERVAL_MS: u64 = 3_000;
@@ -58,6 +59,15 @@ impl PeerLogins {
         is_failing
     }
 
+    /// Makes a login due for a handover. Failures that have just begun keep their short pause, because a stopping agent
+    /// repeats its attempts quickly.
+    pub fn prove(&mut self) {
+        if self.failure.is_none() {
+            self.next_ms = 0;
+        }
+        self.retry_now();
+    }
+
     /// Records the result of the login that began last.
     pub fn on_result(&mut self, now_ms: u64, result: Result<(), SqlError>) {
         self.is_proved = result.is_ok();
@@ -107,23 +117,34 @@ impl PeerLogins {
         }
     }
 
-    /// Returns the warning about the server of `member`.
-    pub fn warning(&self, member: &str) -> Option<Warning> {
-        // The errors' own advice is for the agent's local connection.
-        let cause = match self.error()? {
-            SqlError::TooManyConnections { .. } => {
-                let text = format!(
-                    "the server of {member} has no free connection; look for blocked sessions there (SHOW \
-                     PROCESSLIST), or raise max_connections"
-                );
-                return Some(Code::ConnectionsExhausted.warning(text).about(member));
-            }
+    /// Returns whether the server is reachable, and keeps refusing the account.
+    pub fn is_account_refused(&self) -> bool {
+        self.error().and_then(SqlError::code).is_some_and(|code| is_refusal(code.into()))
+    }
+
+    /// Returns the cause of a failed login, without the error's advice for the agent's local connection.
+    pub fn cause(error: &SqlError) -> &str {
+        match error {
+            SqlError::TooManyConnections { .. } => "no free connection",
             SqlError::Timeout { .. } => "no answer",
             SqlError::Unreachable { cause, .. } | SqlError::Lost { cause, .. } => cause,
             SqlError::AccessDenied { message, .. } | SqlError::Server { message, .. } => message,
             SqlError::Unsupported { why, .. } => why,
             SqlError::Decode { detail, .. } => detail,
-        };
+        }
+    }
+
+    /// Returns the warning about the server of `member`.
+    pub fn warning(&self, member: &str) -> Option<Warning> {
+        let error = self.error()?;
+        if let SqlError::TooManyConnections { .. } = error {
+            let text = format!(
+                "the server of {member} has no free connection; look for blocked sessions there (SHOW PROCESSLIST), or \
+                 raise max_connections"
+            );
+            return Some(Code::ConnectionsExhausted.warning(text).about(member));
+        }
+        let cause = Self::cause(error);
         let text = format!(
             "new logins to the server of {member} fail ({cause}); check its firewall, certificate and limits with: \
              xenoncli doctor"

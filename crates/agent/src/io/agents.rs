@@ -85,6 +85,12 @@ pub(super) async fn log_in(context: Arc<Context>, attempt: u64, host: String, po
     context.report(Input::LoggedIn { attempt, result }).await;
 }
 
+/// L7: checks that a member's agent answers this one.
+pub(super) async fn ping(context: Arc<Context>, node: NodeId, timeout: Duration) {
+    let answered = context.ask(&node, Request::Ping, timeout).await.is_ok();
+    context.report(Input::Pinged { node, answered }).await;
+}
+
 /// A query that fails counts as no activity. The XA check is repeated, strictly, when writes are closed.
 async fn client_activity(context: &Context, dry_run_ports: Option<Vec<NodeId>>) -> ClientActivity {
     let prepared_xa = context.mysql_client.unfenced_xa(STATUS_TIMEOUT).await.unwrap_or_default();

@@ -31,7 +31,8 @@ pub(super) async fn reachable(source: &SourceAddress, known: &[String], context:
     }
 }
 
-/// Writes the marker, extending the timeout while replicas are logging in. If DNS is unresponsive, each login takes ten
+/// Writes the marker once its replicas are connected, and extends the timeout while they are logging in.
+/// If DNS is unresponsive, each login takes ten
 /// seconds or more on any node (seen on 9.7.4), so electing another leader would only restart the wait.
 pub(super) async fn write(
     control: &mut Control,
@@ -41,7 +42,14 @@ pub(super) async fn write(
 ) -> Result<MarkerWritten, SqlError> {
     let began = Instant::now();
     let waited_ms = || u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-    let mut written = pin!(control.write_marker(markers, term, LOGINS_TIMEOUT + context.marker_timeout));
+    let timeout = LOGINS_TIMEOUT + context.marker_timeout;
+    let needed = around.replicas_before_marker;
+    let mut written = pin!(async {
+        if needed > 0 && control.await_semi_sync_replicas(needed, timeout).await? < needed {
+            return Err(unacknowledged(waited_ms()));
+        }
+        control.write_marker(markers, term, timeout).await
+    });
     loop {
         let read = async {
             sleep(CHECK_INTERVAL).await;
@@ -54,10 +62,14 @@ pub(super) async fn write(
         if logins.include_members(&around.members) && began.elapsed() < LOGINS_TIMEOUT {
             context.report(Input::PromotionWaiting(logins.warning(waited_ms()))).await;
         } else if began.elapsed() >= context.marker_timeout {
-            return Err(SqlError::Unsupported {
-                what: "writing the term's marker".to_owned(),
-                why: format!("too few replicas have acknowledged it within {} ms", waited_ms()),
-            });
+            return Err(unacknowledged(waited_ms()));
         }
+    }
+}
+
+fn unacknowledged(waited_ms: u64) -> SqlError {
+    SqlError::Unsupported {
+        what: "writing the term's marker".to_owned(),
+        why: format!("too few replicas have acknowledged it within {waited_ms} ms"),
     }
 }

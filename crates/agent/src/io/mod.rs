@@ -190,6 +190,7 @@ impl Io {
             Action::LogIn { attempt, host, port, timeout, .. } => {
                 tokio::spawn(agents::log_in(context, attempt, host, port, timeout));
             }
+            Action::Ping { node, timeout } => drop(tokio::spawn(agents::ping(context, node, timeout))),
             Action::AskSources { own, servers } => {
                 tokio::spawn(agents::ask_sources(context, own, servers));
             }

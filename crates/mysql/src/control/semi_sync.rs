@@ -15,8 +15,9 @@ pub const SEMI_SYNC_TIMEOUT_MS: u64 = 1_000_000_000_000_000_000;
 
 /// The timeout for confirming `super_read_only` on a server that already reports it.
 const READ_ONLY_TIMEOUT: Duration = Duration::from_secs(1);
-/// Replicas connect within 10 to 40 ms.
-const CLIENTS_CHECK_INTERVAL: Duration = Duration::from_millis(3);
+/// Replicas usually connect within 10 to 40 ms. The interval grows, because a leader may wait for hours.
+const CLIENTS_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1);
+const CLIENTS_CHECK_INTERVAL_MAX: Duration = Duration::from_millis(50);
 /// Extra time for the last check after the deadline.
 const CLOSE_GRACE: Duration = Duration::from_secs(1);
 const UNKNOWN_VARIABLE: u16 = 1193;
@@ -121,6 +122,7 @@ impl Control {
     /// Waits until `count` semi-sync replicas are connected or the timeout expires. Returns the number connected.
     pub async fn await_semi_sync_replicas(&mut self, count: u32, longest: Duration) -> Result<u32, SqlError> {
         let what = "waiting for replicas";
+        let began = Instant::now();
         let until = until(longest);
         let link = self.link()?;
         loop {
@@ -129,10 +131,11 @@ impl Control {
             let sets = link.query(what, sql, until + CLOSE_GRACE).await?;
             let connected = sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 1));
             let connected = connected.and_then(|count| count.parse().ok()).unwrap_or(0);
-            if connected >= count || Instant::now() + CLIENTS_CHECK_INTERVAL >= until {
+            let interval = (began.elapsed() / 32).clamp(CLIENTS_CHECK_INTERVAL_MIN, CLIENTS_CHECK_INTERVAL_MAX);
+            if connected >= count || Instant::now() + interval >= until {
                 return Ok(connected);
             }
-            sleep(CLIENTS_CHECK_INTERVAL).await;
+            sleep(interval).await;
         }
     }
 

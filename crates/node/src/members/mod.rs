@@ -1,6 +1,7 @@
 //! Tracks the other members: their addresses, unreachable agents and loss of quorum.
 
 mod absent;
+mod links;
 pub(crate) mod majority;
 pub(crate) mod peers;
 mod roster;
@@ -8,12 +9,14 @@ pub(crate) mod single_voter;
 
 use crate::{Context, Out};
 use absent::Absent;
+use links::Links;
 use majority::MajorityWatch;
 use roster::Roster;
 
 #[derive(Default)]
 pub(crate) struct Members {
     pub(crate) absent: Absent,
+    pub(crate) links: Links,
     majority: MajorityWatch,
     pub(crate) roster: Roster,
 }
@@ -22,6 +25,7 @@ impl Members {
     /// Notes who is missing. Called in every turn.
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
         self.absent.check(cx, out);
+        self.links.check(cx, out);
         self.majority.check(cx);
     }
 }

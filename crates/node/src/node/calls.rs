@@ -70,7 +70,11 @@ impl Node {
             }
             Request::SurvivorFacts => Reply::Ok(Response::Survivor(Box::new(self.survivor_facts()))),
             Request::HandOver { target } => {
-                return self.ask_core(Ask::HandOver { target }, ReplyTo::Caller(reply));
+                let request = match target {
+                    Some(target) => Ask::ForceHandOver { target },
+                    None => Ask::HandOver { target: None },
+                };
+                return self.ask_core(request, ReplyTo::Caller(reply));
             }
             Request::Switchover { target, dry_run, wait_ms } => {
                 let wanted = SwitchoverRequest::new(cx, target, dry_run, wait_ms, reply);

@@ -157,6 +157,10 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.purge.check(&context!(node), &mut node.out),
     |node| node.tasks.check(&context!(node), &mut node.out, node.switchover.is_stopping()),
     |node| node.server.run_due_queries(&server_context!(node), &mut node.out),
+    |node| {
+        let event = node.server.report_logins(&server_context!(node));
+        node.step_if(event);
+    },
     |node| node.address.hold(&context!(node), &mut node.out),
     |node| node.switchover.check_schedule(&context!(node), &mut node.out, node.tasks.known()),
     |node| {
@@ -183,7 +187,6 @@ impl Node {
         let witness = config.raft.witness;
         let server = server.filter(|_| !witness);
         let primary_of_term = is_primary_of(server.as_ref(), &record);
-        let members = record.config.iter().flat_map(|config| config.members.keys());
         // T3: the first view must be complete, because a resuming leader announces its server's address at once.
         let view = LocalView {
             server: server.as_ref().map(server_view),
@@ -192,7 +195,6 @@ impl Node {
             source_host: config.replication_host().to_owned(),
             source_port: config.mysql.port,
             wish: Some(Box::new(wish(&config))),
-            unproved: members.map(|id| (id.clone(), xenon_election::Unproved::Unknown)).collect(),
             ..LocalView::default()
         };
         let server = Server::new(now, &config, server, primary_of_term, &mut notes);
@@ -399,7 +401,11 @@ impl Node {
             Input::Locks(result) => self.server.on_locks(out, result),
             Input::SessionKillFailed(why) => self.out.log_warning(kill_failed_warning(&why)),
             Input::Connections(result) => self.server.on_connections(server_cx, out, result),
-            Input::LoggedIn { attempt, result } => self.server.on_logged_in(server_cx, attempt, result),
+            Input::LoggedIn { attempt, result } => {
+                let event = self.server.on_logged_in(server_cx, attempt, result);
+                self.step_if(event);
+            }
+            Input::Pinged { node, answered } => self.members.links.on_pinged(self.now, &node, answered),
             Input::Woken(result) => self.server.on_woken(out, result),
             Input::Inspected(newcomers, entry) => {
                 if matches!(entry, JoinMode::FormAlone { is_in_use: true, .. }) {
@@ -427,7 +433,7 @@ impl Node {
                     self.switchover.on_preflight(cx, out, self.tasks.known(), &self.flow, *preflight);
                 self.ask_core_if(request);
             }
-            Input::Logs(paths) => self.server.on_logs(out, *paths),
+            Input::Logs(paths) => self.on_logs(*paths),
             Input::Classified { reading, judged } => self.on_classified(reading, judged),
             Input::Rewind(outcome) => {
                 let effect = self.recovery.on_rewind_outcome(cx, out, outcome);

@@ -10,7 +10,7 @@ use std::time::Instant;
 use xenon_api::Code;
 use xenon_election::{Event, LocalView, Request, State};
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Classification, SqlError};
+use xenon_plan::{Classification, LogPaths, SqlError};
 
 impl Node {
     pub(super) fn on_observed(&mut self, began: Instant, result: Result<ServerState, SqlError>) {
@@ -69,6 +69,14 @@ impl Node {
         LocalView { unfit: unfit.or_else(|| self.maintenance.unfit_reason(&context!(self))), ..view }
     }
 
+    /// S3: a doubt is saved before the new paths replace the evidence for it.
+    pub(super) fn on_logs(&mut self, paths: LogPaths) {
+        if self.server.has_renamed_relay_logs(&paths) {
+            self.step(Event::RelayLogsRenamed);
+        }
+        self.server.on_logs(&mut self.out, paths);
+    }
+
     pub(super) fn on_classified(
         &mut self,
         reading: ScanScope,
@@ -94,7 +102,7 @@ impl Node {
             self.server.replan(
                 &server_context!(self),
                 &mut self.out,
-                others.into_iter().flatten().chain(store),
+                others.into_iter().flatten().chain(store).chain(self.members.links.warnings()),
             );
         }
     }

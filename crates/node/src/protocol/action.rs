@@ -150,6 +150,13 @@ pub enum Action {
         /// The time limit.
         timeout: Duration,
     },
+    /// L7: ping another member's agent, and report [`crate::Input::Pinged`].
+    Ping {
+        /// The member.
+        node: NodeId,
+        /// The time limit.
+        timeout: Duration,
+    },
     /// Set `max_connections`.
     SetMaxConnections(u32),
     /// F2: scan the binary log to find out whether these transactions change rows.

@@ -131,6 +131,13 @@ pub enum Input {
         /// The result of the login.
         result: Result<(), SqlError>,
     },
+    /// L7: a ping of another member's agent has ended.
+    Pinged {
+        /// The member.
+        node: NodeId,
+        /// The agent has answered in time.
+        answered: bool,
+    },
     /// The server's connection limit and usage.
     Connections(Result<Connections, SqlError>),
     /// The number of replication threads that slept because the disk was full, and were killed.

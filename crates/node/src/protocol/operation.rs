@@ -20,6 +20,8 @@ pub struct StepContext {
     pub members: Members,
     /// The IP addresses of the replication source, if it is configured by name.
     pub source: Vec<String>,
+    /// L3: the number of replicas that must be connected before the marker is written.
+    pub replicas_before_marker: u32,
 }
 
 /// One operation.

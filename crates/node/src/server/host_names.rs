@@ -25,6 +25,7 @@ impl Server {
             drain: self.local.drain_left(cx.now),
             members: cx.peers.account_members(cx.core),
             source: cx.peers.source_addresses(cx.core, &self.local.role),
+            replicas_before_marker: self.local.replicas_before_marker(),
         }
     }
 

@@ -324,6 +324,17 @@ impl Local {
         matches!(self.role, DesiredRole::Primary { closed: false, .. }) && self.promoted.is_none()
     }
 
+    /// L3: returns the replicas that a promotion needs before its marker. A marker that no replica can fetch would put
+    /// this node ahead of all others, so that only it could be elected again.
+    pub(super) fn replicas_before_marker(&self) -> u32 {
+        match self.role {
+            DesiredRole::Primary { acknowledgements, only_while_connected: false, .. } if self.is_promoting() => {
+                acknowledgements
+            }
+            _ => 0,
+        }
+    }
+
     pub(super) fn is_running(&self) -> bool {
         self.mysqld().is_some() || self.server.is_some()
     }

@@ -6,7 +6,7 @@ use crate::{Action, Out, ServerContext};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::CauseCode;
-use xenon_election::{Event, NodeId, Term, Unproved};
+use xenon_election::{Event, LoginFailure, Logins, NodeId, Term};
 use xenon_plan::{PeerLogins, SqlError, Warning};
 
 /// Even a failed handover pauses the clients that are still connected.
@@ -19,6 +19,8 @@ pub(super) struct LoginWatch {
     term: Term,
     servers: BTreeMap<NodeId, Watched>,
     last_attempt: u64,
+    /// The handover target whose next login decides whether the handover continues.
+    proving: Option<NodeId>,
     handed_over_at: Option<Instant>,
     stepped_down_at: Option<Instant>,
 }
@@ -36,23 +38,43 @@ pub(crate) enum Replacement {
 }
 
 impl LoginWatch {
-    /// Returns the members whose servers are not proved to accept a login.
-    pub(super) fn unproved(&self, cx: &ServerContext) -> BTreeMap<NodeId, Unproved> {
-        let members = cx.core.config().into_iter().flat_map(|config| config.members.keys());
-        let unproved = members.filter_map(|id| {
-            let why = match self.servers.get(id).map(|server| &server.logins) {
-                Some(logins) if logins.is_proved() => return None,
-                Some(logins) if logins.is_closed() => Unproved::Closed,
-                Some(logins) if logins.error().is_some() => Unproved::Rejects,
-                _ => Unproved::Unknown,
-            };
-            Some((id.clone(), why))
-        });
-        unproved.collect()
+    /// Returns the servers whose results count. A replica's account need not admit the other replicas yet, because a
+    /// promotion repairs it.
+    fn judged<'a>(&'a self, cx: &'a ServerContext) -> impl Iterator<Item = (&'a NodeId, &'a PeerLogins)> {
+        let is_replica = |id: &NodeId| cx.core.followed().is_some_and(|(leader, _)| leader != id);
+        let servers = self.servers.iter().map(|(id, server)| (id, &server.logins));
+        servers.filter(move |(id, logins)| !(logins.is_account_refused() && is_replica(id)))
     }
 
-    pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
-        self.servers.iter().filter_map(|(id, server)| server.logins.warning(id.as_str()))
+    fn results(&self, cx: &ServerContext) -> Logins {
+        let mut results = Logins::default();
+        for (id, logins) in self.judged(cx) {
+            if logins.is_proved() {
+                results.proved.insert(id.clone());
+            } else if logins.is_closed() {
+                results.failing.insert(id.clone(), LoginFailure::Closed);
+            } else if logins.error().is_some() {
+                results.failing.insert(id.clone(), LoginFailure::Rejects);
+            }
+        }
+        results
+    }
+
+    pub(super) fn warnings<'a>(&'a self, cx: &'a ServerContext) -> impl Iterator<Item = Warning> {
+        self.judged(cx).filter_map(|(id, logins)| logins.warning(id.as_str()))
+    }
+
+    /// Asks for a login that begins after the handover did. An earlier one may predate the fault.
+    fn follow_handover(&mut self, target: Option<&NodeId>) {
+        if self.proving.as_ref() == target {
+            return;
+        }
+        self.proving = target.cloned();
+        if let Some(target) = target {
+            let server = self.servers.entry(target.clone()).or_default();
+            server.running = None;
+            server.logins.prove();
+        }
     }
 }
 
@@ -63,6 +85,7 @@ impl Server {
         let is_same_term = watch.term == cx.core.record().term;
         watch.term = cx.core.record().term;
         watch.servers.retain(|id, _| is_same_term && targets.contains_key(id));
+        watch.follow_handover(cx.core.awaited_login());
         if self.local.clients_first.is_some_and(|until| until > cx.now) {
             return;
         }
@@ -84,15 +107,29 @@ impl Server {
         }
     }
 
-    pub(crate) fn on_logged_in(&mut self, cx: &ServerContext, attempt: u64, result: Result<(), SqlError>) {
-        if let Some(server) = self.logins.servers.values_mut().find(|server| server.running == Some(attempt))
-        {
-            server.running = None;
-            let was_failing = server.logins.error().is_some();
-            server.logins.on_result(cx.now_ms(), result);
-            // The election core learns of the change with the next observation.
-            self.local.observe_soon |= was_failing != server.logins.error().is_some();
-        }
+    /// Returns the event for a handover that waits for this login.
+    #[must_use]
+    pub(crate) fn on_logged_in(
+        &mut self,
+        cx: &ServerContext,
+        attempt: u64,
+        result: Result<(), SqlError>,
+    ) -> Option<Event> {
+        let watch = &mut self.logins;
+        let (id, server) = watch.servers.iter_mut().find(|(_, server)| server.running == Some(attempt))?;
+        let outcome = result.as_ref().map(drop).map_err(|error| PeerLogins::cause(error).to_owned());
+        server.running = None;
+        server.logins.on_result(cx.now_ms(), result);
+        let target = watch.proving.take_if(|target| target == id)?;
+        Some(Event::TargetLogin { target, result: outcome })
+    }
+
+    /// Returns the event that tells the election core of changed results. Observations cannot carry them, because a
+    /// promotion withholds those.
+    #[must_use]
+    pub(crate) fn report_logins(&self, cx: &ServerContext) -> Option<Event> {
+        let results = self.logins.results(cx);
+        (cx.core.logins() != Some(&results)).then_some(Event::Logins(results))
     }
 
     /// Repeats the failed logins without their usual pause.
@@ -144,18 +181,20 @@ impl Server {
 
 /// Returns the host and port of each server that should accept a login from this node now.
 fn targets<'a>(cx: &ServerContext<'a>) -> BTreeMap<&'a NodeId, (&'a str, u16)> {
-    if cx.core.is_open_leader() {
+    if cx.core.is_open_leader() || cx.core.backlog().is_some() {
         // C3: a replica creates the account only after it has applied the history.
         let ready = cx.core.serving_voters().into_iter().filter(|(_, it)| !it.history_pending && !it.stuck);
-        return ready.filter_map(|(id, _)| Some((id, cx.core.server_of(id)?))).collect();
+        let voters = ready.map(|(id, _)| id).chain(cx.core.awaited_login());
+        return voters.filter_map(|id| Some((id, cx.core.server_of(id)?))).collect();
     }
     let is_voter = cx.core.config().is_some_and(|config| config.is_voter(cx.core.id()));
     match cx.core.followed() {
         Some((id, leader)) if leader.open && is_voter && !cx.config.raft.witness => {
-            // T1: the source is the handover target during the preparation.
-            let source = (leader.source_host.as_str(), leader.source_port);
-            let primary = leader.primary.as_deref().map_or(source, |(host, port)| (host.as_str(), *port));
-            BTreeMap::from([(id, primary)])
+            let others = leader.voters.iter().filter_map(|(id, server)| {
+                let (host, port) = server.as_ref()?;
+                Some((id, (host.as_str(), *port)))
+            });
+            others.chain([(id, leader.server())]).collect()
         }
         _ => BTreeMap::new(),
     }

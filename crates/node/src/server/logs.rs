@@ -52,6 +52,15 @@ impl Server {
         out.act(Action::WriteState(StateWrite::removed(StateFile::Position)));
     }
 
+    /// S3: returns whether a replica has left its relay logs behind. Their default names follow the host name.
+    pub(crate) fn has_renamed_relay_logs(&self, paths: &LogPaths) -> bool {
+        self.logs.paths().is_some_and(|before| {
+            before.follows
+                && before.server_uuid == paths.server_uuid
+                && before.relay_log_index.file_name() != paths.relay_log_index.file_name()
+        })
+    }
+
     pub(crate) fn on_logs(&mut self, out: &mut Out, paths: LogPaths) {
         if self.logs.paths.as_ref() == Some(&paths) {
             return;

@@ -252,7 +252,6 @@ impl Server {
             stuck: self.local.health.verdict() == Verdict::Hung,
             failures: self.local.recent_failures(cx.now),
             harmless: self.harmless.known(),
-            unproved: self.logins.unproved(cx),
         }
     }
 

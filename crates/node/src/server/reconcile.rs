@@ -360,7 +360,7 @@ impl Server {
                 .map(|text| Code::ConnectionsExhausted.warning(text)),
         );
         warnings.extend(self.locks.warning(&self.local));
-        warnings.extend(self.logins.warnings());
+        warnings.extend(self.logins.warnings(cx));
         warnings.extend(others);
         self.local.warnings = warnings;
         let waits_for_recovery =
