@@ -47,13 +47,17 @@ pub(crate) enum Mutant {
     ForgetSchedule,
     /// A1, MariaDB: the archive takes the primary's executed set, which includes commits that still wait.
     ArchiveWaitingCommits,
+    /// L7: every login to another member's server counts as successful.
+    TrustLogins,
+    /// L3: the marker is written although no replica is connected, and puts a leader that cannot open ahead.
+    MarkerBeforeReplicas,
     /// L4, MariaDB: a fourth and a fifth node with data vote, though commits wait for one of them only.
     FourthVoter,
 }
 
 impl Mutant {
     /// All mutants except [`Mutant::FourthVoter`], which also disables an election rule.
-    pub(crate) const ALL: [Mutant; 21] = [
+    pub(crate) const ALL: [Mutant; 23] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::OpenBeforeTheMarker,
         Mutant::DropRelayLogs,
@@ -75,6 +79,8 @@ impl Mutant {
         Mutant::PassOverOwn,
         Mutant::ForgetSchedule,
         Mutant::ArchiveWaitingCommits,
+        Mutant::TrustLogins,
+        Mutant::MarkerBeforeReplicas,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -100,6 +106,8 @@ impl Mutant {
             Mutant::PassOverOwn => "pass-over-own",
             Mutant::ForgetSchedule => "forget-schedule",
             Mutant::ArchiveWaitingCommits => "archive-waiting-commits",
+            Mutant::TrustLogins => "trust-logins",
+            Mutant::MarkerBeforeReplicas => "marker-before-replicas",
             Mutant::FourthVoter => "fourth-voter",
         }
     }
@@ -109,6 +117,15 @@ impl Mutant {
         matches!(
             self,
             Mutant::SemiSyncOffBeforeTheDrain | Mutant::DropRelayLogs | Mutant::PointBeforeApplying
+        )
+    }
+
+    /// Returns whether the marker is written without connected replicas. Otherwise an unacknowledged marker is too rare
+    /// for the mutants that mishandle one.
+    pub(crate) fn writes_marker_at_once(self) -> bool {
+        matches!(
+            self,
+            Mutant::MarkerBeforeReplicas | Mutant::CountUnacknowledgedMarker | Mutant::MarkerWaitsForEver
         )
     }
 

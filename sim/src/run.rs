@@ -71,7 +71,7 @@ impl Subject {
 }
 
 /// Rules of the election core that a mutant may break.
-const RULES: [(&str, Rule); 26] = [
+const RULES: [(&str, Rule); 27] = [
     ("freeze-before-standing", Rule::FreezeBeforeCampaign),
     ("votes-of-this-term", Rule::VotesOfThisTerm),
     ("one-vote-a-term", Rule::OneVoteATerm),
@@ -97,6 +97,7 @@ const RULES: [(&str, Rule); 26] = [
     ("lease-needs-records", Rule::LeaseNeedsRecords),
     ("chosen-node-leads", Rule::ChosenNodeLeads),
     ("lower-only-alone", Rule::LowerOnlyAlone),
+    ("prove-successor", Rule::ProveSuccessor),
     ("harden-before-third", Rule::StrictBeforeThirdVoter),
 ];
 
@@ -125,6 +126,7 @@ pub(crate) fn run_covered(schedule: &Schedule, subject: Subject) -> (Outcome, Co
 }
 
 fn outcome_of(mut world: World) -> (Outcome, Coverage) {
+    world.watch_service();
     world.run();
     let coverage = world.coverage.take().unwrap_or_default();
     let healing_us = world.settled.zip(world.healed).map(|(settled, healed)| settled - healed);

@@ -12,7 +12,7 @@ fn batch(from: u64, count: u64, subject: Subject) -> Batch {
 }
 
 #[test]
-fn i1_to_i9_hold_in_some_hundred_runs() {
+fn the_invariants_hold_in_some_hundred_runs() {
     let summary = batch(1, SEEDS, Subject::real()).run(&|line| println!("{line}"));
     assert_eq!(summary.failures, []);
     assert!(summary.elections > SEEDS && summary.acknowledged > SEEDS * 100, "{summary:?}");
@@ -103,6 +103,42 @@ const WAITING_COMMITS: &str = "seed 3 nodes 3 mariadb 1 length 15000
     8000 cut n1 n3 servers 5000
     9800 leader-lost";
 
+/// A replica accepts no connections, and is then given the highest priority.
+const PREFERRED_AND_CLOSED: &str = "seed 1 nodes 3 length 40000
+    8000 port-closed n2 40000
+    9000 prefer n2 10";
+
+/// MariaDB: the first successor accepts no connections when the primary's host is lost.
+const CLOSED_SUCCESSOR: &str = "seed 1 nodes 3 mariadb 1 length 60000
+    8000 port-closed n2 60000
+    8100 leader-lost";
+
+/// The leader that cannot open has no marker, so its voter can still be elected.
+#[test]
+fn a_failed_promotion_does_not_improve_the_rank() {
+    let (_, mutant) =
+        Subject::mutants().into_iter().find(|(name, _)| *name == "marker-before-replicas").unwrap();
+    let schedule = CLOSED_SUCCESSOR.parse().unwrap();
+    let [real, mutant] =
+        [Subject::real(), mutant].map(|subject| run(&schedule, subject, LogOptions::default()));
+    assert_eq!((real.violation, real.elections), (None, 3));
+    assert!(real.acknowledged > 2 * mutant.acknowledged, "{} and {}", real.acknowledged, mutant.acknowledged);
+}
+
+#[test]
+fn an_operator_decides_when_a_majority_is_rolled_back() {
+    for mariadb in [0, 1] {
+        let schedule = format!(
+            "seed 1 nodes 3 mariadb {mariadb} length 40000
+            6000 roll-back n1 25000
+            6000 roll-back n2 25000
+            7000 power-loss n3 24000"
+        );
+        let outcome = run(&schedule.parse().unwrap(), Subject::real(), LogOptions::default());
+        assert_eq!((outcome.violation, outcome.decisions), (None, 1), "mariadb {mariadb}");
+    }
+}
+
 /// This mutant violates no invariant, because a leader with stuck commits eventually steps down.
 #[test]
 fn commits_that_nobody_releases_cost_a_failover() {
@@ -124,6 +160,13 @@ fn fixed_schedules_catch_rare_mutants() {
         ("chosen-node-leads", include_str!("../schedules/all-may-lack-rows.txt"), "I8"),
         ("rescue-with-a-hole", RESCUE_TIMEOUT, "W2"),
         ("archive-waiting-commits", WAITING_COMMITS, "I9"),
+        ("prove-successor", PREFERRED_AND_CLOSED, "I11"),
+        ("trust-logins", "seed 1 nodes 3 length 30000\n8000 port-closed n1 30000", "I12"),
+        (
+            "trust-logins",
+            "seed 1 nodes 3 length 30000\n8000 port-closed n2 30000\n8000 port-closed n3 30000",
+            "I12",
+        ),
         ("kill-hard", CUT_OFF, "I2"),
         ("pass-over-own", CUT_OFF, "I6"),
         ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),

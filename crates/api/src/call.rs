@@ -252,6 +252,18 @@ pub enum Request {
     Explain,
     /// The accounts of this node's server.
     Accounts,
+    /// List the base tables of this node's server, without the server's own.
+    Tables {
+        /// The only database to list.
+        database: Option<String>,
+    },
+    /// Compare tables with the primary's. The caller repeats the request until the comparison has ended.
+    CompareTables {
+        /// Identifies the comparison in repeated requests.
+        id: u64,
+        /// The database and name of each table.
+        tables: Vec<(String, String)>,
+    },
     /// Create an account, which replicates to every node (leader only).
     CreateAccount(NewAccount),
     /// Drop an account (leader only).
@@ -355,6 +367,8 @@ impl Request {
             Request::Report { .. } => "failover show",
             Request::History => "history",
             Request::Explain => "explain",
+            Request::Tables { .. } => "list tables",
+            Request::CompareTables { .. } => "cluster compare",
             Request::Accounts => "mysql getuser",
             Request::CreateAccount(_) => "mysql createuser",
             Request::DropAccount { .. } => "mysql dropuser",
@@ -444,6 +458,8 @@ impl Request {
                 | Request::History
                 | Request::Explain
                 | Request::Accounts
+                | Request::Tables { .. }
+                | Request::CompareTables { .. }
                 | Request::Doctor { .. }
                 | Request::DonorFacts { .. }
                 | Request::FormationFacts

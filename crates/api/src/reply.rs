@@ -4,6 +4,7 @@
 use crate::Request;
 use crate::account::Account;
 use crate::client_port::{PinnedSession, ServerThread};
+use crate::comparison::{ComparisonState, TableEntry};
 use crate::doctor::CheckUp;
 use crate::event::EventPage;
 use crate::formation::FormationFacts;
@@ -72,6 +73,16 @@ pub enum Response {
     Globals {
         /// In the order in which they were asked about.
         variables: Vec<CheckedGlobal>,
+    },
+    /// To [`Request::Tables`].
+    Tables {
+        /// The tables, in no particular order.
+        tables: Vec<TableEntry>,
+    },
+    /// To [`Request::CompareTables`].
+    Comparison {
+        /// The progress or result.
+        state: ComparisonState,
     },
     /// To [`Request::Stacks`].
     Stacks(Box<Stacks>),

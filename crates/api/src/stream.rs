@@ -43,6 +43,9 @@ pub enum Wanted {
     Checksums {
         /// The schema and name of each table.
         tables: Vec<(String, String)>,
+        /// An operator has asked, so no table is too large. Empty lines show that the leader is still reading.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_requested: bool,
     },
 }
 
@@ -80,7 +83,9 @@ impl fmt::Display for Wanted {
         match self {
             Wanted::BinlogTail { .. } => write!(f, "the end of this node's binary log that it lacks"),
             Wanted::Copy { method, .. } => write!(f, "a copy of this node's data by {}", method.word()),
-            Wanted::Checksums { tables } => write!(f, "checksums of {} table(s) of this node", tables.len()),
+            Wanted::Checksums { tables, .. } => {
+                write!(f, "checksums of {} table(s) of this node", tables.len())
+            }
         }
     }
 }

@@ -17,6 +17,7 @@ const GUIDES: &[(&str, &str)] = &[
     ("cluster add", "../install-existing.md#servers-that-have-data"),
     ("cluster force-majority", "../quorum-loss.md"),
     ("cluster pause", "../pause.md"),
+    ("cluster compare", "../rebuild.md#compare-the-replicas-with-the-primary"),
     ("cluster resume", "../pause.md"),
     ("raft trytoleader", "../switchover.md"),
     ("mysql createuser", "../accounts.md"),

@@ -218,7 +218,9 @@ impl Election {
             Some(target) => target.clone(),
             None => match self.best_successor(leader) {
                 Some(best) => best,
-                None if self.has_successor() && self.fit_peers(leader).all(|(id, _)| self.fails_logins(id)) => {
+                None if self.has_successor()
+                    && self.fit_peers(leader).all(|(id, _)| self.fails_logins(id)) =>
+                {
                     return refused(
                         "the replication account cannot log in to the server of any member that could lead",
                         "see why: xenoncli status",

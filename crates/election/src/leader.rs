@@ -254,7 +254,8 @@ impl Election {
             let of_targets = Box::new(leader.reported_of_targets(id));
             let applying = leader.applying_for(id);
             let voters = self.voters_to_check(leader, id);
-            let mut info = LeaderInfo { applying, hands_over_here, target, of_targets, voters, ..info.clone() };
+            let mut info =
+                LeaderInfo { applying, hands_over_here, target, of_targets, voters, ..info.clone() };
             if let Some((host, port)) = below.filter(|_| leader.replicates_from_target(id)) {
                 // T1: the member replicates from the target, but this node remains its leader.
                 info.primary = Some(Box::new((info.source_host, info.source_port)));

@@ -272,6 +272,8 @@ impl Election {
             if let Role::Leader(leader) = &mut self.role {
                 let before = leader.non_voter_acks.take().filter(|_| !strays);
                 leader.non_voter_acks = match (before, had) {
+                    // Commits may be waiting for the lower W, so they would never come to rest.
+                    (Some(before), Some(had)) if before.silent && !had.silent => Some(had),
                     (Some(mut before), Some(had)) => {
                         before.errant.union_with(&had.errant);
                         Some(before)

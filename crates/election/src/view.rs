@@ -141,7 +141,8 @@ impl Election {
     pub fn preparing_for(&self) -> Option<&NodeId> {
         let Role::Leader(leader) = &self.role else { return None };
         let handover = leader.handover.as_ref()?;
-        matches!(handover.stage, HandoverStage::Proving | HandoverStage::Preparing { .. }).then_some(&handover.target)
+        matches!(handover.stage, HandoverStage::Proving | HandoverStage::Preparing { .. })
+            .then_some(&handover.target)
     }
 
     /// The last directive given.

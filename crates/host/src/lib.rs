@@ -10,4 +10,4 @@ pub use environment::{config_overrides, hide_config_overrides};
 pub use file::{AtomicWrite, remove_if_exists, replace_file, set_owner, sync_dir};
 pub use network::{local_hosts, resolve_all};
 pub use proc::{boot_id, hostname, in_container, processes};
-pub use stat::{Stat, StatFile, has_runnable_thread, read_stat};
+pub use stat::{Stat, StatFile, Threads, read_stat, threads_of};

@@ -61,11 +61,29 @@ pub fn read_stat(pid: Pid) -> Option<Stat> {
     StatFile::open(pid).ok()?.read().ok()?
 }
 
-/// Returns whether any thread of the process is using a CPU or waiting for one.
-pub fn has_runnable_thread(pid: i32) -> bool {
+/// What the kernel shows of a process's threads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Threads {
+    /// A thread is using a CPU or waiting for one.
+    Running,
+    /// All threads wait, for example for a lock or a disk.
+    Waiting,
+    /// The process is stopped by a signal or a debugger, or is gone.
+    Stopped,
+}
+
+/// Reads the state of every thread of the process.
+pub fn threads_of(pid: i32) -> Threads {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    let mut stats = threads.filter_map(|thread| parse(&std::fs::read(thread.path().join("stat")).ok()?));
-    stats.any(|stat| stat.state == 'R')
+    let mut found = Threads::Stopped;
+    for stat in threads.filter_map(|thread| parse(&std::fs::read(thread.path().join("stat")).ok()?)) {
+        match stat.state {
+            'T' | 't' => return Threads::Stopped,
+            'R' => return Threads::Running,
+            _ => found = Threads::Waiting,
+        }
+    }
+    found
 }
 
 fn parse(line: &[u8]) -> Option<Stat> {
@@ -94,6 +112,23 @@ mod tests {
         );
         assert!(!parse(line).expect("parsed").is_exiting());
         assert_eq!(parse(b"4242 (x"), None);
+    }
+
+    #[test]
+    fn tells_a_stopped_process_from_a_waiting_one() {
+        let mut child = std::process::Command::new("sleep").arg("600").spawn().expect("sleep");
+        let pid = Pid::from_child(&child);
+        let becomes = |wanted| {
+            let pause = || std::thread::sleep(std::time::Duration::from_millis(10));
+            (0..3000).inspect(|_| pause()).any(|_| threads_of(pid.as_raw_pid()) == wanted)
+        };
+        let waits = becomes(Threads::Waiting);
+        rustix::process::kill_process(pid, rustix::process::Signal::STOP).expect("signal");
+        let is_stopped = becomes(Threads::Stopped);
+        child.kill().expect("kill");
+        child.wait().expect("exit");
+        assert!(waits && is_stopped);
+        assert_eq!(threads_of(rustix::process::getpid().as_raw_pid()), Threads::Running);
     }
 
     #[test]

@@ -4,10 +4,12 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
 use xenon_plan::SqlError;
 
 use crate::MysqlClient;
-use crate::link::{Purpose, text, until};
+use crate::link::{Link, Purpose, text, until};
+use crate::literal::quoted;
 
 /// The databases of the server itself and of MySQL Shell, for `IN`.
 const SYSTEM: &str = "'mysql', 'sys', 'information_schema', 'performance_schema', 'ndbinfo', \
@@ -29,6 +31,19 @@ pub struct Tables {
     pub names: Vec<String>,
     /// The day on which the oldest of them was created, by the server's clock: `2024-03-01`.
     pub since: Option<String>,
+}
+
+/// A table that is not a view.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BaseTable {
+    /// The database.
+    pub database: String,
+    /// The table's name.
+    pub name: String,
+    /// The storage engine.
+    pub engine: String,
+    /// The estimated size without secondary indexes.
+    pub bytes: u64,
 }
 
 impl MysqlClient {
@@ -67,9 +82,7 @@ impl MysqlClient {
         Ok(Databases { names, more: rows.len() > most })
     }
 
-    /// The tables and views of these databases; `None` when there are more than `most`.
-    pub async fn tables(&self, most: usize, deadline: Duration) -> Result<Option<Tables>, SqlError> {
-        let until = until(deadline);
+    async fn open_for_listing(&self, until: Instant) -> Result<Link, SqlError> {
         let mut link = self.open(Purpose::Reading, until).await?;
         if link.dialect().is_mariadb() {
             // The first access to a MEMORY table after a restart is logged as a deletion. A primary must log it, but on
@@ -77,6 +90,39 @@ impl MysqlClient {
             let sql = "SET SESSION sql_log_bin = (CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF'))";
             link.run("listing tables", sql, until).await?;
         }
+        Ok(link)
+    }
+
+    /// The base tables of one database, or of all but the server's own; `None` when there are more than `most`.
+    pub async fn base_tables(
+        &self,
+        database: Option<&str>,
+        most: usize,
+        deadline: Duration,
+    ) -> Result<Option<Vec<BaseTable>>, SqlError> {
+        let until = until(deadline);
+        let mut link = self.open_for_listing(until).await?;
+        let only = database.map_or_else(String::new, |name| format!("AND TABLE_SCHEMA = {}", quoted(name)));
+        let sql = format!(
+            "SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE, DATA_LENGTH FROM information_schema.TABLES \
+             WHERE LOWER(CONVERT(TABLE_SCHEMA USING utf8mb4)) NOT IN ({SYSTEM}) AND TABLE_TYPE NOT LIKE '%VIEW' \
+             {only} LIMIT {}",
+            most.saturating_add(1)
+        );
+        let rows = link.query("listing tables", sql, until).await?.into_iter().next().unwrap_or_default();
+        let tables = rows.iter().map(|row| BaseTable {
+            database: text(row, 0).unwrap_or_default(),
+            name: text(row, 1).unwrap_or_default(),
+            engine: text(row, 2).unwrap_or_default(),
+            bytes: text(row, 3).and_then(|bytes| bytes.parse().ok()).unwrap_or(0),
+        });
+        Ok((rows.len() <= most).then(|| tables.collect()))
+    }
+
+    /// The tables and views of these databases; `None` when there are more than `most`.
+    pub async fn tables(&self, most: usize, deadline: Duration) -> Result<Option<Tables>, SqlError> {
+        let until = until(deadline);
+        let mut link = self.open_for_listing(until).await?;
         let sql = format!(
             "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), DATE_FORMAT(CREATE_TIME, '%Y-%m-%d') \
              FROM information_schema.TABLES \

@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use xenon_gtid::GtidSet;
+use xenon_gtid::{GtidSet, mariadb};
 use xenon_mysqld::Table;
 use xenon_plan::SqlError;
 
@@ -24,6 +24,11 @@ const SETTINGS: &str = "SET SESSION transaction_isolation = 'REPEATABLE-READ', l
      time_zone = '+00:00', information_schema_stats_expiry = 0";
 const OPEN: &str = "SELECT @@GLOBAL.gtid_executed; START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY; \
      SELECT @@GLOBAL.gtid_owned, @@GLOBAL.gtid_executed";
+const SETTINGS_MARIADB: &str = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ; \
+     SET SESSION lock_wait_timeout = 1, time_zone = '+00:00', max_statement_time = 0";
+/// The snapshot is at `gtid_binlog_pos` if it covers the binary log up to the end that the last statement shows.
+const OPEN_MARIADB: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY; \
+     SHOW STATUS LIKE 'Binlog\\_snapshot\\_%'; SELECT @@GLOBAL.gtid_binlog_pos; SHOW MASTER STATUS";
 
 /// A transaction that sees the tables as they were at [`Snapshot::position`]. It holds no locks between two calls, and
 /// ends when it is dropped.
@@ -40,36 +45,76 @@ impl MysqlClient {
     /// [`SqlError::Timeout`] also when commits follow one another too closely.
     pub async fn snapshot(&self, deadline: Duration) -> Result<Snapshot, SqlError> {
         let until = until(deadline);
-        let mut link = self.open(Purpose::Reading, until).await?;
-        if link.dialect().is_mariadb() {
-            return Err(SqlError::unsupported(OPENING, "tables of MariaDB servers are not compared"));
+        let mut link = self.open_for_snapshot(until).await?;
+        // An inexact snapshot can only show that tables are the same, so it is the second choice.
+        let accepts_inexact = Instant::now() + deadline / 2;
+        loop {
+            if let Some((position, exact)) = begin(&mut link, until).await?
+                && (exact || Instant::now() >= accepts_inexact)
+            {
+                return Ok(Snapshot { link, position, exact });
+            }
+            pause(until, deadline, "between two commits").await?;
         }
+    }
+
+    /// Opens a snapshot when this replica is at `position`, where its source has to rest meanwhile.
+    ///
+    /// # Errors
+    /// [`SqlError::Timeout`] also when the replica has passed the position.
+    pub async fn snapshot_at(&self, position: &GtidSet, deadline: Duration) -> Result<Snapshot, SqlError> {
+        let until = until(deadline);
+        let mut link = self.open_for_snapshot(until).await?;
+        loop {
+            if let Some((found, true)) = begin(&mut link, until).await?
+                && found == *position
+            {
+                return Ok(Snapshot { link, position: found, exact: true });
+            }
+            pause(until, deadline, "at the primary's position").await?;
+        }
+    }
+
+    async fn open_for_snapshot(&self, until: Instant) -> Result<Link, SqlError> {
+        let mut link = self.open(Purpose::Reading, until).await?;
         if link.dialect().is_mysql57() {
             return Err(SqlError::unsupported(OPENING, "tables of MySQL 5.7 servers are not compared"));
         }
-        link.run(OPENING, SETTINGS, until).await?;
-        loop {
-            let sets = link.query(OPENING, OPEN, until).await?;
-            let read = |index: usize, column: usize| {
-                let value = sets.get(index).and_then(|rows| rows.first()).and_then(|row| text(row, column));
-                value.ok_or_else(|| SqlError::decode(OPENING, "no GTIDs"))
-            };
-            let set = |text: String| {
-                GtidSet::from_str(&text).map_err(|error| SqlError::decode(OPENING, error.to_string()))
-            };
-            let position = set(read(0, 0)?)?;
-            if position == set(read(2, 1)?)? {
-                // A commit in progress may be visible before it enters `gtid_executed`.
-                let exact = read(2, 0)?.is_empty();
-                return Ok(Snapshot { link, position, exact });
-            }
-            if Instant::now() + RETRY_INTERVAL >= until {
-                let after_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
-                return Err(SqlError::Timeout { what: format!("{OPENING} between two commits"), after_ms });
-            }
-            tokio::time::sleep(RETRY_INTERVAL).await;
-        }
+        let settings = if link.dialect().is_mariadb() { SETTINGS_MARIADB } else { SETTINGS };
+        link.run(OPENING, settings, until).await?;
+        Ok(link)
     }
+}
+
+/// Starts a transaction. Returns its position and whether that is exact, or `None` if a commit came in between.
+async fn begin(link: &mut Link, until: Instant) -> Result<Option<(GtidSet, bool)>, SqlError> {
+    let is_mariadb = link.dialect().is_mariadb();
+    let sets = link.query(OPENING, if is_mariadb { OPEN_MARIADB } else { OPEN }, until).await?;
+    let read = |set: usize, row: usize, column: usize| {
+        let value = sets.get(set).and_then(|rows| text(rows.get(row)?, column));
+        value.ok_or_else(|| SqlError::decode(OPENING, "no position"))
+    };
+    if is_mariadb {
+        let position =
+            mariadb::set_of(&read(2, 0, 0)?).ok_or_else(|| SqlError::decode(OPENING, "no GTIDs"))?;
+        let is_at_end = read(1, 0, 1)? == read(3, 0, 0)? && read(1, 1, 1)? == read(3, 0, 1)?;
+        return Ok(is_at_end.then_some((position, true)));
+    }
+    let set =
+        |text: String| GtidSet::from_str(&text).map_err(|error| SqlError::decode(OPENING, error.to_string()));
+    let position = set(read(0, 0, 0)?)?;
+    // A commit in progress may be visible before it enters `gtid_executed`.
+    let exact = read(2, 0, 0)?.is_empty();
+    Ok((position == set(read(2, 0, 1)?)?).then_some((position, exact)))
+}
+
+async fn pause(until: Instant, deadline: Duration, when: &str) -> Result<(), SqlError> {
+    if Instant::now() + RETRY_INTERVAL >= until {
+        let after_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
+        return Err(SqlError::Timeout { what: format!("{OPENING} {when}"), after_ms });
+    }
+    tokio::time::sleep(RETRY_INTERVAL).await;
+    Ok(())
 }
 
 impl Snapshot {

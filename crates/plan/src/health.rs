@@ -28,6 +28,9 @@ pub enum Probe {
     /// The server did not answer within the deadline, but its threads are running. Probes queue behind clients in a
     /// thread pool, and on a host without free CPU time.
     Busy,
+    /// The server did not answer within the deadline, and is neither running nor stopped. It is deadlocked, or waits
+    /// for its disk or its clients' locks.
+    Waiting,
     /// The server (or the kernel) refused the connection, or said that it shuts down.
     Refused,
     /// The server is alive, but has no free connection or refuses the login.
@@ -84,7 +87,11 @@ impl Health {
 
     /// A probe has ended.
     pub fn on_probe(&mut self, probe: Probe) {
-        self.silences = if probe == Probe::TimedOut { self.silences.saturating_add(1) } else { 0 };
+        self.silences = if matches!(probe, Probe::TimedOut | Probe::Waiting) {
+            self.silences.saturating_add(1)
+        } else {
+            0
+        };
         self.verdict = match (probe, self.verdict) {
             // Ignore late results for a process that has exited.
             (_, Verdict::Dead) => Verdict::Dead,
@@ -97,11 +104,11 @@ impl Health {
             (_, Verdict::Starting) => Verdict::Starting,
             // A hung server refuses connections once its listen queue is full. That is not a shutdown, and the verdict
             // must remain for D3 to apply.
-            (Probe::Refused | Probe::TimedOut, Verdict::Hung) => Verdict::Hung,
+            (Probe::Refused | Probe::TimedOut | Probe::Waiting, Verdict::Hung) => Verdict::Hung,
             (Probe::Refused, _) => Verdict::Dying,
-            (Probe::TimedOut, Verdict::Dying) => Verdict::Dying,
-            (Probe::TimedOut, Verdict::Missing(misses)) => self.missed(misses + 1),
-            (Probe::TimedOut, Verdict::Serving) => self.missed(1),
+            (Probe::TimedOut | Probe::Waiting, Verdict::Dying) => Verdict::Dying,
+            (Probe::TimedOut | Probe::Waiting, Verdict::Missing(misses)) => self.missed(misses + 1),
+            (Probe::TimedOut | Probe::Waiting, Verdict::Serving) => self.missed(1),
         };
     }
 

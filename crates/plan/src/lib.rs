@@ -73,7 +73,7 @@ pub use logins::Logins;
 pub use non_members::{
     Acknowledgers, AcknowledgingList, AcknowledgingReplica, NON_MEMBER_TIMEOUT_MS, NonMembers,
 };
-pub use overload::Overload;
+pub use overload::{Overload, Witnessed};
 pub use peer_logins::PeerLogins;
 pub use promote::{NO_TIMEOUT_MS, has_marker, is_promoted};
 pub use query_results::{

@@ -78,6 +78,11 @@ impl World {
             Action::ClosePorts => self.send_input(at, 20 * MS, Input::PortsClosed),
             Action::AwaitDrain { .. } | Action::ListPinned { .. } | Action::DescribeSession { .. } => {}
             Action::LogIn { attempt, node, timeout, .. } => self.log_in(at, attempt, &node, timeout),
+            Action::Ping { node, timeout } => {
+                let answered = node_of(node.as_str()).is_some_and(|to| self.reaches(at, to));
+                let delay = if answered { 2 * MS } else { u64::try_from(timeout.as_micros()).unwrap_or(0) };
+                self.send_input(at, delay, Input::Pinged { node, answered });
+            }
             Action::AskSources { own, servers } => {
                 let answers = servers.into_iter().filter_map(|(id, ..)| {
                     let server = &self.nodes[node_of(id.as_str())?];

@@ -30,7 +30,7 @@ use observer::Observer;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 use xenon_election::{Election, Record, Term};
-use xenon_node::{DiskTarget, Input, Node, StateFile};
+use xenon_node::{AgentWarnings, DiskTarget, Input, Node, StateFile};
 
 /// The most inputs queued for a hung agent. A real sender would block on further ones until they are outdated.
 const INBOX_MAX: usize = 200;
@@ -144,7 +144,9 @@ impl World {
     /// Passes one input to the node.
     fn turn(&mut self, at: usize, input: Input) {
         let (now, unix_ms) = (self.host_clock(at, self.now), BEGAN_UNIX_MS + self.now / MS);
+        let state_not_saved = self.nodes[at].state_disk.fail.then(|| "its disk cannot be written".to_owned());
         if let Some(agent) = self.nodes[at].agent.as_mut() {
+            agent.node.set_agent_warnings(AgentWarnings { state_not_saved, ..AgentWarnings::default() });
             agent.node.handle(now, unix_ms, input);
         }
         self.check_throttle(at);

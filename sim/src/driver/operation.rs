@@ -38,6 +38,8 @@ pub(crate) struct Operation {
     purpose: Purpose,
     /// D1: the remaining time for closing writes.
     drain: Us,
+    /// L3: the replicas that must connect before the marker is written.
+    replicas_before_marker: u32,
     steps: VecDeque<Planned>,
     stage: Stage,
     /// The mysqld process to which the control connection leads.
@@ -101,12 +103,16 @@ fn us(duration: Duration) -> Us {
 impl World {
     pub(super) fn operate(&mut self, at: usize, id: u64, op: Op, clear: bool) {
         let mut drain_left = 0;
+        let mut replicas_before_marker = 0;
         let (purpose, steps) = match op {
             Op::Steps(mut steps, context) => {
                 if let Some(mutant) = &self.setup.mutant {
                     mutant.change(&mut steps);
                 }
                 drain_left = us(context.drain);
+                if !self.setup.mutant.is_some_and(Mutant::writes_marker_at_once) {
+                    replicas_before_marker = context.replicas_before_marker;
+                }
                 (Purpose::Plan, steps)
             }
             Op::Freeze(_, freeze) => {
@@ -135,6 +141,7 @@ impl World {
             agent,
             purpose,
             drain: drain_left,
+            replicas_before_marker,
             steps: steps.into(),
             stage,
             control: None,
@@ -174,7 +181,9 @@ impl World {
             server.closing = Closing::Orphaned;
             return;
         }
-        if operation.marker.is_none() && self.rng.percent(50) {
+        let awaits_replicas =
+            matches!(planned.step, Step::WriteMarker { .. }) && operation.replicas_before_marker > 0;
+        if operation.marker.is_none() && !awaits_replicas && self.rng.percent(50) {
             let step = planned.step.clone();
             if self.nodes[at].mysqld.hung {
                 self.nodes[at].orphans.push(step);
@@ -339,11 +348,24 @@ impl World {
         let Some(operation) = &self.nodes[at].operation else { return false };
         let late = self.now >= operation.until_us;
         let Some(step) = operation.steps.front().map(|planned| planned.step.clone()) else { return false };
+        if matches!(step, Step::WriteMarker { .. }) && !self.may_write_marker(at) {
+            return late && self.failed(at, "too few replicas have connected in time".to_owned());
+        }
         match self.statement(at, &step, late) {
             StatementState::Waits => false,
             StatementState::Failed(why) => self.failed(at, why),
             StatementState::Ended(outcome) => self.ended(at, outcome),
         }
+    }
+
+    /// L3: returns whether enough replicas have been connected during this operation.
+    fn may_write_marker(&mut self, at: usize) -> bool {
+        let connected = self.semi_sync_clients(at);
+        let Some(operation) = self.nodes[at].operation.as_mut() else { return false };
+        if connected >= operation.replicas_before_marker {
+            operation.replicas_before_marker = 0;
+        }
+        operation.replicas_before_marker == 0
     }
 
     fn failed(&mut self, at: usize, why: String) -> bool {

@@ -18,13 +18,29 @@ pub(crate) const DATA_DIR: &str = "/data";
 
 impl World {
     pub(super) fn log_in(&mut self, at: usize, attempt: u64, node: &NodeId, timeout: Duration) {
-        let Some(target) = self.nodes.iter().find(|target| target.id == *node) else { return };
-        if target.host_up && target.mysqld.answers() && self.network.connects(at, target.at) {
-            return self.send_input(at, 3 * MS, Input::LoggedIn { attempt, result: Ok(()) });
-        }
         let after_ms = u64::try_from(timeout.as_millis()).unwrap_or(0);
-        let result = Err(SqlError::Timeout { what: "connecting".to_owned(), after_ms });
-        self.send_input(at, after_ms * MS, Input::LoggedIn { attempt, result });
+        let result = self.login_result(at, node, after_ms);
+        let delay_ms = if matches!(result, Err(SqlError::Timeout { .. })) { after_ms } else { 3 };
+        self.send_input(at, delay_ms * MS, Input::LoggedIn { attempt, result });
+    }
+
+    fn login_result(&self, at: usize, node: &NodeId, after_ms: u64) -> Result<(), SqlError> {
+        if self.setup.mutant == Some(Mutant::TrustLogins) {
+            return Ok(());
+        }
+        let what = "connecting".to_owned();
+        let target = self.nodes.iter().find(|target| target.id == *node);
+        let reached =
+            target.filter(|it| it.host_up && it.mysqld.answers() && self.network.connects(at, it.at));
+        match reached.map(|target| &target.mysqld) {
+            None => Err(SqlError::Timeout { what, after_ms }),
+            Some(server) if server.lacks_threads => {
+                let message = "Can't create a new thread".to_owned();
+                Err(SqlError::Server { what, code: 1135, state: "HY000".to_owned(), message })
+            }
+            Some(server) if server.is_full => Err(SqlError::TooManyConnections { what, code: 1040 }),
+            Some(_) => Ok(()),
+        }
     }
 
     pub(super) fn ask(&mut self, at: usize, question: Query) {
@@ -64,7 +80,7 @@ impl World {
             Query::Logs => Input::Logs(Box::new(LogPaths {
                 data_dir: PathBuf::from(DATA_DIR),
                 binlog_index: Some(PathBuf::from("/data/binlog.index")),
-                relay_log_index: PathBuf::from("/data/relay.index"),
+                relay_log_index: PathBuf::from(format!("/data/host{}-relay.index", server.renames)),
                 log_replica_updates: true,
                 follows: server.channel.is_some(),
                 purged: if server.is_mariadb { GtidSet::new() } else { server.purged.clone() },

@@ -13,7 +13,7 @@ impl super::History {
     }
 
     /// Returns all transactions that were acknowledged to clients.
-    pub(super) fn all_acknowledged(&self) -> GtidSet {
+    pub(crate) fn all_acknowledged(&self) -> GtidSet {
         let mut all = GtidSet::new();
         self.acknowledged.values().for_each(|set| all.union_with(set));
         all

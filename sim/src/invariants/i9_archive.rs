@@ -4,7 +4,6 @@
 //! so it holds a subset.
 
 use crate::mutants::Mutant;
-use crate::mysqld::NO_ROWS;
 use crate::world::World;
 use std::collections::BTreeMap;
 use xenon_election::Term;
@@ -38,7 +37,7 @@ impl World {
         let before = archive.positions.insert(at, position.clone()).unwrap_or_default();
         let archived = archive.transactions.entry(committed.term).or_default();
         for tx in self.nodes[at].mysqld.binlog.iter().rev().take_while(|tx| !before.contains(&tx.gtid)) {
-            if tx.content != NO_ROWS && position.contains(&tx.gtid) {
+            if !tx.is_empty() && position.contains(&tx.gtid) {
                 archived.insert(tx.gtid);
             }
         }

@@ -1,6 +1,8 @@
 //! The protocol's invariants (section 10), one per file. They check the actual state, not the agents' view of it.
 
 mod i10_one_cluster;
+mod i11_no_harm;
+mod i12_healthy;
 mod i1_one_leader;
 mod i2_i3_acknowledged;
 mod i4_identity;
@@ -11,6 +13,7 @@ mod i8_no_dead_end;
 mod i9_archive;
 mod l2_open;
 mod s3_relay_logs;
+mod service;
 mod throttle;
 mod w_last_copy;
 
@@ -26,7 +29,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I10, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I12, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,
@@ -44,6 +47,8 @@ pub(crate) struct History {
     /// The transactions that were on a volume when it was lost.
     pub(crate) on_lost_volumes: GtidSet,
     archive: i9_archive::Archive,
+    harm: i11_no_harm::Harm,
+    pub(crate) health: i12_healthy::HealthClaim,
     /// The transaction that each GTID identifies.
     identities: BTreeMap<Gtid, Tx>,
     /// The newest config that a majority of its voters had, in the term of the leader that made it.

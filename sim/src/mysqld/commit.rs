@@ -26,6 +26,10 @@ impl World {
         if server.hung || server.disk_full || server.closing != Closing::No {
             return Write::Silence;
         }
+        // S3.19: a write would reuse a GTID before any agent can notice. I8 fails if such a primary keeps its role.
+        if server.was_reset() {
+            return Write::Refused;
+        }
         let passes_read_only =
             self.setup.mutant == Some(crate::mutants::Mutant::WritePassesReadOnly) && server.pooled.is_some();
         if (server.read_only || server.super_read_only) && !passes_read_only || server.offline {
@@ -43,10 +47,14 @@ impl World {
     /// FLUSH: `super_read_only` does not refuse it.
     pub(crate) fn flush(&mut self, at: usize) {
         let server = &self.nodes[at].mysqld;
-        if !server.answers() || server.disk_full || self.nodes[at].witness {
+        if !server.answers() || server.disk_full || server.was_reset() || self.nodes[at].witness {
             return;
         }
         let tx = Tx { gtid: server.next_gtid(), content: NO_ROWS, term: server.term };
+        // No agent can keep an administrator from reusing a GTID on a server that was rolled back.
+        if self.history.on_lost_volumes.contains(&tx.gtid) {
+            return;
+        }
         // Like a marker, it does not hold super_read_only while it waits (seen on 9.7.4).
         self.append(at, tx, Waiter::Marker);
     }
@@ -54,12 +62,19 @@ impl World {
     /// Commits an administrator's row on a replica. The cluster promises nothing about that row.
     pub(crate) fn write_on_replica(&mut self, at: usize) {
         let server = &self.nodes[at].mysqld;
-        if !server.answers() || server.disk_full || server.source_on || server.channel.is_none() {
+        if !server.answers()
+            || server.disk_full
+            || server.was_reset()
+            || server.source_on
+            || server.channel.is_none()
+        {
             return;
         }
         self.contents += 1;
         let tx = Tx { gtid: server.next_gtid(), content: self.contents, term: server.term };
-        self.append(at, tx, Waiter::Nobody);
+        if !self.history.on_lost_volumes.contains(&tx.gtid) {
+            self.append(at, tx, Waiter::Nobody);
+        }
     }
 
     /// Commits empty transactions for other members' harmless GTIDs.

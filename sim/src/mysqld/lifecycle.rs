@@ -186,6 +186,21 @@ impl World {
         }
     }
 
+    /// Restarts agent and mysqld under another host name. The server no longer finds its relay logs.
+    pub(crate) fn rename_host(&mut self, at: usize, for_ms: u64) {
+        if !self.nodes[at].host_up {
+            return;
+        }
+        self.disturb(at, for_ms);
+        self.kill_agent(at, for_ms);
+        self.end_server(at, "killed");
+        let server = &mut self.nodes[at].mysqld;
+        let lost: Vec<_> = server.relay.drain(..).collect();
+        server.forget_received(&lost);
+        server.renames += 1;
+        self.start_server(at);
+    }
+
     /// The host loses power: the binlog is synced at every commit, the relay log is not.
     pub(crate) fn lose_power(&mut self, at: usize) {
         self.end_server(at, "power loss");

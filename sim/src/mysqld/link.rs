@@ -109,6 +109,7 @@ impl World {
             self.acknowledge(source, replica, next);
         }
         self.send_to_replicas(source);
+        self.wake_operation(source);
     }
 
     /// Sends new binlog transactions to all connected replicas.
@@ -320,6 +321,21 @@ impl World {
     pub(crate) fn acknowledging(&self, at: usize) -> Vec<(u64, usize)> {
         let counts = |link: &Link| link.source == at && link.source_open && link.began && link.semi_sync;
         self.links.iter().filter(|(_, link)| counts(link)).map(|(id, link)| (*id, link.replica)).collect()
+    }
+
+    /// Returns whether a commit on this server would get the acknowledgements that it waits for.
+    pub(crate) fn is_acknowledged(&self, at: usize) -> bool {
+        let server = &self.nodes[at].mysqld;
+        let works = |(id, replica): &(u64, usize)| {
+            let server = &self.nodes[*replica].mysqld;
+            self.links.get(id).is_some_and(|link| link.replica_open)
+                && self.path_is_open(at, *replica)
+                && self.path_is_open(*replica, at)
+                && server.makes_progress()
+                && !server.disk_full
+        };
+        let working = self.acknowledging(at).into_iter().filter(works).count();
+        !server.source_on || server.fell_back_to_async || working >= server.wait_for as usize
     }
 
     fn path_is_open(&self, from: usize, to: usize) -> bool {

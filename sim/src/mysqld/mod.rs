@@ -127,6 +127,10 @@ pub(crate) struct Mysqld {
     pub(crate) survived: usize,
     /// The last process ended with a clean shutdown.
     pub(crate) ended_cleanly: bool,
+    /// The number of host names that the server has had before, each with its own relay log names.
+    pub(crate) renames: u32,
+    /// The transactions that a reset of the binary log has removed from the GTID set. The tables still have them.
+    pub(crate) forgotten: Vec<Tx>,
     /// The agent's account has a password that the agent does not know.
     pub(crate) denies_agent: bool,
     // The process.
@@ -156,6 +160,8 @@ pub(crate) struct Mysqld {
     pub(crate) pooled: Option<Pooled>,
     /// Clients hold every connection but the one that the agent observes through.
     pub(crate) is_full: bool,
+    /// The server can create no thread for a new connection from another host.
+    pub(crate) lacks_threads: bool,
     /// The threads of a server that does not answer are running.
     pub(crate) is_busy: bool,
     pub(crate) source_on: bool,
@@ -214,9 +220,15 @@ pub(crate) struct Data {
     purged: GtidSet,
     term: Term,
     marker: Option<Gtid>,
+    forgotten: Vec<Tx>,
 }
 
 impl Data {
+    /// Returns whether both are states of the same data directory.
+    pub(crate) fn is_of(&self, server: &Mysqld) -> bool {
+        self.uuid == server.uuid && self.dir == server.dir
+    }
+
     /// Returns the transactions of the binlog and the relay log.
     pub(crate) fn received(&self) -> GtidSet {
         self.binlog.iter().map(|tx| tx.gtid).collect::<GtidSet>().union(&self.retrieved)
@@ -243,6 +255,8 @@ impl Mysqld {
             in_earlier_files: 0,
             survived: 0,
             ended_cleanly: true,
+            renames: 0,
+            forgotten: Vec::new(),
             denies_agent: false,
             process: Process::Down,
             number: 0,
@@ -261,6 +275,7 @@ impl Mysqld {
             waiting: VecDeque::new(),
             pooled: None,
             is_full: false,
+            lacks_threads: false,
             is_busy: false,
             source_on: false,
             wait_for: 1,
@@ -304,7 +319,49 @@ impl Mysqld {
             purged: self.executed.clone(),
             term: self.term,
             marker: self.marker,
+            forgotten: Vec::new(),
         }
+    }
+
+    /// Returns a snapshot of the volume, with its logs.
+    pub(crate) fn snapshot(&self) -> Data {
+        Data {
+            binlog: self.binlog.clone(),
+            harmless: self.harmless.clone(),
+            relay: self.relay.clone(),
+            retrieved: self.retrieved.clone(),
+            slave_pos: self.slave_pos,
+            purged_until: self.purged_until,
+            purged: self.purged.clone(),
+            forgotten: self.forgotten.clone(),
+            ..self.copy(self.uuid, self.dir)
+        }
+    }
+
+    /// RESET BINARY LOGS AND GTIDS.
+    pub(crate) fn reset_binlog(&mut self) {
+        let mut emptied = self.snapshot();
+        emptied.forgotten.append(&mut emptied.binlog);
+        emptied.harmless = GtidSet::new();
+        emptied.purged = GtidSet::new();
+        emptied.purged_until = 0;
+        self.swap(emptied);
+        self.acknowledged.clear();
+    }
+
+    pub(crate) fn was_reset(&self) -> bool {
+        !self.forgotten.is_empty()
+    }
+
+    /// Adds the forgotten transactions to `gtid_purged`.
+    pub(crate) fn undo_reset(&mut self) {
+        let mut data = self.snapshot();
+        let mut forgotten = std::mem::take(&mut data.forgotten);
+        forgotten.retain(|tx| !self.in_binlog.contains(&tx.gtid));
+        data.purged.union_with(&forgotten.iter().map(|tx| tx.gtid).collect());
+        data.purged_until += forgotten.len();
+        data.binlog.splice(..0, forgotten);
+        self.swap(data);
     }
 
     /// Replaces the data directory of a stopped server, and returns the old one.
@@ -321,6 +378,7 @@ impl Mysqld {
         std::mem::swap(&mut self.purged, &mut data.purged);
         std::mem::swap(&mut self.term, &mut data.term);
         std::mem::swap(&mut self.marker, &mut data.marker);
+        std::mem::swap(&mut self.forgotten, &mut data.forgotten);
         self.in_binlog = self.binlog.iter().map(|tx| tx.gtid).collect();
         self.executed = self.in_binlog.clone();
         (self.committed, self.survived) = (self.binlog.len(), self.binlog.len());

@@ -123,7 +123,13 @@ impl World {
         let channel = self.nodes[at].mysqld.channel.as_ref()?;
         let source = node_of(&channel.source.host)?;
         let node = self.nodes.get(source).filter(|_| source != at)?;
-        let open = node.host_up && self.network.connects(at, source) && node.mysqld.answers();
+        // An empty server has no replication account until it is promoted.
+        let has_account = !node.mysqld.binlog.is_empty() || node.mysqld.source_on || node.mysqld.was_reset();
+        let open = has_account
+            && node.host_up
+            && self.network.connects(at, source)
+            && node.mysqld.answers()
+            && !node.mysqld.lacks_threads;
         open.then_some(source)
     }
 

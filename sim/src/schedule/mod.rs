@@ -126,6 +126,14 @@ pub(crate) enum Fault {
     ConnectionsFull { node: usize, for_ms: u64 },
     /// A firewall drops new connections from other nodes to mysqld. Existing ones continue.
     PortClosed { node: usize, for_ms: u64 },
+    /// mysqld can create no thread, so it refuses new connections from other hosts. Existing ones continue.
+    ThreadsExhausted { node: usize, for_ms: u64 },
+    /// The agent and mysqld are killed, and a service manager starts mysqld under another host name.
+    RenameHost { node: usize, for_ms: u64 },
+    /// A snapshot of the data volume is taken. After `for_ms`, agent and mysqld are killed and the snapshot is restored.
+    RollBack { node: usize, for_ms: u64 },
+    /// An administrator resets the binary log.
+    ResetBinlog { node: usize },
     /// mysqld answers nothing, although its threads run.
     Overload { node: usize, for_ms: u64 },
     /// A long write statement runs, unless its session is killed.
@@ -189,6 +197,10 @@ impl Fault {
             | F::ConnectionsFull { node, .. }
             | F::Overload { node, .. }
             | F::PortClosed { node, .. }
+            | F::ThreadsExhausted { node, .. }
+            | F::RenameHost { node, .. }
+            | F::RollBack { node, .. }
+            | F::ResetBinlog { node }
             | F::LongStatement { node, .. }
             | F::HugeStatement { node, .. }
             | F::DropRelayLogs { node }
@@ -221,6 +233,7 @@ impl Fault {
             | F::RelaxSync { .. }
             | F::ErrantWrite { .. }
             | F::DropRelayLogs { .. }
+            | F::ResetBinlog { .. }
             | F::LeaderLost
             | F::Prefer { .. }
             | F::HandOver { .. }
@@ -253,6 +266,9 @@ impl Fault {
             | F::ConnectionsFull { for_ms, .. }
             | F::Overload { for_ms, .. }
             | F::PortClosed { for_ms, .. }
+            | F::ThreadsExhausted { for_ms, .. }
+            | F::RenameHost { for_ms, .. }
+            | F::RollBack { for_ms, .. }
             | F::LongStatement { for_ms, .. }
             | F::HugeStatement { for_ms, .. }
             | F::Pause { for_ms }

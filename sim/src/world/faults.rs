@@ -20,11 +20,13 @@ impl Traffic {
 impl World {
     pub(crate) fn begin_fault(&mut self, index: usize) {
         let Some(fault) = self.schedule.entries.get(index).map(|entry| entry.fault) else { return };
-        if self.healed.is_some() || !self.targets_existing_nodes(fault) {
+        if self.healed.is_some() || self.history.health.is_on_trial() || !self.targets_existing_nodes(fault) {
             return;
         }
         self.log.write(self.now, "-", "fault", || fault.to_string());
         self.record_fault(&fault.kind(), fault.node());
+        self.note_fault_for_harm(fault);
+        self.history.health.restart();
         use Fault as F;
         match fault {
             F::AgentKill { node, for_ms } => {
@@ -46,6 +48,10 @@ impl World {
                 self.nodes[node].mysqld.is_busy = true;
             }
             F::PortClosed { node, .. } => self.network.set_port_closed(node, true),
+            F::ThreadsExhausted { node, .. } => self.nodes[node].mysqld.lacks_threads = true,
+            F::RenameHost { node, for_ms } => self.rename_host(node, for_ms),
+            F::RollBack { node, .. } => self.take_snapshot(node),
+            F::ResetBinlog { node } => self.reset_binlog(node),
             F::ServerStop { node } => self.shut_server_down(node),
             F::ServerSlow { node, for_ms } => {
                 self.disturb(node, for_ms);
@@ -113,7 +119,7 @@ impl World {
 
     pub(crate) fn end_fault(&mut self, index: usize) {
         let Some(fault) = self.schedule.entries.get(index).map(|entry| entry.fault) else { return };
-        if self.healed.is_some() || !self.targets_existing_nodes(fault) {
+        if self.healed.is_some() || self.history.health.is_on_trial() || !self.targets_existing_nodes(fault) {
             return;
         }
         self.log.write(self.now, "-", "over", || fault.to_string());
@@ -126,6 +132,8 @@ impl World {
                 self.continue_server(node);
             }
             F::PortClosed { node, .. } => self.network.set_port_closed(node, false),
+            F::ThreadsExhausted { node, .. } => self.nodes[node].mysqld.lacks_threads = false,
+            F::RollBack { node, .. } => self.restore_snapshot(node),
             F::ServerSlow { node, .. } => self.nodes[node].mysqld.slow = false,
             F::ApplierSlow { node, .. } => self.nodes[node].mysqld.applier_slow = false,
             F::ApplierBroken { node, .. } => self.nodes[node].mysqld.has_stray_row = false,
@@ -246,6 +254,8 @@ impl World {
             node.mysqld.applier_busy = false;
             node.mysqld.denies_agent = false;
             node.mysqld.is_full = false;
+            node.mysqld.is_busy = false;
+            node.mysqld.lacks_threads = false;
             self.write_notes(at);
             self.end_writing(at);
             self.fill_disk(at, false);

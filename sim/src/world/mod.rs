@@ -13,9 +13,9 @@ use crate::driver::{Agent, Operation, RebuildFiles, ReplyTo, RewindState};
 use crate::invariants::History;
 use crate::log::Log;
 use crate::mutants::Mutant;
-use crate::mysqld::Mysqld;
 use crate::mysqld::link::Link;
 use crate::mysqld::mariadb;
+use crate::mysqld::{Data, Mysqld};
 use crate::rng::Rng;
 use crate::schedule::{Schedule, text};
 use clients::Client;
@@ -115,6 +115,8 @@ pub(crate) struct Node {
     pub(crate) rebuild_files: RebuildFiles,
     /// The statements that were aborted while the server hung.
     pub(crate) orphans: Vec<Step>,
+    /// The snapshot to which the data is about to be rolled back.
+    pub(crate) snapshot: Option<Data>,
     pub(crate) mysqld: Mysqld,
 }
 
@@ -297,7 +299,9 @@ impl World {
         match what {
             E::Fault(index) => self.begin_fault(index),
             E::FaultEnds(index) => self.end_fault(index),
+            E::Heal if self.begin_failover_trial() => {}
             E::Heal => self.heal(),
+            E::Watch => self.watch_service(),
             E::Inspect => self.inspect(),
             E::Form => self.form(),
             E::AgentStarts { at } => self.on_agent_starts(at),
@@ -363,6 +367,7 @@ impl Node {
             rewind_state: RewindState::default(),
             rebuild_files: RebuildFiles::default(),
             orphans: Vec::new(),
+            snapshot: None,
             mysqld: Mysqld::new(Uuid::default()),
         }
     }

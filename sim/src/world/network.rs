@@ -61,6 +61,10 @@ impl Network {
         }
     }
 
+    pub(crate) fn is_port_closed(&self, node: usize) -> bool {
+        self.closed_ports.contains(&node)
+    }
+
     /// Returns whether a new connection reaches a node's server.
     pub(crate) fn connects(&self, from: usize, to: usize) -> bool {
         !self.servers_cut(from, to) && !self.servers_cut(to, from) && !self.closed_ports.contains(&to)

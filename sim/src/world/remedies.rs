@@ -29,8 +29,9 @@ impl World {
 
     /// Returns the status as the member with the newest member list shows it.
     pub(crate) fn read_status(&self) -> Option<Health> {
+        let agents = self.nodes.iter().filter_map(|node| node.agent.as_ref());
         let statuses: Vec<NodeStatus> =
-            self.nodes.iter().filter_map(|node| Some(node.agent.as_ref()?.node.status())).collect();
+            agents.filter(|agent| !agent.hung).map(|agent| agent.node.status()).collect();
         let members =
             statuses.iter().filter(|status| status.members.iter().any(|member| member.id == status.id));
         let local = members.max_by_key(|status| (status.view_id, status.epoch_id))?;
@@ -71,6 +72,10 @@ impl World {
 
     /// Sends the second request of `xenoncli cluster force-majority --confirm`.
     pub(crate) fn confirm_majority(&mut self, at: usize, plan: &MajorityPlan) {
+        // The stories run the statement that the status prints for this. Here the operator knows it beforehand.
+        if self.nodes[at].mysqld.was_reset() {
+            self.nodes[at].mysqld.undo_reset();
+        }
         self.accept_lost_volumes(at);
         self.command(at, Request::ForceMajority { lost: plan.lost(), dry_run: false });
     }

@@ -48,7 +48,9 @@ fn a_busy_primary_stays() {
     of_three(|cluster, leader| {
         let before = state(cluster, leader);
         cluster.fault(&format!("overload n{leader} 20000"));
-        cluster.run_for(40 * SECOND);
+        cluster.run_for(3 * SECOND);
+        assert!(status(cluster, leader).warns_of(&[Code::ServerOverloaded]));
+        cluster.run_for(37 * SECOND);
         serves_for(cluster, 20 * SECOND);
         assert_eq!(state(cluster, leader), before);
     });

@@ -77,7 +77,7 @@ fn s4_a_pair_needs_a_decision_only_without_its_primary() {
 #[test]
 fn s4_two_empty_voters_do_not_elect_a_stale_survivor() {
     let schedule = "seed 1 nodes 3 listed 1 length 30000
-        17000 cut n1 n3 servers 5000
+        17000 cut n1 n3 servers 13000
         20000 volume-loss n1 3000
         20000 volume-loss n2 3000";
     assert_heals(schedule, 1);

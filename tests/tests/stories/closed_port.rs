@@ -56,6 +56,27 @@ fn nightly_a_primary_that_no_replica_reaches_is_replaced() -> Result<()> {
     })
 }
 
+/// The successor's port closes just before the primary's host is lost, so that no login has shown it yet.
+#[test]
+fn nightly_a_mariadb_leader_that_cannot_open_is_not_elected_again() -> Result<()> {
+    create_on_hosts(options_of(Flavor::MariaDb, 3)?, async |cluster| {
+        let old = cluster.serve(COMES_UP).await?;
+        let mut story = Story::of(cluster).await?;
+        let (closed, other) = ((old + 1) % 3, (old + 2) % 3);
+        for (node, priority) in [(old, 10), (closed, 5)] {
+            let node = story.cluster.node(node)?.id();
+            story.ask_leader(Request::SetPriority { node, priority: Some(priority) }).await?;
+        }
+        story.wait_for_writes().await?;
+        let struck = story.strike(Fault::PortClosed(closed)).await?;
+        story.cluster.kill_node(old)?;
+        story.wait_for_status(other, "it takes writes", |status| status.takes_writes()).await?;
+        story.heal(struck).await?;
+        story.wait_for_writes().await?;
+        story.end(1, vec![old]).await.map(drop)
+    })
+}
+
 async fn replaces_an_exhausted_primary(options: Options, resource: Resource) -> Result<()> {
     let (mut story, old) = Story::begin_with(options, COMES_UP).await?;
     let struck = story.strike(Fault::Exhausted(old, resource)).await?;

@@ -14,6 +14,7 @@ mod cli;
 mod client_port;
 mod clone_deadlock;
 mod closed_port;
+mod comparison;
 mod connection_limit;
 mod containers;
 mod corrupt_data;

@@ -18,6 +18,7 @@ mod preflight;
 mod replication_tls;
 mod reverse_dns;
 mod stacks;
+mod tables;
 
 use crate::io::Context;
 use std::sync::Arc;
@@ -71,6 +72,7 @@ impl Admin {
         async move {
             match request {
                 Request::Accounts => accounts::list(&context).await,
+                Request::Tables { database } => tables::list(&context, database.as_deref()).await,
                 Request::CreateAccount(account) => accounts::create(&context, &accounts, account).await,
                 Request::DropAccount { user, host } => {
                     accounts::remove(&context, &accounts, user, host).await

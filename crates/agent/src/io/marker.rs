@@ -31,9 +31,9 @@ pub(super) async fn reachable(source: &SourceAddress, known: &[String], context:
     }
 }
 
-/// Writes the marker once its replicas are connected, and extends the timeout while they are logging in.
-/// If DNS is unresponsive, each login takes ten
-/// seconds or more on any node (seen on 9.7.4), so electing another leader would only restart the wait.
+/// Writes the marker once its replicas are connected, and extends the timeout while they are logging in. If DNS is
+/// unresponsive, each login takes ten seconds or more on any node (seen on 9.7.4), so electing another leader would only
+/// restart the wait.
 pub(super) async fn write(
     control: &mut Control,
     (markers, term): (&Uuid, u64),

@@ -161,8 +161,8 @@ impl Io {
             Action::ChangeServerUuid { data_dir, server_uuid } => {
                 tokio::spawn(binlog::rename(context, data_dir, server_uuid));
             }
-            Action::CompareTables { leader, cluster, quarantine } => {
-                let request = copy::CompareRequest { leader, cluster, quarantine };
+            Action::CompareTables { leader, cluster, tables } => {
+                let request = copy::CompareRequest { leader, cluster, tables };
                 tokio::spawn(async move {
                     let compared = copy::compare(&context, request).await;
                     context.report(xenon_node::Input::Compared(compared)).await;
@@ -264,9 +264,9 @@ impl Io {
             ServedStream::Tail(request) => {
                 tokio::spawn(rescue_server::serve(context, request, writer));
             }
-            ServedStream::Checksums { tables } => {
+            ServedStream::Checksums { tables, is_requested } => {
                 tokio::spawn(async move {
-                    copy::serve_checksums(context.mysql_client.clone(), tables, writer).await;
+                    copy::serve_checksums(context.mysql_client.clone(), tables, is_requested, writer).await;
                     context.report(xenon_node::Input::ChecksumsServed).await;
                 });
             }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc, watch};
 use xenon_config::Timers;
+use xenon_host::Threads;
 use xenon_mysql::MysqlClient;
 use xenon_plan::SqlError;
 use xenon_plan::health::Probe;
@@ -85,17 +86,21 @@ async fn probe(
     let Some(mut probe) = classify_probe(&result, deadline) else {
         return tracing::warn!(detail, "mysqld could not be probed");
     };
-    if matches!(result, Err(SqlError::Timeout { .. })) && is_working(pid, deadline).await {
-        probe = Probe::Busy;
+    if matches!(result, Err(SqlError::Timeout { .. })) {
+        probe = explain_timeout(pid, deadline).await;
     }
     let _ = inputs.send(Input::Probed { began, probe, detail }).await;
 }
 
-/// Asks the kernel for a second sign, which clients cannot delay. No thread of a stopped or deadlocked server runs.
-async fn is_working(pid: Option<i32>, deadline: Duration) -> bool {
-    let Some(pid) = pid else { return false };
-    let scan = tokio::task::spawn_blocking(move || xenon_host::has_runnable_thread(pid));
-    matches!(tokio::time::timeout(deadline, scan).await, Ok(Ok(true)))
+/// Asks the kernel for a second sign, which clients cannot delay.
+async fn explain_timeout(pid: Option<i32>, deadline: Duration) -> Probe {
+    let Some(pid) = pid else { return Probe::Waiting };
+    let scan = tokio::task::spawn_blocking(move || xenon_host::threads_of(pid));
+    match tokio::time::timeout(deadline, scan).await {
+        Ok(Ok(Threads::Running)) => Probe::Busy,
+        Ok(Ok(Threads::Stopped)) => Probe::TimedOut,
+        Ok(Ok(Threads::Waiting) | Err(_)) | Err(_) => Probe::Waiting,
+    }
 }
 
 /// Classifies a probe result. Returns `None` if the failure lies with the agent or its host.

@@ -1,5 +1,6 @@
 //! The agent's files in `raft.meta-datadir`: the election record, small state files, events and reports.
 
+mod disk_check;
 pub(crate) mod endpoint;
 pub(crate) mod event_files;
 pub(crate) mod events;

@@ -1,6 +1,7 @@
 //! Small state files ("notes") in `raft.meta-datadir`. A dedicated thread writes them, so a hung disk delays nothing
 //! else.
 
+use super::disk_check::DiskCheck;
 use super::unsynced::Unsynced;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -35,6 +36,7 @@ pub(crate) struct Notes {
     queue: Queue,
     wake: SyncSender<()>,
     failures: watch::Receiver<Failures>,
+    disk: DiskCheck,
 }
 
 impl Notes {
@@ -42,17 +44,18 @@ impl Notes {
     pub(crate) fn start(dir: &Path) -> io::Result<Notes> {
         let (wake, woken) = sync_channel(1);
         let queue = Queue::default();
+        let disk = DiskCheck::start(dir)?;
         let (waiting, dir) = (Arc::clone(&queue), dir.to_owned());
         let (failed, failures) = watch::channel(Failures::new());
         let work = move || write_all(&dir, &waiting, &woken, &failed);
         std::thread::Builder::new().name("notes".to_owned()).spawn(work)?;
-        Ok(Notes { queue, wake, failures })
+        Ok(Notes { queue, wake, failures, disk })
     }
 
     /// Returns a warning for the node's status until every failed write has been retried successfully.
     pub(crate) fn warning(&self) -> Option<String> {
         let failures = self.failures.borrow();
-        let (file, error) = failures.first_key_value()?;
+        let Some((file, error)) = failures.first_key_value() else { return self.disk.warning() };
         Some(format!(
             "{} ({error}); check the disk and permissions of raft.meta-datadir",
             failure_message(*file)

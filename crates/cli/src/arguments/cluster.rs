@@ -73,6 +73,19 @@ pub(crate) enum ClusterCommand {
         The command applies to the current failover only."
     )]
     SkipFencing,
+    /// Compare every replica's tables with the primary's, while clients write.
+    #[command(after_help = "Examples:\n  \
+        xenoncli cluster compare\n  \
+        xenoncli cluster compare shop orders items\n\n\
+        Both servers read every row. The exit code is 0 only if all tables were compared and are the same.")]
+    Compare {
+        /// Compare only this database.
+        #[arg(value_hint = ValueHint::Other)]
+        database: Option<String>,
+        /// Compare only these tables of the database.
+        #[arg(value_hint = ValueHint::Other)]
+        tables: Vec<String>,
+    },
     /// Set a node's priority, or the cluster's rebuild policy.
     #[command(after_help = "Examples, to make a node the last choice for primary, and to undo that:\n  \
         xenoncli cluster set 192.168.0.13:8801 --priority 0\n  \

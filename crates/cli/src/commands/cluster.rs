@@ -3,7 +3,7 @@
 use crate::access::Access;
 use crate::arguments::{ClusterCommand, FormatArguments};
 use crate::commands::change::{self, Change};
-use crate::commands::{events, majority, resize, switchover};
+use crate::commands::{compare, events, majority, resize, switchover};
 use crate::failure::Outcome;
 use crate::output::{self, Output};
 use crate::session::{Answer, REQUEST_TIMEOUT, Session};
@@ -31,6 +31,9 @@ pub(crate) async fn run(command: ClusterCommand, access: &Access, output: Output
                 None => Request::Pause,
             };
             return execute(request, &Session::open(access).await?, output).await;
+        }
+        ClusterCommand::Compare { database, tables } => {
+            return compare::run(compare::Selection { database, tables }, access, output).await;
         }
         ClusterCommand::SkipFencing => {
             return execute(Request::SkipFencing, &Session::open(access).await?, output).await;

@@ -4,6 +4,7 @@ pub(crate) mod accounts;
 pub(crate) mod backup;
 mod change;
 pub(crate) mod cluster;
+pub(crate) mod compare;
 pub(crate) mod complete;
 pub(crate) mod context;
 pub(crate) mod doctor;

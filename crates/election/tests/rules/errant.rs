@@ -150,6 +150,7 @@ fn f2_leader_set_at_election_is_final() {
         of_targets: Box::default(),
         received_by_all: None,
         applying: None,
+        voters: Default::default(),
     };
     node.hear(
         "n2",

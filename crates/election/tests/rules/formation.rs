@@ -96,6 +96,7 @@ fn d4_a_suspended_leader_gives_a_fresh_node_neither_term_nor_config() {
         of_targets: Box::default(),
         received_by_all: None,
         applying: None,
+        voters: Default::default(),
     };
     let config = three();
     let heartbeat =

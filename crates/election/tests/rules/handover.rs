@@ -15,7 +15,7 @@ fn closed(node: &Node) -> bool {
 fn t1_close_then_tell_the_target_what_to_apply() {
     let mut node = Node::leader(2, three(), "n1:1");
     hand_over(&mut node, Some("n2"));
-    node.did_exactly(&["close writes", "answer: handing over to n2"]);
+    node.did_exactly(&["answer: handing over to n2", "close writes"]);
     node.did("arm HandOver HandOver");
     let ticket = node.ticket();
     node.step(Event::Quiesced { ticket, result: Ok(gtids("n1:1-2,M:2")) });

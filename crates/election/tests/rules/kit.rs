@@ -282,6 +282,7 @@ impl Node {
             of_targets: Box::default(),
             received_by_all: None,
             applying: None,
+            voters: Default::default(),
         };
         self.hear(from, Message::Heartbeat { term, round: 1, config, members, info, rank: 1 })
     }

@@ -159,6 +159,7 @@ fn s3_possible_loss_lasts_while_commits_await_second_ack() {
             of_targets: Box::default(),
             received_by_all: None,
             applying: None,
+            voters: Default::default(),
             source_host: "n2".to_owned(),
             source_port: 3306,
             server_uuid: Some(show::server_uuid(2)),

@@ -91,6 +91,7 @@ fn beat(node: &mut Node, reserves: Reserves) {
         of_targets: Box::default(),
         received_by_all: None,
         applying: None,
+        voters: Default::default(),
     };
     let message = Message::Heartbeat { term: 2, round: 1, config: three().id, members: None, info, rank: 0 };
     node.hear("n2", message);

@@ -51,6 +51,7 @@ fn d4_suspended_leader_does_not_delay_election() {
         of_targets: Box::default(),
         received_by_all: None,
         applying: None,
+        voters: Default::default(),
     };
     let heartbeat =
         Message::Heartbeat { term: 1, round: 9, config: three().id, members: None, info, rank: 0 };

@@ -131,7 +131,8 @@ impl Control {
             let sets = link.query(what, sql, until + CLOSE_GRACE).await?;
             let connected = sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 1));
             let connected = connected.and_then(|count| count.parse().ok()).unwrap_or(0);
-            let interval = (began.elapsed() / 32).clamp(CLIENTS_CHECK_INTERVAL_MIN, CLIENTS_CHECK_INTERVAL_MAX);
+            let interval =
+                (began.elapsed() / 32).clamp(CLIENTS_CHECK_INTERVAL_MIN, CLIENTS_CHECK_INTERVAL_MAX);
             if connected >= count || Instant::now() + interval >= until {
                 return Ok(connected);
             }

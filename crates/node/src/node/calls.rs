@@ -147,7 +147,9 @@ impl Node {
             Request::DonorFacts { streams } => return self.on_donor_facts(streams, reply),
             Request::MayRebuild { node, over } => self.rebuild.may_rebuild(cx, &node, over),
             Request::Copies { copy, over } => self.rebuild.on_copy_progress(cx, copy, over),
+            Request::CompareTables { id, tables } => self.recovery.comparisons.on_request(cx, id, tables),
             request @ (Request::Accounts
+            | Request::Tables { .. }
             | Request::CreateAccount(_)
             | Request::DropAccount { .. }
             | Request::ChangePassword { .. }

@@ -7,7 +7,7 @@ use crate::server::steps::StepEffect;
 use crate::{Mysqld, Op, OperationDone, OperationOutcome, ReplyTo, ScanScope, StepReport};
 use std::path::PathBuf;
 use std::time::Instant;
-use xenon_api::Code;
+use xenon_api::{Code, Warning};
 use xenon_election::{Event, LocalView, Request, State};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Classification, LogPaths, SqlError};
@@ -91,20 +91,29 @@ impl Node {
 
     pub(super) fn replan(&mut self) {
         if self.server.may_plan_now(&server_context!(self)) && !self.recovery.discards_relay_logs() {
-            let others = [
-                self.recovery.not_rewound(&context!(self)).map(|text| Code::RewindRefused.warning(text)),
-                self.agent_warnings.events_not_saved.as_ref().map(|text| Code::EventsNotSaved.warning(text)),
-                self.agent_warnings.state_not_saved.as_ref().map(|text| Code::StateNotSaved.warning(text)),
-                self.rebuild.missing_data.warning().map(|text| Code::UnloggedData.warning(text)),
-            ];
-            let cx = &context!(self);
-            let store = self.store.warnings(cx, self.archive.status(cx).as_deref());
-            self.server.replan(
-                &server_context!(self),
-                &mut self.out,
-                others.into_iter().flatten().chain(store).chain(self.members.links.warnings()),
-            );
+            let others = self.other_warnings();
+            self.server.replan(&server_context!(self), &mut self.out, others);
+        } else if self.server.has_operation() {
+            let others = self.other_warnings();
+            self.server.refresh_warnings(&server_context!(self), others);
         }
+    }
+
+    /// Returns the warnings of other components that are shown and logged with the server's.
+    fn other_warnings(&mut self) -> Vec<Warning> {
+        let cx = &context!(self);
+        let mut warnings = Vec::new();
+        warnings.extend(self.recovery.not_rewound(cx).map(|text| Code::RewindRefused.warning(text)));
+        warnings.extend(
+            self.agent_warnings.events_not_saved.as_ref().map(|text| Code::EventsNotSaved.warning(text)),
+        );
+        warnings.extend(
+            self.agent_warnings.state_not_saved.as_ref().map(|text| Code::StateNotSaved.warning(text)),
+        );
+        warnings.extend(self.rebuild.missing_data.warning().map(|text| Code::UnloggedData.warning(text)));
+        warnings.extend(self.store.warnings(cx, self.archive.status(cx).as_deref()));
+        warnings.extend(self.members.links.warnings());
+        warnings
     }
 
     /// L6: steps down if this leader cannot serve.

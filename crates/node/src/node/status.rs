@@ -170,6 +170,10 @@ impl Node {
         all.extend(coded(Code::Paused, paused).map(|it| it.with_command(Command::Resume)));
         // A blocked rebuild stays visible while the repair is pending.
         all.extend(self.rebuild.warning().filter(|it| !repaired || it.code == Code::RebuildBlocked));
+        if self.config.raft.witness {
+            // Other nodes report this with the warnings of their server.
+            all.extend(coded(Code::StateNotSaved, self.agent_warnings.state_not_saved.clone()));
+        }
         all.extend(coded(Code::HttpUnavailable, self.agent_warnings.http.clone()));
         let missed = coded(Code::SwitchoverFailed, self.switchover.scheduled().warning(self.now));
         all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));

@@ -25,9 +25,9 @@ impl Node {
                 self.out.log(EventKind::Election, format!("{from} asks for {what}"));
                 Ok(ServedStream::Tail(Box::new(tail)))
             }
-            Wanted::Checksums { tables } => {
+            Wanted::Checksums { tables, is_requested } => {
                 self.recovery.comparisons.serve(&self.core)?;
-                Ok(ServedStream::Checksums { tables })
+                Ok(ServedStream::Checksums { tables, is_requested })
             }
             Wanted::Copy { method, throttle_mib_s } => {
                 self.rebuild.may_serve_copy(&context!(self), &mut self.out, &from, method)?;

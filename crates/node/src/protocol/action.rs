@@ -201,14 +201,14 @@ pub enum Action {
         /// The new `server_uuid`.
         server_uuid: Uuid,
     },
-    /// Compare the tables that a quarantine names with the leader's.
+    /// Compare tables with the leader's.
     CompareTables {
         /// The leader.
         leader: NodeId,
         /// The cluster's UUID.
         cluster: Uuid,
-        /// The quarantine directory.
-        quarantine: PathBuf,
+        /// The tables.
+        tables: crate::ComparedTables,
     },
     /// Do a piece of work for a rebuild or restore.
     Rebuild {
@@ -380,6 +380,8 @@ pub enum ServedStream {
     Checksums {
         /// Schema and name of each.
         tables: Vec<(String, String)>,
+        /// An operator has asked, so no table is too large.
+        is_requested: bool,
     },
     /// W4: a copy of the data here.
     Copy {

@@ -1,8 +1,8 @@
 //! The events that the driver delivers to a node.
 
 use crate::{
-    AddressEvent, BackupEvent, Comparison, DiskProbe, ForceMajorityRequest, GtidReuseOutcome, HookFailure,
-    JoinMode, MissingData, Mysqld, Newcomers, OperationDone, PhaseEvent, Preflight, RewindOutcome, ScanScope,
+    AddressEvent, BackupEvent, DiskProbe, ForceMajorityRequest, GtidReuseOutcome, HookFailure, JoinMode,
+    MissingData, Mysqld, Newcomers, OperationDone, PhaseEvent, Preflight, RewindOutcome, ScanScope,
     StepReport, SurvivorAnswer, TailFound, TasksOutcome,
 };
 use std::collections::BTreeMap;
@@ -173,7 +173,7 @@ pub enum Input {
     /// I4: a step of the check against GTID reuse has ended.
     GtidReuse(GtidReuseOutcome),
     /// W1: the result of comparing the tables affected by a rewind with the leader's.
-    Compared(Result<Comparison, String>),
+    Compared(Result<xenon_api::Comparison, String>),
     /// The executed GTID sets of the other members that answered.
     PurgeAnswers(BTreeMap<String, PurgeAnswer>),
     /// The archiver reports on its round.

@@ -68,17 +68,13 @@ pub enum GtidReuseOutcome {
     },
 }
 
-/// The result of a comparison.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Comparison {
-    /// Tables that are the same.
-    pub same: Vec<String>,
-    /// Tables that differ.
-    pub other: Vec<String>,
-    /// Tables that could not be compared, and why.
-    pub left_out: Vec<String>,
-    /// The leader was in the middle of a commit.
-    pub inexact: bool,
+/// The tables to compare with the leader's.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ComparedTables {
+    /// W1: those that the transactions in this quarantine directory have touched.
+    Rewound(PathBuf),
+    /// Those that an operator has named, each by its database and name.
+    Requested(Vec<(String, String)>),
 }
 
 /// W2: an order to fetch transactions from a voter that cannot lead, and to execute them here.

@@ -1,7 +1,7 @@
 //! Derives the inputs for rebuild admission and donor selection from the other members' statuses.
 
 use crate::CheckRequest;
-use xenon_api::{JobKind, JobPhase, JobStatus, NodeState, NodeStatus};
+use xenon_api::{Code, JobKind, JobPhase, JobStatus, NodeState, NodeStatus};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_plan::rebuild::{Candidate, ClusterHealth};
@@ -104,7 +104,9 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
                 Ok(status) => status,
                 Err(why) => return Candidate { id: name, silent: Some(why.clone()), ..Candidate::default() },
             };
-            let busy = active(status).map(|job| format!("a {} is running there", job.kind.word()));
+            // A leader's own rebuild waits until it no longer leads.
+            let job = active(status).filter(|job| !(status.leads() && job.kind == JobKind::Rebuild));
+            let busy = job.map(|job| format!("a {} is running there", job.kind.word()));
             let busy =
                 busy.or_else(|| status.own_maintenance().map(|maintenance| format!("it is {maintenance}")));
             let replication = status.mysql.replication.as_ref();
@@ -112,6 +114,8 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
             Candidate {
                 id: name,
                 unfit_state: match status.state {
+                    // F2: the state of an idle member does not reveal errant transactions.
+                    NodeState::Idle if !status.errant.is_empty() => Some(NodeState::Invalid.word()),
                     NodeState::Leader | NodeState::Follower | NodeState::Idle => None,
                     state => Some(state.word()),
                 },
@@ -129,7 +133,12 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
                     .count(),
                 possible_loss: filters
                     .map(|left_out| format!("it has replication filters ({left_out})"))
-                    .or_else(|| status.possible_loss.clone()),
+                    .or_else(|| status.possible_loss.clone())
+                    .or_else(|| {
+                        status
+                            .warning(Code::TablesDiffer)
+                            .map(|_| "its tables differ from the primary's".to_owned())
+                    }),
                 busy: busy.or_else(|| donors_of_others(id)),
                 version: status.mysql.version.clone(),
                 silent: None,

@@ -1,35 +1,46 @@
-//! W1: verifies a rewind by table contents, in addition to `gtid_executed`. Once the node replicates again, the tables
-//! that the removed transactions touched are compared with the leader's.
+//! Compares table contents with the leader's, because equal GTID sets do not prove equal data. That follows a rewind
+//! (W1) for the tables that the removed transactions touched, and an operator's request for any tables.
 //!
 //! Comparisons run in the background, and pending ones do not survive an agent restart.
 
-use crate::{Action, Comparison, Context, FollowUp, Out};
+use crate::{Action, ComparedTables, Context, FollowUp, Out};
 use std::borrow::Borrow;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use xenon_api::EventKind;
+use xenon_api::{COMPARED_TABLES_MAX, Comparison, ComparisonState, EventKind, Reply, Response};
 use xenon_election::{Election, NodeId, State, Term};
+use xenon_plan::brief_list;
 
 /// The limit on queued comparisons.
 const WAITING_MAX: usize = 8;
 /// How long leadership must be stable before a comparison. Failures come in series, and pausing the applier delays a
 /// vote: by 2 s on a disk where a sync takes 50 ms.
 const STABLE_LEADER_DELAY: Duration = Duration::from_secs(10);
-/// Pause after an attempt; doubled after each that fails.
+/// Pause after an attempt. After a rewind it doubles with each that fails.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const TABLES_SHOWN: usize = 32;
 /// The limit on failed attempts.
 const TRIES_MAX: u32 = 8;
 /// A difference must appear in this many comparisons, because concurrent DDL can distort one.
 const COMPARISONS_MIN: u32 = 2;
 /// The highest replication lag at which a comparison starts.
 const LAG_MAX_US: u64 = 200_000;
+/// A requested comparison is dropped when nobody has asked for its state for this long.
+const ABANDONED_AFTER: Duration = Duration::from_secs(10);
+
+/// The comparison that an operator waits for.
+struct Requested {
+    id: u64,
+    asked_at: Instant,
+    result: Option<ComparisonState>,
+}
 
 /// The comparisons that this node has to make, and those that it serves.
 #[derive(Default)]
 pub(crate) struct Comparisons {
-    /// The quarantine directories whose tables await comparison.
-    waiting: VecDeque<PathBuf>,
+    waiting: VecDeque<ComparedTables>,
+    requested: Option<Requested>,
     tries: u32,
     rounds: u32,
     /// Tables that differed in each comparison so far.
@@ -54,13 +65,40 @@ impl Comparisons {
     pub(crate) fn forget(&mut self) {
         self.waiting.clear();
         self.differing.clear();
+        self.requested = None;
         self.next_one();
     }
 
     /// Asks for a comparison, after a successful rewind.
     pub(crate) fn want(&mut self, quarantine: PathBuf) {
         self.waiting.truncate(WAITING_MAX - 1);
-        self.waiting.push_back(quarantine);
+        self.waiting.push_back(ComparedTables::Rewound(quarantine));
+    }
+
+    /// Begins an operator's comparison, or reports its state.
+    pub(crate) fn on_request(&mut self, cx: &Context, id: u64, tables: Vec<(String, String)>) -> Reply {
+        if tables.len() > COMPARED_TABLES_MAX {
+            let what = format!("a comparison covers at most {COMPARED_TABLES_MAX} tables");
+            return Reply::refused(what, "name fewer tables");
+        }
+        let state = match &mut self.requested {
+            Some(requested) if requested.id == id => {
+                requested.asked_at = cx.now;
+                let progress = if self.running { ComparisonState::Running } else { ComparisonState::Waiting };
+                requested.result.clone().unwrap_or(progress)
+            }
+            _ if self.waiting.is_empty() && !self.running => {
+                self.waiting.push_back(ComparedTables::Requested(tables));
+                self.requested = Some(Requested { id, asked_at: cx.now, result: None });
+                ComparisonState::Waiting
+            }
+            _ => ComparisonState::Waiting,
+        };
+        Reply::Ok(Response::Comparison { state })
+    }
+
+    fn is_requested(&self) -> bool {
+        matches!(self.waiting.front(), Some(ComparedTables::Requested(_)))
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -79,19 +117,16 @@ impl Comparisons {
 
     /// Returns whether to compare again. Otherwise `result` is final.
     fn needs_retry(&mut self, result: &mut Result<Comparison, String>) -> bool {
-        if let Ok(it) = result
-            && it.inexact
-            && !it.other.is_empty()
-        {
-            *result = Err(format!(
-                "the leader was committing during every attempt, which may explain the difference in {}",
-                it.other.join(", ")
-            ));
-        }
         let Ok(it) = result else {
             self.tries += 1;
             return self.tries < TRIES_MAX;
         };
+        if it.inexact && !it.other.is_empty() {
+            self.tries += 1;
+            let why = "it differed, but the primary was committing during every attempt";
+            it.left_out.extend(it.other.drain(..).map(|table| format!("{table} ({why})")));
+            return self.tries < TRIES_MAX;
+        }
         if self.rounds > 0 {
             let (both, one): (Vec<_>, Vec<_>) =
                 it.other.drain(..).partition(|table| self.other.contains(table));
@@ -105,26 +140,33 @@ impl Comparisons {
     }
 
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
-        let Some(quarantine) = self.waiting.front().filter(|_| !cx.server.is_applier_held()) else { return };
+        let is_abandoned = self.requested.as_ref().is_none_or(|it| cx.now - it.asked_at > ABANDONED_AFTER);
+        if self.is_requested() && is_abandoned && !self.running {
+            self.requested = None;
+            self.next_one();
+        }
+        let Some(tables) = self.waiting.front().filter(|_| !cx.server.is_applier_held()) else { return };
         let replication = cx.server.replication();
         let caught_up = replication.and_then(|it| it.lag_us).is_some_and(|lag| lag < LAG_MAX_US);
         let open = cx.core.followed().filter(|(_, leader)| leader.open);
         let (Some((leader, _)), Some(config)) = (open, cx.core.config()) else { return };
-        let follows = cx.core.state() == State::Follower && caught_up && cx.server.is_running();
+        let is_replica = matches!(cx.core.state(), State::Follower | State::Idle | State::Learner);
+        let follows = is_replica && caught_up && cx.server.is_running();
         let now = cx.now;
         if !follows || self.running {
             return;
         }
         let term = cx.core.record().term;
         self.at.take_if(|(of, _)| *of != term);
-        let (_, at) = *self.at.get_or_insert((term, now + STABLE_LEADER_DELAY));
+        let delay = if self.is_requested() { Duration::ZERO } else { STABLE_LEADER_DELAY };
+        let (_, at) = *self.at.get_or_insert((term, now + delay));
         if now < at {
             return;
         }
         out.act(Action::CompareTables {
             leader: leader.clone(),
             cluster: config.cluster,
-            quarantine: quarantine.clone(),
+            tables: tables.clone(),
         });
         self.running = true;
     }
@@ -140,13 +182,23 @@ impl Comparisons {
             return;
         }
         if self.needs_retry(&mut result) {
-            let again = cx.now + RETRY_INTERVAL * 2_u32.saturating_pow(self.tries);
+            let doublings = if self.is_requested() { 0 } else { self.tries };
+            let again = cx.now + RETRY_INTERVAL * 2_u32.saturating_pow(doublings);
             self.at = self.at.map(|(term, _)| (term, again));
             return;
         }
+        let is_requested = self.is_requested();
         self.next_one();
+        if let Ok(comparison) = &result {
+            self.differing.retain(|table| !comparison.same.contains(table));
+            self.differing.extend(comparison.other.iter().cloned());
+        }
+        if let Some(requested) = self.requested.as_mut().filter(|_| is_requested) {
+            requested.result = Some(result.map_or_else(ComparisonState::Failed, ComparisonState::Done));
+            return;
+        }
         match result {
-            Ok(comparison) => self.report(cx.core.id(), out, &comparison),
+            Ok(comparison) => Self::report_after_rewind(cx.core.id(), out, &comparison),
             Err(why) => {
                 let text = format!("tables not compared with the leader's after the rewind: {why}");
                 out.log(EventKind::Mysqld, text);
@@ -154,7 +206,7 @@ impl Comparisons {
         }
     }
 
-    fn report(&mut self, me: &NodeId, out: &mut Out, comparison: &Comparison) {
+    fn report_after_rewind(me: &NodeId, out: &mut Out, comparison: &Comparison) {
         let Comparison { same, other, left_out, inexact: _ } = comparison;
         if !left_out.is_empty() {
             let text =
@@ -169,12 +221,10 @@ impl Comparisons {
             );
             out.log(EventKind::Mysqld, what.clone());
             out.queue_follow_up(FollowUp { what, ..FollowUp::default() });
-            self.differing.retain(|table| !same.contains(table));
         }
         if !other.is_empty() {
             let what = differ(me, other);
             out.log_warning(what.clone());
-            self.differing.extend(other.iter().cloned());
             out.queue_follow_up(FollowUp { what, decide: true, ..FollowUp::default() });
         }
     }
@@ -195,7 +245,7 @@ fn differ(node: &NodeId, tables: &[impl Borrow<str>]) -> String {
     format!(
         "{node} has different rows than the leader in {}, though both have the same transactions: rebuild it \
          (xenoncli mysql rebuildme)",
-        tables.join(", ")
+        brief_list(tables.iter().map(Borrow::borrow), TABLES_SHOWN)
     )
 }
 
@@ -233,7 +283,9 @@ mod tests {
         }
         let mut last = compared(&[], &["a"], true);
         assert!(!it.needs_retry(&mut last));
-        assert!(last.is_err());
+        assert!(
+            last.is_ok_and(|it| it.other.is_empty() && it.left_out[0].starts_with("a (it differed, but"))
+        );
         it.next_one();
         assert!(!it.needs_retry(&mut compared(&["a"], &[], true)), "but the same rows are the same");
     }

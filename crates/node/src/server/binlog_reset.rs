@@ -28,6 +28,10 @@ impl Server {
         self.pending_reset = self.due_reset(cx);
     }
 
+    pub(crate) fn awaits_binlog_reset(&self) -> bool {
+        self.pending_reset.is_some()
+    }
+
     fn due_reset(&self, cx: &ServerContext) -> Option<PendingReset> {
         let server = self.local.server().filter(|server| server.has_ordered_gtids)?;
         if !self.harmless_here(cx).intersects(&server.executed) {

@@ -112,6 +112,8 @@ pub(crate) struct Local {
     /// An operator asked for a restart of mysqld, which has not ended yet.
     pub(super) restart: Option<Restart>,
     pub(super) doing: Vec<String>,
+    /// The warnings of the last plan, and of its running operation.
+    pub(super) plan_warnings: Vec<Warning>,
     pub(super) warnings: Vec<Warning>,
     /// Another member's server has the `server_uuid` of this one.
     pub(super) duplicate_uuid: DuplicateUuid,
@@ -252,6 +254,7 @@ impl Local {
             shutdown_after_handover: false,
             restart: None,
             doing: Vec::new(),
+            plan_warnings: Vec::new(),
             warnings: Vec::new(),
             duplicate_uuid: DuplicateUuid::default(),
             served: None,
@@ -328,7 +331,9 @@ impl Local {
     /// this node ahead of all others, so that only it could be elected again.
     pub(super) fn replicas_before_marker(&self) -> u32 {
         match self.role {
-            DesiredRole::Primary { acknowledgements, only_while_connected: false, .. } if self.is_promoting() => {
+            DesiredRole::Primary { acknowledgements, only_while_connected: false, .. }
+                if self.is_promoting() =>
+            {
                 acknowledgements
             }
             _ => 0,

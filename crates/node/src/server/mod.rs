@@ -30,6 +30,7 @@ pub(crate) mod steps;
 pub(crate) mod tail;
 mod tmpdir;
 mod until;
+mod warnings;
 
 use crate::{Mysqld, Out, SavedState, ServerContext};
 use connections::ConnectionWatch;

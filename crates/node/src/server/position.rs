@@ -10,6 +10,8 @@ use xenon_plan::observation::ServerState;
 
 /// Regular observations are further apart. The frequent ones during a change of primary must not compete with commits.
 const SAVE_INTERVAL_MIN: Duration = Duration::from_millis(500);
+/// MariaDB flushes commits to the redo log about once a second, and its recovery may roll back those that it has not.
+const SETTLED_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct SavedPosition {
@@ -21,6 +23,9 @@ struct SavedPosition {
     unsynced_in_boot: Option<String>,
     /// The term in which the executed set was found to have shrunk.
     shrunk_in: Option<u64>,
+    /// MariaDB: the part of `executed` that no crash recovery removes.
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    settled: GtidSet,
 }
 
 /// The position in the last observation, by this agent or an earlier one.
@@ -29,12 +34,40 @@ pub(super) struct PositionFile {
     last: Option<SavedPosition>,
     is_unsaved: bool,
     saved_at: Option<Instant>,
+    /// This agent has observed the server before.
+    is_observed: bool,
+    /// The next settled set, and the time at which it was observed.
+    settling: Option<(Instant, GtidSet)>,
 }
 
 impl PositionFile {
     /// Loads the saved position. Agents of earlier versions leave none.
     pub(super) fn new(saved: Option<Vec<u8>>) -> Self {
         Self { last: saved.and_then(|text| serde_json::from_slice(&text).ok()), ..Self::default() }
+    }
+
+    /// Returns the settled set after this observation.
+    fn settle(&mut self, now: Instant, before: GtidSet, state: &ServerState) -> GtidSet {
+        if !state.has_ordered_gtids {
+            return GtidSet::new();
+        }
+        self.settling.take_if(|(_, set)| !is_executed(set, state));
+        let settled = self.settling.take_if(|(since, _)| now - *since >= SETTLED_AFTER);
+        let has_waiting_commits = state.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0);
+        if self.settling.is_none() && !has_waiting_commits {
+            // F3: the agent removes the statements that a replica has logged itself.
+            let own = if state.is_writable() {
+                GtidSet::new()
+            } else {
+                state.executed.only_uuid(&state.server_uuid)
+            };
+            self.settling = Some((now, state.executed.subtract(&own)));
+        }
+        match settled {
+            Some((_, set)) => set,
+            None if is_executed(&before, state) => before,
+            None => GtidSet::new(),
+        }
     }
 
     /// C6: an operator has had this node elected in a later term, so its data is the cluster's.
@@ -51,10 +84,12 @@ impl Server {
         let is_same_data =
             |last: &&SavedPosition| last.server_uuid == state.server_uuid && last.dir == state.dir;
         let mut shrunk_in = None;
+        let mut settled = GtidSet::new();
         if let Some(last) = self.position.last.as_ref().filter(is_same_data)
             && shares_history(cx)
         {
             shrunk_in = last.shrunk_in;
+            settled = last.settled.clone();
             if self.has_lost_executed(cx, last, state) {
                 shrunk_in = Some(cx.core.record().term);
             }
@@ -66,8 +101,10 @@ impl Server {
             received: state.received().subtract(&self.harmless.known()),
             unsynced_in_boot: if state.commits.binlog { None } else { cx.agent.boot.clone() },
             shrunk_in,
+            settled: self.position.settle(cx.now, settled, state),
         };
         let file = &mut self.position;
+        file.is_observed = true;
         file.is_unsaved |= file.last.as_ref() != Some(&position);
         let is_due = file.saved_at.is_none_or(|at| cx.now - at >= SAVE_INTERVAL_MIN);
         if file.is_unsaved
@@ -87,8 +124,11 @@ impl Server {
         }
         // On MariaDB, crash recovery and the agent itself shorten the log of a replica.
         let stayed_open = state.is_writable() && self.local.server().is_some_and(ServerState::is_writable);
-        let expected = without_deleted_domains(&last.executed, &state.executed);
-        (stayed_open || !state.has_ordered_gtids) && !state.reaches(&state.executed, &expected)
+        if stayed_open || !state.has_ordered_gtids {
+            return !is_executed(&last.executed, state);
+        }
+        let may_have_restarted = !self.position.is_observed || self.local.server().is_none();
+        may_have_restarted && !is_executed(&last.settled, state)
     }
 
     /// Returns whether the executed set has shrunk since the data was last replaced.
@@ -100,6 +140,10 @@ impl Server {
     pub(crate) fn recorded_position(&self) -> Option<(Uuid, GtidSet)> {
         self.position.last.as_ref().map(|last| (last.server_uuid, last.received.clone()))
     }
+}
+
+fn is_executed(set: &GtidSet, state: &ServerState) -> bool {
+    state.reaches(&state.executed, &without_deleted_domains(set, &state.executed))
 }
 
 /// An operator may reset a server that is not a member yet, or that is the only voter with data.

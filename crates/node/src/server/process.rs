@@ -12,7 +12,7 @@ use xenon_api::{CauseCode, EventKind};
 use xenon_election::{Election, LeaderInfo, Reserves};
 use xenon_plan::health::{Probe, Verdict};
 use xenon_plan::observation::ServerState;
-use xenon_plan::{DesiredRole, RestartDecision};
+use xenon_plan::{DesiredRole, RestartDecision, Witnessed};
 
 /// How often a primary's process is checked: a death is seen before the kernel has freed its memory.
 const PRIMARY_WATCH_INTERVAL: Duration = Duration::from_millis(20);
@@ -284,10 +284,12 @@ impl Server {
         let before = self.local.health.verdict();
         let elsewhere = cx.core.heard_reports().map(|report| report.failures);
         let failures = elsewhere.fold(self.local.recent_failures(cx.now), u32::saturating_add);
+        let positions = cx.core.heard_reports().filter_map(|report| report.position.as_ref());
+        let replicated = positions.map(|position| position.data.count()).max().unwrap_or(0);
         // A starting server is busy with its recovery.
         let probe = match before {
             Verdict::Starting => probe,
-            _ => self.watch.overload.weigh(cx.now_ms(), probe, failures),
+            _ => self.watch.overload.weigh(cx.now_ms(), probe, Witnessed { failures, replicated }),
         };
         self.local.health.on_probe(probe);
         self.local.has_answered |= probe == Probe::Answered;

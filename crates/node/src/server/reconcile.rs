@@ -5,10 +5,9 @@ use super::donor::depends_on_copy;
 use super::local::{Kind, Running, SESSIONS_GRACE};
 use crate::{Action, Freeze, Op, Out, ServerContext};
 use std::time::{Duration, Instant};
-use xenon_api::{CauseCode, Code, Warning};
+use xenon_api::{CauseCode, Warning};
 use xenon_election::{Directive, Election, Event, Ticket};
 use xenon_gtid::Uuid;
-use xenon_plan::health::Verdict;
 use xenon_plan::observation::SourceAddress;
 use xenon_plan::{
     DesiredRole, OldSessions, Opening, OtherLeader, Plan, Planned, Process, ReplicationTls, Seen, Step,
@@ -19,8 +18,6 @@ use xenon_plan::{
 const PROMOTION_STUCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before observing the server after a change to a non-primary role.
 const OBSERVE_AFTER_ROLE_DELAY: Duration = Duration::from_millis(50);
-/// A start of mysqld that takes longer raises a warning.
-const LONG_START_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Server {
     pub(crate) fn seen(&self, cx: &ServerContext) -> Seen {
@@ -326,43 +323,8 @@ impl Server {
         warnings.extend(awaits_replica);
         warnings.extend(self.donor_warning(cx));
         warnings.extend(self.stall_warning(cx, &seen));
-        warnings.extend(self.tmpdirs.warnings());
-        let is_starting =
-            self.local.health.verdict() == Verdict::Starting && self.watch.faults.locked_out.is_none();
-        if is_starting && cx.now - self.local.started > LONG_START_TIMEOUT {
-            let seconds = cx.now.duration_since(self.local.started).as_secs();
-            warnings.push(Code::SlowStart.warning(format!(
-                "mysqld has not answered for {seconds} s: crash recovery may take long, see its error log; {}",
-                self.local.observe_error
-            )));
-        }
-        if self.local.health.verdict() == Verdict::Serving {
-            warnings.extend(self.watch.overload.warning());
-            warnings.extend(
-                self.watch
-                    .unobserved(now, &self.local.observe_error)
-                    .map(|text| Code::ObservationFailing.warning(text)),
-            );
-        }
-        warnings.extend(self.not_promoted(cx).map(|text| Code::PromotionFailed.warning(text)));
-        warnings
-            .extend(self.local.account.warnings().iter().map(|text| Code::ReplicationAccount.warning(text)));
-        warnings
-            .extend(self.watch.cannot_hand_over.clone().map(|text| Code::PrimaryCannotServe.warning(text)));
-        warnings.extend(self.crash_loop(cx.now, cx.core).map(|text| Code::CrashLoop.warning(text)));
-        warnings.extend(self.watch.found_open(now).map(|text| Code::FoundWritable.warning(text)));
-        warnings.extend(self.startup.warning(cx.config).map(|text| Code::MayStartWritable.warning(text)));
-        warnings.extend(self.non_members.warning());
-        warnings.extend(
-            self.history
-                .connection_limit()
-                .and_then(|connection_limit| connection_limit.warning())
-                .map(|text| Code::ConnectionsExhausted.warning(text)),
-        );
-        warnings.extend(self.locks.warning(&self.local));
-        warnings.extend(self.logins.warnings(cx));
-        warnings.extend(others);
-        self.local.warnings = warnings;
+        self.local.plan_warnings = warnings;
+        self.refresh_warnings(cx, others);
         let waits_for_recovery =
             !self.local.is_running() && !self.local.is_in_transit() && self.local.monitor && !cx.is_recovered;
         if !waits_for_recovery || !steps.is_empty() {

@@ -125,6 +125,8 @@ codes! {
     SourceUnreachable "source-unreachable" Critical;
     /// New logins to another member's server fail.
     LoginFailing "login-failing" Critical;
+    /// This agent cannot reach the agent of another voter that the leader hears.
+    VoterUnreachable "voter-unreachable" Warning;
     /// A replica does not replicate.
     NotReplicating "not-replicating" Critical;
     /// Replication runs and makes no progress.

@@ -1,19 +1,24 @@
-//! W1, final check after a rewind: compares the tables that the dropped transactions touched with the leader's.
+//! Compares tables with the leader's, after a rewind (W1) or on request.
 //!
-//! Both servers checksum a snapshot at the same GTID position. The local applier pauses for a few milliseconds while
-//! the leader takes its snapshot, and then applies up to exactly that position.
+//! Both servers checksum a snapshot at the same GTID position. On MySQL, the local applier pauses for a few milliseconds
+//! while the leader takes its snapshot, and then applies up to exactly that position. Restarting MariaDB's applier could
+//! delete relay logs (S3), so there the leader holds its commits while both snapshots are taken.
 
 use crate::io::{Context, error_text};
 use std::path::PathBuf;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use xenon_api::{ChecksumsHead, PATH_STREAM, PROTOCOL_VERSION, StreamRequest, TableChecksum, Wanted};
+use xenon_api::{
+    COMPARED_TABLES_MAX, ChecksumsHead, Comparison, PATH_STREAM, PROTOCOL_VERSION, StreamRequest,
+    TableChecksum, Wanted,
+};
 use xenon_channel::{Bytes, StreamBounds, StreamReader, StreamWriter};
 use xenon_election::NodeId;
 use xenon_gtid::Uuid;
 use xenon_mysql::{Applied, Control, MysqlClient, Snapshot};
 use xenon_mysqld::{Table, read_summary};
-use xenon_node::Comparison;
+use xenon_node::ComparedTables;
 use xenon_plan::SqlError;
 
 /// How long the applier may pause: a vote for a candidate waits for it.
@@ -21,7 +26,7 @@ const APPLIER_PAUSE_MAX: Duration = Duration::from_secs(1);
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the leader may wait for a moment between two commits.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_millis(500);
-/// This limit and the next three keep the checksums from slowing the leader down.
+/// After a rewind, this limit and the next three keep the checksums from slowing the leader down.
 const TABLE_BYTES_MAX: u64 = 128 << 20;
 const LEADER_TABLE_TIMEOUT: Duration = Duration::from_secs(3);
 const ALL_BYTES_MAX: u64 = 512 << 20;
@@ -30,27 +35,55 @@ const LOCAL_TABLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the leader's answer for one table may take.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 const TABLES_MAX: usize = 32;
+/// The time limit for one table that an operator has asked for.
+const REQUESTED_TABLE_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// MariaDB: how long the leader holds commits, and how long it waits for that to take effect.
+const HOLD: Duration = Duration::from_millis(250);
+const HOLD_DELAY: Duration = Duration::from_millis(40);
 /// Limit on the leader's whole response, in bytes.
 const ANSWER_MAX: u64 = 8 << 20;
 
 pub(crate) struct CompareRequest {
     pub(crate) leader: NodeId,
     pub(crate) cluster: Uuid,
-    /// Where the dropped transactions are kept; their summary names the tables.
-    pub(crate) quarantine: PathBuf,
+    pub(crate) tables: ComparedTables,
+}
+
+impl CompareRequest {
+    fn is_requested(&self) -> bool {
+        matches!(self.tables, ComparedTables::Requested(_))
+    }
 }
 
 /// Compares the tables. An error says why that is not possible now.
 pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<Comparison, String> {
-    let dir = order.quarantine.clone();
-    let summary = tokio::task::spawn_blocking(move || read_summary(&dir)).await.map_err(error_text)?;
     let mut comparison = Comparison::default();
-    let summary = match summary {
+    let (tables, table_timeout) = match &order.tables {
+        ComparedTables::Requested(tables) => (tables.clone(), REQUESTED_TABLE_TIMEOUT),
+        ComparedTables::Rewound(dir) => {
+            (rewound_tables(dir.clone(), &mut comparison).await?, LOCAL_TABLE_TIMEOUT)
+        }
+    };
+    if tables.is_empty() {
+        return Ok(comparison);
+    }
+    let mut pair = begin(context, &order, &tables).await?;
+    let compared = pair.compare(&tables, table_timeout, &mut comparison).await;
+    if !pair.own.is_usable() {
+        kill_timed_out_checksum(&context.mysql_client).await;
+    }
+    compared.map(|()| comparison)
+}
+
+/// Returns the tables that the summary in a quarantine directory names, and notes those that are left out.
+async fn rewound_tables(dir: PathBuf, comparison: &mut Comparison) -> Result<Vec<Table>, String> {
+    let summary = match tokio::task::spawn_blocking(move || read_summary(&dir)).await.map_err(error_text)? {
         Ok(summary) => summary,
         Err(error) => {
             // An operator has probably reviewed and removed the quarantine, so a retry would not help.
             comparison.left_out.push(format!("all of them (their list cannot be read: {error})"));
-            return Ok(comparison);
+            return Ok(Vec::new());
         }
     };
     let mut tables = summary.tables;
@@ -61,15 +94,7 @@ pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<
         comparison.left_out.push(format!("{more} (the limit is {TABLES_MAX} tables)"));
     }
     tables.truncate(TABLES_MAX);
-    if tables.is_empty() {
-        return Ok(comparison);
-    }
-    let mut pair = begin(context, &order, &tables).await?;
-    let compared = pair.compare(&tables, &mut comparison).await;
-    if !pair.own.is_usable() {
-        kill_timed_out_checksum(&context.mysql_client).await;
-    }
-    compared.map(|()| comparison)
+    Ok(tables)
 }
 
 /// The leader's checksum stream, and a local snapshot at the same position.
@@ -80,7 +105,12 @@ struct SnapshotPair {
 }
 
 impl SnapshotPair {
-    async fn compare(&mut self, tables: &[Table], comparison: &mut Comparison) -> Result<(), String> {
+    async fn compare(
+        &mut self,
+        tables: &[Table],
+        table_timeout: Duration,
+        comparison: &mut Comparison,
+    ) -> Result<(), String> {
         comparison.inexact = !self.exact;
         for table in tables {
             let name = format!("{}.{}", table.0, table.1);
@@ -89,7 +119,7 @@ impl SnapshotPair {
                 comparison.left_out.push(format!("{name} ({why})"));
                 continue;
             }
-            match self.own.checksum(table, LOCAL_TABLE_TIMEOUT).await {
+            match self.own.checksum(table, table_timeout).await {
                 Ok(sum) if sum == theirs.checksum => comparison.same.push(name),
                 Ok(_) => comparison.other.push(name),
                 Err(error) => comparison.left_out.push(format!("{name} ({error})")),
@@ -101,6 +131,12 @@ impl SnapshotPair {
 
 async fn begin(context: &Context, order: &CompareRequest, tables: &[Table]) -> Result<SnapshotPair, String> {
     let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(error_text)?;
+    if order.is_requested() && control.dialect().map_err(error_text)?.is_mariadb() {
+        let (answers, head) = ask_leader(context, order, tables).await?;
+        let own =
+            context.mysql_client.snapshot_at(&head.position, APPLIER_PAUSE_MAX).await.map_err(error_text)?;
+        return Ok(SnapshotPair { answers, exact: head.exact, own });
+    }
     // If the pause fails, the applier either keeps running or stops late. The node then notices and restarts it.
     control.pause_applier(APPLIER_PAUSE_MAX).await.map_err(error_text)?;
     let begun = timeout(APPLIER_PAUSE_MAX, take_snapshots(context, order, tables, &mut control)).await;
@@ -112,17 +148,17 @@ async fn begin(context: &Context, order: &CompareRequest, tables: &[Table]) -> R
     begun.unwrap_or_else(|_| Err("the two servers did not reach a common position in time".to_owned()))
 }
 
-async fn take_snapshots(
+/// Has the leader take its snapshot.
+async fn ask_leader(
     context: &Context,
     order: &CompareRequest,
     tables: &[Table],
-    control: &mut Control,
-) -> Result<SnapshotPair, String> {
+) -> Result<(Answers, ChecksumsHead), String> {
     let request = StreamRequest {
         version: PROTOCOL_VERSION,
         from: context.me.clone(),
         cluster: order.cluster,
-        what: Wanted::Checksums { tables: tables.to_vec() },
+        what: Wanted::Checksums { tables: tables.to_vec(), is_requested: order.is_requested() },
     };
     let bounds = StreamBounds { max_bytes: ANSWER_MAX, idle: IDLE_TIMEOUT };
     let leader = order.leader.as_str();
@@ -132,7 +168,17 @@ async fn take_snapshots(
         .await
         .map_err(error_text)?;
     let mut answers = Answers { inflow, read: Vec::new() };
-    let head: ChecksumsHead = answers.next().await?;
+    let head = answers.next().await?;
+    Ok((answers, head))
+}
+
+async fn take_snapshots(
+    context: &Context,
+    order: &CompareRequest,
+    tables: &[Table],
+    control: &mut Control,
+) -> Result<SnapshotPair, String> {
+    let (answers, head) = ask_leader(context, order, tables).await?;
     if control.apply_until(&head.position, APPLIER_PAUSE_MAX).await.map_err(error_text)? == Applied::TimedOut
     {
         return Err("this server has not caught up".to_owned());
@@ -155,6 +201,9 @@ impl Answers {
         loop {
             if let Some(end) = self.read.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = self.read.drain(..=end).collect();
+                if end == 0 {
+                    continue;
+                }
                 return serde_json::from_slice(&line)
                     .map_err(|error| format!("invalid reply from the leader: {error}"));
             }
@@ -175,8 +224,13 @@ async fn kill_timed_out_checksum(mysql_client: &MysqlClient) {
 }
 
 /// The leader's side: streams the checksums of `tables` in order, all from one snapshot.
-pub(crate) async fn serve_checksums(mysql_client: MysqlClient, tables: Vec<Table>, mut writer: StreamWriter) {
-    match write(&mysql_client, &tables, &mut writer).await {
+pub(crate) async fn serve_checksums(
+    mysql_client: MysqlClient,
+    tables: Vec<Table>,
+    is_requested: bool,
+    mut writer: StreamWriter,
+) {
+    match write(&mysql_client, &tables, is_requested, &mut writer).await {
         // A replica that has hung up needs no answer.
         Ok(()) => drop(writer.finish().await),
         Err(why) => writer.fail(why).await,
@@ -186,14 +240,48 @@ pub(crate) async fn serve_checksums(mysql_client: MysqlClient, tables: Vec<Table
 async fn write(
     mysql_client: &MysqlClient,
     tables: &[Table],
+    is_requested: bool,
     writer: &mut StreamWriter,
 ) -> Result<(), String> {
+    let dialect = mysql_client.settings(STATEMENT_TIMEOUT).await.map_err(error_text)?.dialect();
+    if is_requested && dialect.is_mariadb() {
+        let holder = mysql_client.clone();
+        // If the hold fails, the replica misses the position and asks again.
+        tokio::spawn(async move { holder.hold_commits(HOLD, STATEMENT_TIMEOUT).await });
+        tokio::time::sleep(HOLD_DELAY).await;
+    }
     let mut snapshot = mysql_client.snapshot(SNAPSHOT_TIMEOUT).await.map_err(error_text)?;
-    let written = write_checksums(&mut snapshot, tables, writer).await;
-    if !snapshot.is_usable() {
+    send(writer, &ChecksumsHead { position: snapshot.position().clone(), exact: snapshot.is_exact() })
+        .await?;
+    let written = if is_requested {
+        write_all_checksums(&mut snapshot, tables, writer).await
+    } else {
+        write_checksums(&mut snapshot, tables, writer).await
+    };
+    if written.is_err() || !snapshot.is_usable() {
+        drop(snapshot);
         kill_timed_out_checksum(mysql_client).await;
     }
     written
+}
+
+async fn write_all_checksums(
+    snapshot: &mut Snapshot,
+    tables: &[Table],
+    writer: &mut StreamWriter,
+) -> Result<(), String> {
+    for table in tables.iter().take(COMPARED_TABLES_MAX) {
+        let mut checksum = pin!(snapshot.checksum(table, REQUESTED_TABLE_TIMEOUT));
+        let answer = loop {
+            match timeout(KEEP_ALIVE_INTERVAL, &mut checksum).await {
+                Ok(Ok(checksum)) => break TableChecksum { checksum, why: None },
+                Ok(Err(error)) => break TableChecksum { checksum: None, why: Some(error.to_string()) },
+                Err(_) => writer.send(Bytes::from_static(b"\n")).await.map_err(error_text)?,
+            }
+        };
+        send(writer, &answer).await?;
+    }
+    Ok(())
 }
 
 async fn write_checksums(
@@ -201,8 +289,6 @@ async fn write_checksums(
     tables: &[Table],
     writer: &mut StreamWriter,
 ) -> Result<(), String> {
-    send(writer, &ChecksumsHead { position: snapshot.position().clone(), exact: snapshot.is_exact() })
-        .await?;
     let until = Instant::now() + LEADER_TOTAL_TIMEOUT;
     let mut bytes_left = ALL_BYTES_MAX;
     for table in tables.iter().take(TABLES_MAX) {

@@ -1,0 +1,58 @@
+//! `xenoncli cluster compare` under writes.
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use xenon_api::Code;
+use xenon_testkit::Flavor;
+use xenon_tests::{COMES_UP, Story, options_of};
+
+async fn compare(story: &Story, names: &[&str]) -> Result<(Option<i32>, Value)> {
+    let output = story.xenoncli(0, &[&["cluster", "compare", "-o", "json"], names].concat()).await?;
+    Ok((output.status.code(), serde_json::from_slice(&output.stdout)?))
+}
+
+async fn finds_the_replica_that_differs(flavor: Flavor) -> Result<()> {
+    let (story, primary) = Story::begin_with(options_of(flavor, 3)?, COMES_UP).await?;
+    let create = "CREATE DATABASE shop; CREATE TABLE shop.`a.b` (id INT PRIMARY KEY, v TEXT); \
+                  INSERT INTO shop.`a.b` VALUES (1, 'x'); CREATE TABLE shop.unchanged (id INT PRIMARY KEY)";
+    story.run_on(primary, create).await?;
+    let replica = (primary + 1) % 3;
+    story.wait_for_count(replica, "shop.unchanged", 0).await?;
+    let (code, report) = compare(&story, &[]).await?;
+    ensure!(code == Some(0) && report["replicas"][1]["same"].as_u64() >= Some(3), "{report}");
+
+    let change = "SET sql_log_bin = 0; UPDATE shop.`a.b` SET v = 'y'; CREATE TABLE shop.extra (id INT)";
+    let change = match flavor {
+        Flavor::MySql => format!("SET GLOBAL super_read_only = 0; {change}; SET GLOBAL super_read_only = 1"),
+        Flavor::MariaDb => change.to_owned(),
+    };
+    story.run_on(replica, &change).await?;
+    story.run_on(primary, "CREATE TABLE shop.old (id INT) ENGINE = MyISAM").await?;
+    let (code, report) = compare(&story, &["shop"]).await?;
+    ensure!(code == Some(1), "{report}");
+    let changed = story.cluster.node(replica)?.id();
+    for found in [&report["replicas"][0], &report["replicas"][1]] {
+        let different =
+            if found["node"] == changed.as_str() { json!(["shop.a.b", "shop.extra"]) } else { json!([]) };
+        ensure!(found["different"] == different, "{report}");
+        ensure!(
+            found["not_compared"] == json!(["shop.old (the engine MyISAM has no snapshots)"]),
+            "{report}"
+        );
+    }
+    story.wait_for_status(replica, "the finding", |status| status.warns_of(&[Code::TablesDiffer])).await?;
+    ensure!(compare(&story, &["shop", "unchanged"]).await?.0 == Some(0));
+    let (code, report) = compare(&story, &["shop", "mistyped"]).await?;
+    ensure!(code == Some(1) && report["what"] == "the primary has no table shop.mistyped", "{report}");
+    story.end(2, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_finds_the_replica_that_differs() -> Result<()> {
+    finds_the_replica_that_differs(Flavor::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_finds_the_replica_that_differs() -> Result<()> {
+    finds_the_replica_that_differs(Flavor::MariaDb).await
+}
