@@ -41,6 +41,12 @@ async fn rejoins_without_a_copy(is_busy: bool) -> Result<()> {
     cluster.kill_agent(outside)?;
     story.run_on(outside, "SET GLOBAL read_only = 0").await?;
     let (source, account) = (cluster.node(outside)?, cluster.accounts().replication);
+    let user = format!("'{}'@'%'", account.user);
+    let create = format!(
+        "SET sql_log_bin = 0; CREATE USER {user} IDENTIFIED BY '{}'; GRANT REPLICATION SLAVE ON *.* TO {user}",
+        account.password
+    );
+    story.run_on(outside, &create).await?;
     let follow = format!(
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{}', SOURCE_PORT = {}, SOURCE_USER = '{}', SOURCE_PASSWORD = '{}', \
          SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1 FOR CHANNEL 'legacy'; START REPLICA FOR CHANNEL 'legacy'",

@@ -219,6 +219,8 @@ async fn admits_a_second_address_and_reports_a_rejected_login() -> Result<()> {
     configure(&cluster, "replication.passwd", |_, _| "Right-1".into())?;
     cluster.kill_agent(1)?;
     cluster.start_agent(1)?;
+    // C9: the new cluster opens only after this rebuild.
+    cluster.wait_for_leader(REBUILT).await?;
     let story = Story::of(cluster).await?;
     story.rebuilt(1, REBUILT).await?;
     story.end(1, Vec::new()).await.map(drop)
