@@ -68,7 +68,7 @@ pub use mariadb::copy_position::{mariadb_set_position_sql, written_at};
 pub use mariadb::definers::PrivilegedObject;
 pub use mysql57::mysql57_set_position_sql;
 pub use options::{MysqlClientOptions, Secret};
-pub use peer_login::{is_encrypted_at, log_in, peer_grants, source_at};
+pub use peer_login::{LoginProbes, is_encrypted_at, log_in, peer_grants, source_at};
 pub use peer_tls::PeerTls;
 pub use set_globals::{AssignedValue, CheckedVariable, GlobalAssignment};
 pub use settings::{ServerSettings, ServerThread};

@@ -1,5 +1,7 @@
 //! Logs in to other members' servers, to check the replication account, TLS and their replication source.
 
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -63,6 +65,38 @@ pub async fn source_at(
     Ok(replication.filter(runs).and_then(|replication| replication.source_uuid))
 }
 
+/// Repeated logins to other members' servers (L7). A server without TLS logs the two connections with which a login
+/// finds that out, so the result is remembered.
+#[derive(Debug, Default)]
+pub struct LoginProbes {
+    without_tls: Mutex<BTreeSet<(String, u16)>>,
+}
+
+impl LoginProbes {
+    /// Logs in as [`log_in`] does, and ends the session.
+    pub async fn probe(
+        &self,
+        host: &str,
+        port: u16,
+        user: &str,
+        password: &Secret,
+        tls: &PeerTls,
+        until: Instant,
+    ) -> Result<(), SqlError> {
+        let server = (host.to_owned(), port);
+        let without_tls = || self.without_tls.lock().unwrap_or_else(PoisonError::into_inner);
+        // A failure forgets the result, because the server may require TLS by now.
+        let was_without_tls = without_tls().remove(&server);
+        let tls = if was_without_tls { &PeerTls::Off } else { tls };
+        let (link, transport) = open(host, port, user, password, tls, until).await?;
+        if transport == Transport::PlainTcp {
+            without_tls().insert(server);
+        }
+        link.quit(until).await;
+        Ok(())
+    }
+}
+
 /// Connects to another member's server, with the same TLS fallback as a replica.
 pub async fn log_in(
     host: &str,
@@ -72,6 +106,17 @@ pub async fn log_in(
     tls: &PeerTls,
     until: Instant,
 ) -> Result<Link, SqlError> {
+    Ok(open(host, port, user, password, tls, until).await?.0)
+}
+
+async fn open(
+    host: &str,
+    port: u16,
+    user: &str,
+    password: &Secret,
+    tls: &PeerTls,
+    until: Instant,
+) -> Result<(Link, Transport), SqlError> {
     let options = MysqlClientOptions {
         host: host.to_owned(),
         port,
@@ -89,7 +134,7 @@ pub async fn log_in(
         Err(SqlError::Unsupported { .. } | SqlError::Unreachable { .. } | SqlError::Lost { .. })
     );
     if !may_be_tls_failure || !matches!(tls, PeerTls::Preferred | PeerTls::Unverified) {
-        return opened;
+        return Ok((opened?, login.transport));
     }
     let replica_would_connect = |greeting: Greeting| match greeting.offers_tls {
         true => greeting.dialect.may_use_yassl(),
@@ -98,9 +143,10 @@ pub async fn log_in(
     };
     let greeting = Greeting::read(host, port, until.saturating_duration_since(Instant::now())).await;
     if !greeting.is_some_and(replica_would_connect) {
-        return opened;
+        return Ok((opened?, login.transport));
     }
     // These logins read no rows of applications, and the password is not sent in clear text.
     login.transport = Transport::PlainTcp;
-    Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await
+    let link = Link::open(&options, &login, Purpose::Reading, mysql_client.abandoned_list(), until).await?;
+    Ok((link, login.transport))
 }

@@ -4,7 +4,7 @@ use crate::unprivileged_agent::{USER, public_copy};
 use crate::verified_tls::write_authority;
 use anyhow::{Context, Result, ensure};
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use xenon_api::Request;
 use xenon_testkit::{Fault, FirewallRule, Flavor, LocalCluster, Options, Resource, Sql};
 use xenon_tests::{
@@ -189,7 +189,8 @@ async fn nightly_a_restarted_agent_does_not_hand_over_to_an_expired_certificate(
     let primary = cluster.serve(COMES_UP).await?;
     let story = Story::of(cluster).await?;
 
-    params.not_after = date_time_ymd(2020, 1, 1);
+    // The server refuses to load a certificate that has already expired.
+    params.not_after = date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed()? + Duration::from_secs(10);
     std::fs::write(&cert, params.signed_by(&pair, &authority)?.pem())?;
     for node in 0..3 {
         story.run_on(node, "ALTER INSTANCE RELOAD TLS").await?;
@@ -220,10 +221,17 @@ async fn the_logins_leave_nothing_in_the_error_log_of_mariadb() -> Result<()> {
     options.server_lines.push("userstat=1".to_owned());
     let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
     let replica = 1 - primary;
-    let logins = "information_schema.USER_STATISTICS WHERE USER = 'repl' AND TOTAL_CONNECTIONS >= 5";
-    story.wait_for_count(replica, logins, 1).await?;
-    let log = std::fs::read_to_string(story.cluster.node(replica)?.server_log())?;
-    // The formation and the check of the account may each log in once.
-    ensure!(log.matches("user: 'repl'").count() <= 2, "{log}");
+    let mut logs = Vec::new();
+    for count in [3, 6] {
+        let logins = format!(
+            "information_schema.USER_STATISTICS WHERE USER = 'repl' AND TOTAL_CONNECTIONS >= {count}"
+        );
+        story.wait_for_count(replica, &logins, 1).await?;
+        logs.push(std::fs::read_to_string(story.cluster.node(replica)?.server_log())?);
+    }
+    // The test's own sessions end without COM_QUIT.
+    let aborted =
+        |log: &str| log.matches("user: 'repl'").count() + log.matches("user: 'unauthenticated'").count();
+    ensure!(aborted(&logs[0]) == aborted(&logs[1]), "{}", logs[1]);
     story.cluster.end()
 }

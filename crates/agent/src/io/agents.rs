@@ -74,14 +74,8 @@ pub(super) async fn log_in(context: Arc<Context>, attempt: u64, host: String, po
     let user = &context.replication_user;
     let password = &context.replication_password;
     let until = tokio::time::Instant::now() + timeout;
-    let result = match xenon_mysql::log_in(&host, port, user, password, &context.replication_tls, until).await
-    {
-        Ok(link) => {
-            link.quit(until).await;
-            Ok(())
-        }
-        Err(error) => Err(error),
-    };
+    let result =
+        context.login_probes.probe(&host, port, user, password, &context.replication_tls, until).await;
     context.report(Input::LoggedIn { attempt, result }).await;
 }
 

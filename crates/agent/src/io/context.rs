@@ -36,6 +36,7 @@ pub(crate) struct Context {
     pub(crate) replication_user: String,
     pub(crate) replication_password: Secret,
     pub(crate) replication_tls: PeerTls,
+    pub(crate) login_probes: xenon_mysql::LoginProbes,
     pub(crate) primary_variables: Vec<(String, String)>,
     pub(crate) replica_variables: Vec<(String, String)>,
     /// How long the term marker waits for acknowledgements while no replica is logging in.
@@ -66,6 +67,7 @@ impl Context {
             inputs,
             replication_user: config.replication.user.clone(),
             replication_password: config.replication.passwd.expose().into(),
+            login_probes: xenon_mysql::LoginProbes::default(),
             replication_tls: PeerTls::new(
                 config.replication.ssl,
                 config.replication.ssl_fallback,

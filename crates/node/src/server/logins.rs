@@ -9,6 +9,8 @@ use xenon_api::CauseCode;
 use xenon_election::{Event, LoginFailure, Logins, NodeId, Term};
 use xenon_plan::{PeerLogins, SqlError, Warning};
 
+/// A requested handover has begun after this time.
+const HANDOVER_START: Duration = Duration::from_millis(500);
 /// Even a failed handover pauses the clients that are still connected.
 const HANDOVER_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 const CLOSED: &str = "its server accepts no new connections from any other voter";
@@ -155,8 +157,11 @@ impl Server {
         let faults = &self.watch.faults;
         let is_stalled =
             commits_wait && (!has_replica || faults.slow_receivers || faults.unreleased.is_some());
-        let replacement = if is_stalled && !cx.core.outlives_its_lease() {
-            // Those commits would never drain for a planned handover.
+        let since_handover = self.logins.handed_over_at.map(|at| cx.now - at);
+        let has_handover_failed =
+            since_handover.is_some_and(|time| (HANDOVER_START..HANDOVER_RETRY_INTERVAL).contains(&time));
+        let replacement = if (is_stalled || has_handover_failed) && !cx.core.outlives_its_lease() {
+            // Waiting commits would never drain for a planned handover. A server without descriptors cannot even close.
             if !is_due(self.logins.stepped_down_at) {
                 return None;
             }
