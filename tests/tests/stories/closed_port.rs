@@ -176,6 +176,7 @@ async fn nightly_a_restarted_agent_does_not_hand_over_to_an_expired_certificate(
     let mut options = options_of(Flavor::MySql, 3)?;
     slow_down_elections(&mut options);
     options.agent_keys.push(("replication".to_owned(), "ssl-ca".to_owned(), ca.display().to_string().into()));
+    options.server_lines.push(format!("ssl-ca={}", ca.display()));
     options.server_lines.push(format!("ssl-cert={}", cert.display()));
     options.server_lines.push(format!("ssl-key={}", key.display()));
     let cluster = LocalCluster::create(options)?;
