@@ -68,6 +68,21 @@ async fn a_replica_that_lacks_a_table_is_not_a_donor() -> Result<()> {
     story.cluster.end()
 }
 
+/// A copy by mariadb-backup has such a branch if it ends between an `XA PREPARE` and the record of its GTID.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_mariadb_replica_with_a_surplus_xa_branch_is_rebuilt() -> Result<()> {
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
+    let replica = (primary + 1) % 3;
+    story.insert_ids(primary, 0..1).await?;
+    story.wait_for_count(replica, "app.t", 1).await?;
+    let prepare = "XA START 'x'; INSERT INTO app.t VALUES (1); XA END 'x'; XA PREPARE 'x'";
+    story.run_on(replica, &format!("SET sql_log_bin = 0; {prepare}")).await?;
+    story.run_on(primary, &format!("{prepare}; XA COMMIT 'x'")).await?;
+    story.rebuilt(replica, REBUILT).await?;
+    story.wait_for_count(replica, "app.t", 2).await?;
+    story.cluster.end()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_with_the_checksum_of_mysql_56_are_valid() -> Result<()> {
     let mut options = options_of(Flavor::MySql, 1)?;

@@ -45,6 +45,9 @@ pub enum RebuildReason {
     },
 }
 
+/// `ER_XAER_DUPID`.
+const XID_EXISTS: u32 = 1440;
+
 impl fmt::Display for RebuildReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -91,7 +94,15 @@ impl RebuildReason {
         if let Some(why) = lost_rows {
             return Some(RebuildReason::RowsLost { why: why.to_owned() });
         }
-        let error = &server?.replication.as_ref()?.receiver_error;
+        let server = server?;
+        let replication = server.replication.as_ref()?;
+        // mariadb-backup can copy a branch that is prepared before its GTID is recorded (seen on 10.11).
+        if server.has_ordered_gtids && !replication.applier_running && replication.applier_errno == XID_EXISTS
+        {
+            let why = "it has a prepared XA branch that the leader's binary log prepares again".to_owned();
+            return Some(RebuildReason::RowsLost { why });
+        }
+        let error = &replication.receiver_error;
         // Error 1236 has many causes; these do not go away.
         let stays = lacks_purged(error) || has_diverged(error);
         stays.then(|| RebuildReason::CannotFollow { error: error.clone() })
