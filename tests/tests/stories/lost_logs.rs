@@ -279,3 +279,18 @@ async fn nightly_reset_replicas_are_rebuilt_while_the_primary_serves() -> Result
     ensure!(story.cluster.wait_for_leader(HEALS).await?.value == primary, "the primary has changed");
     story.end(2, Vec::new()).await.map(drop)
 }
+
+/// The replica keeps `gtid_slave_pos`, and forgets the former primary.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_reset_mariadb_replica_is_rebuilt() -> Result<()> {
+    let (story, old) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
+    let new = (old + 1) % 3;
+    story.insert_ids(old, 0..5).await?;
+    story.hand_over(old, new).await?;
+    story.insert_ids(new, 5..10).await?;
+    story.wait_for_count(old, "app.t", 10).await?;
+    story.run_on(old, "RESET MASTER").await?;
+    story.rebuilt(old, REBUILT).await?;
+    story.wait_for_count(old, "app.t", 10).await?;
+    story.cluster.end()
+}

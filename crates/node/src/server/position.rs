@@ -36,6 +36,8 @@ pub(super) struct PositionFile {
     saved_at: Option<Instant>,
     /// This agent has observed the server before.
     is_observed: bool,
+    /// F3: the agent itself resets the binary log, or has done so since the last observation.
+    pub(super) is_agent_resetting: bool,
     /// The next settled set, and the time at which it was observed.
     settling: Option<(Instant, GtidSet)>,
 }
@@ -103,6 +105,7 @@ impl Server {
             shrunk_in,
             settled: self.position.settle(cx.now, settled, state),
         };
+        self.position.is_agent_resetting &= self.has_operation();
         let file = &mut self.position;
         file.is_observed = true;
         file.is_unsaved |= file.last.as_ref() != Some(&position);
@@ -127,8 +130,14 @@ impl Server {
         if stayed_open || !state.has_ordered_gtids {
             return !is_executed(&last.executed, state);
         }
-        let may_have_restarted = !self.position.is_observed || self.local.server().is_none();
-        may_have_restarted && !is_executed(&last.settled, state)
+        let Some(before) = self.local.server().filter(|_| self.position.is_observed) else {
+            return !is_executed(&last.settled, state);
+        };
+        // A reset replica keeps its position, and forgets the earlier primaries. Elections would find it incomparable.
+        let is_reset =
+            (&state.binlog_file, state.binlog_position) < (&before.binlog_file, before.binlog_position);
+        let expected = without_deleted_domains(&last.executed, &state.executed);
+        is_reset && !self.position.is_agent_resetting && !state.executed.contains_set(&expected)
     }
 
     /// Returns whether the executed set has shrunk since the data was last replaced.
