@@ -92,6 +92,18 @@ async fn nightly_a_mariadb_primary_without_file_descriptors_is_replaced() -> Res
     replaces_an_exhausted_primary(options_of(Flavor::MariaDb, 3)?, Resource::Descriptors).await
 }
 
+/// A server with one free descriptor creates this file, and fails before it has written it.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_follows_despite_an_empty_master_info() -> Result<()> {
+    let (story, old) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
+    std::fs::write(story.cluster.node(old)?.data().join("master.info"), "")?;
+    let refused = story.run_on(old, "CHANGE MASTER TO MASTER_HOST = 'localhost'").await;
+    ensure!(refused.is_err(), "the server accepts the file");
+    story.hand_over(old, (old + 1) % 3).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
+    story.cluster.end()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_mysql_primary_without_threads_is_replaced() -> Result<()> {
     if !rustix::process::geteuid().is_root() {

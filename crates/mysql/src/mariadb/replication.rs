@@ -20,6 +20,9 @@ use crate::link::{Link, named, text, until};
 use crate::literal::{quoted, quoted_line};
 use crate::{PeerTls, Secret, observe};
 
+/// `ER_MASTER_INFO`.
+const CHANNEL_NOT_INITIALIZED: u16 = 1201;
+
 const LEFT: &str = "received transactions are not applied yet, and would be lost";
 const WOULD_SKIP: &str = "MariaDB would skip the failed transaction, because it spans relay log files. Rebuild this node, or \
      repair the cause and run STOP SLAVE, after which the agent replays the transaction";
@@ -263,7 +266,13 @@ impl Control {
             quoted_line(&what, password.reveal())?,
             tls.source_options(&what, "MASTER_")?,
         );
-        link.run(&what, sql, until).await
+        match link.run(&what, sql.clone(), until).await {
+            // An attempt that ran out of descriptors leaves an empty master.info, which only a reset removes (seen on 10.11).
+            Err(error) if error.code() == Some(CHANNEL_NOT_INITIALIZED) => {
+                link.run(&what, format!("RESET SLAVE; {sql}"), until).await
+            }
+            result => result,
+        }
     }
 
     /// Waits until `set` is applied.
