@@ -16,6 +16,8 @@ const OPENING: &str = "opening a snapshot of the tables";
 const SUMMING: &str = "making a table's checksum";
 /// `ER_NO_SUCH_TABLE`, `ER_BAD_DB_ERROR`.
 const NO_SUCH_TABLE: [&str; 2] = ["1146", "1049"];
+/// How long an exact snapshot is sought. A replica's applier is paused meanwhile, and falls behind.
+const EXACT_WAIT: Duration = Duration::from_millis(50);
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Avoids lock waits and cached table sizes. The time zone is fixed, because it affects the checksums of TIMESTAMP
@@ -47,7 +49,7 @@ impl MysqlClient {
         let until = until(deadline);
         let mut link = self.open_for_snapshot(until).await?;
         // An inexact snapshot can only show that tables are the same, so it is the second choice.
-        let accepts_inexact = Instant::now() + deadline / 2;
+        let accepts_inexact = Instant::now() + EXACT_WAIT.min(deadline / 2);
         loop {
             if let Some((position, exact)) = begin(&mut link, until).await?
                 && (exact || Instant::now() >= accepts_inexact)
