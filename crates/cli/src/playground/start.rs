@@ -158,6 +158,12 @@ async fn start_cluster(cluster: &Cluster, progress: &mut Progress, has_backups: 
     cluster.wait_for_leader(START_TIMEOUT).await?;
     step("pointing the replicas at it")?;
     cluster.wait_all_following(nodes.len().saturating_sub(1), START_TIMEOUT).await?;
+    // A server can replicate before its agent has the result of the first probe.
+    let all_answer = async || {
+        let statuses = cluster.statuses().await;
+        statuses.iter().all(|status| status.as_ref().is_some_and(|it| it.mysql.alive)).then_some(())
+    };
+    cluster.wait_until(START_TIMEOUT, "all servers answer", all_answer).await?;
     if nodes.len() > 1 {
         cluster.wait_for_successor(START_TIMEOUT).await?;
     }
