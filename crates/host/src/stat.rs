@@ -61,7 +61,7 @@ pub fn read_stat(pid: Pid) -> Option<Stat> {
     StatFile::open(pid).ok()?.read().ok()?
 }
 
-/// What the kernel shows of a process's threads.
+/// The combined state of a process's threads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Threads {
     /// A thread is using a CPU or waiting for one.

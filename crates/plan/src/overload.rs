@@ -25,7 +25,7 @@ pub struct Overload {
     last_commit_ms: Option<u64>,
 }
 
-/// What the other members report to a leader.
+/// The figures that the other members report to a leader.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Witnessed {
     /// The number of recent primary failures in the cluster.

@@ -10,7 +10,7 @@ const JUDGED_AFTER: Us = 12 * SECOND;
 const STATUS_INTERVAL: Us = SECOND;
 const FAILOVER_TIMEOUT: Us = 30 * SECOND;
 
-/// What the status has said since the last fault began.
+/// The status's claims since the last fault began.
 #[derive(Debug, Default)]
 pub(crate) struct HealthClaim {
     read_at: Us,

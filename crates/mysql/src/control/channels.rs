@@ -30,7 +30,7 @@ impl PausedChannels {
 impl Control {
     /// D1: stops the appliers of external channels on a server that was just made read-only.
     ///
-    /// That order matters: `STOP` blocks behind a commit that waits for an acknowledgement, and cannot be killed.
+    /// The server closes first, because `STOP` blocks behind a commit that waits for an acknowledgement, and cannot be killed.
     pub async fn stop_external_channels(&mut self, deadline: Duration) -> Result<(), SqlError> {
         self.stop_other_appliers(until(deadline)).await
     }

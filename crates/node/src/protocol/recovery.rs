@@ -71,9 +71,9 @@ pub enum GtidReuseOutcome {
 /// The tables to compare with the leader's.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ComparedTables {
-    /// W1: those that the transactions in this quarantine directory have touched.
+    /// W1: the tables that the transactions in this quarantine directory have touched.
     Rewound(PathBuf),
-    /// Those that an operator has named, each by its database and name.
+    /// The tables that an operator has named, each by its database and name.
     Requested(Vec<(String, String)>),
 }
 
