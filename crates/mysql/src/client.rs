@@ -12,6 +12,7 @@ use xenon_plan::SqlError;
 use xenon_plan::observation::ServerState;
 
 use crate::abandoned::{Abandoned, kill_predecessors};
+use crate::admin_interface::AdminInterface;
 use crate::control::{KnownPasswords, PausedChannels};
 use crate::link::{Link, Login, Purpose, Rows, Transport, until};
 use crate::mariadb::MariaDbCache;
@@ -56,8 +57,7 @@ struct Inner {
     /// The server wants TLS on TCP; learned from its refusal.
     needs_tls: AtomicBool,
     abandoned: Arc<Abandoned>,
-    /// Address and port of the administrative interface, when the server has one.
-    admin: Mutex<Option<(String, u16)>>,
+    admin: Mutex<Option<AdminInterface>>,
     /// The number of observations that will still skip the binlog position.
     short_observations: AtomicU32,
     /// No session of an earlier agent is left.
@@ -291,7 +291,8 @@ impl MysqlClient {
             if self.inner.abandoned.is_empty() {
                 return Ok(());
             }
-            let mut control = Control::new(self.clone(), self.open(Purpose::Changing, until).await?, permit);
+            let link = self.open_unqueued(Purpose::Changing, until).await?;
+            let mut control = Control::new(self.clone(), link, permit);
             let result = control.set_offline(true, deadline).await;
             // A reused connection would skip the check for an earlier agent's sessions.
             control.retire();
@@ -312,7 +313,7 @@ impl MysqlClient {
         {
             return Ok(Control::new(self.clone(), link, permit));
         }
-        let mut link = self.open(Purpose::Changing, until).await?;
+        let mut link = self.open_unqueued(Purpose::Changing, until).await?;
         if !self.inner.predecessors_killed.load(Ordering::Relaxed) {
             kill_predecessors(&mut link, self.inner.abandoned.token(), until).await?;
             self.inner.predecessors_killed.store(true, Ordering::Relaxed);
@@ -330,7 +331,7 @@ impl MysqlClient {
         if self.inner.abandoned.is_empty() {
             return Ok(());
         }
-        let mut link = self.open(Purpose::Reading, until).await?;
+        let mut link = self.open_unqueued(Purpose::Reading, until).await?;
         self.inner.abandoned.kill_all(&mut link, until).await
     }
 
@@ -347,14 +348,39 @@ impl MysqlClient {
 
     /// Opens a new connection with the administrative account.
     pub async fn open(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
-        let mut link = self.log_in(purpose, until).await?;
-        link.mariadb_cache = Arc::clone(&self.inner.mariadb_cache);
-        link.client = WeakClient(Arc::downgrade(&self.inner));
-        Ok(link)
+        match self.log_in(&self.inner.options, purpose, until).await {
+            Err(error @ SqlError::TooManyConnections { .. }) => {
+                let Some(interface) = self.admin_interface() else { return Err(error) };
+                // The administrative interface is exempt from max_connections, and needs SERVICE_CONNECTION_ADMIN.
+                self.open_at(&interface, purpose, until).await.map_err(|_| error)
+            }
+            outcome => outcome.map(|link| self.adopt(link)),
+        }
     }
 
-    async fn log_in(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
-        let options = &self.inner.options;
+    pub(crate) async fn open_at(
+        &self,
+        interface: &AdminInterface,
+        purpose: Purpose,
+        until: Instant,
+    ) -> Result<Link, SqlError> {
+        let (host, port) = (interface.host.clone(), interface.port);
+        let options = MysqlClientOptions { host, port, socket: None, ..self.inner.options.clone() };
+        self.log_in(&options, purpose, until).await.map(|link| self.adopt(link))
+    }
+
+    fn adopt(&self, mut link: Link) -> Link {
+        link.mariadb_cache = Arc::clone(&self.inner.mariadb_cache);
+        link.client = WeakClient(Arc::downgrade(&self.inner));
+        link
+    }
+
+    async fn log_in(
+        &self,
+        options: &MysqlClientOptions,
+        purpose: Purpose,
+        until: Instant,
+    ) -> Result<Link, SqlError> {
         let transport =
             if self.inner.needs_tls.load(Ordering::Relaxed) { Transport::Tls } else { Transport::Plain };
         let mut login = Login { user: options.user.clone(), password: options.password.clone(), transport };
@@ -379,21 +405,15 @@ impl MysqlClient {
                 self.inner.needs_tls.store(true, Ordering::Relaxed);
                 Ok(link)
             }
-            Err(error @ SqlError::TooManyConnections { .. }) => {
-                let Some((host, port)) = self.admin_interface() else { return Err(error) };
-                // The administrative interface is exempt from max_connections, and needs SERVICE_CONNECTION_ADMIN.
-                let options = MysqlClientOptions { host, port, socket: None, ..options.clone() };
-                Link::open(&options, &login, purpose, &self.inner.abandoned, until).await.map_err(|_| error)
-            }
             outcome => outcome,
         }
     }
 
-    pub(crate) fn set_admin_interface(&self, admin: Option<(String, u16)>) {
+    pub(crate) fn set_admin_interface(&self, admin: Option<AdminInterface>) {
         *self.inner.admin.lock().unwrap_or_else(PoisonError::into_inner) = admin;
     }
 
-    fn admin_interface(&self) -> Option<(String, u16)> {
+    pub(crate) fn admin_interface(&self) -> Option<AdminInterface> {
         self.inner.admin.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

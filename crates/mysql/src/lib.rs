@@ -14,6 +14,7 @@
 
 mod abandoned;
 mod accounts;
+mod admin_interface;
 mod administrators;
 mod applier_tables;
 mod client;

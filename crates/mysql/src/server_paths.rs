@@ -1,4 +1,4 @@
-//! The paths of a server's files, and its administrative interface.
+//! The paths of a server's files.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -27,20 +27,9 @@ impl MysqlClient {
         let binlog = text(row, 1).and_then(dir).and_then(|base| base.parent().map(Path::to_path_buf));
         let redo = text(row, 2).and_then(dir);
         let tmp = text(row, 3).unwrap_or_default().split(':').map(str::to_owned).filter_map(dir).collect();
-        if link.dialect().has_extra_port() {
-            // MariaDB's extra port has its own connection limit.
-            let sets = link.query(WHAT, "SELECT @@extra_port", until).await?;
-            let port = sets.first().and_then(|rows| text(rows.first()?, 0)?.parse().ok()).unwrap_or(0);
-            self.set_admin_interface((port > 0).then(|| (self.options().host.clone(), port)));
+        self.find_admin_interface(&mut link, until).await?;
+        if link.dialect().is_mariadb() {
             locks::load_plugin(link, until).await;
-            return Ok(ServerPaths { data, binlog, redo, tmp });
-        }
-        // These variables exist since 8.0.14.
-        if let Ok(sets) = link.query(WHAT, "SELECT @@admin_address, @@admin_port", until).await {
-            let row = sets.first().and_then(|rows| rows.first());
-            let address = row.and_then(|row| text(row, 0)).unwrap_or_default();
-            let port = row.and_then(|row| text(row, 1)?.parse().ok()).unwrap_or(0);
-            self.set_admin_interface((!address.is_empty() && port > 0).then_some((address, port)));
         }
         Ok(ServerPaths { data, binlog, redo, tmp })
     }

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, ensure};
 use std::time::Duration;
-use xenon_testkit::{Direction, Fault, Reach};
-use xenon_tests::{HEALS, OUTAGE_TIMEOUT, on_hosts};
+use xenon_testkit::{Direction, Fault, Flavor, Reach};
+use xenon_tests::{HEALS, OUTAGE_TIMEOUT, Story, create_on_hosts, on_hosts, options_of};
 
 /// The primary is cut off while clients still reach it: it is the one that could go on alone.
 fn primary(way: Direction, reach: Reach) -> Result<()> {
@@ -36,6 +36,32 @@ fn nightly_replaces_primary_without_incoming_traffic() -> Result<()> {
 #[test]
 fn nightly_replaces_primary_without_outgoing_traffic() -> Result<()> {
     primary(Direction::Outgoing, Reach::Nodes)
+}
+
+/// The commits that wait for their acknowledgement fill the pool, so the fence must bypass it.
+#[test]
+fn fences_primary_whose_commits_fill_its_thread_pool() -> Result<()> {
+    let mut options = options_of(Flavor::MariaDb, 3)?;
+    let pool = ["thread-handling=pool-of-threads", "thread-pool-size=1", "extra-port=3307"];
+    options.server_lines.extend(pool.map(str::to_owned));
+    create_on_hosts(options, async |cluster| {
+        let (story, leader) = Story::quiet_on(cluster).await?;
+        story.insert_ids(leader, 0..1).await?;
+        let mut client = story.cluster.admin(leader).await?;
+        // The pool then starts no further thread during this test.
+        client.run("SET GLOBAL thread_pool_stall_limit = 600000", HEALS).await?;
+        let struck = story.strike(Fault::Cut(leader, Direction::Both, Reach::Nodes)).await?;
+        tokio::spawn(async move { client.run("CREATE DATABASE unacknowledged", HEALS).await });
+
+        let log = story.cluster.node(leader)?.agent_log();
+        let is_offline = async || {
+            let lines = std::fs::read_to_string(&log).ok()?;
+            lines.contains("no client may write while its commits drain").then_some(())
+        };
+        story.cluster.wait_until(HEALS, "the old primary turns its clients away", is_offline).await?;
+        story.cluster.heal(struck).await?;
+        story.cluster.end()
+    })
 }
 
 /// A replica is cut off, and nobody notices: not when it goes, and not when it comes back.

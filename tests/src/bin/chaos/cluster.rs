@@ -36,6 +36,9 @@ fn vary(cluster: &LocalCluster, index: usize) -> Result<()> {
     if index != 1 {
         cluster.set_server_option(index, "thread-handling", Some("pool-of-threads"))?;
         cluster.set_server_option(index, "thread-pool-size", Some("2"))?;
+        // `doctor` asks for this port beside a thread pool.
+        let extra_port = cluster.node(index)?.mysql_port + 1;
+        cluster.set_server_option(index, "extra-port", Some(&extra_port.to_string()))?;
     }
     Ok(())
 }

@@ -22,6 +22,16 @@ pub(in crate::admin) fn server(
             "install the package that has metadata_lock_info.so, then INSTALL SONAME 'metadata_lock_info'",
         );
     }
+    let has = |name: &str, value: &str| variables.get(name).is_some_and(|found| found == value);
+    if has("thread_handling", "pool-of-threads") && has("extra_port", "0") {
+        found.add(
+            "thread-pool",
+            Level::Warn,
+            "the agent's statements share the thread pool with clients: a primary that is cut off can serve old data \
+             for several seconds, although it acknowledges no commit",
+            "put extra_port = 3307 and extra_max_connections = 4 into [mysqld], then run: xenoncli rolling restart",
+        );
+    }
     domains(variables.get("gtid_binlog_pos").map(String::as_str).unwrap_or_default(), found);
     if check_context.leads {
         read_only_bypass(&settings.unbound, found);
@@ -125,6 +135,7 @@ mod tests {
             ("relay_log_recovery", "OFF"),
             ("sync_relay_log", "10000"),
             ("slave_parallel_threads", "8"),
+            ("extra_port", "0"),
         ];
         ServerSettings {
             variables: variables
@@ -171,6 +182,7 @@ mod tests {
             ("innodb_doublewrite", "OFF", "doublewrite", true, Level::Warn),
             ("relay_log_recovery", "ON", "relay-log-recovery", true, Level::Warn),
             ("slave_parallel_threads", "0", "applier-threads", false, Level::Warn),
+            ("thread_handling", "pool-of-threads", "thread-pool", false, Level::Warn),
             ("relay_log_purge", "OFF", "relay-log-purge", false, Level::Warn),
             ("max_binlog_total_size", "1073741824", "binlog-space", false, Level::Warn),
         ] {
