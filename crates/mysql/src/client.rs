@@ -33,6 +33,8 @@ const SHORT_OBSERVATIONS: u32 = 30;
 const ALIVE_WINDOW: Duration = Duration::from_millis(100);
 /// Limits concurrent observations. A second one runs only while the first is being aborted.
 const OBSERVERS: usize = 2;
+/// A change waits this long for a new connection before it borrows a probe's.
+const BORROW_AFTER: Duration = Duration::from_millis(100);
 /// Occasional queries that may run at once.
 const OCCASIONAL: usize = 4;
 
@@ -102,6 +104,10 @@ impl Pool {
 
     fn take_idle(&self) -> Option<Link> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop()
+    }
+
+    fn has_idle(&self) -> bool {
+        !self.idle.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 
     fn put_back(&self, link: Link) {
@@ -313,7 +319,7 @@ impl MysqlClient {
         {
             return Ok(Control::new(self.clone(), link, permit));
         }
-        let mut link = self.open_unqueued(Purpose::Changing, until).await?;
+        let mut link = self.open_or_borrow(Purpose::Changing, until).await?;
         if !self.inner.predecessors_killed.load(Ordering::Relaxed) {
             kill_predecessors(&mut link, self.inner.abandoned.token(), until).await?;
             self.inner.predecessors_killed.store(true, Ordering::Relaxed);
@@ -331,8 +337,44 @@ impl MysqlClient {
         if self.inner.abandoned.is_empty() {
             return Ok(());
         }
-        let mut link = self.open_unqueued(Purpose::Reading, until).await?;
-        self.inner.abandoned.kill_all(&mut link, until).await
+        let mut link = self.open_or_borrow(Purpose::Reading, until).await?;
+        let outcome = self.inner.abandoned.kill_all(&mut link, until).await;
+        if link.is_borrowed() {
+            self.give_back(link);
+        }
+        outcome
+    }
+
+    /// D1: a server that accepts no new connection, for example without file descriptors, must still be fenced. A
+    /// probe's idle connection serves then.
+    async fn open_or_borrow(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
+        let mut opening = Box::pin(self.open_unqueued(purpose, until));
+        let early = tokio::time::timeout(BORROW_AFTER, &mut opening).await;
+        match early {
+            Ok(Ok(link)) => Ok(link),
+            Ok(Err(error)) => self.borrow_probe(purpose, until).await.ok_or(error),
+            Err(_) => tokio::select! {
+                biased;
+                opened = &mut opening => opened,
+                Some(link) = self.borrow_probe(purpose, until) => Ok(link),
+            },
+        }
+    }
+
+    /// Takes a probe's connection, if it has just answered a probe.
+    async fn borrow_probe(&self, purpose: Purpose, until: Instant) -> Option<Link> {
+        if !self.inner.probes.has_idle() {
+            return None;
+        }
+        self.probe(until.saturating_duration_since(Instant::now())).await.ok()?;
+        let mut link = self.inner.probes.take_idle()?;
+        link.lend(purpose);
+        Some(link)
+    }
+
+    fn give_back(&self, mut link: Link) {
+        link.end_loan();
+        self.inner.probes.put_back(link);
     }
 
     /// Sets the cluster UUID, under which MariaDB's term markers appear in GTID sets.
@@ -430,6 +472,9 @@ impl MysqlClient {
     }
 
     pub(crate) fn release_control(&self, link: Link) {
-        self.inner.controls.put_back(link);
+        match link.is_borrowed() {
+            true => self.give_back(link),
+            false => self.inner.controls.put_back(link),
+        }
     }
 }

@@ -76,6 +76,8 @@ pub struct Link {
     opened: Opened,
     dialect: Dialect,
     purpose: Purpose,
+    /// The connection belongs to the probes, and returns to them.
+    is_borrowed: bool,
     abandoned: Arc<Abandoned>,
     answered: Instant,
     /// The semi-sync variables of this server, once both sides are known to be loaded; see `observe.rs`.
@@ -97,6 +99,20 @@ pub struct Link {
 }
 
 impl Link {
+    pub(crate) fn lend(&mut self, purpose: Purpose) {
+        self.purpose = purpose;
+        self.is_borrowed = true;
+    }
+
+    pub(crate) fn end_loan(&mut self) {
+        self.purpose = Purpose::Reading;
+        self.is_borrowed = false;
+    }
+
+    pub(crate) fn is_borrowed(&self) -> bool {
+        self.is_borrowed
+    }
+
     /// Connects and sets the session up.
     pub(crate) async fn open(
         options: &MysqlClientOptions,
@@ -126,6 +142,7 @@ impl Link {
             opened,
             dialect,
             purpose,
+            is_borrowed: false,
             abandoned: Arc::clone(abandoned),
             answered: Instant::now(),
             semi_sync_variables: Vec::new(),

@@ -236,3 +236,22 @@ async fn validates_values_without_setting_them() {
         server.client().await.query_first("SELECT @@innodb_read_io_threads").await.unwrap();
     assert_eq!(now, Some((3,)));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn closes_server_that_refuses_new_connections() {
+    let server = Server::start(18).await;
+    let client = &server.mysql_client;
+    let mut watcher = server.client().await;
+    client.probe(LONG).await.unwrap();
+    let lock = format!(
+        "SET sql_log_bin = 0; SET GLOBAL super_read_only = 0, GLOBAL read_only = 0; ALTER USER {ADMIN}@'%' ACCOUNT LOCK"
+    );
+    watcher.query_drop(lock).await.unwrap();
+
+    let mut control = client.control(LONG).await.unwrap();
+    assert_eq!(control.set_read_only(LONG).await.unwrap(), ReadOnlyOutcome::Done);
+    drop(control);
+    assert_eq!(watcher.query_first("SELECT @@read_only").await.unwrap(), Some(1_u8));
+    // The probes have their connection back.
+    client.probe(LONG).await.unwrap();
+}

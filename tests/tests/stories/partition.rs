@@ -47,11 +47,16 @@ fn fences_primary_whose_commits_fill_its_thread_pool() -> Result<()> {
     create_on_hosts(options, async |cluster| {
         let (story, leader) = Story::quiet_on(cluster).await?;
         story.insert_ids(leader, 0..1).await?;
-        let mut client = story.cluster.admin(leader).await?;
+        let mut clients = Vec::new();
+        for _ in 0..12 {
+            clients.push(story.cluster.admin(leader).await?);
+        }
         // The pool then starts no further thread during this test.
-        client.run("SET GLOBAL thread_pool_stall_limit = 600000", HEALS).await?;
+        story.run_on(leader, "SET GLOBAL thread_pool_stall_limit = 600000").await?;
         let struck = story.strike(Fault::Cut(leader, Direction::Both, Reach::Nodes)).await?;
-        tokio::spawn(async move { client.run("CREATE DATABASE unacknowledged", HEALS).await });
+        for (id, mut client) in (1..).zip(clients) {
+            tokio::spawn(async move { client.run(&format!("INSERT INTO app.t VALUES ({id})"), HEALS).await });
+        }
 
         let log = story.cluster.node(leader)?.agent_log();
         let is_offline = async || {

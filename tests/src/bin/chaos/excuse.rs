@@ -5,8 +5,9 @@
 use std::time::{Duration, Instant};
 use xenon_testkit::{Damage, Fault, FaultTarget, LocalCluster, WritableOverlap};
 
-/// An agent that runs again has closed its server within this.
-const CLOSES: Duration = Duration::from_secs(5);
+/// An agent that runs again has closed its server within this. It includes the five seconds for which the agent tries
+/// to connect before it kills the server (D3).
+const CLOSES: Duration = Duration::from_secs(8);
 
 /// A time in which a node's server may stay open.
 #[derive(Debug)]
