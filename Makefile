@@ -212,4 +212,4 @@ clean-cache: ## Remove the downloaded servers and tools, and the builds of earli
 	@scripts/browser clean
 	@scripts/weblint clean
 	@scripts/drivers clean
-	rm -rf '$(CACHE)/tools' '$(CACHE)/promtool' '$(CACHE)'/data-* '$(CACHE)'/released-* '$(CACHE)'/kubernetes-* '$(CACHE)'/helm-* '$(CACHE)'/minio-*
+	rm -rf '$(CACHE)/tools' '$(CACHE)/promtool' '$(CACHE)/azurite' '$(CACHE)'/data-* '$(CACHE)'/released-* '$(CACHE)'/kubernetes-* '$(CACHE)'/helm-* '$(CACHE)'/minio-*

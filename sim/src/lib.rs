@@ -13,6 +13,7 @@ mod scale;
 mod scenario;
 mod schedule;
 mod soak;
+mod store;
 mod world;
 
 pub use batch::{Batch, Summary};

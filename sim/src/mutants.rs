@@ -47,6 +47,8 @@ pub(crate) enum Mutant {
     ForgetSchedule,
     /// A1, MariaDB: the archive takes the primary's executed set, which includes commits that still wait.
     ArchiveWaitingCommits,
+    /// A6: retention deletes every backup from before the period, although the period's first points need one.
+    ExpireNeededBackup,
     /// L7: every login to another member's server counts as successful.
     TrustLogins,
     /// L3: the marker is written although no replica is connected, and puts a leader that cannot open ahead.
@@ -57,7 +59,7 @@ pub(crate) enum Mutant {
 
 impl Mutant {
     /// All mutants except [`Mutant::FourthVoter`], which also disables an election rule.
-    pub(crate) const ALL: [Mutant; 23] = [
+    pub(crate) const ALL: [Mutant; 24] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::OpenBeforeTheMarker,
         Mutant::DropRelayLogs,
@@ -79,6 +81,7 @@ impl Mutant {
         Mutant::PassOverOwn,
         Mutant::ForgetSchedule,
         Mutant::ArchiveWaitingCommits,
+        Mutant::ExpireNeededBackup,
         Mutant::TrustLogins,
         Mutant::MarkerBeforeReplicas,
     ];
@@ -106,6 +109,7 @@ impl Mutant {
             Mutant::PassOverOwn => "pass-over-own",
             Mutant::ForgetSchedule => "forget-schedule",
             Mutant::ArchiveWaitingCommits => "archive-waiting-commits",
+            Mutant::ExpireNeededBackup => "expire-needed-backup",
             Mutant::TrustLogins => "trust-logins",
             Mutant::MarkerBeforeReplicas => "marker-before-replicas",
             Mutant::FourthVoter => "fourth-voter",

@@ -160,6 +160,7 @@ fn fixed_schedules_catch_rare_mutants() {
         ("chosen-node-leads", include_str!("../schedules/all-may-lack-rows.txt"), "I8"),
         ("rescue-with-a-hole", RESCUE_TIMEOUT, "W2"),
         ("archive-waiting-commits", WAITING_COMMITS, "I9"),
+        ("expire-needed-backup", "seed 1 nodes 3 length 40000", "I13"),
         ("prove-successor", PREFERRED_AND_CLOSED, "I11"),
         ("trust-logins", "seed 1 nodes 3 length 30000\n8000 port-closed n1 30000", "I12"),
         (

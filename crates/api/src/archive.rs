@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use xenon_gtid::GtidSet;
 
-/// The archive as one node knows it. A node that does not lead reports only `gaps` and `released`.
+/// The archive as one node knows it. A node that does not lead reports only `gaps`, `released` and `keep_ms`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
@@ -24,6 +24,8 @@ pub struct ArchiveStatus {
     pub problem: Option<ArchiveProblem>,
     /// This node no longer keeps unarchived binary logs, because it ran out of time or disk space.
     pub released: bool,
+    /// This node's `backup.keep`, in milliseconds.
+    pub keep_ms: Option<u64>,
 }
 
 /// A failed attempt to read or extend the archive. The agent keeps retrying.

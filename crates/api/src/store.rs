@@ -27,6 +27,10 @@ pub struct StoreStatus {
     pub last_drill: Option<DrillResult>,
     /// The reason why a due drill has no result.
     pub drill_error: Option<String>,
+    /// The reason why the members delete no expired backups.
+    pub retention_error: Option<String>,
+    /// The history began with an upgrade of the server, so earlier backups cannot restore it.
+    pub follows_upgrade: bool,
 }
 
 /// A period in which every point can be restored.
@@ -66,4 +70,6 @@ pub struct DrillResult {
     pub duration_ms: u64,
     /// The reason for a failure. Absent if the drill passed.
     pub error: Option<String>,
+    /// After a failure: the end of the last drill that passed, in Unix milliseconds.
+    pub passed_unix_ms: Option<u64>,
 }

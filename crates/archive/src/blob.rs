@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use std::io::{Read, Write};
 use tokio::sync::mpsc;
 
-const CONCURRENT_PARTS: usize = 3;
 /// Larger streams are downloaded one at a time.
 const SMALL_STREAM_BYTES: u64 = 1 << 20;
 
@@ -75,8 +74,10 @@ impl Archive {
             let objects = objects.clone();
             async move { objects.put(&name, part).await.map(|()| done) }
         };
-        let mut uploads =
-            stream::poll_fn(move |cx| receiver.poll_recv(cx)).map(put).buffered(CONCURRENT_PARTS).boxed();
+        let mut uploads = stream::poll_fn(move |cx| receiver.poll_recv(cx))
+            .map(put)
+            .buffered(self.concurrent_parts)
+            .boxed();
         let upload = async {
             while let Some(done) = uploads.try_next().await? {
                 uploaded += 1;
@@ -87,7 +88,7 @@ impl Archive {
         let outcome = tokio::try_join!(encode, upload);
         drop(uploads);
         if outcome.is_err() {
-            self.discard_parts(&own_prefix, uploaded + CONCURRENT_PARTS as u64).await;
+            self.discard_parts(&own_prefix, uploaded + self.concurrent_parts as u64).await;
         }
         Ok(outcome?.0)
     }
@@ -110,7 +111,7 @@ impl Archive {
         let _permit =
             if blob.bytes > SMALL_STREAM_BYTES { self.large_downloads.acquire().await.ok() } else { None };
         let read = |index| self.read_part(record, blob, index);
-        let mut parts = stream::iter(0..blob.parts).map(read).buffered(CONCURRENT_PARTS).boxed();
+        let mut parts = stream::iter(0..blob.parts).map(read).buffered(self.concurrent_parts).boxed();
         let (mut digest, mut done) = (Context::new(&SHA256), 0);
         let mut data = Vec::with_capacity(PART_BYTES.min(blob.bytes.try_into().unwrap_or(PART_BYTES)));
         while let Some((index, part)) = parts.try_next().await? {

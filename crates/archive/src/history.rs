@@ -1,36 +1,16 @@
-//! Histories: sequences of transactions. A restore or a forced election begins a new one.
+//! Histories, and the claims of clusters that have none yet.
 
 use crate::error::{ArchiveError, Result};
 use crate::{Archive, Created};
-use serde::{Deserialize, Serialize};
-use xenon_gtid::{GtidSet, Uuid};
-
-/// The start of a history. Each history has its own backups.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct History {
-    /// A decimal number, from [`History::id_after`].
-    pub id: String,
-    /// The UUID of the cluster that writes the history.
-    pub cluster: Uuid,
-    /// The term of the leader that began the history.
-    pub term: u64,
-    /// The ID of the history from which the data descends.
-    pub parent: Option<String>,
-    /// The transactions before the first entry.
-    pub start: GtidSet,
-    /// The time of that position, in Unix milliseconds.
-    pub unix_ms: u64,
-}
-
-impl History {
-    /// Returns the ID that follows the store's newest history. Concurrent writers get the same ID, so only one succeeds.
-    pub fn id_after(newest: Option<&Self>) -> String {
-        (newest.and_then(|history| history.id.parse::<u64>().ok()).unwrap_or(0) + 1).to_string()
-    }
-}
+use xenon_gtid::Uuid;
+use xenon_plan::store::{Claim, Header, History};
 
 pub(crate) fn history_name(id: &str) -> String {
     format!("histories/{id}")
+}
+
+fn claim_name(cluster: Uuid) -> String {
+    format!("claims/{cluster}")
 }
 
 impl Archive {
@@ -53,5 +33,27 @@ impl Archive {
     pub async fn create_history(&self, history: &History) -> Result<Created> {
         let name = history_name(&history.id);
         self.objects.create(&name, self.codec.encode_record(&name, history)?).await
+    }
+
+    /// Returns the header of a history's last entry. Its time includes the idle time since.
+    pub async fn end_of(&self, history: &History) -> Result<Header> {
+        let mut end = match self.last_entry(&history.id).await? {
+            Some(entry) => entry.header,
+            None => history.start_header(),
+        };
+        if let Some(idle) = self.idle(&history.id).await?.filter(|idle| idle.after == end.after) {
+            end.complete_until_ms = end.complete_until_ms.max(idle.complete_until_ms);
+        }
+        Ok(end)
+    }
+
+    /// Returns the claim of a cluster that has run beside the store's owner.
+    pub async fn claim(&self, cluster: Uuid) -> Result<Option<Claim>> {
+        self.record(&claim_name(cluster)).await
+    }
+
+    /// Replaces a cluster's claim.
+    pub async fn put_claim(&self, cluster: Uuid, claim: Claim) -> Result {
+        self.put_record(&claim_name(cluster), &claim).await
     }
 }

@@ -1,4 +1,4 @@
-//! The backup store: backups and archived transactions in a directory or in S3-compatible storage.
+//! The backup store: backups and archived transactions in a directory or in a bucket.
 //!
 //! `docs/reference/archive-format.md` specifies the format. Writers take no lock: each object that orders events is
 //! created only if it does not exist, and a record is written after the data that it describes. Every request has a
@@ -14,23 +14,25 @@ mod error;
 mod history;
 mod location;
 mod log;
+mod numbers;
 mod objects;
-mod position;
 mod retention;
+mod throttle;
 
-pub use backup::{Backup, BackupInfo};
-pub use catalog::{Catalog, Gap, Window};
 pub use error::ArchiveError;
-pub use history::History;
 pub use location::Location;
-pub use log::{Entry, Header};
+pub use log::Entry;
+pub use numbers::Audit;
 pub use objects::Created;
-pub use position::Position;
 pub use retention::Expired;
+pub use xenon_plan::store::{
+    Backup, BackupInfo, Catalog, Claim, Defect, Gap, Header, History, Position, Predecessor, Window,
+    silence_ms,
+};
 
 use codec::Codec;
 use error::{Result, blocking};
-use objects::Objects;
+use objects::{Objects, Patience};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -41,6 +43,8 @@ const IDENTITY: &str = "store.json";
 /// A record's first read. Only a very long GTID set needs a second one.
 const RECORD_BYTES: u64 = 16 << 10;
 const PROBE_WRITERS: usize = 8;
+/// The number of parts in flight, unless the caller chooses another.
+const CONCURRENT_PARTS: usize = 3;
 
 #[derive(Serialize, Deserialize)]
 struct Identity {
@@ -57,6 +61,7 @@ pub struct Archive {
     codec: Arc<Codec>,
     /// Bounds the memory of concurrent downloads.
     large_downloads: Arc<Semaphore>,
+    concurrent_parts: usize,
     id: String,
 }
 
@@ -72,6 +77,19 @@ impl Archive {
         Self::connect(location, false).await
     }
 
+    /// Opens an existing store for long transfers. After the opening, each request outlasts five minutes of errors, so
+    /// that an outage discards no finished work.
+    pub async fn open_for_transfers(location: &Location) -> Result<Self> {
+        let archive = Self::open(location).await?;
+        Ok(Self { objects: Objects::open(location, Patience::Long).await?, ..archive })
+    }
+
+    /// Sets the number of parts that a transfer has in flight. Each takes up to 4 MiB.
+    #[must_use]
+    pub fn with_concurrent_parts(self, count: usize) -> Self {
+        Self { concurrent_parts: count.max(1), ..self }
+    }
+
     /// Opens a store, and probes and initializes it if it is new. The directory or bucket must exist.
     pub async fn open_or_create(location: &Location) -> Result<Self> {
         Self::connect(location, true).await
@@ -79,9 +97,13 @@ impl Archive {
 
     async fn connect(location: &Location, may_create: bool) -> Result<Self> {
         let owned = location.clone();
-        let connect =
-            move || Ok((Codec::load(owned.key_file.as_deref())?, Objects::connect(&owned, may_create)?));
-        let (codec, objects) = objects::with_deadline(&location.url, blocking(connect)).await??;
+        let connect = move || {
+            Ok((
+                Codec::load(owned.key_file.as_deref())?,
+                Objects::connect(&owned, may_create, Patience::Short)?,
+            ))
+        };
+        let (codec, objects) = Patience::Short.deadline(&location.url, blocking(connect)).await??;
         let mut stored = objects.get(IDENTITY, None).await?;
         if stored.is_none() && may_create {
             probe(&objects).await?;
@@ -103,6 +125,7 @@ impl Archive {
                 objects,
                 codec: Arc::new(codec),
                 large_downloads: Arc::new(Semaphore::new(1)),
+                concurrent_parts: CONCURRENT_PARTS,
                 id: identity.id,
             }),
         }
@@ -113,9 +136,14 @@ impl Archive {
         &self.id
     }
 
-    /// Checks that objects can be written, listed and deleted, and that only one of several writers creates an object.
-    pub async fn probe(&self) -> Result {
+    /// Checks that objects can be written and listed, and that only one of several writers creates an object.
+    pub async fn probe(&self) -> Result<Probed> {
         probe(&self.objects).await
+    }
+
+    /// Probes a location that holds no store yet.
+    pub async fn probe_location(location: &Location) -> Result<Probed> {
+        probe(&Objects::open(location, Patience::Short).await?).await
     }
 
     /// Reads a small named value. A damaged one counts as absent.
@@ -150,16 +178,25 @@ impl Archive {
     }
 }
 
-async fn probe(objects: &Objects) -> Result {
+/// The result of a successful probe.
+#[derive(Debug)]
+pub struct Probed {
+    /// The error of the deletion. Credentials that cannot destroy backups are allowed.
+    pub cannot_delete: Option<ArchiveError>,
+}
+
+async fn probe(objects: &Objects) -> Result<Probed> {
     let name = format!("probes/{}", random_id());
     let writers: Vec<_> = (0..PROBE_WRITERS).map(|_| objects.create(&name, vec![0])).collect();
-    let outcomes = futures_util::future::join_all(writers).await;
-    let outcomes = outcomes.into_iter().collect::<Result<Vec<_>>>()?;
-    let deleted = objects.delete([name]).await;
+    // A service may throttle concurrent writes to one name, so only the last writer needs an answer.
+    let mut outcomes: Vec<_> = futures_util::future::join_all(writers).await.into_iter().flatten().collect();
+    outcomes.push(objects.create(&name, vec![0]).await?);
+    let cannot_delete = objects.delete([name]).await.err();
     if outcomes.iter().filter(|outcome| **outcome == Created::Stored).count() > 1 {
         return Err(ArchiveError::NotAtomic);
     }
-    deleted.and(objects.numbers("histories").await.map(drop))
+    objects.numbers("histories").await?;
+    Ok(Probed { cannot_delete })
 }
 
 fn random_id() -> String {

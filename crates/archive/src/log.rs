@@ -9,27 +9,9 @@ use serde::{Deserialize, Serialize};
 use std::io::Read;
 use std::path::Path;
 use xenon_gtid::GtidSet;
+use xenon_plan::store::{Header, Idle};
 
 const CONCURRENT_HEADERS: usize = 32;
-
-/// The writer's description of an entry.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Header {
-    /// The position in the history, counted from 1.
-    pub number: u64,
-    /// The term of the leader on whose behalf the entry was written.
-    pub term: u64,
-    /// The transactions before the entry.
-    pub before: GtidSet,
-    /// The transactions up to the end of the entry.
-    pub after: GtidSet,
-    /// The number of transactions in a piece.
-    pub transactions: u64,
-    /// The earliest and the latest commit time in a piece, in Unix microseconds.
-    pub commit_us: (u64, u64),
-    /// `after` includes every commit that finished before this time, in Unix milliseconds.
-    pub complete_until_ms: u64,
-}
 
 /// A stored piece or gap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,12 +29,6 @@ impl Entry {
     pub fn bytes(&self) -> u64 {
         self.data.as_ref().map_or(0, |data| data.bytes)
     }
-}
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Idle {
-    pub(crate) after: GtidSet,
-    pub(crate) complete_until_ms: u64,
 }
 
 pub(crate) fn entry_name(history: &str, number: u64) -> String {
@@ -107,33 +83,9 @@ impl Archive {
         self.put_record(&format!("{history}/idle"), &Idle { after: after.clone(), complete_until_ms }).await
     }
 
-    /// Returns the time that [`Archive::put_idle`] last recorded, if it was for this position, and otherwise 0.
-    pub async fn idle_until_ms(&self, history: &str, after: &GtidSet) -> Result<u64> {
-        Ok(self
-            .idle(history)
-            .await?
-            .filter(|idle| idle.after == *after)
-            .map_or(0, |idle| idle.complete_until_ms))
-    }
-
     /// Ignores a damaged record, which only shortens the restorable window.
     pub(crate) async fn idle(&self, history: &str) -> Result<Option<Idle>> {
         self.intact_record(&format!("{history}/idle")).await
-    }
-
-    /// Lists the numbers of a history's entries in ascending order. On S3 this takes one request per 1,000 entries.
-    pub async fn entry_numbers(&self, history: &str) -> Result<Vec<u64>> {
-        let mut numbers: Vec<u64> = Vec::new();
-        for listed in self.objects.numbers(&format!("{history}/log")).await? {
-            // A directory listing can omit a new file and still include a newer one.
-            while let Some(next) = numbers.last().map(|last| last + 1).filter(|next| *next < listed)
-                && self.intact_entry(history, next).await?.is_some()
-            {
-                numbers.push(next);
-            }
-            numbers.push(listed);
-        }
-        Ok(numbers)
     }
 
     /// Reads one entry's header.
@@ -154,7 +106,7 @@ impl Archive {
 
     /// Reads a history's last entry.
     pub async fn last_entry(&self, history: &str) -> Result<Option<Entry>> {
-        let Some(last) = self.objects.last_number(&format!("{history}/log")).await? else { return Ok(None) };
+        let Some(last) = self.last_number(history).await? else { return Ok(None) };
         self.require_last_entry(history, last).await.map(Some)
     }
 

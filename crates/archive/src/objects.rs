@@ -4,7 +4,6 @@ use crate::error::{ArchiveError, Result, blocking, unavailable};
 use crate::{Location, directory};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
-use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 use object_store::{
@@ -16,13 +15,39 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The deadline of a request, including its retries.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
+/// The time that a request gets beyond its retries. One attempt takes at most 30 s, which is the client's default.
+const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(85);
 /// No valid object is this large, so a longer file is cut off and then fails verification.
 const FILE_BYTES_MAX: u64 = 32 << 20;
 const DELETE_BATCH: usize = 1000;
-/// The number of names that one step of [`Objects::last_number`] reads.
-const SEARCH_NAMES: u64 = 100;
+/// The number of directory entries that are examined within one deadline.
+const SWEPT_AT_ONCE: usize = 10_000;
+
+/// The store's one retry policy: how long a request is repeated after errors that may pass.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Patience {
+    /// For callers that report the error, and try again by themselves.
+    Short,
+    /// For transfers that would lose finished work.
+    Long,
+}
+
+impl Patience {
+    fn duration(self) -> Duration {
+        match self {
+            Self::Short => Duration::from_secs(3),
+            Self::Long => Duration::from_secs(360),
+        }
+    }
+
+    pub(crate) async fn deadline<T>(self, name: &str, request: impl Future<Output = T>) -> Result<T> {
+        let timeout = self.duration() + LAST_ATTEMPT_TIMEOUT;
+        tokio::time::timeout(timeout, request).await.map_err(|_| ArchiveError::Unavailable {
+            name: name.to_owned(),
+            why: format!("the request timed out after {} s", timeout.as_secs()),
+        })
+    }
+}
 
 /// The outcome of a write that must not replace an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,11 +66,20 @@ pub(crate) struct Objects {
     unpooled: Arc<dyn ObjectStore>,
     /// The store's directory, unless the store is a bucket.
     root: Option<Arc<Path>>,
+    patience: Patience,
 }
 
 impl Objects {
-    /// Builds the client, and sends no request. Blocking.
-    pub(crate) fn connect(location: &Location, may_create: bool) -> Result<Self> {
+    /// Builds the client, and sends no request.
+    pub(crate) async fn open(location: &Location, patience: Patience) -> Result<Self> {
+        let owned = location.clone();
+        Patience::Short
+            .deadline(&location.url, blocking(move || Self::connect(&owned, false, patience)))
+            .await?
+    }
+
+    /// The blocking form of [`Objects::open`], which can also prepare a new directory.
+    pub(crate) fn connect(location: &Location, may_create: bool, patience: Patience) -> Result<Self> {
         match location.url.split_once("://").unwrap_or(("file", &location.url)) {
             ("file", name) => {
                 let root = Path::new(name);
@@ -57,21 +91,30 @@ impl Objects {
                 let store =
                     LocalFileSystem::new_with_prefix(root).map_err(|error| unavailable(name, &error))?;
                 let store = Arc::new(store.with_fsync(true));
-                Ok(Self { store: store.clone(), unpooled: store, root: Some(root.into()) })
+                Ok(Self { store: store.clone(), unpooled: store, root: Some(root.into()), patience })
             }
-            ("s3", path) => {
+            (scheme, path) => {
                 let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
                 let client = |options| {
-                    let client = location.s3_client(bucket, AmazonS3Builder::from_env(), options);
+                    let client = location.client(scheme, bucket, options, patience.duration());
                     client.map(|client| Arc::new(PrefixStore::new(client, prefix)))
                 };
                 let store = client(ClientOptions::new())?;
                 let unpooled = client(ClientOptions::new().with_pool_max_idle_per_host(0))?;
-                Ok(Self { store, unpooled, root: None })
+                Ok(Self { store, unpooled, root: None, patience })
             }
-            (scheme, _) => {
-                Err(ArchiveError::Settings(format!("{scheme}:// is not supported; use a directory or s3://")))
-            }
+        }
+    }
+
+    pub(crate) fn is_directory(&self) -> bool {
+        self.root.is_some()
+    }
+
+    pub(crate) async fn exists(&self, name: &str) -> Result<bool> {
+        match self.patience.deadline(name, self.store.head(&name.into())).await? {
+            Ok(_) => Ok(true),
+            Err(Error::NotFound { .. }) => Ok(false),
+            Err(error) => Err(unavailable(name, &error)),
         }
     }
 
@@ -90,7 +133,7 @@ impl Objects {
                 Err(error) => Err(error),
             }
         });
-        match with_deadline(name, read).await? {
+        match self.patience.deadline(name, read).await? {
             Err(Error::NotFound { .. }) => Ok(None),
             outcome => outcome.map(Some).map_err(|error| unavailable(name, &error)),
         }
@@ -100,7 +143,7 @@ impl Objects {
         if let Some(bytes) = self.get(name, None).await? {
             return Ok(bytes);
         }
-        self.require_root(name).await?;
+        self.in_directory(name, |root, _| directory::require(root)).await?;
         Err(ArchiveError::Missing(name.to_owned()))
     }
 
@@ -117,39 +160,39 @@ impl Objects {
     }
 
     async fn write(&self, name: &str, bytes: Vec<u8>, mode: PutMode) -> Result<object_store::Result<()>> {
-        // The client creates missing directories, including those of an unmounted store.
-        self.require_root(name).await?;
+        self.in_directory(name, directory::prepare_write).await?;
         let store = if mode == PutMode::Create { &self.unpooled } else { &self.store };
-        Ok(with_deadline(name, store.put_opts(&name.into(), bytes.into(), mode.into())).await?.map(drop))
+        let written =
+            self.patience.deadline(name, store.put_opts(&name.into(), bytes.into(), mode.into())).await?;
+        if written.is_ok() {
+            self.in_directory(name, directory::finish_write).await?;
+        }
+        Ok(written.map(drop))
     }
 
-    async fn require_root(&self, name: &str) -> Result {
+    /// Runs a file operation on an object, unless the store is a bucket.
+    async fn in_directory(&self, name: &str, operation: fn(&Path, &str) -> Result) -> Result {
         let Some(root) = self.root.clone() else { return Ok(()) };
-        with_deadline(name, blocking(move || directory::require(&root))).await?
+        let owned = name.to_owned();
+        self.patience.deadline(name, blocking(move || operation(&root, &owned))).await?
     }
 
     /// Begins to list the objects in `dir`, in no particular order.
-    fn listing<'a>(&self, dir: &'a str) -> Listing<'a> {
-        Listing { dir, objects: self.store.list(Some(&dir.into())) }
+    pub(crate) fn listing<'a>(&self, dir: &'a str) -> Listing<'a> {
+        Listing { dir, patience: self.patience, objects: self.store.list(Some(&dir.into())) }
     }
 
     /// Begins to list the objects in `dir` whose names sort after `name`.
     pub(crate) fn listing_after<'a>(&self, dir: &'a str, name: &str) -> Listing<'a> {
-        if name.is_empty() {
-            return self.listing(dir);
-        }
         Listing {
             dir,
+            patience: self.patience,
             objects: self.store.list_with_offset(Some(&dir.into()), &format!("{dir}/{name}").into()),
         }
     }
 
     /// Parses the names of the objects in `dir`, and sorts the results.
-    pub(crate) async fn list<T: Ord + Send>(
-        &self,
-        dir: &str,
-        parse: fn(&str) -> Option<T>,
-    ) -> Result<Vec<T>> {
+    async fn list<T: Ord + Send>(&self, dir: &str, parse: fn(&str) -> Option<T>) -> Result<Vec<T>> {
         let (mut listing, mut found) = (self.listing(dir), Vec::new());
         while let Some((name, _)) = listing.next().await? {
             found.extend(parse(&name));
@@ -162,28 +205,8 @@ impl Objects {
         self.list(dir, |name| name.parse().ok()).await
     }
 
-    /// Returns the highest of the 12-digit names in `dir`. In a bucket, an exponential search skips most of the listing.
-    pub(crate) async fn last_number(&self, dir: &str) -> Result<Option<u64>> {
-        if self.root.is_some() {
-            return Ok(self.numbers(dir).await?.pop());
-        }
-        let (mut last, mut skip) = (None, 0);
-        loop {
-            let offset = format!("{:012}", last.unwrap_or(0) + skip);
-            let (mut listing, mut count, known) = (self.listing_after(dir, &offset), 0, last);
-            while count < SEARCH_NAMES
-                && let Some((name, _)) = listing.next().await?
-            {
-                let number = name.parse::<u64>().ok().filter(|_| name.len() == 12);
-                count += u64::from(number > known);
-                last = last.max(number);
-            }
-            skip = match count {
-                SEARCH_NAMES => 2 * skip + SEARCH_NAMES,
-                0 if skip > 0 => (skip / 4).saturating_sub(SEARCH_NAMES),
-                _ => return Ok(last),
-            };
-        }
+    pub(crate) async fn names(&self, dir: &str) -> Result<Vec<String>> {
+        self.list(dir, |name| Some(name.to_owned())).await
     }
 
     pub(crate) async fn delete(&self, names: impl Into<Vec<String>>) -> Result {
@@ -191,7 +214,7 @@ impl Objects {
         let mut deletions =
             self.unpooled.delete_stream(stream::iter(names.into()).map(|name| Ok(name.into())).boxed());
         loop {
-            match with_deadline(SUBJECT, deletions.next()).await? {
+            match self.patience.deadline(SUBJECT, deletions.next()).await? {
                 None => return Ok(()),
                 Some(Ok(_) | Err(Error::NotFound { .. })) => {}
                 Some(Err(error)) => return Err(unavailable(SUBJECT, &error)),
@@ -199,33 +222,30 @@ impl Objects {
         }
     }
 
-    /// Deletes the objects in `dir` that `select` chooses by name, and returns their number.
-    pub(crate) async fn delete_where(
-        &self,
-        dir: &str,
-        select: &(dyn Fn(&str) -> bool + Sync),
-    ) -> Result<usize> {
-        let (mut listing, mut batch, mut count) = (self.listing(dir), Vec::new(), 0);
+    /// Deletes the objects in `dir` that `select` chooses by name.
+    pub(crate) async fn delete_where(&self, dir: &str, select: &(dyn Fn(&str) -> bool + Sync)) -> Result {
+        let mut listing = self.listing(dir);
+        let mut batch = Vec::new();
         while let Some((name, _)) = listing.next().await? {
             if select(&name) {
                 batch.push(format!("{dir}/{name}"));
-                count += 1;
             }
             if batch.len() == DELETE_BATCH {
                 self.delete(std::mem::take(&mut batch)).await?;
             }
         }
-        self.delete(batch).await.map(|()| count)
+        self.delete(batch).await
     }
 
     /// Removes the half-written objects below `dir` that were last modified before this time. A bucket has none.
     pub(crate) async fn delete_unfinished(&self, dir: &str, before_ms: u64) -> Result {
         let Some(path) = self.root.as_ref().map(|root| root.join(dir)) else { return Ok(()) };
-        let remove = blocking(move || Ok(directory::remove_staging_files(&path, before_ms)));
-        match with_deadline(dir, remove).await?? {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(unavailable(dir, &error)),
-            _ => Ok(()),
+        let mut sweep = directory::Sweep::new(path, before_ms);
+        while !sweep.is_done() {
+            let advance = blocking(move || Ok(sweep.advance(SWEPT_AT_ONCE).map(|()| sweep)));
+            sweep = self.patience.deadline(dir, advance).await??.map_err(|error| unavailable(dir, &error))?;
         }
+        Ok(())
     }
 }
 
@@ -240,23 +260,17 @@ async fn read_body(object: GetResult) -> object_store::Result<Vec<u8>> {
 
 pub(crate) struct Listing<'a> {
     dir: &'a str,
+    patience: Patience,
     objects: BoxStream<'static, object_store::Result<ObjectMeta>>,
 }
 
 impl Listing<'_> {
     /// Returns the next object's name within the directory, and its modification time in Unix milliseconds.
     pub(crate) async fn next(&mut self) -> Result<Option<(String, u64)>> {
-        let next = with_deadline(self.dir, self.objects.try_next()).await?;
+        let next = self.patience.deadline(self.dir, self.objects.try_next()).await?;
         Ok(next.map_err(|error| unavailable(self.dir, &error))?.map(|object| {
             let name = object.location.as_ref().get(self.dir.len() + 1..).unwrap_or_default();
             (name.to_owned(), object.last_modified.timestamp_millis().try_into().unwrap_or_default())
         }))
     }
-}
-
-pub(crate) async fn with_deadline<T>(name: &str, request: impl Future<Output = T>) -> Result<T> {
-    tokio::time::timeout(REQUEST_TIMEOUT, request).await.map_err(|_| ArchiveError::Unavailable {
-        name: name.to_owned(),
-        why: format!("the request timed out after {} s", REQUEST_TIMEOUT.as_secs()),
-    })
 }

@@ -1,10 +1,11 @@
-//! Deletes the backups and entries that no point within the retention period needs.
+//! Deletes what [`expiries`] selects. An interrupted run is completed by the next one.
 
-use crate::backup::Upload;
+use crate::Archive;
+use crate::backup::{damage_name, record_name};
 use crate::error::Result;
 use crate::history::history_name;
-use crate::{Archive, Backup, Catalog, Header, Position};
-use std::collections::BTreeMap;
+use xenon_gtid::Uuid;
+use xenon_plan::store::{Catalog, Expiry, expiries};
 
 /// An upload that has added no part for this long has been abandoned.
 const ABANDONED_AFTER_MS: u64 = 6 * 3_600_000;
@@ -18,99 +19,108 @@ pub struct Expired {
     pub entries: usize,
 }
 
+/// The expired part of one history.
+struct Deletion {
+    catalog: Catalog,
+    expiry: Expiry,
+    /// The number of leading entries that have expired.
+    entries: usize,
+}
+
 impl Archive {
-    /// Keeps the newest usable backup that is older than `keep_ms`, and everything after it. Deletes an earlier history
-    /// once a later one of the same cluster reaches back that far. An interrupted run is completed by the next one.
-    pub async fn expire(&self, now_ms: u64, keep_ms: u64) -> Result<Expired> {
-        let (cutoff_ms, abandoned_ms) =
-            (now_ms.saturating_sub(keep_ms), now_ms.saturating_sub(ABANDONED_AFTER_MS));
-        let (mut expired, mut covered_clusters) = (Expired::default(), Vec::new());
-        for history in self.histories().await?.into_iter().rev() {
-            let id = &history.id;
+    /// Applies a retention period to one cluster's histories. The last usable backup always stays.
+    pub async fn expire(&self, cluster: Uuid, now_ms: u64, keep_ms: u64) -> Result<Expired> {
+        let deletions = self.deletions(cluster, now_ms.saturating_sub(keep_ms)).await?;
+        let abandoned_ms = now_ms.saturating_sub(ABANDONED_AFTER_MS);
+        for deletion in &deletions {
+            let id = &deletion.catalog.history.id;
+            match &deletion.expiry {
+                Expiry::History => self.delete_history(id).await?,
+                Expiry::Nothing => self.delete_backups(id, &[], abandoned_ms).await?,
+                Expiry::Beginning { backups, .. } => {
+                    self.delete_backups(id, backups, abandoned_ms).await?;
+                    self.delete_entries(deletion).await?;
+                }
+            }
             self.objects.delete_unfinished(id, abandoned_ms).await?;
-            let catalog = self.catalog(id).await?;
-            // Another cluster may have started empty, so its backups do not replace the last one of this cluster.
-            if covered_clusters.contains(&history.cluster) && catalog.complete_until_ms < cutoff_ms {
-                self.delete_history(id).await?;
-                expired.backups += catalog.backups.len();
-                expired.entries += catalog.numbers.len();
-                continue;
-            }
-            let uploads = self.uploads(id, "").await?;
-            let base = base_backup(&catalog, &uploads, cutoff_ms);
-            let (old, kept): (Vec<&Backup>, Vec<&Backup>) = catalog
-                .backups
-                .iter()
-                .partition(|backup| base.is_some_and(|base| replaces(&catalog, base, backup)));
-            // The records go first, so that no listed backup lacks its data or its entries.
-            let names: Vec<_> = old.iter().copied().map(Backup::name).collect();
-            self.objects.delete(names).await?;
-            // This listing includes damaged records, whose data an operator may still want.
-            let recorded = self.objects.list(&format!("{id}/backups"), |name| Some(name.to_owned())).await?;
-            let is_garbage = |part: &str| {
-                part.split_once('.').and_then(|(id, _)| uploads.get_key_value(id)).is_some_and(
-                    |(id, upload)| {
-                        !recorded.contains(id)
-                            && (upload.modified_ms < abandoned_ms
-                                || old.iter().any(|backup| backup.id == *id))
-                    },
-                )
-            };
-            self.objects.delete_where(&format!("{id}/backup-parts"), &is_garbage).await?;
-            if base.is_some() {
-                covered_clusters.push(history.cluster);
-                expired.backups += old.len();
-                expired.entries += self.delete_entries_before(&catalog, &kept).await?;
-            }
         }
-        Ok(expired)
+        Ok(count(&deletions))
     }
 
-    /// Deletes the entries that all of the backups contain, except the last of them. Writers may have to continue from
-    /// that entry, and it shows that the oldest backup holds only committed transactions.
-    async fn delete_entries_before(&self, catalog: &Catalog, backups: &[&Backup]) -> Result<usize> {
-        let id = &catalog.history.id;
-        let is_contained = |header: &Header| {
-            backups.iter().all(|backup| Position::of(&backup.info.executed).covers(&header.after))
+    /// Returns what [`Archive::expire`] would delete.
+    pub async fn count_expired(&self, cluster: Uuid, now_ms: u64, keep_ms: u64) -> Result<Expired> {
+        Ok(count(&self.deletions(cluster, now_ms.saturating_sub(keep_ms)).await?))
+    }
+
+    async fn deletions(&self, cluster: Uuid, cutoff_ms: u64) -> Result<Vec<Deletion>> {
+        let mut catalogs = Vec::new();
+        for history in self.histories().await?.iter().filter(|history| history.cluster == cluster) {
+            catalogs.push(self.catalog(&history.id).await?);
+        }
+        let mut deletions = Vec::new();
+        for (expiry, catalog) in expiries(&catalogs, cutoff_ms).into_iter().zip(catalogs) {
+            let entries = match expiry {
+                Expiry::Nothing => 0,
+                Expiry::History => catalog.numbers.len(),
+                Expiry::Beginning { .. } => {
+                    let id = &catalog.history.id;
+                    self.partition_point(id, &catalog.numbers, &|entry| expiry.passes(entry))
+                        .await?
+                        .saturating_sub(1)
+                }
+            };
+            deletions.push(Deletion { catalog, expiry, entries });
+        }
+        Ok(deletions)
+    }
+
+    /// Deletes these backups, and the parts of abandoned uploads.
+    async fn delete_backups(&self, history: &str, expired: &[String], abandoned_ms: u64) -> Result {
+        // The records go first, so that no listed backup lacks its data or its entries.
+        for name in [record_name, damage_name] {
+            self.objects.delete(expired.iter().map(|id| name(history, id)).collect::<Vec<_>>()).await?;
+        }
+        let uploads = self.uploads(history).await?;
+        let recorded = self.objects.names(&format!("{history}/backups")).await?;
+        let is_garbage = |part: &str| {
+            let upload = part.split_once('.').and_then(|(id, _)| uploads.get_key_value(id));
+            upload.is_some_and(|(id, upload)| {
+                !recorded.contains(id) && (upload.modified_ms < abandoned_ms || expired.contains(id))
+            })
         };
-        let count = self.partition_point(id, &catalog.numbers, &is_contained).await?;
-        let Some(&first_kept) = catalog.numbers[..count].last() else { return Ok(0) };
+        self.objects.delete_where(&format!("{history}/backup-parts"), &is_garbage).await
+    }
+
+    async fn delete_entries(&self, Deletion { catalog, entries, .. }: &Deletion) -> Result {
+        let Some(&first_kept) = catalog.numbers.get(*entries) else { return Ok(()) };
         let is_expired = |name: &str| {
             name.get(..12)
                 .and_then(|digits| digits.parse().ok())
                 .is_some_and(|number: u64| number < first_kept)
         };
-        let deleted = self.objects.delete_where(&format!("{id}/log"), &is_expired).await?;
-        for kind in ["log-parts", "gaps"] {
-            self.objects.delete_where(&format!("{id}/{kind}"), &is_expired).await?;
+        for kind in ["log", "log-parts", "gaps"] {
+            self.objects.delete_where(&format!("{}/{kind}", catalog.history.id), &is_expired).await?;
         }
-        Ok(deleted)
+        Ok(())
     }
 
     async fn delete_history(&self, id: &str) -> Result {
         self.objects.delete([format!("{id}/idle")]).await?;
-        for kind in ["backups", "backup-parts", "log", "log-parts", "gaps"] {
+        for kind in ["backups", "damaged", "backup-parts", "log", "log-parts", "gaps"] {
             self.objects.delete_where(&format!("{id}/{kind}"), &|_| true).await?;
         }
         self.objects.delete([history_name(id)]).await
     }
 }
 
-/// Returns the newest backup from before the cutoff that is usable and has all of its parts.
-fn base_backup<'a>(
-    catalog: &'a Catalog,
-    uploads: &BTreeMap<String, Upload>,
-    cutoff_ms: u64,
-) -> Option<&'a Backup> {
-    catalog.backups.iter().rfind(|backup| {
-        let parts = uploads.get(&backup.id).map_or(0, |upload| upload.parts);
-        backup.info.unix_ms <= cutoff_ms && catalog.is_usable(backup) && parts == backup.data.objects()
-    })
-}
-
-/// Returns whether `base` makes a backup unnecessary. The later backup of a lagging node can have the earlier position,
-/// with a gap between the two.
-fn replaces(catalog: &Catalog, base: &Backup, backup: &Backup) -> bool {
-    backup.info.unix_ms < base.info.unix_ms
-        && (Position::of(&base.info.executed).covers(&backup.info.executed) || !catalog.is_usable(backup))
+fn count(deletions: &[Deletion]) -> Expired {
+    let backups = |deletion: &Deletion| match &deletion.expiry {
+        Expiry::Nothing => 0,
+        Expiry::History => deletion.catalog.backups.len(),
+        Expiry::Beginning { backups, .. } => backups.len(),
+    };
+    Expired {
+        backups: deletions.iter().map(backups).sum(),
+        entries: deletions.iter().map(|deletion| deletion.entries).sum(),
+    }
 }

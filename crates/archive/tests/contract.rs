@@ -1,7 +1,13 @@
 //! Behaviour that a directory and a bucket have in common.
 
-use crate::support::{KEY, Store, large, read_backup, read_piece, windows};
-use anyhow::{Context, Result};
+use crate::mock::Mock;
+use crate::support::{CLUSTER, KEY, Store, large, read_backup, read_piece, windows};
+use anyhow::{Context, Result, ensure};
+use object_store::aws::{AwsAuthorizer, AwsCredential};
+use object_store::azure::{AzureAccessKey, AzureAuthorizer, AzureCredential};
+use object_store::client::{HttpConnector, HttpRequest, ReqwestConnector};
+use std::process::Stdio;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use xenon_archive::{Archive, ArchiveError, Created, Expired, Location};
 use xenon_testkit::Minio;
 
@@ -38,6 +44,112 @@ async fn server_minio_keeps_the_contract() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn server_minio_keeps_the_contract_with_object_lock_and_encryption() -> Result<()> {
+    const RETENTION: &str = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>\
+        <DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+    const RETENTION_MD5: &str = "bAtV4GhRHjlhyrqo+OfhYg==";
+    let minio = Minio::start(&xenon_skip::require("minio")).await?;
+    let endpoint = format!("http://{}", minio.address);
+    let credential = AwsCredential {
+        key_id: minio.keys.user.clone(),
+        secret_key: minio.keys.password.clone(),
+        token: None,
+    };
+    for (path, header, body) in [
+        ("locked", ("x-amz-bucket-object-lock-enabled", "true"), ""),
+        ("locked?object-lock=", ("content-md5", RETENTION_MD5), RETENTION),
+    ] {
+        let mut request = put(&format!("{endpoint}/{path}"), header, body)?;
+        AwsAuthorizer::new(&credential, "s3", "us-east-1").try_authorize(&mut request, None)?;
+        send(request).await?;
+    }
+    let location = Location {
+        url: "s3://locked/shop".to_owned(),
+        s3_endpoint: Some(endpoint),
+        s3_access_key: Some(credential.key_id),
+        s3_secret_key: Some(credential.secret_key.as_str().into()),
+        s3_encryption: Some("AES256".to_owned()),
+        ..Location::default()
+    };
+    keeps_the_contract(&Store::at(location, None).await?).await
+}
+
+#[tokio::test]
+async fn google_mock_keeps_the_contract() -> Result<()> {
+    let mock = Mock::start().await?;
+    let key = tempfile::NamedTempFile::new()?;
+    let fields = serde_json::json!({
+        "gcs_base_url": mock.endpoint, "disable_oauth": true, "client_email": "", "private_key": "", "private_key_id": "",
+    });
+    std::fs::write(&key, fields.to_string())?;
+    let location = Location {
+        url: "gs://bucket/shop".to_owned(),
+        gcs_key_file: Some(key.path().into()),
+        ..Location::default()
+    };
+    keeps_the_contract(&Store::at(location, Some(KEY)).await?).await
+}
+
+#[tokio::test]
+async fn nightly_server_azurite_keeps_the_contract() -> Result<()> {
+    const ACCOUNT_KEY: &str = "dGVzdCBrZXkgb2YgYW4gZW11bGF0b3I=";
+    let dir = tempfile::tempdir()?;
+    let mut azurite = tokio::process::Command::new(xenon_skip::require("azurite"))
+        .args([
+            "--blobHost",
+            "127.0.0.1",
+            "--blobPort",
+            "0",
+            "--silent",
+            "--skipApiVersionCheck",
+            "--inMemoryPersistence",
+        ])
+        .env("AZURITE_ACCOUNTS", format!("shop:{ACCOUNT_KEY}"))
+        .current_dir(&dir)
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
+    let mut lines = BufReader::new(azurite.stdout.take().context("a pipe")?).lines();
+    let endpoint = loop {
+        let line = lines.next_line().await?.context("Azurite has exited")?;
+        if let Some((_, address)) = line.split_once("listens on ") {
+            break format!("{}/shop", address.trim());
+        }
+    };
+    let mut request = put(&format!("{endpoint}/backups?restype=container"), ("content-length", "0"), "")?;
+    AzureAuthorizer::new(&AzureCredential::AccessKey(AzureAccessKey::try_new(ACCOUNT_KEY)?), "shop")
+        .try_authorize(&mut request)?;
+    send(request).await?;
+    let key_file = dir.path().join("account.key");
+    std::fs::write(&key_file, ACCOUNT_KEY)?;
+    let location = Location {
+        url: "az://backups/shop".to_owned(),
+        azure_account: Some("shop".to_owned()),
+        azure_key_file: Some(key_file),
+        azure_endpoint: Some(endpoint),
+        ..Location::default()
+    };
+    keeps_the_contract(&Store::at(location, Some(KEY)).await?).await?;
+    Ok(azurite.kill().await?)
+}
+
+fn put(url: &str, (name, value): (&'static str, &str), body: &str) -> Result<HttpRequest> {
+    let mut request = HttpRequest::new(body.to_owned().into());
+    *request.method_mut() = reqwest::Method::PUT;
+    *request.uri_mut() = url.parse()?;
+    request.headers_mut().insert(name, value.parse()?);
+    Ok(request)
+}
+
+async fn send(request: HttpRequest) -> Result<()> {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let options = object_store::ClientOptions::new().with_allow_http(true).with_no_system_certificates(true);
+    let response = ReqwestConnector::default().connect(&options)?.execute(request).await?;
+    ensure!(response.status().is_success(), "{:?}", response.into_body().bytes().await?);
+    Ok(())
+}
+
 async fn keeps_the_contract(store: &Store) -> Result<()> {
     let reader = Archive::open(&store.location).await?;
     assert_eq!(reader.id(), store.archive.id());
@@ -52,7 +164,6 @@ async fn keeps_the_contract(store: &Store) -> Result<()> {
     let winner = outcomes.iter().position(|outcome| *outcome == Created::Stored).context("a winner")?;
     assert!(read_piece(&reader, 1).await? == rivals[winner]);
 
-    // The search for a bucket's last entry reads 100 names at a time.
     for number in 2..=205 {
         store.append(number, b"piece").await?;
         if [2, 100, 101, 200, 205].contains(&number) {
@@ -62,7 +173,7 @@ async fn keeps_the_contract(store: &Store) -> Result<()> {
     store.back_up("1", 5, 5, &large(40)).await?;
     let backup = store.back_up("1", 1005, 1005, &large(50)).await?;
     assert_eq!(windows(&reader).await?, [(5, 2050)]);
-    assert_eq!(reader.expire(2050, 1000).await?, Expired { backups: 1, entries: 99 });
+    assert_eq!(reader.expire(CLUSTER, 2050, 1000).await?, Expired { backups: 1, entries: 99 });
     assert_eq!(windows(&reader).await?, [(1005, 2050)]);
     assert_eq!(reader.last_entry("1").await?.map(|entry| entry.header.number), Some(205));
     assert!(read_backup(&reader, &backup).await? == large(50));

@@ -49,9 +49,9 @@ async fn detects_missing_and_misplaced_parts() -> Result<()> {
 async fn unreadable_source_is_not_stored_as_a_backup() -> Result<()> {
     let store = Store::new(None).await?;
     let info = BackupInfo { history: "1".to_owned(), ..BackupInfo::default() };
-    let outcome = store.archive.upload_backup(&store.dir.path().join("absent"), info, &|_| ()).await;
+    let outcome = store.archive.upload_backup(&store.dir.path().join("absent"), info, 0, &|_| ()).await;
     assert!(matches!(outcome, Err(ArchiveError::Local(_))), "{outcome:?}");
-    assert_eq!(store.archive.backups("1").await?, []);
+    assert_eq!(store.archive.catalog("1").await?.backups, []);
     Ok(())
 }
 
@@ -71,5 +71,32 @@ async fn losing_writer_removes_its_parts() -> Result<()> {
     let parts = store.files("1/log-parts");
     store.append(1, &large(1)).await?;
     assert_eq!((parts.len(), store.files("1/log-parts")), (2, parts));
+    Ok(())
+}
+
+#[tokio::test]
+async fn other_users_can_read_no_object_of_a_shared_directory() -> Result<()> {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
+    let dir = tempfile::tempdir()?;
+    fs::write(dir.path().join("README"), "")?;
+    fs::set_permissions(&dir, fs::Permissions::from_mode(0o755))?;
+    let location = xenon_archive::Location { url: dir.path().display().to_string(), ..Default::default() };
+    let store = Store::at(location, None).await?;
+    store.back_up("1", 0, 1, &large(1)).await?;
+    for path in [store.files("1/backups"), store.files("1/backup-parts"), vec![store.path("1")]].concat() {
+        assert_eq!(path.metadata()?.mode() & 0o007, 0, "{path:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_upload_obeys_its_throttle() -> Result<()> {
+    let store = Store::new(None).await?;
+    let source = tempfile::tempdir()?;
+    fs::write(source.path().join("table"), vec![0; 2 << 20])?;
+    let info = BackupInfo { history: "1".to_owned(), ..BackupInfo::default() };
+    let began = std::time::Instant::now();
+    store.archive.upload_backup(source.path(), info, 2, &|_| ()).await?;
+    assert!(began.elapsed().as_secs() >= 1);
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Retention frees space, and never makes a point within the period unrestorable.
 
-use crate::support::{Store, header, large, read_backup};
+use crate::support::{CLUSTER, Store, header, large, read_backup};
 use anyhow::{Context, Result, ensure};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -52,12 +52,12 @@ async fn run(random: &mut StdRng) -> Result<usize> {
 
 async fn expire_and_check(archive: &Archive, now: u64, keep: u64) -> Result<usize> {
     let before = restorable(archive).await?;
-    let expired = archive.expire(now, keep).await?;
+    let expired = archive.expire(CLUSTER, now, keep).await?;
     let after = restorable(archive).await?;
     let lost: Vec<_> = before.difference(&after).filter(|(_, point)| point + keep >= now).collect();
     ensure!(lost.is_empty(), "lost {lost:?} at {now}, keeping {keep}");
     ensure!(before.last() == after.last(), "lost the latest point {:?}", before.last());
-    ensure!(archive.expire(now, keep).await? == Expired::default(), "a second run deleted more");
+    ensure!(archive.expire(CLUSTER, now, keep).await? == Expired::default(), "a second run deleted more");
     Ok(expired.backups)
 }
 
@@ -77,7 +77,7 @@ async fn restorable(archive: &Archive) -> Result<BTreeSet<(u64, u64)>> {
         }
         for backup in &catalog.backups {
             let first = backup.info.executed.count();
-            ensure!(catalog.is_usable(backup) == committed.contains(&first), "{backup:?} in {catalog:?}");
+            ensure!(backup.is_usable() == committed.contains(&first), "{backup:?} in {catalog:?}");
             if committed.contains(&first) {
                 points.extend(
                     (first..)
@@ -101,8 +101,8 @@ async fn incomplete_backup_does_not_replace_a_complete_one() -> Result<()> {
     store.back_up("1", 0, 2, &large(1)).await?;
     fs::remove_file(&store.files("1/backup-parts")[0])?;
     let catalog = store.archive.catalog("1").await?;
-    assert!(!catalog.is_usable(&catalog.backups[1]));
-    store.archive.expire(DAY_MS, 1).await?;
+    assert!(!catalog.backups[1].is_usable());
+    store.archive.expire(CLUSTER, DAY_MS, 1).await?;
     assert_eq!(read_backup(&store.archive, &complete).await?, b"rows");
     Ok(())
 }
@@ -113,9 +113,9 @@ async fn keeps_a_history_until_its_successor_has_a_backup() -> Result<()> {
     store.back_up("1", 0, 1, &large(1)).await?;
     store.append(1, &large(1)).await?;
     store.begin("2", 10).await?;
-    assert_eq!(store.archive.expire(DAY_MS, 1).await?, Expired::default());
+    assert_eq!(store.archive.expire(CLUSTER, DAY_MS, 1).await?, Expired::default());
     store.back_up("2", 10, 11, b"").await?;
-    assert_eq!(store.archive.expire(DAY_MS, 1).await?, Expired { backups: 1, entries: 1 });
+    assert_eq!(store.archive.expire(CLUSTER, DAY_MS, 1).await?, Expired { backups: 1, entries: 1 });
     assert!(
         ["1/backups", "1/backup-parts", "1/log", "1/log-parts"].iter().all(|dir| store.files(dir).is_empty())
     );
@@ -123,15 +123,15 @@ async fn keeps_a_history_until_its_successor_has_a_backup() -> Result<()> {
 }
 
 #[tokio::test]
-async fn keeps_the_last_backup_of_an_earlier_cluster() -> Result<()> {
+async fn leaves_the_history_of_another_cluster_alone() -> Result<()> {
     let store = Store::new(None).await?;
-    store.back_up("1", 0, 1, b"").await?;
+    let first = store.back_up("1", 0, 1, b"").await?;
     let last = store.back_up("1", 0, 2, b"rows").await?;
     let successor = History { id: "2".to_owned(), cluster: Uuid::from_bytes([2; 16]), ..History::default() };
     store.archive.create_history(&successor).await?;
     store.back_up("2", 0, 3, b"").await?;
-    store.archive.expire(DAY_MS, 1).await?;
-    assert_eq!(store.archive.backups("1").await?, [last]);
+    store.archive.expire(successor.cluster, DAY_MS, 1).await?;
+    assert_eq!(store.archive.catalog("1").await?.backups, [first, last]);
     Ok(())
 }
 
@@ -144,9 +144,9 @@ async fn deletes_abandoned_uploads_but_not_running_ones() -> Result<()> {
         fs::write(store.path("1/backup-parts").join(name), "part")?;
     }
     let now = jiff::Timestamp::now().as_millisecond().unsigned_abs();
-    store.archive.expire(now, 1).await?;
+    store.archive.expire(CLUSTER, now, 1).await?;
     assert_eq!(store.files("1/backup-parts").len(), complete.len() + 2);
-    store.archive.expire(now + DAY_MS, 1).await?;
+    store.archive.expire(CLUSTER, now + DAY_MS, 1).await?;
     assert_eq!(store.files("1/backup-parts"), complete);
     Ok(())
 }

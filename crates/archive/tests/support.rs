@@ -10,6 +10,9 @@ use xenon_gtid::{GtidSet, Uuid};
 
 pub(crate) const KEY: &str = "this key protects nothing but test data\n";
 
+/// The cluster of every history that [`Store::begin`] creates.
+pub(crate) const CLUSTER: Uuid = Uuid([0; 16]);
+
 pub(crate) struct Store {
     pub(crate) archive: Archive,
     pub(crate) location: Location,
@@ -76,8 +79,9 @@ impl Store {
             node: "db1".to_owned(),
             executed: set(position),
             unix_ms,
+            ..BackupInfo::default()
         };
-        Ok(self.archive.upload_backup(dir.path(), info, &|_| ()).await?)
+        Ok(self.archive.upload_backup(dir.path(), info, 0, &|_| ()).await?)
     }
 }
 
@@ -127,6 +131,7 @@ pub(crate) fn header(number: u64, start: u64) -> Header {
         transactions: 10,
         commit_us,
         complete_until_ms: end,
+        ..Header::default()
     }
 }
 

@@ -32,7 +32,7 @@ pub use backup_dir::files::check_table_pages;
 pub use backup_dir::manifest::{BackupFile, BackupOrigin, Manifest};
 pub use backup_dir::method::backup_method;
 pub use backup_dir::reseal::reseal_backup;
-pub use backup_dir::restore::{check_backup, copy_backup, read_backup};
+pub use backup_dir::restore::{check_backup, copy_backup, read_backup, require_suitable_server};
 pub use backup_dir::take::{
     BackupPhase, BackupProgress, BackupRequest, abandon_backup, check_backup_source, check_backup_target,
     take_backup,
@@ -50,12 +50,15 @@ pub use data_dir::{
 };
 pub use donor::{UncopiedTables, clone_obstacle, files_outside, left_out_by_clone, physical_copy_obstacle};
 pub use error::CopyError;
-pub use logical::dump::dump_tables;
+pub use logical::dump::{DumpRequest, Dumped, dump_tables};
 pub use logical::export::Export;
 pub use logical::load::Load;
 pub use logical::support::logical_copy_obstacle;
 pub use new_data::NewData;
 pub use old_data::{OldData, quarantine_old_data};
+pub use scratch::events::disable_events_in;
+pub use scratch::record::ServerRecord;
+pub use scratch::stall::{StallWatch, UNTIL_STALLED};
 pub use scratch::{Scratch, ScratchGuard, ScratchOptions};
 pub use stream::child::kill_tools_of;
 pub use stream::error::StreamError;
@@ -69,6 +72,7 @@ pub use stream::tools::{BackupToolPaths, BackupTools, Tool, find_backup_tools};
 pub use stream::{StreamLimits, StreamSettings};
 pub use swap::keep_stopped::with_mysqld_stopped;
 pub use swap::{Swap, SwapState};
+pub use task::{blocking, unless_cancelled};
 pub use work_dir::WorkDir;
 
 /// Returns the server program that reads the option files of unit tests.

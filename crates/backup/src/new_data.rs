@@ -62,11 +62,7 @@ impl NewData {
         let new = blocking(move || Self::open(&mysqld)).await?;
         let _guard = ScratchGuard(new.work.path().to_owned());
         let data = new.work.path().join(DATA);
-        let options = ScratchOptions {
-            mysqld: options.clone(),
-            work: new.work.clone(),
-            buffer_pool_mib: BUFFER_POOL_MIB,
-        };
+        let options = ScratchOptions::new(options.clone(), new.work.clone(), BUFFER_POOL_MIB);
         let scratch = Scratch::start_new(&options, &data, STEP_TIMEOUT).await?;
         scratch.mysql_client().set_administrators(accounts, STEP_TIMEOUT).await?;
         scratch.stop(STEP_TIMEOUT).await?;

@@ -30,11 +30,7 @@ fn donor_of(server: &Server) -> Donor {
 }
 
 fn request(from: CloneFrom, to: &Path) -> CloneRequest {
-    CloneRequest {
-        from,
-        to: to.to_owned(),
-        limits: CloneLimits { deadline: MINUTE, ..CloneLimits::default() },
-    }
+    CloneRequest { from, to: to.to_owned(), limits: CloneLimits::default() }
 }
 
 fn progress() -> watch::Sender<CopyProgress> {
@@ -85,7 +81,7 @@ async fn checksum(
 }
 
 fn scratch_options(server: &Server, work: &WorkDir) -> ScratchOptions {
-    ScratchOptions { mysqld: server.options.clone(), work: work.clone(), buffer_pool_mib: 32 }
+    ScratchOptions::new(server.options.clone(), work.clone(), 32)
 }
 
 fn work_dir(server: &Server) -> WorkDir {
@@ -214,10 +210,9 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     donor.sql("CREATE TABLE d.large (id INT PRIMARY KEY) AUTOEXTEND_SIZE = 512M").await;
     let server = Server::start_with(36, "general-log = 1\ngeneral-log-file = general").await;
     let work = work_dir(&server);
-    let slow = |to: &str, deadline: Duration| {
+    let slow = |to: &str| {
         let mut request = request(CloneFrom::Donor(donor_of(&donor)), &work.path().join(to));
-        request.limits =
-            CloneLimits { data_mib_per_s: 10, network_mib_per_s: 10, deadline, ..request.limits };
+        request.limits = CloneLimits { data_mib_per_s: 10, network_mib_per_s: 10, ..request.limits };
         request
     };
     // Cancelled in the middle, after progress was seen.
@@ -227,7 +222,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
         let _ = seen.wait_for(|now| now.copied_bytes > 0 && now.estimate_bytes > now.copied_bytes).await;
     };
     let started = Instant::now();
-    let error = clone_data(&server.mysql_client, &slow("a", MINUTE), &told, cancel).await.unwrap_err();
+    let error = clone_data(&server.mysql_client, &slow("a"), &told, cancel).await.unwrap_err();
     println!("{error} after {:?}; {:?}", started.elapsed(), told.borrow());
     assert!(matches!(error, CopyError::Cancelled { .. }), "{error}");
     let error = check_complete(&work.path().join("a")).unwrap_err();
@@ -251,12 +246,9 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
         }
         panic!("CLONE was not seen");
     });
-    let error =
-        clone_data(&server.mysql_client, &slow("b", 2 * SECOND), &progress(), pending()).await.unwrap_err();
-    assert!(
-        matches!(error, CopyError::TooSlow { .. }) && error.to_string().contains("not finished"),
-        "{error}"
-    );
+    let cancel = tokio::time::sleep(2 * SECOND);
+    let error = clone_data(&server.mysql_client, &slow("b"), &progress(), cancel).await.unwrap_err();
+    assert!(matches!(error, CopyError::Cancelled { .. }), "{error}");
     let statement = watched.await.unwrap();
     assert!(statement.contains("<secret>") && !statement.contains("ecret\\"), "{statement}");
     for server in [&donor, &server] {
@@ -267,7 +259,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     }
 
     // If the future is dropped, the next control connection kills the statement.
-    let request = slow("c", MINUTE);
+    let request = slow("c");
     let dropped =
         tokio::time::timeout(SECOND, clone_data(&server.mysql_client, &request, &progress(), pending()))
             .await;
@@ -281,7 +273,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
 
     // A second concurrent copy fails because the donor is busy.
     let other = Server::start(37).await;
-    let (first, second) = (slow("d", MINUTE), slow("e", MINUTE));
+    let (first, second) = (slow("d"), slow("e"));
     let told = progress();
     let mut seen = told.subscribe();
     let (finish, finished) = tokio::sync::oneshot::channel::<()>();
@@ -301,7 +293,7 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     // The donor dies in the middle.
     let told = progress();
     let mut seen = told.subscribe();
-    let mut request = slow("f", MINUTE);
+    let mut request = slow("f");
     request.limits.stall_timeout = 5 * SECOND;
     let copy = clone_data(&server.mysql_client, &request, &told, pending());
     let kill = async {

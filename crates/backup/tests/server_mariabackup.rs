@@ -246,7 +246,7 @@ async fn server_mariadb_rebuilt_node_recovers_its_own_transactions() {
     donor.sql("STOP SLAVE; INSERT INTO app.t (b) VALUES ('of the next one')");
     drop(old);
 
-    let options = ScratchOptions { mysqld: node.options(), work: work.clone(), buffer_pool_mib: 32 };
+    let options = ScratchOptions::new(node.options(), work.clone(), 32);
     let facts = finalize_copy(&options, &copy, &position).await.expect("a server starts on it");
     assert_eq!((facts.executed.to_string(), facts.tables), (set_of(&applied).unwrap().to_string(), 2));
     check_complete(&copy).expect("complete");

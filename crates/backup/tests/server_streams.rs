@@ -43,7 +43,7 @@ async fn server_a_copy_gets_the_position_that_its_tool_has_noted() {
     assert_eq!(position, executed.union(&more));
     remove_non_data_files(&copy).unwrap();
     assert!(!copy.join("binlog.000002").exists() && !copy.join("xtrabackup_binlog_info").exists());
-    let options = ScratchOptions { mysqld: server.options.clone(), work: work.clone(), buffer_pool_mib: 32 };
+    let options = ScratchOptions::new(server.options.clone(), work.clone(), 32);
     let facts = finalize_copy(&options, &copy, &noted).await.unwrap();
     assert_eq!((facts.executed, facts.tables), (position.clone(), 1));
     // The position was stored, so a second run adds nothing.

@@ -16,7 +16,6 @@ const LIMITS: StreamLimits = StreamLimits {
     idle: Duration::from_millis(700),
     exit_timeout: Duration::from_secs(5),
     prepare_idle_timeout: Duration::from_millis(700),
-    total: Duration::from_secs(30),
 };
 
 struct TimeoutNow {

@@ -66,7 +66,7 @@ pub use mariadb::add_received;
 pub use preamble::{EventRole, WRITTEN_BY_BYTES, event_role, preamble_end, written_by};
 pub use relay::{has_checksums, relay_preamble};
 pub use scan::{Scan, Summary, Unfinished, scan};
-pub use statement::Statement;
+pub use statement::{Statement, row_changes};
 pub use tail::Outside;
 pub use touched::{ChangedTables, CompressedPayload};
 pub use transaction::{Transaction, TransactionKind};

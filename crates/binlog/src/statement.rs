@@ -72,6 +72,21 @@ impl Statement {
     }
 }
 
+/// Returns the kinds of row changes in `events`, as SQL keywords. Ignores compressed transactions.
+#[must_use]
+pub fn row_changes(events: &[u8]) -> Vec<&'static str> {
+    // Each kind has two formats, and MariaDB compresses both. MySQL also has partial updates.
+    const KINDS: [(&str, &[u8]); 3] = [
+        ("INSERT", &[23, 30, 166, 169]),
+        ("UPDATE", &[24, 31, 39, 167, 170]),
+        ("DELETE", &[25, 32, 168, 171]),
+    ];
+    let mut events = Bytes(events);
+    let codes: Vec<_> = std::iter::from_fn(|| take_event(&mut events)).map(|(kind, ..)| kind.0).collect();
+    let present = KINDS.iter().filter(|(_, wanted)| codes.iter().any(|code| wanted.contains(code)));
+    present.map(|(keyword, _)| *keyword).collect()
+}
+
 /// Reads the names that follow the keywords `verb` and `object`.
 fn tables(mut lexer: Lexer<'_>, verb: Token<'_>, object: Token<'_>, schema: &str) -> Vec<(String, String)> {
     while lexer.accept(&["IF", "NOT", "EXISTS"]) {}

@@ -12,8 +12,8 @@ pub(crate) use admin::{
     TopArguments, YesNo,
 };
 pub(crate) use backup::{
-    BackupCommand, BackupGroup, DumpArguments, LogArguments, PointArguments, ReadingArguments,
-    StoreArguments, TemporaryArguments,
+    BackupCommand, BackupGroup, DumpArguments, LogArguments, PointArguments, PruneArguments,
+    ReadingArguments, StoreArguments, TemporaryArguments,
 };
 pub(crate) use cluster::{
     AddArguments, ChangeArguments, ClusterCommand, ForceArguments, ResizeArguments, SwitchoverArguments,

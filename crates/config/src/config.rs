@@ -162,11 +162,13 @@ section! {
         "admin-passwd" admin_passwd: Option<Secret> = None,
         /// A file that holds the password instead of `admin-passwd`. Relative to the directory of xenon.json.
         "admin-passwd-file" admin_passwd_file: Option<PathBuf> = None,
-        /// The store from which a new cluster takes its data: a directory, or `s3://bucket/prefix` with the
-        /// `backup.s3-*` settings. It is ignored once the cluster exists.
+        /// The store from which a new cluster takes its data: a location as in `backup.to`, with the
+        /// credentials of the `backup` section. It is ignored once the cluster exists.
         "restore-from" restore_from: Option<String> = None,
         /// The point in time to restore, as for `--until` of a restore. Defaults to the end of the archive.
         "restore-until" restore_until: Option<String> = None,
+        /// The history to restore, from `xenoncli backup list`. Needed only if two clusters have run at the same time.
+        "restore-history" restore_history: Option<String> = None,
         /// A file with the key of that store. Defaults to `backup.key-file`. Relative to the directory of xenon.json.
         "restore-key-file" restore_key_file: Option<PathBuf> = None,
     }
@@ -264,8 +266,8 @@ section! {
         "backup-parallel" backup_parallel: u32 = 2,
         /// Default limit of this node's backups and rebuilds, automatic ones too, in MiB a second; 0 = no limit.
         "throttle-mib-s" throttle_mib_s: u32 = 0,
-        /// The store for scheduled backups and the archive: a directory that all nodes share, or `s3://bucket/prefix`.
-        /// Without it, neither runs.
+        /// The store for scheduled backups and the archive: a directory that all nodes share, `s3://bucket/prefix`,
+        /// `gs://bucket/prefix` or `az://container/prefix`. Without it, neither runs.
         "to" to: Option<String> = None,
         /// A file with the key that encrypts the store. Keep a copy elsewhere: nothing can be restored without it.
         "key-file" key_file: Option<PathBuf> = None,
@@ -275,7 +277,7 @@ section! {
         "every" every: Period = Period::days(1),
         /// The time of day in UTC from which `every` counts, such as `03:00`. Without it, it counts from the last backup.
         "at" at: Option<TimeOfDay> = None,
-        /// The period that stays restorable. The last usable backup is never deleted.
+        /// The period that stays restorable. Nothing is deleted while the members' values differ.
         "keep" keep: Period = Period::days(14),
         /// The period between restore drills. Without it, none is scheduled.
         "drill-every" drill_every: Option<Period> = None,
@@ -293,8 +295,20 @@ section! {
         "s3-secret-key" s3_secret_key: Option<Secret> = None,
         /// A file with that secret, instead of `s3-secret-key`.
         "s3-secret-key-file" s3_secret_key_file: Option<PathBuf> = None,
-        /// Allows fetching credentials from the cloud's metadata service if no access key is set.
+        /// Allows fetching credentials from the cloud's metadata service if no key is set, also for Google and Azure.
         "s3-instance-credentials" s3_instance_credentials: bool = false,
+        /// The server-side encryption of new objects: `AES256`, `aws:kms` or `aws:kms:dsse`.
+        "s3-encryption" s3_encryption: Option<String> = None,
+        /// The ID of the KMS key for `s3-encryption`.
+        "s3-kms-key" s3_kms_key: Option<String> = None,
+        /// The JSON key file of a Google service account, for a `gs://` store.
+        "gcs-key-file" gcs_key_file: Option<PathBuf> = None,
+        /// The storage account of an `az://` store.
+        "azure-account" azure_account: Option<String> = None,
+        /// A file with the key of that account.
+        "azure-key-file" azure_key_file: Option<PathBuf> = None,
+        /// The URL of that account's blob service, if it is not in Azure's public cloud.
+        "azure-endpoint" azure_endpoint: Option<String> = None,
         /// Accepted from files of the Go tool, not used: the kernel reports the end of mysqld at once.
         "mysqld-monitor-interval" mysqld_monitor_interval_ms: u64 = 1000,
         /// Accepted from files of the Go tool, not used: a node's errant transactions are kept aside before it is

@@ -119,6 +119,8 @@ pub(crate) fn parse_in(text: &str, path: &Path, environment: &Environment) -> Re
         &mut config.backup.s3_access_key_file,
         &mut config.backup.key_file,
         &mut config.backup.s3_secret_key_file,
+        &mut config.backup.gcs_key_file,
+        &mut config.backup.azure_key_file,
         &mut config.backup.work_dir,
         &mut config.mysql.passwd_file,
         &mut config.replication.passwd_file,

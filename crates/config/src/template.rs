@@ -114,7 +114,7 @@ pub fn template(options: &InitOptions) -> String {
     };
     let datadir = options.datadir.as_ref().map_or(String::new(), |path| {
         format!(
-            "\n    // The data directory of mysqld, as its option file names it.\n    \"backupdir\": {}\n  ",
+            "\n    // The data directory of mysqld, as its option file names it.\n    \"backupdir\": {},",
             json_path(path)
         )
     });
@@ -159,7 +159,10 @@ pub fn template(options: &InitOptions) -> String {
     "read-listen": ":6447"
   }},
 
-  "backup": {{{datadir}}},
+  "backup": {{{datadir}
+    // Once "to" names a backup store, a replica proves a restore every week.
+    "drill-every": "7d"
+  }},
 {extra_sections}
   "log": {{
     "level": "INFO"

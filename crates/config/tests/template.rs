@@ -72,7 +72,10 @@ fn generates_minimal_file() {
     "read-listen": ":6447"
   },
 
-  "backup": {},
+  "backup": {
+    // Once "to" names a backup store, a replica proves a restore every week.
+    "drill-every": "7d"
+  },
 
   "log": {
     "level": "INFO"

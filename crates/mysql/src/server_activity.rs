@@ -16,6 +16,8 @@ use crate::mariadb::log_readers::LogReader;
 
 const WHAT: &str = "reading scheduled events and channels";
 
+const EVENTS: &str = "SELECT EVENT_SCHEMA, EVENT_NAME, DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, STATUS \
+     FROM information_schema.EVENTS";
 /// Channels, and readers of the binary log.
 const OTHERS: &str = "SELECT CHANNEL_NAME, HOST, PORT, r.SERVICE_STATE = 'ON' AND a.SERVICE_STATE = 'ON' \
      FROM performance_schema.replication_connection_configuration \
@@ -40,11 +42,7 @@ impl MysqlClient {
                 true => format!("SHOW ALL SLAVES STATUS; {}", log_readers::READERS),
                 false => OTHERS.to_owned(),
             };
-            format!(
-                "SELECT EVENT_SCHEMA, EVENT_NAME, DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, STATUS \
-                 FROM information_schema.EVENTS LIMIT {EVENTS_MAX}; \
-                 SELECT @@global.event_scheduler; {others}"
-            )
+            format!("{EVENTS} LIMIT {EVENTS_MAX}; SELECT @@global.event_scheduler; {others}")
         };
         let sets = self.query_once(WHAT, statements, deadline).await?;
         let rows = |index: usize| sets.get(index).into_iter().flatten();
@@ -77,7 +75,31 @@ impl MysqlClient {
     /// Enables an event, preserving its definer and character set, which a plain `ALTER EVENT` would change. The server
     /// refuses an expired schedule or a forbidden definer.
     pub async fn enable_event(&self, event: &ScheduledEvent, deadline: Duration) -> Result<(), SqlError> {
-        let what = "enabling a scheduled event";
+        self.set_event_state(event, "ENABLE", deadline).await
+    }
+
+    /// Gives an event the state that replication gives it, in which a promotion can enable it.
+    pub async fn disable_event_as_on_replica(
+        &self,
+        event: &ScheduledEvent,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
+        self.set_event_state(event, "DISABLE ON SLAVE", deadline).await
+    }
+
+    /// Lists all scheduled events, however many there are.
+    pub async fn all_events(&self, deadline: Duration) -> Result<Vec<ScheduledEvent>, SqlError> {
+        let sets = self.query_once("listing scheduled events", |_| EVENTS.to_owned(), deadline).await?;
+        Ok(sets.iter().flatten().filter_map(event_of).collect())
+    }
+
+    async fn set_event_state(
+        &self,
+        event: &ScheduledEvent,
+        state: &str,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
+        let what = "altering a scheduled event";
         let (user, host) = event.definer.rsplit_once('@').unwrap_or((&event.definer, "%"));
         let (charset, collation) = &event.charset;
         let session = format!(
@@ -85,8 +107,8 @@ impl MysqlClient {
             quoted(charset),
             quoted(collation)
         );
-        let enable = format!(
-            "ALTER DEFINER = {}@{} EVENT {}.{} ENABLE",
+        let alter = format!(
+            "ALTER DEFINER = {}@{} EVENT {}.{} {state}",
             quoted(user),
             quoted(host),
             identifier(&event.schema),
@@ -96,7 +118,7 @@ impl MysqlClient {
         // Use a separate connection, so that fencing never waits for this statement's acknowledgement.
         let mut link = self.open(Purpose::Reading, until).await?;
         link.run(what, session, until).await?;
-        link.run(what, enable, until).await
+        link.run(what, alter, until).await
     }
 
     /// Sets `event_scheduler`.

@@ -33,7 +33,7 @@ pub use logs::xa::{LoggedPrepare, XaRepair, XaRepairs, XaState};
 pub use mount_record::{disk_missing, record_mount, recorded_data_dir, remove_mount_record};
 pub use options::Defaults;
 pub use options::mysqld_safe::{SafeSection, ignored_mysqld_safe_options};
-pub use options::persisted::persist_read_only;
+pub use options::persisted::{persist_read_only, persisted_settings};
 pub use options::safe_start::missing_safe_start_options;
 pub use process::arguments::has_memory_for_appliers;
 pub use process::data_dir::dir_of;

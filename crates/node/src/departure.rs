@@ -3,6 +3,7 @@
 //!
 //! This only spares clients errors and pauses. Safety does not depend on it, so every wait has a bound.
 
+use crate::archive::Archive;
 use crate::switchover::drain::reachable_ports;
 use crate::{Action, Context, Out};
 use std::collections::BTreeMap;
@@ -16,6 +17,8 @@ const NOTICE_HEARTBEATS: u64 = 3;
 const NEEDED_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the last leader waits for the client ports of other stopping members: the limit of `client.drain`.
 const OTHER_PORTS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a leader waits for the archive to get its last commits.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a former leader stays to vote for a successor, in election timeouts.
 const SUCCESSOR_ELECTIONS: u32 = 3;
 
@@ -29,6 +32,8 @@ enum Phase {
     ClosingPorts,
     /// A leader without a successor stays open for transactions at the ports of other stopping members.
     AwaitingOtherPorts { until: Instant },
+    /// A leader archives its last commits, because the other members may be stopping too.
+    Archiving { until: Instant },
     /// A leader hands over. A node that is needed stays, at most until this time.
     Leaving { until: Instant },
 }
@@ -46,7 +51,7 @@ pub(crate) struct Departure {
 impl Departure {
     /// Handles a stop signal, and returns whether the handover gets it. A repeated signal ends the current wait.
     #[must_use]
-    pub(crate) fn on_stop(&mut self, cx: &Context, out: &mut Out) -> bool {
+    pub(crate) fn on_stop(&mut self, cx: &Context, out: &mut Out, archive: &mut Archive) -> bool {
         let notice = notice(cx);
         match &mut self.phase {
             Phase::Serving if !notice.is_zero() => {
@@ -57,9 +62,13 @@ impl Departure {
                 self.phase = Phase::Notice { until: cx.now + notice };
             }
             Phase::Notice { until } => *until = cx.now,
-            Phase::Serving | Phase::ClosingPorts | Phase::AwaitingOtherPorts { .. } => {
-                self.phase = Phase::Leaving { until: cx.now + NEEDED_TIMEOUT }
+            Phase::Serving | Phase::AwaitingOtherPorts { .. } if archive.begin_flush(cx, out) => {
+                self.phase = Phase::Archiving { until: cx.now + ARCHIVE_TIMEOUT };
             }
+            Phase::Serving
+            | Phase::ClosingPorts
+            | Phase::AwaitingOtherPorts { .. }
+            | Phase::Archiving { .. } => self.phase = Phase::Leaving { until: cx.now + NEEDED_TIMEOUT },
             Phase::Leaving { .. } => {}
         }
         matches!(self.phase, Phase::Leaving { .. })
@@ -73,13 +82,17 @@ impl Departure {
 
     /// Runs in every turn. Returns whether the handover begins now.
     #[must_use]
-    pub(crate) fn begin_leaving(&mut self, cx: &Context, out: &mut Out) -> bool {
+    pub(crate) fn begin_leaving(&mut self, cx: &Context, out: &mut Out, archive: &mut Archive) -> bool {
+        if let Phase::Archiving { until } = self.phase {
+            let waits = cx.now < until && archive.is_flushing(cx);
+            return !waits && self.on_stop(cx, out, archive);
+        }
         let Phase::AwaitingOtherPorts { until } = self.phase else { return false };
         let has_clients =
             |id: &NodeId| self.stopping_members.get(id).is_some_and(|notice| notice.has_clients);
         let is_last_leader = cx.core.is_open_leader() && !cx.core.has_successor();
         let waits = is_last_leader && cx.now < until && reachable_ports(cx).iter().any(has_clients);
-        !waits && self.on_stop(cx, out)
+        !waits && self.on_stop(cx, out, archive)
     }
 
     /// Runs in every turn. Returns whether the election core needs a new view.
@@ -107,7 +120,9 @@ impl Departure {
 
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
         match self.phase {
-            Phase::Notice { until } | Phase::AwaitingOtherPorts { until } => Some(until),
+            Phase::Notice { until } | Phase::AwaitingOtherPorts { until } | Phase::Archiving { until } => {
+                Some(until)
+            }
             _ => self.stays_until(now),
         }
     }

@@ -13,15 +13,18 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use xenon_archive::{Entry, Position};
-use xenon_binlog::{add_received, relay_preamble};
-use xenon_gtid::GtidSet;
+use xenon_binlog::{Transaction, add_received, relay_preamble};
+use xenon_gtid::{Gtid, GtidSet};
 
 use crate::Plan;
+use crate::applier::Mode;
 use crate::error::{Result, blocking, io_error};
 use crate::piece_file::{CONCURRENT_DOWNLOADS, PieceFile};
 
 /// A batch ends with the piece that reaches this size.
 const BATCH_BYTES: u64 = 64 << 20;
+/// The part of a DDL transaction that decides its mode.
+const STATEMENT_BYTES_MAX: u64 = 16 << 20;
 /// The first batch is small, so that the server can start while the rest is downloaded.
 const FIRST_BATCH_PIECES: usize = 2;
 
@@ -52,67 +55,106 @@ pub(crate) struct Batch {
     pub(crate) server_ids: BTreeSet<u32>,
     /// The server's GTID set after this batch.
     pub(crate) executed: GtidSet,
+    pub(crate) mode: Mode,
     /// The preamble of the binary log that the pieces come from.
     preamble: Vec<u8>,
 }
 
-impl Batch {
-    /// Builds one batch for each binary log in `pieces`, for a server that has the transactions `executed`.
-    pub(crate) async fn build(
-        plan: &Plan<'_>,
-        pieces: &[Entry],
-        executed: GtidSet,
-        dir: &Path,
-        number: usize,
-    ) -> Result<Vec<Self>> {
-        let mut batches: Vec<Self> = Vec::new();
+/// Turns successive pieces into batches.
+#[derive(Clone)]
+pub(crate) struct Builder {
+    /// The server's GTID set after the batches that have been built.
+    pub(crate) executed: GtidSet,
+    target: GtidSet,
+    has_memory_tables: bool,
+    dir: PathBuf,
+    count: usize,
+}
+
+impl Builder {
+    pub(crate) fn new(plan: &Plan<'_>, has_memory_tables: bool, dir: &Path) -> Self {
+        let executed = plan.backup.info.executed.clone();
+        Self { executed, target: plan.executed.clone(), has_memory_tables, dir: dir.to_owned(), count: 0 }
+    }
+
+    /// Builds the next batches: one for each binary log in `pieces`, and for each change of mode.
+    pub(crate) async fn build(&mut self, plan: &Plan<'_>, pieces: &[Entry]) -> Result<Vec<Batch>> {
+        let mut batches = Vec::new();
         for pieces in pieces.chunks(CONCURRENT_DOWNLOADS) {
-            let files = PieceFile::download(&plan.timeline, pieces, dir).await?;
-            let sizes: Vec<u64> = pieces.iter().map(Entry::bytes).collect();
-            let (target, executed, dir) = (plan.executed.clone(), executed.clone(), dir.to_owned());
-            batches = blocking(move || {
-                for (file, bytes) in files.iter().zip(sizes) {
-                    let preamble = file.preamble()?;
-                    let mut batch = match batches.pop_if(|last| last.preamble == preamble) {
-                        Some(batch) => batch,
-                        None => {
-                            let path = dir.join(format!("batch-{number}-{}", batches.len()));
-                            let executed = batches.last().map_or(&executed, |last| &last.executed);
-                            Self::begin(path, file, preamble, executed.clone())?
-                        }
-                    };
-                    batch.append(file, &target)?;
-                    batch.piece_bytes += bytes;
-                    batches.push(batch);
-                }
-                Ok(batches)
+            let files = PieceFile::download(&plan.timeline, pieces, &self.dir).await?;
+            let mut builder = self.clone();
+            (*self, batches) = blocking(move || {
+                files.iter().try_for_each(|file| builder.append(file, &mut batches))?;
+                Ok((builder, batches))
             })
             .await?;
         }
         Ok(batches)
     }
 
-    fn begin(path: PathBuf, piece: &PieceFile, preamble: Vec<u8>, executed: GtidSet) -> Result<Self> {
-        let head = relay_preamble(&preamble).ok_or_else(|| piece.damaged("its format is unknown"))?;
-        std::fs::write(&path, head).map_err(io_error(&path))?;
-        Ok(Self { path, transactions: 0, piece_bytes: 0, server_ids: BTreeSet::new(), executed, preamble })
+    fn append(&mut self, piece: &PieceFile, batches: &mut Vec<Batch>) -> Result {
+        let preamble = piece.preamble()?;
+        let present = Position::of(&self.executed);
+        let mut wanted = Vec::new();
+        piece.scan(|gtid, transaction| {
+            if !present.contains(gtid) && self.target.contains(&gtid) {
+                wanted.push((gtid, *transaction));
+            }
+        })?;
+        let mut modes = Vec::new();
+        for (_, transaction) in &wanted {
+            let events = || {
+                piece.read(transaction.start, (transaction.end - transaction.start).min(STATEMENT_BYTES_MAX))
+            };
+            modes.push(Mode::of(transaction, self.has_memory_tables, events)?);
+        }
+        let mut rest = wanted.as_slice();
+        for run in modes.chunk_by(|one, next| one == next) {
+            let mut batch = match batches.pop_if(|last| last.preamble == preamble && last.mode == run[0]) {
+                Some(batch) => batch,
+                None => self.begin(piece, preamble.clone(), run[0])?,
+            };
+            let transactions = rest.split_off(..run.len()).unwrap_or_default();
+            batch.append(piece, transactions)?;
+            self.executed.clone_from(&batch.executed);
+            batches.push(batch);
+        }
+        if let Some(last) = batches.last_mut() {
+            last.piece_bytes += piece.piece.bytes();
+        }
+        Ok(())
     }
 
-    fn append(&mut self, piece: &PieceFile, target: &GtidSet) -> Result {
-        let present = Position::of(&self.executed);
+    fn begin(&mut self, piece: &PieceFile, preamble: Vec<u8>, mode: Mode) -> Result<Batch> {
+        self.count += 1;
+        let path = self.dir.join(format!("batch-{}", self.count));
+        let head = relay_preamble(&preamble).ok_or_else(|| piece.damaged("its format is unknown"))?;
+        std::fs::write(&path, head).map_err(io_error(&path))?;
+        let executed = self.executed.clone();
+        Ok(Batch {
+            path,
+            transactions: 0,
+            piece_bytes: 0,
+            server_ids: BTreeSet::new(),
+            executed,
+            mode,
+            preamble,
+        })
+    }
+}
+
+impl Batch {
+    fn append(&mut self, piece: &PieceFile, transactions: &[(Gtid, Transaction)]) -> Result {
         let mut ranges: Vec<Range<u64>> = Vec::new();
-        piece.scan(|gtid, transaction| {
-            if present.contains(gtid) || !target.contains(&gtid) {
-                return;
-            }
-            add_received(&mut self.executed, gtid);
+        for (gtid, transaction) in transactions {
+            add_received(&mut self.executed, *gtid);
             self.transactions += 1;
             self.server_ids.insert(transaction.server_id);
             match ranges.last_mut() {
                 Some(last) if last.end == transaction.start => last.end = transaction.end,
                 _ => ranges.push(transaction.start..transaction.end),
             }
-        })?;
+        }
         self.write(&piece.open()?, &ranges).map_err(io_error(&self.path))
     }
 

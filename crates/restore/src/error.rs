@@ -10,11 +10,15 @@ pub enum RestoreError {
     /// The archive does not cover the requested point.
     #[error("this point cannot be restored: {0}; xenoncli backup list shows the restorable periods")]
     Unreachable(String),
-    /// Two clusters have written to the store at the same time.
+    /// Two clusters have run at the same time, so the newer history may belong to a copy with other data.
     #[error(
-        "the histories {0} and {1} are of two clusters that ran at the same time; choose one with --history"
+        "the histories {0} and {1} are of two clusters that ran at the same time; choose one with --history or \
+         bootstrap.restore-history"
     )]
     Ambiguous(String, String),
+    /// The backup cannot be downloaded, or is damaged.
+    #[error("the backup {id} is not usable: {source}")]
+    Backup { id: String, source: Box<RestoreError> },
     /// A piece has a valid checksum, but not the expected transactions.
     #[error("piece {piece} of the archive is damaged: {why}; restore to an earlier point")]
     Damaged { piece: u64, why: String },

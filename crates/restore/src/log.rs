@@ -5,7 +5,7 @@ use std::path::Path;
 
 use jiff::Timestamp;
 use xenon_archive::{Archive, Header};
-use xenon_binlog::{Statement, Transaction, TransactionKind, has_checksums};
+use xenon_binlog::{Statement, Transaction, TransactionKind, has_checksums, row_changes};
 use xenon_gtid::{Gtid, GtidSet};
 use xenon_mysqld::{Table, tables_changed_by};
 
@@ -28,6 +28,8 @@ pub struct LogEntry {
     pub bytes: u64,
     /// The kind of statement, unless the transaction only commits changed rows.
     pub statement: Option<String>,
+    /// The kinds of row changes in the first MiB, such as `DELETE`.
+    pub changes: Vec<&'static str>,
     /// The changed tables. The name `*` stands for a whole schema.
     pub tables: BTreeSet<Table>,
     /// The transaction may change further tables, in SQL text that is compressed or is not DDL.
@@ -115,6 +117,10 @@ pub async fn read_log(
             filter.overlaps(from, until).then(|| format!("the archive has a gap from {from} to {until}")),
         );
     }
+    let end = timestamp_of_ms(catalog.complete_until_ms);
+    if filter.overlaps(end, Timestamp::MAX) {
+        notes.push(format!("the archive ends at {end}; later commits are not listed yet"));
+    }
     Ok((search(&timeline, &catalog.numbers[first..], filter, Take::Newest, dir).await?, notes))
 }
 
@@ -177,8 +183,8 @@ fn describe(file: &PieceFile, gtid: Gtid, transaction: &Transaction, checksummed
     let bytes = transaction.end - transaction.start;
     let (mut tables, is_complete) =
         tables_changed_by(&file.path, transaction).map_err(io_error(&file.path))?;
-    let parsed =
-        Statement::first_in(&file.read(transaction.start, bytes.min(STATEMENT_BYTES_MAX))?, checksummed);
+    let events = file.read(transaction.start, bytes.min(STATEMENT_BYTES_MAX))?;
+    let parsed = Statement::first_in(&events, checksummed);
     let has_unknown_tables = !is_complete || transaction.kind == TransactionKind::Ddl && parsed.is_none();
     tables.extend(parsed.iter().flat_map(|statement| statement.tables.clone()));
     let statement = match transaction.kind {
@@ -190,5 +196,13 @@ fn describe(file: &PieceFile, gtid: Gtid, transaction: &Transaction, checksummed
         _ => parsed.as_ref().map(|statement| statement.kind.as_str()),
     };
     let time = timestamp_of(transaction.original_commit_us);
-    Ok(LogEntry { gtid, time, bytes, statement: statement.map(str::to_owned), tables, has_unknown_tables })
+    Ok(LogEntry {
+        gtid,
+        time,
+        bytes,
+        statement: statement.map(str::to_owned),
+        changes: row_changes(&events),
+        tables,
+        has_unknown_tables,
+    })
 }

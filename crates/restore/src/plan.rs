@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use xenon_archive::{Archive, Backup, Catalog, Entry, Position};
+use xenon_archive::{Archive, Backup, Catalog, Defect, Entry, Position};
 use xenon_binlog::add_received;
+use xenon_dialect::Dialect;
 use xenon_gtid::GtidSet;
 
-use crate::batch::{self, Batch};
+use crate::batch::{self, Builder};
 use crate::error::{Result, blocking};
 use crate::log::{Take, search};
 use crate::piece_file::PieceFile;
@@ -22,6 +23,8 @@ pub struct Selection<'a> {
     pub history: Option<&'a str>,
     /// The ID of a backup.
     pub backup: Option<&'a str>,
+    /// The server that will start on the backup, if it is known.
+    pub server: Option<Dialect>,
 }
 
 /// The inputs and the result of a restore. In all methods, `dir` holds temporary files.
@@ -33,6 +36,10 @@ pub struct Plan<'a> {
     pub(crate) backup: Backup,
     pub(crate) pieces: Vec<Entry>,
     pub(crate) timeline: Timeline<'a>,
+    target: Target,
+    server: Option<Dialect>,
+    /// An older backup may replace one that turns out to be damaged.
+    may_fall_back: bool,
     /// Facts about the chosen point that the operator should see.
     pub notes: Vec<String>,
 }
@@ -48,35 +55,82 @@ impl<'a> Plan<'a> {
         target: Target,
         dir: &Path,
     ) -> Result<Self> {
-        let mut timeline = Timeline::read(archive, selection.history, target).await?;
-        let history = timeline.id().to_owned();
-        if let Some(id) = selection.backup {
-            timeline.catalog.backups.retain(|backup| backup.id == id);
-            let Some(backup) = timeline.catalog.backups.first().cloned() else {
-                return Err(RestoreError::Unreachable(format!("history {history} has no backup {id}")));
-            };
-            if target == Target::Latest && !timeline.catalog.is_usable(&backup) {
-                let notes = vec![format!(
-                    "the archive does not continue backup {id}, so only the backup is restored"
-                )];
-                let executed = backup.info.executed.clone();
-                return Ok(Self { history, executed, backup, pieces: Vec::new(), timeline, notes });
-            }
+        let timeline = Timeline::read(archive, selection.history, target).await?;
+        let mut plan = Self {
+            history: timeline.id().to_owned(),
+            executed: GtidSet::new(),
+            backup: Backup::default(),
+            pieces: Vec::new(),
+            timeline,
+            target,
+            server: selection.server,
+            may_fall_back: selection.backup.is_none(),
+            notes: Vec::new(),
+        };
+        if let Some(id) = selection.backup
+            && plan.select(id)?
+        {
+            return Ok(plan);
         }
-        let (backup, Route { whole: mut pieces, mut executed, partial }) =
-            Box::pin(route::find(&timeline, target)).await?;
-        for file in PieceFile::download(&timeline, partial.as_slice(), dir).await? {
+        Box::pin(plan.route(dir)).await?;
+        match (target, &plan.timeline.alternative) {
+            (Target::Latest, _) => plan.notes.extend(describe_end(&plan.timeline.catalog)),
+            (_, Some(other)) => plan.notes.push(format!(
+                "using history {}; if the GTID is from history {other}, add --history {other}",
+                plan.history
+            )),
+            _ => {}
+        }
+        Ok(plan)
+    }
+
+    /// Restricts the choice to one backup. Returns whether that backup is restored on its own.
+    fn select(&mut self, id: &str) -> Result<bool> {
+        let backups = &mut self.timeline.catalog.backups;
+        backups.retain(|backup| backup.id == id);
+        let Some(backup) = backups.first_mut() else {
+            return Err(RestoreError::Unreachable(format!("history {} has no backup {id}", self.history)));
+        };
+        // The operator may have repaired the backup since a drill failed.
+        backup.defect.take_if(|defect| matches!(defect, Defect::Damaged(_)));
+        if self.target != Target::Latest || backup.defect != Some(Defect::NotContinued) {
+            return Ok(false);
+        }
+        self.notes.push(format!("the archive does not continue backup {id}, so only the backup is restored"));
+        self.executed = backup.info.executed.clone();
+        self.backup = backup.clone();
+        Ok(true)
+    }
+
+    /// Chooses the newest usable backup that leads to the target.
+    async fn route(&mut self, dir: &Path) -> Result {
+        let (backup, Route { whole, mut executed, partial }) =
+            Box::pin(route::find(&self.timeline, self.target, self.server, &mut self.notes)).await?;
+        let target = self.target;
+        for file in PieceFile::download(&self.timeline, partial.as_slice(), dir).await? {
             executed = blocking(move || advance_to(target, &file, executed)).await?;
         }
-        pieces.extend(partial);
-        let notes = match (target, &timeline.alternative) {
-            (Target::Latest, _) => describe_end(&timeline.catalog),
-            (_, Some(other)) => vec![format!(
-                "using history {history}; if the GTID is from history {other}, add --history {other}"
-            )],
-            _ => Vec::new(),
-        };
-        Ok(Self { history, executed, backup, pieces, timeline, notes })
+        self.backup = backup;
+        self.executed = executed;
+        self.pieces = whole.into_iter().chain(partial).collect();
+        Ok(())
+    }
+
+    /// Makes a restore fail if its backup is damaged, as a test of that backup must.
+    pub fn forbid_fallback(&mut self) {
+        self.may_fall_back = false;
+    }
+
+    /// Replaces a backup that has failed with `error` by an older one. Returns that error if there is none.
+    pub(crate) async fn fall_back(&mut self, error: RestoreError, dir: &Path) -> Result {
+        let failed = self.timeline.catalog.backups.iter_mut().find(|backup| backup.id == self.backup.id);
+        if let Some(failed) = failed.filter(|_| self.may_fall_back) {
+            failed.defect = Some(Defect::Damaged(error.to_string()));
+            if self.route(dir).await.is_ok() {
+                return Ok(());
+            }
+        }
+        Err(RestoreError::Backup { id: self.backup.id.clone(), source: Box::new(error) })
     }
 
     /// Returns the ID of the backup that the restore starts from.
@@ -86,14 +140,13 @@ impl<'a> Plan<'a> {
 
     /// Downloads and checks every piece to replay, and returns the number of transactions to apply.
     pub async fn verify(&self, dir: &Path) -> Result<u64> {
-        let (mut executed, mut transactions) = (self.backup.info.executed.clone(), 0);
+        let mut builder = Builder::new(self, false, dir);
+        let mut transactions = 0;
         for pieces in batch::split(&self.pieces) {
-            for batch in Batch::build(self, pieces, executed.clone(), dir, 0).await? {
-                transactions += batch.transactions;
-                executed.clone_from(&batch.executed);
-            }
+            transactions +=
+                builder.build(self, pieces).await?.iter().map(|batch| batch.transactions).sum::<u64>();
         }
-        self.require_target(&executed).map(|()| transactions)
+        self.require_target(&builder.executed).map(|()| transactions)
     }
 
     /// Returns the last archived transactions that the restored data has.

@@ -1,48 +1,43 @@
 //! Applies batches of transactions through the rescue channel, and verifies each batch.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::Instant;
-use xenon_backup::Scratch;
-use xenon_dialect::Dialect;
+use xenon_backup::{Scratch, StallWatch};
 use xenon_mysql::{Applied, Control, RescueFiles};
+use xenon_mysqld::Table;
 
-use crate::batch::{self, Batch};
+use crate::applier::{Applier, Mode};
+use crate::batch::{self, Batch, Builder};
 use crate::error::{Result, blocking, io_error};
 use crate::{Phase, Plan, Progress, RestoreError, Workspace};
 
 pub(crate) const STATEMENT_TIMEOUT: Duration = Duration::from_secs(300);
-/// One `ALTER TABLE` can take hours.
-pub(crate) const LONG_STATEMENT_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+/// The time for which the server may do no work. One `ALTER TABLE` can work for days.
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(1800);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Applies the plan's transactions, and returns their number. The next batch is downloaded while one is applied.
+/// Applies the plan's transactions, and returns their number and the MEMORY tables that it has left empty. The next
+/// batch is downloaded while one is applied.
 pub(crate) async fn replay(
     plan: &Plan<'_>,
     server: &Scratch,
     server_id: u32,
     workspace: &Workspace,
     progress: &watch::Sender<Progress>,
-) -> Result<u64> {
-    // The backup of a replica has that replica's channels, but not their relay logs.
-    let reset = |dialect: &Dialect| format!("RESET {} ALL", dialect.keywords().replica);
-    server
-        .mysql_client()
-        .query_once("removing the backup's replication channels", reset, STATEMENT_TIMEOUT)
-        .await?;
+) -> Result<(u64, BTreeSet<Table>)> {
+    let mut applier = Applier::new(server.mysql_client()).await?;
     progress.send_replace(Progress { phase: Phase::Replay, done: 0, total: batch::bytes_of(&plan.pieces) });
-    let logs = workspace.logs();
-    let mut groups = batch::split(&plan.pieces).into_iter();
-    let mut executed = plan.backup.info.executed.clone();
-    let (mut ready, mut applied) = (Vec::<Batch>::new(), 0);
-    for number in 0.. {
-        let group = groups.next();
+    let mut builder = Builder::new(plan, applier.has_memory_tables(), &workspace.logs());
+    let mut ready = Vec::<Batch>::new();
+    let mut applied = 0;
+    // The last round only applies.
+    for pieces in batch::split(&plan.pieces).into_iter().chain([&[][..]]) {
         let build = async {
-            let Some(pieces) = group else { return Ok(Vec::new()) };
             workspace.require_space(2 * batch::bytes_of(pieces)).await?;
-            Batch::build(plan, pieces, executed.clone(), &logs, number).await
+            builder.build(plan, pieces).await
         };
         let apply = async {
             for batch in &ready {
@@ -51,6 +46,7 @@ pub(crate) async fn replay(
                         "the random server_id {server_id} is in use; try again"
                     )));
                 }
+                applier.set_mode(batch.mode).await?;
                 Box::pin(apply(batch, server, workspace)).await?;
                 applied += batch.transactions;
                 progress.send_modify(|progress| progress.done += batch.piece_bytes);
@@ -58,17 +54,14 @@ pub(crate) async fn replay(
             Ok(())
         };
         (ready, ()) = tokio::try_join!(Box::pin(build), apply)?;
-        let Some(batch) = ready.last() else { break };
-        executed.clone_from(&batch.executed);
     }
-    plan.require_target(&executed)?;
-    Ok(applied)
+    plan.require_target(&builder.executed)?;
+    // The mode also protects the sessions of `backup open`.
+    applier.set_mode(Mode::ExternalTable).await?;
+    Ok((applied, applier.ignored))
 }
 
 async fn apply(batch: &Batch, server: &Scratch, workspace: &Workspace) -> Result {
-    if batch.transactions == 0 {
-        return Ok(());
-    }
     let files = control(server).await?.rescue_files(STATEMENT_TIMEOUT).await?;
     install(&batch.path, &files, server.data()).await?;
     // The server deletes the file once it is applied.
@@ -80,15 +73,13 @@ async fn apply(batch: &Batch, server: &Scratch, workspace: &Workspace) -> Result
             "the server truncated a relay log that it considers damaged".to_owned(),
         ));
     }
-    let deadline = Instant::now() + LONG_STATEMENT_TIMEOUT;
+    let mut watch = StallWatch::new(server.mysqld(), STALL_TIMEOUT);
     while !is_applied(batch, server).await? {
         if let Some(error) = control(server).await?.rescue_error(STATEMENT_TIMEOUT).await? {
             return Err(RestoreError::Replay(worker_error(server).await.unwrap_or(error)));
         }
-        if Instant::now() > deadline {
-            return Err(RestoreError::Replay(
-                "a batch of transactions was not applied within a day".to_owned(),
-            ));
+        if watch.is_stalled() {
+            return Err(RestoreError::Replay("the server has done no work for half an hour".to_owned()));
         }
         workspace.require_space(0).await?;
     }

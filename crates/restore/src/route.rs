@@ -3,7 +3,9 @@
 use std::ops::ControlFlow;
 
 use jiff::Timestamp;
-use xenon_archive::{Backup, Entry, Header, Position};
+use xenon_archive::{Backup, Defect, Entry, Header, Position};
+use xenon_backup::require_suitable_server;
+use xenon_dialect::Dialect;
 use xenon_gtid::{Gtid, GtidSet};
 
 use crate::error::Result;
@@ -22,8 +24,14 @@ pub(crate) struct Route {
     pub(crate) partial: Option<Entry>,
 }
 
-/// Returns the newest backup from which the target can be reached, and the route from it.
-pub(crate) async fn find(timeline: &Timeline<'_>, target: Target) -> Result<(Backup, Route)> {
+/// Returns the newest usable backup from which `server` can reach the target, and the route from it. Adds a note for each
+/// newer backup that it passes over.
+pub(crate) async fn find(
+    timeline: &Timeline<'_>,
+    target: Target,
+    server: Option<Dialect>,
+    notes: &mut Vec<String>,
+) -> Result<(Backup, Route)> {
     let catalog = &timeline.catalog;
     if let Target::Before(gtid) = target
         && !is_between(gtid, &catalog.history.start, &catalog.end)
@@ -31,6 +39,7 @@ pub(crate) async fn find(timeline: &Timeline<'_>, target: Target) -> Result<(Bac
         return Err(not_archived(gtid));
     }
     let mut failed: Option<(Position, RestoreError)> = None;
+    let mut passed_over = Vec::new();
     for backup in catalog.backups.iter().rev() {
         let executed = &backup.info.executed;
         let precedes = match target {
@@ -42,15 +51,45 @@ pub(crate) async fn find(timeline: &Timeline<'_>, target: Target) -> Result<(Bac
         let is_covered = Position::of(&catalog.end).covers(executed);
         // An older backup helps only if the newer one came from a lagging replica.
         let meets_same_gap = failed.as_ref().is_some_and(|(position, _)| position.covers(executed));
-        if precedes && is_covered && !meets_same_gap {
-            match follow(timeline, executed, target).await {
-                Err(error @ RestoreError::Unreachable(_)) => failed = Some((Position::of(executed), error)),
-                outcome => return Ok((backup.clone(), outcome?)),
+        if !precedes || !is_covered || meets_same_gap {
+            continue;
+        }
+        if let Some(why) = obstacle(timeline, backup, server).await {
+            passed_over.push(format!("the backup {} is not usable: {why}", backup.id));
+            continue;
+        }
+        match follow(timeline, executed, target).await {
+            Err(error @ RestoreError::Unreachable(_)) => failed = Some((Position::of(executed), error)),
+            outcome => {
+                passed_over.retain(|note| !notes.contains(note));
+                notes.extend(passed_over);
+                return Ok((backup.clone(), outcome?));
             }
         }
     }
-    let why = format!("history {} has no backup from before it (--history selects another)", timeline.id());
-    Err(failed.map_or(RestoreError::Unreachable(why), |(_, error)| error))
+    let none =
+        || format!("history {} has no backup from before it (--history selects another)", timeline.id());
+    Err(match failed {
+        Some((_, error)) => error,
+        None => RestoreError::Unreachable(passed_over.into_iter().next().unwrap_or_else(none)),
+    })
+}
+
+/// Returns the reason why `server` cannot start from the backup. The route shows a gap after it in more detail.
+async fn obstacle(timeline: &Timeline<'_>, backup: &Backup, server: Option<Dialect>) -> Option<String> {
+    if let Some(defect) = backup.defect.as_ref().filter(|defect| **defect != Defect::NotContinued) {
+        return Some(defect.to_string());
+    }
+    let version = &backup.info.server_version;
+    if let Some((source, server)) = Dialect::parse(version).zip(server)
+        && let Err(why) = require_suitable_server(source.flavor, version, &server)
+    {
+        return Some(why);
+    }
+    match timeline.archive.lacks_parts(backup).await {
+        Ok(lacks_parts) => lacks_parts.then(|| Defect::LacksParts.to_string()),
+        Err(error) => Some(error.to_string()),
+    }
 }
 
 pub(crate) fn not_archived(gtid: Gtid) -> RestoreError {

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
+use xenon_archive::ArchiveError;
 use xenon_backup::{
-    Manifest, Scratch, ScratchOptions, chown_to_server, files_outside, read_backup, reseal_backup,
+    CopyError, Manifest, Scratch, ScratchOptions, ServerRecord, chown_to_server, files_outside, read_backup,
+    reseal_backup,
 };
-use xenon_mysql::MysqlClient;
+use xenon_mysql::{Administrator, MysqlClient, MysqlClientOptions};
 use xenon_mysqld::{Defaults, MysqldOptions, run_as_user};
-use xenon_plan::primary_tasks::EventState;
 
 use crate::error::{Result, blocking, io_error};
 use crate::replay::{STATEMENT_TIMEOUT, replay};
@@ -20,6 +21,23 @@ const START_TIMEOUT: Duration = Duration::from_secs(1800);
 const STOP_TIMEOUT: Duration = Duration::from_secs(1800);
 /// The buffer pool stays small, because a production server may share the host.
 const BUFFER_POOL_MIB: u32 = 256;
+const NO_RECORD: &str = "the backup does not record its server's settings, so the restore assumes this host's time zone \
+     and option file";
+
+/// The local program and the resources of a temporary server.
+#[derive(Debug, Clone)]
+pub struct ServerOptions {
+    /// The program, and the options that locate its installation and its keyring.
+    pub mysqld: MysqldOptions,
+    /// The size of the buffer pool, if the host has memory to spare.
+    pub buffer_pool_mib: Option<u32>,
+}
+
+impl From<MysqldOptions> for ServerOptions {
+    fn from(mysqld: MysqldOptions) -> Self {
+        Self { mysqld, buffer_pool_mib: None }
+    }
+}
 
 /// A running server that accepts only local connections. Removing its [`Workspace`] ends it.
 #[derive(Debug)]
@@ -35,28 +53,39 @@ pub struct RestoredServer {
     pub transactions: u64,
     /// The duration of the replay, including the download of its pieces.
     pub replay: Duration,
+    /// The scheduled events that wait for `ALTER EVENT … ENABLE`, as `schema.name`.
+    pub disabled_events: Vec<String>,
+    /// The source's settings that this host's options do not choose, as `name=value`.
+    pub missing_settings: Vec<String>,
+    /// What the restore has assumed or left out.
+    pub notes: Vec<String>,
 }
 
 impl RestoredServer {
-    /// Downloads the plan's backup, starts a server on it, and replays the transactions up to the target.
+    /// Downloads the plan's backup, starts a server on it, and replays the transactions up to the target. If the backup
+    /// is damaged, the plan changes to an older one.
     pub async fn start(
-        plan: &Plan<'_>,
-        mysqld: &MysqldOptions,
+        plan: &mut Plan<'_>,
+        server: &ServerOptions,
         workspace: &Workspace,
         progress: &watch::Sender<Progress>,
     ) -> Result<Self> {
-        let mysqld = with_user(mysqld.clone()).await?;
-        let options = ScratchOptions {
-            mysqld: mysqld.clone(),
-            work: workspace.dir.clone(),
-            buffer_pool_mib: BUFFER_POOL_MIB,
-        };
-        let (socket, backup) = (options.socket()?, workspace.backup());
-        let total = plan.backup.bytes();
-        workspace.require_space(total).await?;
-        let report = |done| _ = progress.send_replace(Progress { phase: Phase::Download, done, total });
-        Box::pin(plan.timeline.archive.download_backup(&plan.backup, &backup, &report)).await?;
-        let manifest = read_backup(&backup).await?;
+        let mysqld = with_user(server.mysqld.clone()).await?;
+        let buffer_pool_mib = server.buffer_pool_mib.unwrap_or(BUFFER_POOL_MIB);
+        let mut options = ScratchOptions::new(mysqld.clone(), workspace.dir.clone(), buffer_pool_mib);
+        let socket = options.socket()?;
+        let backup = workspace.backup();
+        let earlier_notes = plan.notes.len();
+        let manifest = Box::pin(download(plan, workspace, progress)).await?;
+        let mut notes = [&plan.notes[earlier_notes..], &manifest.notes].concat();
+        let mut missing_settings = Vec::new();
+        match &manifest.server_record {
+            Some(record) => {
+                missing_settings = record.settings_missing_from(&ServerRecord::of_node(&mysqld).await?)
+            }
+            None => notes.push(NO_RECORD.to_owned()),
+        }
+        options.record.clone_from(&manifest.server_record);
         manifest.suits(&mysqld.mysqld).await.map_err(RestoreError::Incompatible)?;
 
         progress.send_replace(Progress { phase: Phase::Start, done: 0, total: 0 });
@@ -71,11 +100,21 @@ impl RestoredServer {
                 .await?;
 
         let begun = Instant::now();
-        let transactions = Box::pin(replay(plan, &scratch, server_id, workspace, progress)).await?;
+        let (transactions, memory_tables) =
+            Box::pin(replay(plan, &scratch, server_id, workspace, progress)).await?;
         let replay = begun.elapsed();
         let facts = scratch.facts(STATEMENT_TIMEOUT).await?;
         plan.require_target(&facts.executed)?;
+        if !memory_tables.is_empty() {
+            let names = memory_tables.iter().map(|(schema, name)| format!("{schema}.{name}"));
+            notes.push(format!(
+                "the rows of MEMORY tables are not restored: {}",
+                xenon_plan::brief_list(names, 20)
+            ));
+        }
+        let disabled_events = scratch.disable_events().await?;
         let manifest = Manifest {
+            enabled_events: Some(Vec::new()),
             gtid_executed: plan.executed.clone(),
             tables: facts.tables,
             server_version: facts.version,
@@ -89,6 +128,9 @@ impl RestoredServer {
             client_file: options.client_file(),
             transactions,
             replay,
+            disabled_events,
+            missing_settings,
+            notes,
         })
     }
 
@@ -107,11 +149,24 @@ impl RestoredServer {
         Ok(self.client().prepared_xa(STATEMENT_TIMEOUT).await?.into_iter().collect())
     }
 
-    /// Returns the scheduled events that replication has disabled, as `schema.name`.
-    pub async fn disabled_events(&self) -> Result<Vec<String>> {
-        let events = self.client().server_activity(STATEMENT_TIMEOUT).await?.events.into_iter();
-        let disabled = events.filter(|event| event.state == EventState::ReplicaSide);
-        Ok(disabled.map(|event| format!("{}.{}", event.schema, event.name)).collect())
+    /// Gives the agent's account its configured password, if that has changed since the restored point. Returns whether
+    /// it had.
+    pub async fn admit(&self, agent: Administrator) -> Result<bool> {
+        let login = MysqlClientOptions {
+            user: agent.user.clone(),
+            password: agent.password.clone(),
+            ..self.client().options().clone()
+        };
+        // An account without a password may log in by its socket's owner, and must not be opened to everybody.
+        if agent.password.is_empty() || MysqlClient::new(login).probe(STATEMENT_TIMEOUT).await.is_ok() {
+            return Ok(false);
+        }
+        self.client().set_administrators(&[agent], STATEMENT_TIMEOUT).await?;
+        Ok(true)
+    }
+
+    pub(crate) fn scratch(&self) -> &Scratch {
+        &self.scratch
     }
 
     /// Shuts the server down, and makes [`Workspace::backup`] an ordinary backup of the restored point.
@@ -122,6 +177,31 @@ impl RestoredServer {
         self.scratch.remove_replay_account(STATEMENT_TIMEOUT).await?;
         self.scratch.stop(STOP_TIMEOUT).await?;
         Ok(reseal_backup(&self.backup, self.manifest).await?)
+    }
+}
+
+/// Downloads the plan's backup, or else the next older one, and returns its manifest.
+async fn download(
+    plan: &mut Plan<'_>,
+    workspace: &Workspace,
+    progress: &watch::Sender<Progress>,
+) -> Result<Manifest> {
+    let dir = workspace.backup();
+    loop {
+        let total = plan.backup.bytes;
+        workspace.require_space(total).await?;
+        let report = |done| _ = progress.send_replace(Progress { phase: Phase::Download, done, total });
+        let error = match Box::pin(plan.timeline.archive.download_backup(&plan.backup, &dir, &report)).await {
+            Ok(()) => match read_backup(&dir).await {
+                Err(error @ CopyError::Incomplete { .. }) => error.into(),
+                manifest => return Ok(manifest?),
+            },
+            Err(error @ ArchiveError::Local(_)) => return Err(error.into()),
+            Err(error) => error.into(),
+        };
+        plan.fall_back(error, &workspace.logs()).await?;
+        let work = workspace.dir.clone();
+        blocking(move || Ok(work.clear("backup")?)).await?;
     }
 }
 

@@ -29,7 +29,7 @@ impl<'a> Timeline<'a> {
             .first()
             .ok_or_else(|| RestoreError::Unreachable("the store has no archive yet".to_owned()))?;
         let alternative = ids.get(1).filter(|_| matches!(target, Target::Before(_))).cloned();
-        Ok(Self { archive, catalog: Box::pin(archive.catalog(id)).await?, alternative })
+        Ok(Self { archive, catalog: archive.outline(id).await?, alternative })
     }
 
     pub(crate) fn id(&self) -> &str {
@@ -96,10 +96,11 @@ async fn require_no_rival(
         Target::Until(time) => time,
         Target::Before(_) => return Ok(()),
     };
-    for other in histories.iter().take_while(|other| other.id != chosen.id) {
-        if other.cluster != chosen.cluster
-            && timestamp_of_ms(Box::pin(archive.catalog(&other.id)).await?.complete_until_ms) > time
-        {
+    let earlier: Vec<_> = histories.iter().take_while(|other| other.id != chosen.id).collect();
+    let first_own = earlier.iter().copied().find(|other| other.cluster == chosen.cluster).unwrap_or(chosen);
+    for other in earlier.iter().filter(|other| other.cluster != chosen.cluster) {
+        let has_overlapped = first_own.overlaps_parent && first_own.parent.as_ref() == Some(&other.id);
+        if has_overlapped || timestamp_of_ms(archive.end_of(other).await?.complete_until_ms) > time {
             return Err(RestoreError::Ambiguous(other.id.clone(), chosen.id.clone()));
         }
     }

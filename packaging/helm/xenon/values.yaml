@@ -63,8 +63,8 @@ backup:
   # The time of day in UTC, such as "03:00".
   at: ""
   keep: 14d
-  # The period between restore drills, such as 7d.
-  drillEvery: ""
+  # The period between restore drills. Empty schedules none.
+  drillEvery: 7d
   # These settings also apply to restore.from.
   s3:
     endpoint: ""
@@ -78,6 +78,8 @@ restore:
   from: ""
   # The point in time, as for `xenoncli restore --until`. Empty restores everything.
   until: ""
+  # The history, from `xenoncli backup list`. Needed only if two clusters have run at the same time.
+  history: ""
   # A claim, which is mounted at /restore.
   existingClaim: ""
   # A Secret whose key `key` decrypts that store; backup.keySecret by default.

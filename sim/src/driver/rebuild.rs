@@ -10,6 +10,7 @@ use xenon_api::{BlockCause, BlockedRepair};
 use xenon_node::{Input, PhaseEvent, PhaseOutcome, PhaseRequest, RebuildWork, SavedRebuild, admission};
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Journal, SwapProgress};
+use xenon_plan::retry::Failure;
 
 /// The on-disk state of a rebuild: its journal, the copy and the old data directory.
 #[derive(Default)]
@@ -74,7 +75,7 @@ impl World {
             RebuildWork::Copy { .. } => return self.begin_copy(at, id, order),
             RebuildWork::Verify => PhaseOutcome::Verified(match rebuild_files.copy {
                 Some(_) => Ok(Some(PathBuf::from("/old"))),
-                None => Err("there is no copy".to_owned()),
+                None => Err(Failure::Temporary("there is no copy".to_owned())),
             }),
             RebuildWork::CheckSwap(request) => {
                 return self.start_procedure(at, |host| async move {
@@ -127,7 +128,7 @@ impl World {
             self.nodes[at].rebuild_files.copy = Some(self.nodes[donor].mysqld.copy(uuid, dir));
             Ok(())
         } else {
-            Err("the donor was lost".to_owned())
+            Err(Failure::Temporary("the donor was lost".to_owned()))
         };
         self.send_rebuild_outcome(at, work, MS, PhaseOutcome::Copied(copied));
     }

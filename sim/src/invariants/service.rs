@@ -14,6 +14,7 @@ impl World {
         let serves = (0..self.nodes.len()).any(|at| self.serves_new_clients(at));
         self.check_no_harm(serves);
         self.check_healthy(serves);
+        self.use_store();
         self.enqueue(SAMPLE_INTERVAL, Event::Watch);
     }
 

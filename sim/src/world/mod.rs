@@ -18,6 +18,7 @@ use crate::mysqld::mariadb;
 use crate::mysqld::{Data, Mysqld};
 use crate::rng::Rng;
 use crate::schedule::{Schedule, text};
+use crate::store::Store;
 use clients::Client;
 use coverage::Coverage;
 use network::Network;
@@ -149,6 +150,7 @@ pub(crate) struct World {
     pub(crate) network: Network,
     pub(crate) clients: Vec<Client>,
     pub(crate) history: History,
+    pub(crate) store: Store,
     pub(crate) log: Log,
     /// The coverage, if this is a soak run.
     pub(crate) coverage: Option<Coverage>,
@@ -179,6 +181,7 @@ impl World {
         nodes.iter_mut().skip(schedule.nodes).for_each(|spare| spare.idle = schedule.idle);
         let clients = (0..setup.clients).map(|_| Client::default()).collect();
         let mut world = World {
+            store: Store::new(setup.seed),
             now: 0,
             queue: Queue::default(),
             rng,

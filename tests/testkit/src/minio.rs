@@ -83,6 +83,8 @@ impl Minio {
             .env("HOME", self.directory.path())
             .env("MINIO_ROOT_USER", &self.keys.user)
             .env("MINIO_ROOT_PASSWORD", &self.keys.password)
+            // A fixed key enables server-side encryption.
+            .env("MINIO_KMS_SECRET_KEY", format!("test:{}=", "A".repeat(43)))
             .envs(["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"].map(|name| (name, "off")))
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)

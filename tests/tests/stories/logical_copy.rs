@@ -5,6 +5,7 @@ mod fixture;
 
 use anyhow::{Result, ensure};
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 use xenon_backup::Manifest;
@@ -40,8 +41,13 @@ async fn assert_equal(story: &Story, primary: usize, replica: usize) -> Result<(
     let applied =
         async || cluster.admin(replica).await.ok()?.run("SELECT * FROM app.barrier", HEALS).await.ok();
     cluster.wait_until(REBUILT, "the replica has applied all writes", applied).await?;
-    let (wanted, found) =
-        (fixture::contents(sql).await?, fixture::contents(cluster.admin(replica).await?).await?);
+    // A restore disables events as on a replica, which the servers spell in two ways.
+    let respelled = |lines: BTreeSet<String>, state: &str| -> BTreeSet<String> {
+        lines.iter().map(|line| line.replace(state, "| SLAVESIDE_DISABLED |")).collect()
+    };
+    let wanted = respelled(fixture::contents(sql).await?, "| ENABLED |");
+    let found =
+        respelled(fixture::contents(cluster.admin(replica).await?).await?, "| REPLICA_SIDE_DISABLED |");
     ensure!(
         wanted == found,
         "the contents differ: {:#?}",

@@ -2,10 +2,13 @@
 //! failure that it rules out.
 
 mod continuity;
+mod differential;
 mod outage;
+mod ownership;
 mod refusals;
 mod retention;
 mod shop;
+mod usable;
 mod without_xenon;
 
 use anyhow::{Context, Result, ensure};
@@ -38,6 +41,25 @@ async fn nightly_survives_drop_table_and_loss_of_all_hosts_on_mysql_57() -> Resu
 /// Stories that do not depend on the server use MariaDB, which starts faster.
 fn mariadb_options(nodes: usize) -> Result<Options> {
     xenon_tests::options_of(Flavor::MariaDb, nodes)
+}
+
+/// Runs a script with the `mysql` client on a cluster of one node.
+fn import(story: &Story, script: &[u8], arguments: &[&str]) -> Result<assert_cmd::assert::Assert> {
+    import_on(story, 0, script, arguments)
+}
+
+fn import_on(
+    story: &Story,
+    node: usize,
+    script: &[u8],
+    arguments: &[&str],
+) -> Result<assert_cmd::assert::Assert> {
+    Ok(assert_cmd::Command::new(story.cluster.base().client("mysql"))
+        .arg(format!("--defaults-file={}", story.cluster.node(node)?.admin_login().display()))
+        .args(arguments)
+        .write_stdin(script)
+        .timeout(HEALS)
+        .assert())
 }
 
 async fn survives_drop_table_and_loss_of_all_hosts(options: Options, store: &Store) -> Result<()> {
@@ -154,11 +176,7 @@ async fn dropped_table_is_recovered_while_the_cluster_runs(
     let primary = shop.primary().await?;
     let dump = shop.xenoncli(primary, &["backup", "dump", "--table=app.orders", &mistake.before()]).await?;
     ensure!(dump.status.success(), "the dump failed");
-    assert_cmd::Command::new(shop.cluster.base().client("mysql"))
-        .arg(format!("--defaults-file={}", shop.cluster.node(primary)?.admin_login().display()))
-        .write_stdin(dump.stdout)
-        .timeout(HEALS)
-        .ok()?;
+    import_on(shop, primary, &dump.stdout, &[])?.success();
     shop.add_orders().await?;
     shop.expect_orders_on(primary).await?;
     archive::mark(&shop.cluster).await.map(drop)

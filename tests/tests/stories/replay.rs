@@ -38,7 +38,7 @@ async fn dump_reports_labels_that_the_server_cannot_print(story: &Story) -> Resu
     story.run_on(0, "INSERT INTO app.mood VALUES (2)").await?;
     archive::mark(&story.cluster).await?;
     let dump = story.xenoncli(0, &["backup", "dump", "--table=app.mood"]).await?;
-    let is_named = String::from_utf8_lossy(&dump.stderr).contains('\u{1F601}');
+    let is_named = String::from_utf8_lossy(&dump.stderr).contains("column(s) `face`");
     let has_rows = String::from_utf8_lossy(&dump.stdout).contains("VALUES (2)");
     ensure!(!dump.status.success() && is_named && has_rows, "{dump:?}");
     Ok(())

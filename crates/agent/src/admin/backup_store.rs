@@ -2,13 +2,14 @@
 
 use super::checks::Findings;
 use crate::io::store::isolated;
+use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 use xenon_api::Level;
-use xenon_archive::{Archive, ArchiveError, Location};
+use xenon_archive::{Archive, ArchiveError, Location, Probed};
 use xenon_config::Config;
 
 const CHECK: &str = "backup-store";
-const TIMEOUT: Duration = Duration::from_secs(6);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Returns the findings, and the store's ID if it is usable. Opening the store checks the key.
 pub(super) async fn check(config: &Config, is_member: bool) -> (Findings, Option<String>) {
@@ -16,15 +17,28 @@ pub(super) async fn check(config: &Config, is_member: bool) -> (Findings, Option
     let Some(location) = Location::configured(&config.backup).filter(|_| !config.raft.witness) else {
         return (found, None);
     };
-    let probe = isolated(Box::pin(async move {
-        let archive = Archive::open(&location).await?;
-        archive.probe().await?;
-        Ok(archive.id().to_owned())
-    }));
+    check_key(config, &mut found);
     let timed_out = |_| anyhow::bail!("the backup store did not answer within {} s", TIMEOUT.as_secs());
-    let id = tokio::time::timeout(TIMEOUT, probe).await.unwrap_or_else(timed_out);
-    match &id {
-        Ok(_) => found.ok(CHECK, "the backup store is writable, and creates objects atomically"),
+    let probe = isolated(Box::pin(async move {
+        let archive = match Archive::open(&location).await {
+            Err(error @ ArchiveError::NoStore(_)) if is_member => {
+                // The leader could not initialize a location that refuses the probe.
+                Archive::probe_location(&location).await?;
+                Err(error)
+            }
+            opened => opened,
+        }?;
+        Ok((archive.id().to_owned(), archive.probe().await?))
+    }));
+    let probed = tokio::time::timeout(TIMEOUT, probe).await.unwrap_or_else(timed_out);
+    match &probed {
+        Ok((_, Probed { cannot_delete: None })) => {
+            found.ok(CHECK, "the backup store is writable, and creates objects atomically");
+        }
+        Ok((_, Probed { cannot_delete: Some(error) })) => found.ok(
+            CHECK,
+            format!("the backup store is writable, but only xenoncli backup prune with other credentials can free space ({error})"),
+        ),
         Err(error) if !is_member && matches!(error.downcast_ref(), Some(ArchiveError::NoStore(_))) => {
             found.ok(CHECK, "the backup location is reachable and empty; the first leader initializes it");
         }
@@ -35,5 +49,26 @@ pub(super) async fn check(config: &Config, is_member: bool) -> (Findings, Option
             "check backup.to, backup.key-file and the credentials; see docs/backup-store.md",
         ),
     }
-    (found, id.ok())
+    (found, probed.ok().map(|(id, _)| id))
+}
+
+fn check_key(config: &Config, found: &mut Findings) {
+    const CHECK: &str = "backup-key";
+    let backup = &config.backup;
+    let is_bucket = backup.to.as_ref().is_some_and(|to| !to.starts_with('/'));
+    match &backup.key_file {
+        Some(file) if file.metadata().is_ok_and(|file| file.mode() & 0o004 != 0) => found.add(
+            CHECK,
+            Level::Warn,
+            format!("every user of this host can read the key {}", file.display()),
+            format!("chmod o-rwx {}", file.display()),
+        ),
+        None if is_bucket => found.add(
+            CHECK,
+            Level::Warn,
+            "the backups are not encrypted, so everybody with access to the bucket can read the data",
+            "set backup.key-file together with a new backup.to; see docs/backup-store.md",
+        ),
+        _ => {}
+    }
 }

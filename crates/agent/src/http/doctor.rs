@@ -54,7 +54,8 @@ pub(super) async fn with_others(app: App, who: Who, Json(body): Json<DoctorBody>
 async fn examine(app: &App, who: &Who, named: Vec<NodeId>) -> Answer {
     let _permit = app.check_up()?;
     let agent_client = &app.inner.agent_client;
-    let members = agent_client.status().await?.members.into_iter().map(|member| member.id);
+    let status = agent_client.status().await?;
+    let members = status.members.into_iter().map(|member| member.id);
     let nodes: BTreeSet<NodeId> = members.chain(named).chain([agent_client.me().clone()]).collect();
     let peers: Vec<NodeId> = nodes.into_iter().collect();
     let asked = peers.iter().map(|node| {
@@ -86,7 +87,7 @@ async fn examine(app: &App, who: &Who, named: Vec<NodeId>) -> Answer {
     }
     findings.extend(compare_nodes(&answers));
     findings.extend(answers.into_iter().flat_map(|answer| answer.check_up.findings));
-    if peers.len() == 1 {
+    if peers.len() == 1 && status.cluster.is_none() {
         findings.push(Finding {
             node: None,
             check: "members".to_owned(),

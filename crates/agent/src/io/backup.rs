@@ -6,7 +6,8 @@ use super::copy::{self, BackupEnd, BackupProgressReport};
 use super::store::upload;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
+use xenon_api::EventKind;
 use xenon_backup::{BackupOrigin, StreamSettings};
 use xenon_host::AtomicWrite;
 use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
@@ -14,8 +15,6 @@ use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
 /// The state file in `raft.meta-datadir`.
 const NOTE: &str = "backup.running";
 const NOTE_BYTES_MAX: u64 = 8192;
-/// Capacity of the progress queue.
-const QUEUE_CAPACITY: usize = 4;
 
 #[derive(Default)]
 pub(super) struct Backup {
@@ -70,34 +69,38 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
     // Record the target before writing to it. Cleanup never touches files that the agent did not create.
     let checked = match copy::check_backup(&order).await {
         Ok(bytes) => write_note(&note, &order.to).await.map(|()| bytes),
-        Err(why) => Err(why),
+        Err(error) => Err(error.to_string()),
     };
     let may = checked.is_ok();
     report(BackupOutcome::Checked(checked)).await;
     if !may {
         return;
     }
-    let (progress_tx, mut progress_rx) = mpsc::channel(QUEUE_CAPACITY);
-    let mut taking = Box::pin(async {
-        match to_store {
-            true => Box::pin(upload::back_up(&context, &order, cancelled, progress_tx)).await,
-            false => copy::take_backup(&order, cancelled, progress_tx).await,
-        }
-    });
-    let end = loop {
-        tokio::select! {
-            end = &mut taking => break end,
-            Some(BackupProgressReport { phase, done, total }) = progress_rx.recv() => {
-                report(BackupOutcome::Progress { phase, done, total }).await;
-            }
+    let take = |progress_tx| async {
+        if to_store {
+            Box::pin(upload::back_up(&context, &order, cancelled, progress_tx)).await
+        } else {
+            copy::take_backup(&order, cancelled, progress_tx).await
         }
     };
+    let on_progress =
+        |BackupProgressReport { phase, done, total }| report(BackupOutcome::Progress { phase, done, total });
+    let end = copy::run(take, on_progress).await;
     if to_store {
         upload::remove_copy(&context, &order.to).await;
     }
     remove_note(&note).await;
     report(match end {
-        BackupEnd::Done { bytes, files, executed } => BackupOutcome::Done { bytes, files, executed },
+        BackupEnd::Done(manifest) => {
+            for note in manifest.notes {
+                context.events.push(EventKind::Warning, format!("in the backup, {note}"));
+            }
+            BackupOutcome::Done {
+                bytes: manifest.bytes,
+                files: manifest.files.len(),
+                executed: manifest.gtid_executed,
+            }
+        }
         BackupEnd::Cancelled => BackupOutcome::Cancelled,
         BackupEnd::Failed(why) => BackupOutcome::Failed(why),
     })

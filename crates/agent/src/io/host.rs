@@ -83,7 +83,7 @@ impl Host for RealHost<'_> {
     }
 
     async fn disk_space(&self) -> Result<DiskSpace, String> {
-        copy::room(&self.mysqld).await
+        copy::room(&self.mysqld).await.map_err(super::error_text)
     }
 
     async fn copy_tools(&self) -> (Vec<BackupToolInfo>, Option<String>) {

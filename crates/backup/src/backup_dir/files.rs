@@ -41,7 +41,7 @@ pub(super) fn list(data: &Path) -> Result<Vec<(PathBuf, u64)>, CopyError> {
 }
 
 /// Removes the files that the server recreates. Blocking.
-pub(super) fn tidy(data: &Path) -> Result<(), CopyError> {
+pub(crate) fn tidy(data: &Path) -> Result<(), CopyError> {
     // MariaDB and MySQL 5.7 do not recreate the files in performance_schema.
     let is_kept = |name: &str| name == PERFORMANCE_SCHEMA && (is_mariadb_data(data) || is_mysql57_data(data));
     for name in RECREATED_FILES.into_iter().filter(|name| !is_kept(name)) {

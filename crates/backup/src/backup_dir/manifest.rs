@@ -8,7 +8,7 @@ use xenon_dialect::Flavor;
 use xenon_gtid::{GtidSet, Uuid};
 
 use super::{MANIFEST, MANIFEST_SUM};
-use crate::CopyError;
+use crate::{CopyError, ServerRecord};
 
 const FORMAT: u32 = 1;
 /// The size limit of a manifest, enough for a million files.
@@ -39,6 +39,15 @@ pub struct Manifest {
     /// The encryption keys that the data needs. Older manifests omit them, so a restore checks the files themselves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<String>,
+    /// The source server's settings and time zone. Older manifests omit them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_record: Option<ServerRecord>,
+    /// The scheduled events that are enabled in the data, as `schema.name`. Older manifests omit them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled_events: Option<Vec<String>>,
+    /// Descriptions of what the backup has not copied exactly.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// The start time, in Unix milliseconds.
     pub started_unix_ms: u64,
     /// The time when verification ended, in Unix milliseconds.
@@ -170,6 +179,9 @@ pub(super) fn example() -> Manifest {
         page_bytes: 16384,
         tables: 1,
         keys: vec![],
+        server_record: None,
+        enabled_events: None,
+        notes: vec![],
         started_unix_ms: 1,
         ended_unix_ms: 2,
         bytes: 0,

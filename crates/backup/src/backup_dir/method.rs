@@ -11,7 +11,8 @@ use crate::logical::support::logical_copy_obstacle;
 use crate::{BackupToolPaths, CopyError};
 use xenon_plan::rebuild::CopyMethod;
 
-const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Classifying 100,000 tables can take minutes.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(600);
 const ENCRYPTED_FLAG: u32 = 1 << 13;
 
 /// Returns the server's physical copy method if it copies all data, and otherwise the logical copy.

@@ -120,6 +120,9 @@ mod tests {
             ended_unix_ms: 0,
             bytes: 0,
             files: Vec::new(),
+            server_record: None,
+            enabled_events: None,
+            notes: Vec::new(),
         };
         manifest.write(dir).expect("written");
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
-use xenon_dialect::{Dialect, ServerVersion};
+use xenon_dialect::{Dialect, Flavor, ServerVersion};
 use xenon_mysqld::program_dialect;
 
 use super::DATA;
@@ -67,31 +67,34 @@ impl Manifest {
         self.suits_server(&program_dialect(program).await.map_err(|error| error.to_string())?)
     }
 
-    /// Requires the same flavor and release series, and at least the backup's patch version.
     fn suits_server(&self, program: &Dialect) -> Result<(), String> {
-        let (kind, here, program) = (self.server, program.flavor, program.version);
-        if kind != here {
-            return Err(format!(
-                "the backup is of {kind} {}, and this node's mysqld is {here} {program}, which does not start on such \
-                 data: restore it on a node with {kind}, or name a backup of {here}",
-                self.server_version
-            ));
-        }
-        let Some(backup) = ServerVersion::parse(&self.server_version) else {
-            return Err(format!(
-                "the backup is of version '{}', which cannot be parsed",
-                self.server_version
-            ));
-        };
-        if backup.series() == program.series() && program.patch >= backup.patch {
-            return Ok(());
-        }
-        Err(format!(
-            "the backup is of {kind} {backup}, and this node's mysqld is {program}: restore it with a server of the \
-             series {}.{}, {backup} or later, and upgrade that",
-            backup.major, backup.minor
-        ))
+        require_suitable_server(self.server, &self.server_version, program)
     }
+}
+
+/// Checks that `program` can start on a backup: it has the same flavor and release series, and at least the backup's
+/// patch version.
+pub fn require_suitable_server(kind: Flavor, version: &str, program: &Dialect) -> Result<(), String> {
+    let here = program.flavor;
+    let program = program.version;
+    if kind != here {
+        return Err(format!(
+            "the backup is of {kind} {}, and this node's mysqld is {here} {program}, which does not start on such \
+                 data: restore it on a node with {kind}, or name a backup of {here}",
+            version
+        ));
+    }
+    let Some(backup) = ServerVersion::parse(version) else {
+        return Err(format!("the backup is of version '{}', which cannot be parsed", version));
+    };
+    if backup.series() == program.series() && program.patch >= backup.patch {
+        return Ok(());
+    }
+    Err(format!(
+        "the backup is of {kind} {backup}, and this node's mysqld is {program}: restore it with a server of the \
+             series {}.{}, {backup} or later, and upgrade that",
+        backup.major, backup.minor
+    ))
 }
 
 /// Verifies every file of a backup against the manifest. `each` receives the number of bytes read.
@@ -205,7 +208,6 @@ fn require_same_checksum(path: &Path, wanted: &BackupFile, found: &BackupFile) -
 mod tests {
     use super::super::manifest::example;
     use super::*;
-    use xenon_dialect::Flavor;
 
     fn backup() -> (tempfile::TempDir, Manifest) {
         let dir = tempfile::tempdir().expect("directory");

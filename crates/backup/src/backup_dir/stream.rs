@@ -96,6 +96,7 @@ pub(super) async fn copy_logically(
     scratch: &ScratchOptions,
     to: &Path,
     (progress, estimate): (&watch::Sender<BackupProgress>, u64),
+    notes: &mut Vec<String>,
 ) -> Result<CopyPosition, CopyError> {
     let mut load = Load::start(scratch, to).await?;
     let mut export = Export::start(&request.mysql_client, request.throttle_mib_per_s).await?;
@@ -105,7 +106,7 @@ pub(super) async fn copy_logically(
         load.write(chunk).await?;
         report_progress(progress, BackupPhase::Copy, done, estimate.max(done));
     }
-    load.finish().await?;
+    notes.extend(load.finish().await?);
     Ok(CopyPosition::of_logical_copy(to))
 }
 

@@ -19,15 +19,17 @@ use super::files::{digest, list, tidy};
 use super::replace::{may_replace, replace};
 use super::{DATA, MANIFEST, MANIFEST_SUM, stream};
 use crate::clone::clone_data;
+use crate::scratch::events::enabled_events;
 use crate::task::blocking;
 use crate::work_dir::sync_dir;
 use crate::{
     BackupDestination, BackupOrigin, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Layout,
-    Manifest, Scratch, ScratchOptions, StreamSettings, WorkDir, backup_method, check_complete, finalize_copy,
-    kill_tools_of, strip_identity, sync_all,
+    Manifest, Scratch, ScratchOptions, ServerRecord, StreamSettings, WorkDir, backup_method, check_complete,
+    finalize_copy, kill_tools_of, strip_identity, sync_all,
 };
 
-const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Counting 100,000 tables can take minutes.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(600);
 /// Starting includes applying the copy's redo log.
 const START_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Stopping includes flushing dirty pages.
@@ -158,7 +160,10 @@ async fn create_backup(
         mysqld: request.mysqld.clone(),
         work: work.clone(),
         buffer_pool_mib: VERIFY_BUFFER_POOL_MIB,
+        record: Some(ServerRecord::read(&request.mysql_client, &request.mysqld).await?),
     };
+    let mut events = enabled_events(&request.mysql_client).await?;
+    let mut notes = Vec::new();
 
     report_progress(progress, BackupPhase::Copy, 0, destination.data_bytes);
     let method = backup_method(&request.mysql_client, &request.stream.places).await?;
@@ -167,20 +172,22 @@ async fn create_backup(
             clone_locally(request, &data, progress, cancel.clone()).await?;
             check_complete(&data)?;
             report_progress(progress, BackupPhase::Prove, 0, 0);
-            unless_cancelled(cancel.clone(), verify(&options, &data)).await?
+            verification_step(cancel.clone(), verify(&options, &data)).await?
         }
         _ => {
             let (to, reporter) = ((&work, data.as_path()), (progress, destination.data_bytes));
             let copied = Box::pin(async {
                 match method {
-                    CopyMethod::Logical => stream::copy_logically(request, &options, &data, reporter).await,
+                    CopyMethod::Logical => {
+                        stream::copy_logically(request, &options, &data, reporter, &mut notes).await
+                    }
                     _ => stream::copy_with_tool(request, &before.version, &data_dir, to, reporter).await,
                 }
             });
-            let position = unless_cancelled(cancel.clone(), copied).await?;
+            let position = verification_step(cancel.clone(), copied).await?;
             report_progress(progress, BackupPhase::Prove, 0, 0);
             let proved = async { Ok(finalize_copy(&options, &data, &position).await?) };
-            let facts = unless_cancelled(cancel.clone(), proved).await?;
+            let facts = verification_step(cancel.clone(), proved).await?;
             check_complete(&data)?;
             // A MariaDB copy does not record which server wrote which earlier transactions.
             let after = request.mysql_client.facts(QUERY_TIMEOUT).await?;
@@ -198,6 +205,11 @@ async fn create_backup(
         );
         return Err(CopyError::incomplete(&data, why));
     }
+
+    // An event may have been enabled or disabled during the copy.
+    events.extend(enabled_events(&request.mysql_client).await?);
+    events.sort();
+    events.dedup();
 
     let (summed, reporter) = (data.clone(), progress.clone());
     let files = blocking(move || {
@@ -219,6 +231,9 @@ async fn create_backup(
         page_bytes: facts.page_bytes,
         tables: facts.tables,
         keys,
+        server_record: options.record,
+        enabled_events: Some(events),
+        notes,
         started_unix_ms,
         ended_unix_ms: unix_ms(),
         bytes: files.iter().map(|file| file.bytes).sum(),
@@ -277,16 +292,12 @@ async fn load_plugin(mysql_client: &MysqlClient) -> Result<(), CopyError> {
 }
 
 /// A scratch server that is left behind by a cancel is ended by [`abandon_backup`].
-async fn unless_cancelled<T>(
-    mut cancel: watch::Receiver<bool>,
+async fn verification_step<T>(
+    cancel: watch::Receiver<bool>,
     work: impl Future<Output = Result<T, CopyError>>,
 ) -> Result<T, CopyError> {
-    tokio::select! {
-        outcome = work => outcome,
-        Ok(_) = cancel.wait_for(|cancel| *cancel) => {
-            Err(CopyError::Cancelled { what: "verifying the backup".to_owned() })
-        }
-    }
+    let outcome = crate::unless_cancelled(cancel, work).await;
+    outcome.unwrap_or_else(|| Err(CopyError::Cancelled { what: "verifying the backup".to_owned() }))
 }
 
 pub(super) fn checksum_files(

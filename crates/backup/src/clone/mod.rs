@@ -20,7 +20,7 @@ use xenon_mysql::{MysqlClient, PeerTls, Secret};
 use xenon_plan::SqlError;
 
 use crate::clone::progress::clone_progress;
-use crate::{CopyError, CopyProgress};
+use crate::{CopyError, CopyProgress, UNTIL_STALLED};
 
 /// The interval between progress queries.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -78,18 +78,11 @@ pub struct CloneLimits {
     /// The timeout without progress, because a recipient retries a dead donor for minutes. The sync stage reports no
     /// progress, and gets ten times as long.
     pub stall_timeout: Duration,
-    /// The timeout for the whole copy.
-    pub deadline: Duration,
 }
 
 impl Default for CloneLimits {
     fn default() -> Self {
-        Self {
-            data_mib_per_s: 0,
-            network_mib_per_s: 0,
-            stall_timeout: Duration::from_secs(60),
-            deadline: Duration::from_secs(86_400),
-        }
+        Self { data_mib_per_s: 0, network_mib_per_s: 0, stall_timeout: Duration::from_secs(60) }
     }
 }
 
@@ -107,7 +100,6 @@ pub struct Cloned {
 enum AbortReason {
     Cancelled,
     Stalled,
-    TimedOut,
 }
 
 /// Copies all data into a new directory. This server runs the statement: it is the recipient, or copies itself.
@@ -136,8 +128,7 @@ pub async fn clone_data(
     let limits = request.limits;
     let mut ending: Option<AbortReason> = None;
     let outcome = {
-        // The statement's timeout is longer than the copy's, so that the KILL comes first.
-        let mut run = pin!(link.run(&what, statement, until(limits.deadline + QUERY_TIMEOUT + END_TIMEOUT)));
+        let mut run = pin!(link.run(&what, statement, until(UNTIL_STALLED)));
         let mut cancel = pin!(cancel);
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -155,12 +146,8 @@ pub async fn clone_data(
                         progress.send_replace(now.clone());
                         moved = (Instant::now(), now);
                     }
-                    match () {
-                        () if ending.is_some() => None,
-                        () if started.elapsed() >= limits.deadline => Some(AbortReason::TimedOut),
-                        () if moved.0.elapsed() >= stall_limit(&limits, &moved.1) => Some(AbortReason::Stalled),
-                        () => None,
-                    }
+                    let is_stalled = moved.0.elapsed() >= stall_limit(&limits, &moved.1);
+                    (is_stalled && ending.is_none()).then_some(AbortReason::Stalled)
                 }
             };
             if let Some(end) = end {
@@ -189,7 +176,6 @@ pub async fn clone_data(
         (_, Some(AbortReason::Stalled)) => {
             Err(too_slow(what, "no data was transferred", limits.stall_timeout))
         }
-        (_, Some(AbortReason::TimedOut)) => Err(too_slow(what, "it is not finished", limits.deadline)),
         (Some(Err(error)), None) => Err(classify_error(what, error)),
         (None, None) => Err(too_slow(what, "it does not end", took)),
     }

@@ -10,6 +10,7 @@ use xenon_host::set_owner;
 use xenon_mysqld::{Defaults, MysqldOptions};
 
 use crate::CopyError;
+use crate::scratch::record::option_line;
 use crate::work_dir::remove;
 
 /// Plugin options whose value is a file, with the prefix that marks the value as a path.
@@ -70,8 +71,7 @@ impl Keyring {
             Some((prefix, path)) => format!("{prefix}{}", self.add_key_file(path)),
             None => value.to_owned(),
         };
-        let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-        self.plugin_options += &format!("loose-{name}=\"{value}\"\n");
+        self.plugin_options += &option_line(name, &value);
     }
 
     /// Returns the absolute path. The server resolves relative paths against its data directory.
@@ -95,13 +95,9 @@ impl Keyring {
         names.filter(|name| is_component_file(name)).filter_map(read).collect()
     }
 
-    /// Writes the plugin's options to a private option file, because arguments would expose passwords. Returns
-    /// whether there are any. Blocking.
-    pub(crate) fn write_option_file(&self, path: &Path) -> Result<bool, CopyError> {
-        if self.plugin_options.is_empty() {
-            return Ok(false);
-        }
-        write_private(path, &format!("[mysqld]\n{}", self.plugin_options)).map(|()| true)
+    /// Returns the plugin's options as lines of an option file.
+    pub(crate) fn option_lines(&self) -> &str {
+        &self.plugin_options
     }
 
     /// Makes a backup tool prepare `copy` with this node's key files instead of the donor's paths. Blocking.
@@ -112,14 +108,14 @@ impl Keyring {
         let path = copy.join("backup-my.cnf");
         let donor =
             std::fs::read_to_string(&path).map_err(|error| CopyError::io("cannot read", &path, error))?;
-        write_private(&path, &format!("{donor}\n[mysqld]\n{}", self.plugin_options))
+        write_private(&path, format!("{donor}\n[mysqld]\n{}", self.plugin_options))
     }
 
     /// Makes a server that starts on `data` load the node's keyring component. Blocking.
     pub(crate) fn add_component(&self, data: &Path) -> Result<(), CopyError> {
         self.component_files
             .iter()
-            .try_for_each(|(name, json)| write_private(&data.join(name), &json.to_string()))
+            .try_for_each(|(name, json)| write_private(&data.join(name), json.to_string()))
     }
 
     /// Reverts [`Keyring::add_component`], so that no backup contains the configuration. Blocking.
@@ -154,10 +150,15 @@ pub(crate) fn is_component_file(name: &str) -> bool {
 }
 
 /// Replaces a file with one that only the owner of its directory can read.
-pub(crate) fn write_private(path: &Path, text: &str) -> Result<(), CopyError> {
+pub(crate) fn write_private(path: &Path, content: impl AsRef<[u8]>) -> Result<(), CopyError> {
     remove(path)?;
     let write = || {
-        OpenOptions::new().write(true).create_new(true).mode(0o400).open(path)?.write_all(text.as_bytes())?;
+        OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o400)
+            .open(path)?
+            .write_all(content.as_ref())?;
         let directory = path.parent().unwrap_or(path).metadata()?;
         set_owner(path, directory.uid(), directory.gid())
     };

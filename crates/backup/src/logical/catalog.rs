@@ -35,19 +35,22 @@ pub(super) enum Access {
 
 #[derive(Debug)]
 pub(super) struct Table {
+    /// The schema and the name.
+    pub(super) names: (String, String),
     /// The quoted schema.
     pub(super) schema: String,
     /// The quoted name, with the schema.
     pub(super) name: String,
     pub(super) access: Access,
     pub(super) is_system: bool,
+    pub(super) is_versioned: bool,
 }
 
-/// Lists system tables first, then sequences, which the defaults of other tables can refer to.
-pub(super) async fn tables(connection: &mut Connection) -> Result<Vec<Table>, SqlError> {
+/// Lists the tables that match `filter`: system tables first, then sequences, which the defaults of other tables can refer to.
+pub(super) async fn tables(connection: &mut Connection, filter: &str) -> Result<Vec<Table>, SqlError> {
     let sql = format!(
         "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, UPPER(ENGINE) FROM information_schema.TABLES \
-         WHERE TABLE_TYPE <> 'VIEW' AND TABLE_SCHEMA NOT IN {VIRTUAL_SCHEMAS} \
+         WHERE TABLE_TYPE <> 'VIEW' AND TABLE_SCHEMA NOT IN {VIRTUAL_SCHEMAS} AND {filter} \
          ORDER BY TABLE_SCHEMA <> 'mysql', TABLE_TYPE <> 'SEQUENCE', 1, 2"
     );
     let mut tables = Vec::new();
@@ -66,9 +69,14 @@ pub(super) async fn tables(connection: &mut Connection) -> Result<Vec<Table>, Sq
             "INNODB" if kind != "SEQUENCE" => Access::Snapshot,
             _ => Access::Locked,
         };
-        let is_system = schema == "mysql" || schema == "sys";
-        let schema = identifier(&schema);
-        tables.push(Table { name: format!("{schema}.{}", identifier(&name)), schema, access, is_system });
+        tables.push(Table {
+            schema: identifier(&schema),
+            name: format!("{}.{}", identifier(&schema), identifier(&name)),
+            access,
+            is_system: schema == "mysql" || schema == "sys",
+            is_versioned: kind == "SYSTEM VERSIONED",
+            names: (schema, name),
+        });
     }
     Ok(tables)
 }

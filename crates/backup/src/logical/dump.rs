@@ -1,127 +1,199 @@
-//! Writes tables as an SQL script that the `mysql` client can import into a running cluster.
+//! Dumps tables as a script that the `mysql` client can import into a running cluster.
 //!
-//! The script sets no GTIDs, keeps the binary log on and drops nothing, so an import replicates like any other write.
+//! The script sets no GTIDs, keeps the binary log on and drops nothing, so an import replicates like any other write. It
+//! loads each table under a temporary name, so no row can reach a table that exists.
 
-use std::collections::BTreeSet;
 use std::io::Write;
-use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use xenon_mysql::MysqlClient;
 use xenon_mysql::link::named;
 use xenon_mysql::literal::{identifier, quoted};
-use xenon_mysqld::Table;
 
+use super::catalog::{self, Table};
 use super::connection::{Connection, Server, bytes, strings};
-use super::export::{STATEMENT_BYTES, without_archive_counter};
-use super::rows::RowFormat;
+use super::definition::Definition;
+use super::script::Script;
+use super::table::export_content;
 use crate::CopyError;
 
 const SESSION: &str = "SET NAMES utf8mb4;\nSET time_zone = '+00:00', foreign_key_checks = 0, autocommit = 1, \
-     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION'";
+     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION' /*M! , check_constraint_checks = 0 */";
 /// Ends the definition of a trigger, which can contain semicolons.
 const DELIMITER: &str = ";;;";
+/// Lists the objects of a schema that a dump lacks.
+const OTHER_OBJECTS: [&str; 3] = [
+    "SELECT 'view', TABLE_NAME FROM information_schema.VIEWS WHERE TABLE_SCHEMA",
+    "SELECT LOWER(ROUTINE_TYPE), ROUTINE_NAME FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA",
+    "SELECT 'event', EVENT_NAME FROM information_schema.EVENTS WHERE EVENT_SCHEMA",
+];
 
-/// Dumps tables of a server that has no writers, and returns the number of rows. Writes to `out` block.
-///
-/// The table name `*` selects a whole schema. With `into`, the script creates the tables in that schema, and omits their
-/// triggers, which could change the original tables.
-///
-/// # Errors
-/// Nothing is written if a table does not exist. If the server cannot print a label that rows use, the script is
-/// complete, and the error says what to correct in it.
-pub async fn dump_tables(
-    client: &MysqlClient,
-    tables: &[Table],
-    into: Option<&str>,
-    out: &mut dyn Write,
-) -> Result<u64, CopyError> {
-    let mut connection = Server::of(client).await?.connect().await?;
-    let (mut rows, mut misprinted) = (0, Vec::new());
-    for (schema, name) in resolve(&mut connection, tables).await? {
-        connection.what = format!("dumping {schema}.{name}");
-        connection.run(format!("USE {}", identifier(&schema))).await?;
-        let [collation] = strings(&connection.row("SELECT @@collation_database").await?);
-        let target = identifier(into.unwrap_or(&schema));
-        let header = format!(
-            "{SESSION};\nCREATE DATABASE IF NOT EXISTS {target} COLLATE {collation};\nUSE {target};\n"
-        );
-        write(out, &[header.as_bytes()])?;
-        let (count, lost) = dump_table(&mut connection, &identifier(&name), out).await?;
-        rows += count;
-        misprinted.extend((!lost.is_empty()).then(|| format!("{lost} in {schema}.{name}")));
-        if into.is_none() {
-            dump_triggers(&mut connection, &name, out).await?;
-        }
-    }
-    if !misprinted.is_empty() {
-        let why = format!(
-            "the server prints ? for these characters of ENUM or SET labels: {}. Take the script from standard output \
-             (without --to), and correct its CREATE TABLE statements before you import it",
-            misprinted.join(", ")
-        );
-        return Err(CopyError::impossible("an exact dump", why));
-    }
-    Ok(rows)
+/// The tables of a dump, and their names after the import.
+#[derive(Debug, Clone, Copy)]
+pub struct DumpRequest<'a> {
+    /// The schema and name of each table. The name `*` selects a whole schema.
+    pub tables: &'a [xenon_mysqld::Table],
+    /// Another schema for the tables. Their triggers are omitted, because they could change the original tables.
+    pub into: Option<&'a str>,
+    /// Another name for the only table. Its triggers and foreign keys are omitted.
+    pub rename: Option<&'a str>,
 }
 
-/// Expands `*`, removes duplicates, and checks that the tables exist.
-async fn resolve(connection: &mut Connection, wanted: &[Table]) -> Result<Vec<Table>, CopyError> {
-    let mut tables = Vec::new();
-    for (schema, name) in wanted {
+impl DumpRequest<'_> {
+    /// Returns the schema and name of a table after the import.
+    fn target<'a>(&'a self, table: &'a Table) -> (&'a str, &'a str) {
+        (self.into.unwrap_or(&table.names.0), self.rename.unwrap_or(&table.names.1))
+    }
+}
+
+/// The result of a dump.
+#[derive(Debug, Clone, Default)]
+pub struct Dumped {
+    /// The number of rows.
+    pub rows: u64,
+    /// Descriptions of what the selected schemas and tables have, and the script lacks.
+    pub omitted: Vec<String>,
+}
+
+/// Dumps tables of a temporary server, on which it also loads and compares each of them. Writes to `out` block.
+///
+/// # Errors
+/// Nothing is written if a table does not exist. If an import would change data, the script is complete, and the error
+/// names the columns.
+pub async fn dump_tables(
+    client: &MysqlClient,
+    request: DumpRequest<'_>,
+    out: &mut dyn Write,
+) -> Result<Dumped, CopyError> {
+    let server = Server::of(client).await?;
+    let mut connection = server.connect().await?;
+    let mut dumped = Dumped::default();
+    let tables = resolve(&mut connection, request, &mut dumped.omitted).await?;
+    let stamp = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
+    let temporary = format!("xenon_import_{stamp:x}");
+    let mut trial = server.connect().await?;
+    trial
+        .run(format!("CREATE DATABASE {temporary}; USE {temporary}; {SESSION}, innodb_strict_mode = 1"))
+        .await?;
+
+    let mut script = Script::new(out, trial);
+    script.write_statement(SESSION.as_bytes())?;
+    for table in &tables {
+        let (schema, name) = request.target(table);
+        let is_absent = format!("NOT {}", exists(schema, name));
+        // This statement only raises the server's own error for a table that exists.
+        let raise = format!("CREATE TABLE {}.{} (x INT PRIMARY KEY)", identifier(schema), identifier(name));
+        script.unless(&is_absent, &raise)?;
+        script.require(&is_absent)?;
+    }
+    for table in &tables {
+        dumped.rows += Box::pin(dump_table(&mut connection, table, request, &temporary, &mut script)).await?;
+    }
+    script.write_statement(b"SET SESSION TRANSACTION READ WRITE")?;
+    if script.differences.is_empty() {
+        return Ok(dumped);
+    }
+    let why = format!(
+        "{}. To correct the script before you import it, take it from standard output (without --to)",
+        script.differences.join("; ")
+    );
+    Err(CopyError::impossible("an exact dump", why))
+}
+
+/// Expands `*`, removes duplicates, and checks that the tables exist and that their new names differ.
+async fn resolve(
+    connection: &mut Connection,
+    request: DumpRequest<'_>,
+    omitted: &mut Vec<String>,
+) -> Result<Vec<Table>, CopyError> {
+    let mut tables: Vec<Table> = Vec::new();
+    for (schema, name) in request.tables {
         connection.what = format!("dumping {schema}.{name}");
-        let only = if name == "*" { String::new() } else { format!("AND TABLE_NAME = {}", quoted(name)) };
-        let sql = format!(
-            "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE <> 'VIEW' AND TABLE_SCHEMA = {} {only} \
-             ORDER BY TABLE_TYPE <> 'SEQUENCE', 1",
-            quoted(schema)
-        );
-        let found = connection.rows(sql).await?;
+        let mut filter = format!("TABLE_SCHEMA = {}", quoted(schema));
+        if name == "*" {
+            for list in OTHER_OBJECTS {
+                let rows = connection.rows(format!("{list} = {}", quoted(schema))).await?;
+                omitted.extend(
+                    rows.iter().map(strings).map(|[kind, name]| format!("the {kind} {schema}.{name}")),
+                );
+            }
+        } else {
+            filter.push_str(&format!(" AND TABLE_NAME = {}", quoted(name)));
+        }
+        let found = catalog::tables(connection, &filter).await?;
         if found.is_empty() {
             let why = "no such table exists at this point; xenoncli backup log shows when it was created and dropped";
             return Err(CopyError::impossible(&connection.what, why));
         }
-        for [name] in found.iter().map(strings) {
-            let table = (schema.clone(), name);
-            if !tables.contains(&table) {
-                tables.push(table);
+        for table in found {
+            match tables.iter().find(|other| request.target(other) == request.target(&table)) {
+                Some(other) if other.names == table.names => {}
+                Some(other) => {
+                    let why = format!(
+                        "{} and {} would get the same name; dump them separately",
+                        other.name, table.name
+                    );
+                    return Err(CopyError::impossible(&connection.what, why));
+                }
+                None => tables.push(table),
             }
         }
+    }
+    for table in tables.iter().filter(|table| table.is_versioned) {
+        omitted.push(format!("the history of {}.{}", table.names.0, table.names.1));
     }
     Ok(tables)
 }
 
-/// Returns the number of rows, and the four-byte characters of their labels that the table's definition lacks.
 async fn dump_table(
     connection: &mut Connection,
-    table: &str,
-    out: &mut dyn Write,
-) -> Result<(u64, String), CopyError> {
-    let definition = connection.row(format!("SHOW CREATE TABLE {table}")).await?;
-    let definition = bytes(&definition, 1).unwrap_or_default();
-    write_statement(out, &without_archive_counter(definition))?;
-    let format = RowFormat::read(connection, table).await?;
-    let (mut rows, mut insert, mut wide) = (0, Vec::new(), BTreeSet::new());
-    let encode = async |row| {
-        rows += 1;
-        wide.extend(format.labels(&row).flat_map(str::chars).filter(|it| it.len_utf8() == 4));
-        format.append(&row, &mut insert);
-        if insert.len() >= STATEMENT_BYTES {
-            write_statement(out, &std::mem::take(&mut insert))?;
-        }
-        Ok(())
-    };
-    connection.for_each(&format.select(), encode).await?;
-    if !insert.is_empty() {
-        write_statement(out, &insert)?;
+    table: &Table,
+    request: DumpRequest<'_>,
+    temporary: &str,
+    script: &mut Script<'_>,
+) -> Result<u64, CopyError> {
+    connection.what = format!("dumping {}.{}", table.names.0, table.names.1);
+    script.trial.what.clone_from(&connection.what);
+    connection.run(format!("USE {}", table.schema)).await?;
+    let [collation] = strings(&connection.row("SELECT @@collation_database").await?);
+    let (schema, name) = request.target(table);
+    let target = identifier(schema);
+    let header =
+        format!("{SESSION};\nCREATE DATABASE IF NOT EXISTS {target} COLLATE {collation};\nUSE {target}");
+    script.write_statement(header.as_bytes())?;
+
+    let mut definition = Definition::read(connection, &table.name).await?;
+    if request.rename.is_some() {
+        definition.detach_constraints();
     }
-    let definition = String::from_utf8_lossy(definition);
-    Ok((rows, wide.into_iter().filter(|it| !definition.contains(*it)).collect()))
+    script.create_table(definition.renamed(temporary)).await?;
+    let rows = export_content(connection, table, &definition, temporary, script).await?;
+    script.trial.run(format!("DROP TABLE {temporary}")).await?;
+
+    // A MERGE table counts the rows of others.
+    if rows > 0 {
+        script.require(&format!("(SELECT COUNT(*) FROM {temporary}) = {rows}"))?;
+    }
+    script.write_statement(format!("RENAME TABLE {temporary} TO {}", identifier(name)).as_bytes())?;
+    script.require(&format!("NOT {} AND {}", exists(schema, temporary), exists(schema, name)))?;
+    if request.into.is_none() && request.rename.is_none() {
+        dump_triggers(connection, name, script).await?;
+    }
+    Ok(rows)
+}
+
+fn exists(schema: &str, name: &str) -> String {
+    format!(
+        "EXISTS (SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {})",
+        quoted(schema),
+        quoted(name)
+    )
 }
 
 async fn dump_triggers(
     connection: &mut Connection,
     table: &str,
-    out: &mut dyn Write,
+    script: &mut Script<'_>,
 ) -> Result<(), CopyError> {
     let sql = format!(
         "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = DATABASE() \
@@ -135,24 +207,7 @@ async fn dump_triggers(
         });
         let before = format!("SET {};\nDELIMITER {DELIMITER}\n", settings.join(", "));
         let after = format!("\n{DELIMITER}\nDELIMITER ;\n");
-        write(out, &[before.as_bytes(), bytes(&row, 2).unwrap_or_default(), after.as_bytes()])?;
+        script.write(&[before.as_bytes(), bytes(&row, 2).unwrap_or_default(), after.as_bytes()])?;
     }
     Ok(())
-}
-
-/// Escapes two bytes of string literals: the client rejects NUL, and drops a carriage return before a line feed.
-fn write_statement(out: &mut dyn Write, sql: &[u8]) -> Result<(), CopyError> {
-    for part in sql.split_inclusive(|byte| matches!(byte, 0 | b'\r')) {
-        match part {
-            [text @ .., 0] => write(out, &[text, b"\\0"])?,
-            [text @ .., b'\r'] => write(out, &[text, b"\\r"])?,
-            text => write(out, &[text])?,
-        }
-    }
-    write(out, &[b";\n"])
-}
-
-fn write(out: &mut dyn Write, parts: &[&[u8]]) -> Result<(), CopyError> {
-    let written = parts.iter().try_for_each(|part| out.write_all(part));
-    written.map_err(|error| CopyError::io("cannot write", Path::new("the dump"), error))
 }

@@ -8,12 +8,14 @@ use xenon_mysql::literal::quoted;
 use xenon_mysql::{MysqlClient, mariadb_set_position_sql};
 
 use super::WHAT;
-use super::catalog::{Access, Table};
-use super::connection::{Connection, Server, bytes, strings};
+use super::catalog::Table;
+use super::connection::{Connection, Server, strings};
+use super::definition::Definition;
 use super::frame::{Frame, Kind, malformed};
-use super::rows::{Checksum, RowFormat, TableCheck};
+use super::rows::TableCheck;
 use super::snapshot::{DonorSnapshot, Reader};
 use super::support::logical_copy_obstacle;
+use super::table::{Sink, export_content};
 use super::worker::{Worker, cancelled};
 use crate::{CopyError, StreamLimits};
 
@@ -21,8 +23,6 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 const CHUNK_BYTES: usize = 64 << 10;
 /// Small non-transactional tables fit into the queue, so their locks do not depend on the recipient's speed.
 const QUEUED_CHUNKS_MAX: usize = 256;
-/// An INSERT statement ends with the row that exceeds this size.
-pub(super) const STATEMENT_BYTES: usize = 512 << 10;
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Statements queue up behind DDL that waits for the copy. On a primary, the copy gives way to them.
 const BLOCKED_CLIENTS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE NOT @@global.read_only \
@@ -113,44 +113,26 @@ async fn export_table(
     output: &mut Output,
 ) -> Result<(), CopyError> {
     connection.what = format!("reading {} for a logical copy", table.name);
-    let definition = connection.row(format!("SHOW CREATE TABLE {}", table.name)).await?;
+    let definition = Definition::read(connection, &table.name).await?;
     let kind = if table.is_system { Kind::SystemTable } else { Kind::Sql };
     let frames = [
         Frame::new(Kind::Name, table.name.clone()),
         Frame::new(Kind::Sql, format!("USE {}", table.schema)),
-        Frame::new(kind, without_archive_counter(bytes(&definition, 1).unwrap_or_default())),
+        Frame::new(kind, definition.sql.clone()),
     ];
     output.send(frames).await?;
-    if table.access == Access::NoRows {
-        return Ok(());
-    }
-    let format = RowFormat::read(connection, &table.name).await?;
-    let (mut checksum, mut insert) = (Checksum::default(), Vec::new());
-    let encode = async |row| {
-        format.add_to(&mut checksum, &row);
-        format.append(&row, &mut insert);
-        if insert.len() >= STATEMENT_BYTES {
-            output.send([Frame::new(Kind::Sql, std::mem::take(&mut insert))]).await?;
-        }
-        Ok(())
-    };
-    connection.for_each(&format.select(), encode).await?;
-    if !insert.is_empty() {
-        output.send([Frame::new(Kind::Sql, insert)]).await?;
-    }
-    let check = serde_json::to_vec(&TableCheck { format, checksum }).map_err(|_| malformed())?;
-    output.send([Frame::new(Kind::Check, check)]).await
+    Box::pin(export_content(connection, table, &definition, &table.name, output)).await.map(drop)
 }
 
-/// Removes the AUTO_INCREMENT counter from the definition of an ARCHIVE table, which rejects rows below its counter.
-pub(super) fn without_archive_counter(definition: &[u8]) -> Vec<u8> {
-    const ENGINE: &[u8] = b"\n) ENGINE=ARCHIVE";
-    let stripped = definition.windows(ENGINE.len()).position(|window| window == ENGINE).and_then(|at| {
-        let (head, options) = definition.split_at(at + ENGINE.len());
-        let rest = options.strip_prefix(b" AUTO_INCREMENT=")?.iter().skip_while(|byte| byte.is_ascii_digit());
-        Some(head.iter().chain(rest).copied().collect())
-    });
-    stripped.unwrap_or_else(|| definition.to_vec())
+impl Sink for Output {
+    async fn statement(&mut self, sql: Vec<u8>) -> Result<(), CopyError> {
+        self.send([Frame::new(Kind::Sql, sql)]).await
+    }
+
+    async fn check(&mut self, check: TableCheck) -> Result<(), CopyError> {
+        let check = serde_json::to_vec(&check).map_err(|_| malformed())?;
+        self.send([Frame::new(Kind::Check, check)]).await
+    }
 }
 
 /// Cuts frames into pieces of equal size, and paces them.

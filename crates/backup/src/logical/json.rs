@@ -1,6 +1,9 @@
-//! Keeps and compares the numbers in JSON documents, as MySQL prints them.
+//! Keeps and compares the values in JSON documents, as MySQL prints them.
 //!
-//! MySQL's JSON parser reads every fraction as a double, and can miss the nearest one. Its SQL parser is exact.
+//! MySQL's JSON parser reads every fraction as a double, and can miss the nearest one. It also turns times and binary
+//! values into strings. Its SQL parser is exact.
+
+use std::collections::HashMap;
 
 use super::rows::append_literal;
 
@@ -74,26 +77,65 @@ fn needs_exponent(number: &str) -> bool {
     number.contains('.') && !number.contains('e') && number.parse::<f64>().is_ok_and(is_equal)
 }
 
-/// Appends a document as a string, or as an SQL expression if the JSON parser could change one of its numbers.
-pub(super) fn append(document: &[u8], sql: &mut Vec<u8>) {
-    if tokens(document).filter_map(as_number).all(parses_exactly) {
+/// Returns an expression that lists the values of a JSON column whose text does not show their type, as pairs of a type
+/// and a value. A TIMESTAMP compares like a DATETIME, and a whole decimal like an integer.
+pub(super) fn typed_values_of(column: &str) -> String {
+    format!(
+        "(SELECT JSON_ARRAYAGG(JSON_ARRAY(REPLACE(JSON_TYPE(xenon_value), 'TIMESTAMP', 'DATETIME'), xenon_value)) \
+         FROM JSON_TABLE(JSON_EXTRACT(JSON_ARRAY({column}), '$**.*', '$**[*]'), '$[*]' \
+         COLUMNS (xenon_value JSON PATH '$')) AS xenon_values \
+         WHERE JSON_TYPE(xenon_value) IN ('DATE', 'TIME', 'DATETIME', 'TIMESTAMP', 'BLOB', 'BIT', 'OPAQUE') \
+         OR JSON_TYPE(xenon_value) = 'DECIMAL' AND CAST(xenon_value AS CHAR) LIKE '%.%')"
+    )
+}
+
+/// Returns the type of each printed value in the result of [`typed_values_of`].
+fn types(typed: &[u8]) -> HashMap<&[u8], &[u8]> {
+    let scalars: Vec<_> =
+        tokens(typed).filter(|token| token.starts_with(b"\"") || as_number(token).is_some()).collect();
+    scalars.chunks_exact(2).map(|pair| (pair[1], pair[0])).collect()
+}
+
+/// Returns the SQL around a string that gives it this type.
+fn conversion(kind: Option<&[u8]>) -> (&'static str, &'static str) {
+    match kind {
+        None => ("", ""),
+        Some(b"\"DATE\"") => ("CAST(", " AS DATE)"),
+        Some(b"\"TIME\"") => ("CAST(", " AS TIME(6))"),
+        Some(b"\"DATETIME\"") => ("CAST(", " AS DATETIME(6))"),
+        // The text is `base64:typeN:DATA`.
+        Some(_) => ("FROM_BASE64(SUBSTRING_INDEX(", ", ':', -1))"),
+    }
+}
+
+/// Appends a document as a string, or as an SQL expression if the JSON parser could change one of its values. `typed` is
+/// the result of [`typed_values_of`].
+pub(super) fn append(document: &[u8], typed: &[u8], sql: &mut Vec<u8>) {
+    let types = types(typed);
+    if types.is_empty() && tokens(document).filter_map(as_number).all(parses_exactly) {
         append_literal(b"'", document, sql);
         return;
     }
     sql.extend_from_slice(b"CAST(");
-    for token in tokens(document) {
+    let mut tokens = tokens(document).peekable();
+    while let Some(token) = tokens.next() {
+        let is_key = tokens.peek().is_some_and(|next| *next == b":");
+        let kind = if is_key { None } else { types.get(token).copied() };
         match token {
             b"{" => sql.extend_from_slice(b"JSON_OBJECT("),
             b"[" => sql.extend_from_slice(b"JSON_ARRAY("),
             b"}" | b"]" => sql.push(b')'),
             b":" => sql.push(b','),
             [b'"', ..] => {
+                let (before, after) = conversion(kind);
+                sql.extend_from_slice(before.as_bytes());
                 append_literal(b"JSON_UNQUOTE('", token, sql);
                 sql.push(b')');
+                sql.extend_from_slice(after.as_bytes());
             }
             _ => sql.extend_from_slice(token),
         }
-        if as_number(token).is_some_and(needs_exponent) {
+        if kind.is_none() && as_number(token).is_some_and(needs_exponent) {
             sql.extend_from_slice(b"e0");
         }
     }
@@ -130,7 +172,7 @@ mod tests {
             ),
         ] {
             let mut sql = Vec::new();
-            append(document.as_bytes(), &mut sql);
+            append(document.as_bytes(), b"", &mut sql);
             assert_eq!(String::from_utf8(sql).unwrap(), wanted);
         }
     }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use xenon_plan::SqlError;
 
 use super::WHAT;
@@ -17,6 +17,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 const STOP_TIMEOUT: Duration = Duration::from_secs(600);
 const QUEUED_CHUNKS_MAX: usize = 16;
 const NO_SUCH_TABLE: u16 = 1146;
+/// The errors of a view that refers to a missing table, a missing column or another such view.
+const STALE_VIEW: [u16; 3] = [NO_SUCH_TABLE, 1054, 1356];
 /// The donor's tables are accepted as they are, and in any order.
 const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, lock_wait_timeout = 300 \
      /*M! , check_constraint_checks = 0 */";
@@ -27,6 +29,7 @@ pub struct Load {
     scratch: Scratch,
     chunks: mpsc::Sender<Vec<u8>>,
     worker: Worker,
+    stale_views: watch::Receiver<Vec<String>>,
 }
 
 impl Load {
@@ -35,7 +38,9 @@ impl Load {
         let scratch = Scratch::start_blank(options, data, START_TIMEOUT).await?;
         let server = Server::of(scratch.mysql_client()).await?;
         let (chunks, receiver) = mpsc::channel(QUEUED_CHUNKS_MAX);
-        Ok(Self { scratch, chunks, worker: Worker::spawn(move || load(server, receiver))? })
+        let (reporter, stale_views) = watch::channel(Vec::new());
+        let worker = Worker::spawn(move || load(server, receiver, reporter))?;
+        Ok(Self { scratch, chunks, worker, stale_views })
     }
 
     /// Loads the next bytes of the stream.
@@ -49,18 +54,26 @@ impl Load {
         }
     }
 
-    /// Waits until all tables are loaded and verified, and shuts the scratch server down.
+    /// Waits until all tables are loaded and verified, and shuts the scratch server down. Returns a note on each
+    /// view that is invalid on the donor.
     ///
     /// # Errors
     /// The stream was truncated, a statement has failed, or a table differs from the donor's.
-    pub async fn finish(mut self) -> Result<(), CopyError> {
+    pub async fn finish(mut self) -> Result<Vec<String>, CopyError> {
         drop(self.chunks);
         self.worker.join().await?;
-        self.scratch.stop(STOP_TIMEOUT).await
+        self.scratch.stop(STOP_TIMEOUT).await?;
+        let note =
+            |view| format!("the view {view} refers to a missing table or column; the copy has a placeholder");
+        Ok(self.stale_views.borrow().iter().map(note).collect())
     }
 }
 
-async fn load(server: Server, mut chunks: mpsc::Receiver<Vec<u8>>) -> Result<(), CopyError> {
+async fn load(
+    server: Server,
+    mut chunks: mpsc::Receiver<Vec<u8>>,
+    stale_views: watch::Sender<Vec<String>>,
+) -> Result<(), CopyError> {
     let mut connection = server.connect().await?;
     connection.run(NO_CHECKS).await?;
     if !server.dialect.has_initialize() {
@@ -72,6 +85,7 @@ async fn load(server: Server, mut chunks: mpsc::Receiver<Vec<u8>>) -> Result<(),
         settings: Vec::new(),
         views: Vec::new(),
         checks: Vec::new(),
+        stale_views,
     };
     let mut buffer = Vec::new();
     while let Some(chunk) = chunks.recv().await {
@@ -101,6 +115,7 @@ struct Loader {
     views: Vec<Definition>,
     /// Tables are verified at the end, when the donor holds no more locks.
     checks: Vec<TableCheck>,
+    stale_views: watch::Sender<Vec<String>>,
 }
 
 impl Loader {
@@ -149,13 +164,29 @@ impl Loader {
             let count = round.len();
             for view in round {
                 match self.create(&view).await {
-                    Err(error) if error.is_code(NO_SUCH_TABLE) && self.views.len() + 1 < count => {
-                        self.views.push(view)
-                    }
+                    Err(error) if STALE_VIEW.iter().any(|code| error.is_code(*code)) => self.views.push(view),
                     result => result?,
                 }
             }
+            if self.views.len() == count {
+                for view in std::mem::take(&mut self.views) {
+                    self.create_placeholder(view).await?;
+                }
+            }
         }
+        Ok(())
+    }
+
+    /// Creates a view that is as invalid as the donor's, so that a later `DROP VIEW` or `ALTER VIEW` still replicates.
+    async fn create_placeholder(&mut self, view: Definition) -> Result<(), SqlError> {
+        let sql = format!(
+            "CREATE TABLE mysql.xenon_invalid_view (x INT); \
+             CREATE SQL SECURITY INVOKER VIEW {} AS SELECT x FROM mysql.xenon_invalid_view; \
+             DROP TABLE mysql.xenon_invalid_view",
+            view.name
+        );
+        self.connection.run(sql).await?;
+        self.stale_views.send_modify(|views| views.push(view.name));
         Ok(())
     }
 }

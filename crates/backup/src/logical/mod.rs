@@ -6,6 +6,8 @@
 
 mod catalog;
 mod connection;
+mod definition;
+mod derived;
 pub(crate) mod dump;
 pub(crate) mod export;
 mod frame;
@@ -13,8 +15,10 @@ mod json;
 pub(crate) mod load;
 mod objects;
 mod rows;
+mod script;
 mod snapshot;
 pub(crate) mod support;
+mod table;
 mod worker;
 
 const WHAT: &str = "making a logical copy";

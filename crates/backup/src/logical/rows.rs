@@ -2,10 +2,10 @@
 
 use mysql_async::Row;
 use serde::{Deserialize, Serialize};
-use xenon_mysql::literal::identifier;
-use xenon_plan::SqlError;
+use xenon_dialect::Dialect;
 
-use super::connection::{Connection, bytes, strings};
+use super::connection::{Connection, bytes};
+use super::definition::{ColumnInfo, Definition};
 use super::json;
 use crate::CopyError;
 
@@ -24,8 +24,8 @@ enum Encoding {
 }
 
 impl Encoding {
-    fn of(column_type: &str) -> Self {
-        match column_type.split(['(', ' ']).next().unwrap_or_default() {
+    fn of(data_type: &str) -> Self {
+        match data_type {
             "float" | "double" => Self::Float,
             "enum" | "set" => Self::Ordinal,
             "json" => Self::Json,
@@ -36,12 +36,42 @@ impl Encoding {
     }
 }
 
+/// A value to compare. Older agents load and check it too, so a new kind of value is an expression in `name`.
 #[derive(Debug, Serialize, Deserialize)]
 struct Column {
     name: String,
     encoding: Encoding,
-    /// A stored generated column is compared, but not inserted.
+    /// The value is compared, but not inserted.
     generated: bool,
+    /// The column that an expression describes.
+    #[serde(default)]
+    label: Option<String>,
+    #[serde(skip)]
+    is_timestamp: bool,
+    /// The index of the expression that lists the typed values of this JSON column.
+    #[serde(skip)]
+    typed_values: Option<usize>,
+}
+
+impl Column {
+    fn new(name: &str, encoding: Encoding, generated: bool) -> Self {
+        Self {
+            name: name.to_owned(),
+            encoding,
+            generated,
+            label: None,
+            is_timestamp: false,
+            typed_values: None,
+        }
+    }
+
+    fn of(info: &ColumnInfo) -> Self {
+        let generated = info.is_virtual() || info.is_stored_generated();
+        Self {
+            is_timestamp: info.data_type == "timestamp",
+            ..Self::new(&info.name, Encoding::of(&info.data_type), generated)
+        }
+    }
 }
 
 /// The stored columns of a table, including invisible ones.
@@ -60,22 +90,48 @@ pub(super) struct Checksum {
     columns: Vec<u64>,
 }
 
+impl Checksum {
+    pub(super) fn rows(&self) -> u64 {
+        self.rows
+    }
+}
+
 impl RowFormat {
-    pub(super) async fn read(connection: &mut Connection, table: &str) -> Result<Self, SqlError> {
-        let column = |row| {
-            let [name, column_type, _, _, _, extra] = strings(row);
-            (!extra.contains("VIRTUAL GENERATED")).then(|| Column {
-                name: identifier(&name),
-                encoding: Encoding::of(&column_type),
-                generated: extra.contains("STORED GENERATED"),
-            })
-        };
-        let rows = connection.rows(format!("SHOW COLUMNS FROM {table}")).await?;
-        Ok(Self { table: table.to_owned(), columns: rows.iter().filter_map(column).collect() })
+    /// Describes the rows of a table that is loaded under the quoted name `table`.
+    pub(super) fn of(table: &str, definition: &Definition, dialect: Dialect) -> Self {
+        let stored =
+            definition.columns.iter().filter(|column| !column.is_virtual() && !definition.is_period(column));
+        let mut columns: Vec<_> = stored.map(Column::of).collect();
+        for index in 0..columns.len() {
+            let Column { name, encoding, generated, .. } = &columns[index];
+            if *encoding == Encoding::Json && !generated && dialect.has_json_table() {
+                let label = Some(name.clone());
+                let typed =
+                    Column { label, ..Column::new(&json::typed_values_of(name), Encoding::Bytes, true) };
+                columns[index].typed_values = Some(columns.len());
+                columns.push(typed);
+            }
+        }
+        Self { table: table.to_owned(), columns }
     }
 
-    /// Selects the columns, followed by the labels of the ENUM and SET columns.
-    pub(super) fn select(&self) -> String {
+    /// Describes columns that are only compared. `source` is a table with an index hint.
+    pub(super) fn compared(source: String, columns: &[&ColumnInfo]) -> Self {
+        Self { table: source, columns: columns.iter().copied().map(Column::of).collect() }
+    }
+
+    pub(super) async fn checksum(&self, connection: &mut Connection) -> Result<Checksum, CopyError> {
+        let mut checksum = Checksum::default();
+        let add = async |row| {
+            self.add_to(&mut checksum, &row);
+            Ok(())
+        };
+        connection.for_each(&self.select_from(&self.table, None), add).await?;
+        Ok(checksum)
+    }
+
+    /// Selects the columns, the labels of the ENUM and SET columns, and then `more`.
+    pub(super) fn select_from(&self, source: &str, more: Option<&str>) -> String {
         let expression = |Column { name, encoding, .. }: &Column| match encoding {
             Encoding::Float => format!("{name} * 1e0"),
             Encoding::Ordinal => format!("CAST({name} AS UNSIGNED)"),
@@ -84,16 +140,13 @@ impl RowFormat {
         let mut expressions: Vec<_> = self.columns.iter().map(expression).collect();
         let labelled = self.columns.iter().filter(|column| column.encoding == Encoding::Ordinal);
         expressions.extend(labelled.map(|column| column.name.clone()));
-        format!("SELECT SQL_NO_CACHE {} FROM {}", expressions.join(","), self.table)
+        expressions.extend(more.map(str::to_owned));
+        format!("SELECT SQL_NO_CACHE {} FROM {source}", expressions.join(","))
     }
 
-    /// Returns the ENUM and SET labels of a selected row that are valid UTF-8.
-    pub(super) fn labels<'a>(&self, row: &'a Row) -> impl Iterator<Item = &'a str> {
-        (self.columns.len()..row.len()).filter_map(|index| str::from_utf8(bytes(row, index)?).ok())
-    }
-
-    /// Appends a row to an INSERT statement, and begins the statement if `sql` is empty.
-    pub(super) fn append(&self, row: &Row, sql: &mut Vec<u8>) {
+    /// Appends a row to an INSERT statement, and begins the statement if `sql` is empty. The row was read in UTC, and
+    /// `is_shifted` says that the statement runs in another zone.
+    pub(super) fn append(&self, row: &Row, is_shifted: bool, sql: &mut Vec<u8>) {
         let inserted = || self.columns.iter().enumerate().filter(|(_, column)| !column.generated);
         if sql.is_empty() {
             let names: Vec<_> = inserted().map(|(_, column)| column.name.as_str()).collect();
@@ -109,7 +162,14 @@ impl RowFormat {
                 (None, _) => sql.extend_from_slice(b"NULL"),
                 (Some(number), Encoding::Ordinal) => sql.extend_from_slice(number),
                 (Some(value), Encoding::Bytes) => append_literal(b"_binary'", value, sql),
-                (Some(value), Encoding::Json) => json::append(value, sql),
+                (Some(value), Encoding::Json) => {
+                    let typed = column.typed_values.and_then(|index| bytes(row, index));
+                    json::append(value, typed.unwrap_or_default(), sql);
+                }
+                (Some(value), _) if is_shifted && column.is_timestamp && !value.starts_with(b"0000") => {
+                    append_literal(b"CONVERT_TZ('", value, sql);
+                    sql.extend_from_slice(b",'+00:00',@@session.time_zone)");
+                }
                 (Some(value), _) => append_literal(b"'", value, sql),
             }
         }
@@ -142,7 +202,7 @@ impl RowFormat {
             .iter()
             .enumerate()
             .filter(|(index, _)| one.columns.get(*index) != other.columns.get(*index))
-            .map(|(_, column)| column.name.as_str())
+            .map(|(_, column)| column.label.as_ref().unwrap_or(&column.name).as_str())
             .collect()
     }
 }
@@ -174,22 +234,26 @@ impl TableCheck {
     /// Reads the loaded table, and fails if its rows differ from the donor's.
     pub(super) async fn verify(&self, connection: &mut Connection) -> Result<(), CopyError> {
         connection.what = format!("verifying the logical copy of {}", self.format.table);
-        let mut found = Checksum::default();
-        let add = async |row| {
-            self.format.add_to(&mut found, &row);
-            Ok(())
-        };
-        connection.for_each(&self.format.select(), add).await?;
+        match self.difference(connection).await? {
+            Some(why) => {
+                Err(CopyError::impossible(&connection.what, format!("{why}; use a physical copy method")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Reads the loaded table, and describes how its rows differ from the donor's.
+    pub(super) async fn difference(&self, connection: &mut Connection) -> Result<Option<String>, CopyError> {
+        let found = self.format.checksum(connection).await?;
         if found == self.checksum {
-            return Ok(());
+            return Ok(None);
         }
         let columns = self.format.differing_columns(&found, &self.checksum).join(", ");
         let place = if columns.is_empty() { columns } else { format!(" in column(s) {columns}") };
-        let why = format!(
-            "the {} loaded row(s) differ from the donor's {}{place}; use a physical copy method",
+        Ok(Some(format!(
+            "the {} loaded row(s) differ from the donor's {}{place}",
             found.rows, self.checksum.rows
-        );
-        Err(CopyError::impossible(&connection.what, why))
+        )))
     }
 }
 
@@ -199,10 +263,10 @@ mod tests {
 
     #[test]
     fn a_changed_label_or_document_names_its_column() {
-        let column = |name: &str, encoding| Column { name: name.to_owned(), encoding, generated: false };
+        let column = |name: &str, encoding| Column::new(name, encoding, false);
         let columns = vec![column("e", Encoding::Ordinal), column("j", Encoding::Json)];
         let format = RowFormat { table: "t".to_owned(), columns };
-        assert_eq!(format.select(), "SELECT SQL_NO_CACHE CAST(e AS UNSIGNED),j,e FROM t");
+        assert_eq!(format.select_from("t", None), "SELECT SQL_NO_CACHE CAST(e AS UNSIGNED),j,e FROM t");
         let sum = |row: [&'static str; 3]| {
             let mut checksum = Checksum::default();
             format.add_values(&mut checksum, |index| Some(row[index].as_bytes()));

@@ -128,8 +128,10 @@ impl DonorSnapshot {
         let is_applier_settled = is_between_transactions(guard).await?;
         let position = position(guard).await?;
         require_no_prepared_xa(guard).await?;
-        let (to_lock, others): (Vec<_>, Vec<_>) =
-            catalog::tables(guard).await?.into_iter().partition(|table| table.access == Access::Locked);
+        let (to_lock, others): (Vec<_>, Vec<_>) = catalog::tables(guard, "TRUE")
+            .await?
+            .into_iter()
+            .partition(|table| table.access == Access::Locked);
         if !is_applier_settled && to_lock.iter().any(|table| !table.is_system) {
             return Err(Obstacle::ApplierBusy);
         }

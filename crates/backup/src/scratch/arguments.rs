@@ -1,4 +1,4 @@
-//! Builds a scratch server's command line from the few node options that determine how its data is read.
+//! Builds a scratch server's options from a [`ServerRecord`] and from this host's installation.
 
 use std::ffi::OsString;
 use std::io;
@@ -8,32 +8,34 @@ use xenon_dialect::Dialect;
 use xenon_mysqld::{Defaults, path_option, program_dialect, run_as_user};
 
 use super::ScratchOptions;
+use super::record::{ServerRecord, read_defaults};
+use crate::data_dir::keyring::write_private;
 use crate::task::blocking;
 use crate::{CopyError, Keyring};
 
-/// Options that must match the node's own for the data to be readable and for CLONE to work.
-const INHERITED_OPTIONS: [&str; 13] = [
+/// The node's options that locate the server's installation on this host.
+const INSTALLATION: [&str; 6] = [
     "basedir",
     "plugin_dir",
     "lc_messages_dir",
     "character_sets_dir",
-    "innodb_page_size",
-    "innodb_data_file_path",
-    "innodb_checksum_algorithm",
-    "lower_case_table_names",
-    "character_set_server",
-    "collation_server",
     "early_plugin_load",
-    "max_allowed_packet",
     // The server does not start if its default directory is missing.
     "secure_file_priv",
 ];
-/// Options without which MariaDB cannot read the data, or would rewrite it.
-const MARIADB_OPTIONS: [&str; 2] = ["innodb_log_file_size", "innodb_undo_tablespaces"];
 /// Part of the name of every encryption key plugin.
 const KEY_MANAGEMENT: &str = "key_management";
+/// Part of the name of MariaDB's compression plugins.
+const PROVIDER: &str = "provider_";
 /// Longest path of a socket that the kernel takes, bytes.
 const SOCKET_BYTES_MAX: usize = 107;
+
+/// The way in which a scratch server is started.
+pub(super) struct Invocation {
+    pub(super) arguments: Vec<OsString>,
+    /// The value of `TZ`, if the server has another zone than this host.
+    pub(super) zone: Option<OsString>,
+}
 
 pub(crate) fn socket(options: &ScratchOptions) -> Result<PathBuf, CopyError> {
     let path = options.work.path().join("s");
@@ -47,47 +49,36 @@ pub(crate) fn socket(options: &ScratchOptions) -> Result<PathBuf, CopyError> {
     Ok(path)
 }
 
-/// Returns the arguments that all scratch servers share.
-pub(crate) async fn common_arguments(
+/// Returns the options' record, or else the one of this node.
+pub(super) async fn record(options: &ScratchOptions) -> Result<ServerRecord, CopyError> {
+    match &options.record {
+        Some(record) => Ok(record.clone()),
+        None => ServerRecord::of_node(&options.mysqld).await,
+    }
+}
+
+/// Writes the server's option file and zone file, and returns the arguments of all scratch servers followed by `more`.
+pub(super) async fn prepare(
     options: &ScratchOptions,
     data: &Path,
-) -> Result<Vec<OsString>, CopyError> {
+    more: &[&str],
+) -> Result<Invocation, CopyError> {
     let dialect: Dialect = program_dialect(&options.mysqld.mysqld).await?;
-    let (mysqld, work) = (options.mysqld.clone(), options.work.path().to_owned());
-    let (passed, user) = blocking(move || {
-        let tmp = work.join("tmp");
-        match std::fs::create_dir(&tmp) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                return Err(CopyError::io("cannot create", &tmp, error));
-            }
-            _ => {}
-        }
-        crate::chown_like(&tmp, &work)?;
-        let defaults = Defaults::of(&mysqld).map_err(|source| xenon_mysqld::StartError::DefaultsFile {
-            path: mysqld.defaults_file.clone(),
-            source,
-        })?;
-        let user = match run_as_user(&mysqld, &defaults)? {
-            Some(user) => Some(user),
-            None => defaults.value("user").map(str::to_owned),
-        };
-        let keyring = work.join("keyring.cnf");
-        let mut passed = match Keyring::of(&mysqld)?.write_option_file(&keyring)? {
-            true => vec![format!("--defaults-file={}", keyring.display())],
-            false => vec!["--no-defaults".to_owned()],
-        };
-        passed.extend(defaults.arguments(&INHERITED_OPTIONS));
-        if dialect.is_mysql57() {
-            passed.extend(defaults.arguments(&["innodb_undo_tablespaces"]));
-        }
-        if dialect.is_mariadb() {
-            passed.extend(mariadb_arguments(&defaults));
-        }
-        Ok((passed, user))
+    let defaults = read_defaults(&options.mysqld).await?;
+    let record = record(options).await?;
+    let work = options.work.path();
+    let mut arguments = vec![path_option("--defaults-file=", &work.join("scratch.cnf"))];
+    arguments.extend(defaults.arguments(&INSTALLATION).into_iter().map(OsString::from));
+    if dialect.is_mariadb() {
+        arguments.extend(mariadb_arguments(&defaults, &record).into_iter().map(OsString::from));
+    }
+    let zone = record.system_zone.as_ref().map(|_| path_option(":", &work.join("scratch.zone")));
+    let owned = options.clone();
+    let user = blocking(move || {
+        write_files(&owned, &record)?;
+        Ok(run_as_user(&owned.mysqld, &defaults)?.or_else(|| defaults.value("user").map(str::to_owned)))
     })
     .await?;
-    let work = options.work.path();
-    let mut arguments = passed.into_iter().map(OsString::from).collect::<Vec<_>>();
     arguments.push(path_option("--datadir=", data));
     arguments.push(path_option("--socket=", &socket(options)?));
     arguments.push(path_option("--pid-file=", &work.join("scratch.pid")));
@@ -107,6 +98,8 @@ pub(crate) async fn common_arguments(
             "--loose-persisted-globals-load=OFF",
             "--event-scheduler=OFF",
             "--max-connections=20",
+            // The source's default may be the engine of a plugin, which only a replay loads.
+            "--default-storage-engine=InnoDB",
             // Generated keys would otherwise end up in the copy.
             "--loose-auto-generate-certs=OFF",
             "--loose-sha256-password-auto-generate-rsa-keys=OFF",
@@ -115,14 +108,50 @@ pub(crate) async fn common_arguments(
         .map(OsString::from),
     );
     arguments.extend(user.map(|user| format!("--user={user}").into()));
-    Ok(arguments)
+    arguments.extend(more.iter().map(OsString::from));
+    Ok(Invocation { arguments, zone })
 }
 
-/// Returns the additional arguments for MariaDB. `--skip-ssl` avoids generating a certificate at each start.
-fn mariadb_arguments(defaults: &Defaults) -> Vec<String> {
-    let mut arguments = defaults.arguments(&MARIADB_OPTIONS);
+/// The settings go into a private file, because arguments would expose the keyring's passwords. Blocking.
+fn write_files(options: &ScratchOptions, record: &ServerRecord) -> Result<(), CopyError> {
+    let work = options.work.path();
+    let tmp = work.join("tmp");
+    match std::fs::create_dir(&tmp) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+            return Err(CopyError::io("cannot create", &tmp, error));
+        }
+        _ => crate::chown_like(&tmp, work)?,
+    }
+    if let Some(zone) = &record.system_zone {
+        write_private(&work.join("scratch.zone"), zone.to_file())?;
+    }
+    let keyring = Keyring::of(&options.mysqld)?;
+    write_private(
+        &work.join("scratch.cnf"),
+        format!("[mysqld]\n{}{}", record.option_lines()?, keyring.option_lines()),
+    )
+}
+
+/// Returns the additional arguments for MariaDB.
+fn mariadb_arguments(defaults: &Defaults, record: &ServerRecord) -> Vec<String> {
+    // With another size, the node's own server would rewrite the redo log at its first start.
+    let mut arguments = defaults.arguments(&["innodb_log_file_size"]);
     let plugins = defaults.arguments(&["plugin_load", "plugin_load_add"]);
     arguments.extend(plugins.into_iter().filter(|argument| argument.contains(KEY_MANAGEMENT)));
+    let providers = record.plugins.iter().filter(|plugin| plugin.contains(PROVIDER));
+    arguments.extend(providers.map(|plugin| format!("--plugin-load-add={plugin}")));
+    // This avoids generating a certificate at each start.
     arguments.push("--skip-ssl".to_owned());
+    arguments
+}
+
+/// Returns the arguments that load the record's other plugins, and give statements the source's defaults.
+pub(super) fn replay_arguments(record: &ServerRecord) -> Vec<String> {
+    let plugins = record.plugins.iter().filter(|plugin| !plugin.contains(PROVIDER));
+    let mut arguments: Vec<_> = plugins.map(|plugin| format!("--plugin-load-add={plugin}")).collect();
+    let engine = record.settings.get("default_storage_engine");
+    arguments.extend(engine.map(|engine| format!("--default-storage-engine={engine}")));
+    // A named zone needs the zone tables, which a new data directory lacks.
+    arguments.extend(record.time_zone.iter().map(|zone| format!("--default-time-zone={zone}")));
     arguments
 }

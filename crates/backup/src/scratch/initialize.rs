@@ -4,28 +4,12 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
 
-use tokio::time::Instant;
-use xenon_mysqld::{Defaults, program_dialect};
+use xenon_mysqld::program_dialect;
 
 use super::NO_DURABILITY_OPTIONS;
+use super::record::read_defaults;
 use crate::task::blocking;
 use crate::{CopyError, Scratch, ScratchOptions, chown_like};
-
-/// Options of the node that decide how new tables and their indexes are stored.
-pub(super) const STORAGE_OPTIONS: [&str; 12] = [
-    "innodb_file_per_table",
-    "innodb_default_row_format",
-    "innodb_encrypt_tables",
-    "innodb_ft_min_token_size",
-    "innodb_ft_max_token_size",
-    "innodb_ft_enable_stopword",
-    "ngram_token_size",
-    "ft_min_word_len",
-    "ft_max_word_len",
-    "ft_stopword_file",
-    "aria_block_size",
-    "aria_encrypt_tables",
-];
 
 const LOAD_OPTIONS: [&str; 4] = [
     "--skip-grant-tables",
@@ -48,14 +32,13 @@ impl Scratch {
         data: &Path,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
-        let until = Instant::now() + deadline;
-        let storage = create_data_dir(options, data).await?.arguments(&STORAGE_OPTIONS);
-        let mut arguments: Vec<_> = storage.iter().map(String::as_str).chain(NO_DURABILITY_OPTIONS).collect();
+        create_data_dir(options, data).await?;
+        let mut arguments = NO_DURABILITY_OPTIONS.to_vec();
         if program_dialect(&options.mysqld.mysqld).await?.has_initialize() {
-            Self::initialize(options, data, &arguments, until, deadline).await?;
+            Self::initialize(options, data, &arguments, deadline).await?;
         }
         arguments.extend(LOAD_OPTIONS);
-        Self::start(options, data.to_owned(), &arguments, until, deadline).await
+        Self::start(options, data.to_owned(), &arguments, deadline).await
     }
 
     /// Creates `data` with system tables, and starts a server on it. Its only account is root, without a password.
@@ -64,32 +47,27 @@ impl Scratch {
         data: &Path,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
-        let until = Instant::now() + deadline;
-        let defaults = create_data_dir(options, data).await?;
-        let inherited =
-            defaults.arguments(&[&STORAGE_OPTIONS[..], &["default_authentication_plugin"]].concat());
-        let inherited = inherited.iter().map(|option| option.replacen("--", "--loose-", 1));
+        create_data_dir(options, data).await?;
+        let defaults = read_defaults(&options.mysqld).await?;
         // The node's own server would generate the keys without syncing them, and a torn key prevents later starts.
         let keys = KEY_OPTIONS.map(|name| format!("--loose-{name}={}", defaults.value(name).unwrap_or("ON")));
-        let arguments: Vec<_> = inherited.chain(keys).collect();
-        let arguments: Vec<_> = arguments.iter().map(String::as_str).chain(NO_DURABILITY_OPTIONS).collect();
+        let arguments: Vec<_> = keys.iter().map(String::as_str).chain(NO_DURABILITY_OPTIONS).collect();
         if program_dialect(&options.mysqld.mysqld).await?.has_initialize() {
-            Self::initialize(options, data, &arguments, until, deadline).await?;
+            Self::initialize(options, data, &arguments, deadline).await?;
         } else {
             super::system_tables::create(options, &defaults, data, &arguments, deadline).await?;
         }
-        Self::start(options, data.to_owned(), &arguments, until, deadline).await
+        Self::start(options, data.to_owned(), &arguments, deadline).await
     }
 }
 
-/// Creates an empty data directory, and returns the node's options.
-async fn create_data_dir(options: &ScratchOptions, data: &Path) -> Result<Defaults, CopyError> {
-    let (mysqld, work, directory) = (options.mysqld.clone(), options.work.clone(), data.to_owned());
+async fn create_data_dir(options: &ScratchOptions, data: &Path) -> Result<(), CopyError> {
+    let work = options.work.clone();
+    let directory = data.to_owned();
     blocking(move || {
         let created = std::fs::DirBuilder::new().mode(0o700).create(&directory);
         created.map_err(|error| CopyError::io("cannot create", &directory, error))?;
-        chown_like(&directory, work.path())?;
-        Defaults::of(&mysqld).map_err(|error| CopyError::io("cannot read", &mysqld.defaults_file, error))
+        chown_like(&directory, work.path())
     })
     .await
 }

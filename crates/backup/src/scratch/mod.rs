@@ -1,27 +1,29 @@
 //! Runs a temporary mysqld on a private socket, to receive a copy or to verify one by starting on it.
 //!
 //! The scratch server skips the node's option file: one that names a directory for redo logs or binary logs would make
-//! it write into those of the real server. The few options that decide whether it can read the data at all are passed
-//! on one by one.
+//! it write into those of the real server. It gets its settings from a [`ServerRecord`].
 
 pub(crate) mod arguments;
+pub(crate) mod events;
 mod initialize;
+pub(crate) mod record;
 mod replay;
+pub(crate) mod stall;
 mod system_tables;
+mod time_zone;
 
-use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use xenon_mysql::{MysqlClient, MysqlClientOptions, Secret, ServerFacts};
 use xenon_mysqld::{Mysqld, MysqldOptions, SafeSection, find_all_below, spawn};
 
-use crate::scratch::arguments::{common_arguments, socket};
+use crate::scratch::arguments::{Invocation, prepare, socket};
 use crate::task::blocking;
 use crate::work_dir::sync_dir;
-use crate::{CopyError, Keyring, WorkDir};
+use crate::{CopyError, Keyring, ServerRecord, StallWatch, WorkDir};
 
 /// Disables durability for disposable data. CLONE still syncs its copy.
 pub(crate) const NO_DURABILITY_OPTIONS: [&str; 2] =
@@ -41,9 +43,19 @@ pub struct ScratchOptions {
     pub work: WorkDir,
     /// `innodb_buffer_pool_size`, MiB. Recovery of a large redo log is faster with more.
     pub buffer_pool_mib: u32,
+    /// The server that wrote the data. Without it, the scratch server has this node's settings.
+    pub record: Option<ServerRecord>,
 }
 
-/// A running scratch server. Dropping it leaves it running: [`Scratch::kill_stale`] finds it.
+impl ScratchOptions {
+    /// Returns the options of a server with this node's settings.
+    pub fn new(mysqld: MysqldOptions, work: WorkDir, buffer_pool_mib: u32) -> Self {
+        Self { mysqld, work, buffer_pool_mib, record: None }
+    }
+}
+
+/// A running scratch server. Dropping it leaves it running: [`Scratch::kill_stale`] finds it. Each `deadline` is the time
+/// for which the server may do no work.
 #[derive(Debug)]
 pub struct Scratch {
     mysqld: Mysqld,
@@ -74,7 +86,6 @@ impl Scratch {
     /// Starts an empty server as a CLONE recipient. Its root account has no password, but only the owner of the work
     /// directory can reach the socket.
     pub async fn start_empty(options: &ScratchOptions, deadline: Duration) -> Result<Self, CopyError> {
-        let until = Instant::now() + deadline;
         let data = options.work.path().join("scratch-data");
         Self::kill_stale(options.work.path()).await?;
         let (work, clear) = (options.work.clone(), data.clone());
@@ -84,9 +95,9 @@ impl Scratch {
             sync_dir(clear.parent().unwrap_or(&clear))
         })
         .await?;
-        Self::initialize(options, &data, &NO_DURABILITY_OPTIONS, until, deadline).await?;
+        Self::initialize(options, &data, &NO_DURABILITY_OPTIONS, deadline).await?;
         let more = [&NO_DURABILITY_OPTIONS[..], &["--plugin-load-add=mysql_clone.so"]].concat();
-        Self::start(options, data, &more, until, deadline).await
+        Self::start(options, data, &more, deadline).await
     }
 
     /// Creates MySQL's system tables in `data`.
@@ -94,15 +105,12 @@ impl Scratch {
         options: &ScratchOptions,
         data: &Path,
         more: &[&str],
-        until: Instant,
         deadline: Duration,
     ) -> Result<(), CopyError> {
-        let mut arguments = common_arguments(options, data).await?;
-        arguments.extend(more.iter().map(OsString::from));
-        arguments.push("--initialize-insecure".into());
         let what = "initialising a scratch mysqld";
-        let mysqld = run(options, &arguments)?;
-        if mysqld.gone(until.saturating_duration_since(Instant::now())).await.is_err() {
+        let mysqld =
+            run(options, prepare(options, data, &[more, &["--initialize-insecure"]].concat()).await?)?;
+        if !exits(&mysqld, deadline).await {
             kill(&mysqld).await?;
             return Err(too_slow(what, deadline));
         }
@@ -130,21 +138,19 @@ impl Scratch {
         data: &Path,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
-        let until = Instant::now() + deadline;
         Self::kill_stale(data).await?;
         // --skip-grant-tables also skips the plugins, functions and events in the copy's system tables.
         let more = ["--skip-grant-tables", "--read-only=ON", "--loose-super-read-only=ON"];
-        Self::start(options, data.to_owned(), &more, until, deadline).await
+        Self::start(options, data.to_owned(), &more, deadline).await
     }
 
     pub(crate) async fn start(
         options: &ScratchOptions,
         data: PathBuf,
         more: &[&str],
-        until: Instant,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
-        Self::start_as(options, data, more, ("root", Secret::default()), until, deadline).await
+        Self::start_as(options, data, more, ("root", Secret::default()), deadline).await
     }
 
     async fn start_as(
@@ -152,7 +158,6 @@ impl Scratch {
         data: PathBuf,
         more: &[&str],
         login: (&str, Secret),
-        until: Instant,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
         let (mysqld, directory) = (options.mysqld.clone(), data.clone());
@@ -161,7 +166,7 @@ impl Scratch {
             keyring.add_component(&directory).map(|()| keyring)
         })
         .await?;
-        let started = Self::launch(options, data.clone(), more, login, until, deadline).await;
+        let started = Self::launch(options, data.clone(), more, login, deadline).await;
         // The server reads these files only while it starts.
         blocking(move || keyring.remove_component(&data)).await?;
         started
@@ -172,13 +177,11 @@ impl Scratch {
         data: PathBuf,
         more: &[&str],
         (user, password): (&str, Secret),
-        until: Instant,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
         let what = "starting a scratch mysqld";
-        let mut arguments = common_arguments(options, &data).await?;
-        arguments.extend(more.iter().map(OsString::from));
-        let mysqld = run(options, &arguments)?;
+        let mysqld = run(options, prepare(options, &data, more).await?)?;
+        let mut watch = StallWatch::new(&mysqld, deadline);
         let mysql_client = MysqlClient::new(MysqlClientOptions {
             host: "localhost".to_owned(),
             port: 0,
@@ -197,7 +200,7 @@ impl Scratch {
                 let output = scratch.mysqld.exit_record().await.to_string();
                 return Err(CopyError::Scratch { what: what.to_owned(), output });
             }
-            if Instant::now() >= until {
+            if watch.is_stalled() {
                 scratch.kill().await?;
                 return Err(too_slow(what, deadline));
             }
@@ -226,7 +229,7 @@ impl Scratch {
         self.mysql_client.close_idle();
         let io = |source| CopyError::io("cannot signal", &self.data, source);
         self.mysql_client.terminate(&self.mysqld).map_err(io)?;
-        if self.mysqld.gone(deadline).await.is_err() {
+        if !exits(&self.mysqld, deadline).await {
             kill(&self.mysqld).await?;
             return Err(too_slow(what, deadline));
         }
@@ -254,13 +257,24 @@ impl Scratch {
     }
 }
 
+/// Returns whether the server exits before it stalls.
+async fn exits(mysqld: &Mysqld, deadline: Duration) -> bool {
+    let mut watch = StallWatch::new(mysqld, deadline);
+    while mysqld.gone(deadline).await.is_err() {
+        if watch.is_stalled() {
+            return false;
+        }
+    }
+    true
+}
+
 async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
     let path = PathBuf::from(format!("/proc/{}", mysqld.pid()));
     mysqld.kill().map_err(|error| CopyError::io("cannot kill", &path, error))?;
     mysqld.gone(EXIT_TIMEOUT).await.map_err(|error| CopyError::io("cannot end", &path, error))
 }
 
-fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyError> {
+fn run(options: &ScratchOptions, Invocation { arguments, zone }: Invocation) -> Result<Mysqld, CopyError> {
     let work = options.work.path();
     let path = work.join(OUTPUT_FILE);
     let open = || OpenOptions::new().create(true).append(true).open(&path);
@@ -269,13 +283,14 @@ fn run(options: &ScratchOptions, arguments: &[OsString]) -> Result<Mysqld, CopyE
         .map_err(|error| CopyError::io("cannot write", &path, error))?;
     let log = work.join("scratch.err");
     let length = std::fs::metadata(&log).map_or(0, |meta| meta.len());
-    Ok(spawn(&options.mysqld.mysqld, arguments, out, err, (log, length), &SafeSection::default())?)
+    let environment = zone.map(SafeSection::with_time_zone).unwrap_or_default();
+    Ok(spawn(&options.mysqld.mysqld, &arguments, out, err, (log, length), &environment)?)
 }
 
 fn too_slow(what: &str, after: Duration) -> CopyError {
     CopyError::TooSlow {
         what: what.to_owned(),
-        state: "it is not finished",
+        state: "it has done no work",
         after_ms: u64::try_from(after.as_millis()).unwrap_or(u64::MAX),
     }
 }

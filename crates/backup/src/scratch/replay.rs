@@ -6,23 +6,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tokio::time::Instant;
 use xenon_mysql::Secret;
-use xenon_mysqld::{Defaults, program_dialect};
+use xenon_mysqld::program_dialect;
 
 use super::NO_DURABILITY_OPTIONS;
-use super::arguments::socket;
-use super::initialize::STORAGE_OPTIONS;
+use super::arguments::{record, replay_arguments, socket};
 use crate::data_dir::keyring::write_private;
 use crate::task::blocking;
 use crate::{CopyError, Scratch, ScratchOptions};
 
 const USER: &str = "xenon_replay";
-/// Options of the node that decide the result of a statement, but are not logged with it.
-const STATEMENT_OPTIONS: [&str; 3] =
-    ["default_storage_engine", "default_authentication_plugin", "explicit_defaults_for_timestamp"];
-/// Parts of the names of plugins that tables and accounts depend on: engines, authentication and compression.
-const NEEDED_PLUGINS: [&str; 3] = ["ha_", "auth", "provider_"];
 const OPTIONS: [&str; 8] = [
     "--relay-log=xenon-replay",
     "--read-only=ON",
@@ -70,7 +63,6 @@ impl Scratch {
         random: u128,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
-        let until = Instant::now() + deadline;
         // The prefix satisfies password validation plugins.
         let password = format!("XENON-plus_1+2:3{random:032x}");
         let init = format!(
@@ -79,15 +71,11 @@ impl Scratch {
         let client =
             format!("[client]\nuser={USER}\npassword={password}\nsocket={}\n", socket(options)?.display());
         let owned = options.clone();
-        let mut arguments = blocking(move || {
-            let init_file = owned.work.path().join("init.sql");
-            write_private(&init_file, &init)?;
-            write_private(&owned.client_file(), &client)?;
-            let defaults = Defaults::of(&owned.mysqld)
-                .map_err(|error| CopyError::io("cannot read", &owned.mysqld.defaults_file, error))?;
-            let mut arguments = inherited_arguments(&defaults);
-            arguments.push(format!("--init-file={}", init_file.display()));
-            Ok(arguments)
+        let init_file = options.work.path().join("init.sql");
+        let mut arguments = replay_arguments(&record(options).await?);
+        arguments.push(format!("--init-file={}", init_file.display()));
+        blocking(move || {
+            write_private(&init_file, init).and_then(|()| write_private(&owned.client_file(), client))
         })
         .await?;
         arguments.push(format!("--server-id={server_id}"));
@@ -96,8 +84,7 @@ impl Scratch {
         if !program_dialect(&options.mysqld.mysqld).await?.is_mariadb() {
             arguments.extend(MYSQL_OPTIONS);
         }
-        Self::start_as(options, data.to_owned(), &arguments, (USER, Secret::from(password)), until, deadline)
-            .await
+        Self::start_as(options, data.to_owned(), &arguments, (USER, Secret::from(password)), deadline).await
     }
 
     /// Drops the account of [`Scratch::start_for_replay`]. No client can connect afterwards.
@@ -106,17 +93,4 @@ impl Scratch {
         self.mysql_client.query_once("dropping the temporary account", |_| sql, deadline).await?;
         Ok(())
     }
-}
-
-fn inherited_arguments(defaults: &Defaults) -> Vec<String> {
-    let lists = defaults.arguments(&["plugin_load", "plugin_load_add"]);
-    let plugins = lists
-        .iter()
-        .filter_map(|argument| argument.split_once('='))
-        .flat_map(|(_, list)| list.split(';'))
-        .filter(|plugin| NEEDED_PLUGINS.iter().any(|part| plugin.contains(part)))
-        .map(|plugin| format!("--plugin-load-add={plugin}"));
-    let options = defaults.arguments(&[&STORAGE_OPTIONS[..], &STATEMENT_OPTIONS].concat());
-    // The option file may have marked these as loose, for a server that lacks them.
-    options.iter().map(|option| option.replacen("--", "--loose-", 1)).chain(plugins).collect()
 }

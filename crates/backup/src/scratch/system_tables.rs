@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::process::Command;
 use xenon_mysqld::{Defaults, NOT_INHERITED};
 
-use super::arguments::common_arguments;
+use super::arguments::prepare;
 use super::too_slow;
 use crate::task::blocking;
 use crate::{CopyError, ScratchOptions};
@@ -49,7 +49,7 @@ pub(super) async fn create(
     })
     .await?;
     let mut command = Command::new(program);
-    command.args(common_arguments(options, data).await?).args(more).arg("--bootstrap");
+    command.args(prepare(options, data, more).await?.arguments).arg("--bootstrap");
     command.stdin(input).stdout(Stdio::null()).kill_on_drop(true);
     xenon_host::hide_config_overrides(command.as_std_mut());
     for name in NOT_INHERITED {

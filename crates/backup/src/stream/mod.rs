@@ -43,8 +43,6 @@ pub struct StreamLimits {
     pub exit_timeout: Duration,
     /// The timeout for the next progress message of `--prepare`.
     pub prepare_idle_timeout: Duration,
-    /// The overall timeout, applied separately to copying and to preparing.
-    pub total: Duration,
 }
 
 impl Default for StreamLimits {
@@ -53,7 +51,6 @@ impl Default for StreamLimits {
             idle: Duration::from_secs(60),
             exit_timeout: Duration::from_secs(120),
             prepare_idle_timeout: Duration::from_secs(1800),
-            total: Duration::from_secs(86_400),
         }
     }
 }

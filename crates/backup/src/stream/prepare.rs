@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::child::{ToolCommand, ToolProcess, option};
 use crate::{BackupTools, StreamError, StreamLimits};
@@ -35,14 +35,10 @@ pub async fn prepare_copy(
         secret_to_redact: None,
     };
     let mut running = ToolProcess::start(tools, start)?;
-    let began = Instant::now();
     loop {
         let silent = running.silent_for() >= limits.prepare_idle_timeout;
         if silent {
             return Err(running.kill_stalled("has printed nothing", limits.prepare_idle_timeout));
-        }
-        if began.elapsed() >= limits.total {
-            return Err(running.kill_stalled("has not finished", limits.total));
         }
         tokio::select! {
             // `wait` is cancel-safe.

@@ -102,9 +102,6 @@ impl BackupSender {
     /// Returns the next bytes, or `None` at the end of the output, after which the caller must call
     /// [`BackupSender::finish`]. A timeout kills the tool.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, StreamError> {
-        if self.began.elapsed() >= self.limits.total {
-            return Err(self.running.kill_stalled("has not finished", self.limits.total));
-        }
         sleep(self.throttle_delay()).await;
         let mut chunk = vec![0; CHUNK_BYTES];
         match timeout(self.limits.idle, self.stdout.read(&mut chunk)).await {

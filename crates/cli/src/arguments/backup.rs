@@ -4,6 +4,7 @@ use super::BackupArguments;
 use clap::{Args, Subcommand};
 use jiff::{Timestamp, Zoned};
 use std::path::PathBuf;
+use std::time::Duration;
 use xenon_gtid::Gtid;
 use xenon_mysqld::Table;
 use xenon_restore::{parse_gtid, parse_time};
@@ -54,11 +55,29 @@ pub(crate) enum BackupCommand {
     /// Test a restore on a temporary server, and check every table.
     #[command(after_help = "Example:\n  xenoncli backup drill")]
     Drill(TemporaryArguments),
+    /// Delete expired backups and transactions, where the agents' credentials may not.
+    #[command(after_help = "Example:\n  xenoncli backup prune --keep 14d --from s3://bucket/shop")]
+    Prune(PruneArguments),
+    /// Let this cluster archive to a store whose cluster has run beside it, and has stopped since.
+    #[command(after_help = "Example:\n  xenoncli backup take-over")]
+    TakeOver,
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct PruneArguments {
+    /// The period that stays restorable, such as 14d. The last usable backup always stays.
+    #[arg(long, value_name = "DURATION", value_parser = period)]
+    pub(crate) keep: Duration,
+    /// Count what has expired, and delete nothing.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) store: StoreArguments,
+}
+
+#[derive(Debug, Default, Args)]
 pub(crate) struct StoreArguments {
-    /// The backup store: a directory or s3://BUCKET/PREFIX. The default is `backup.to`.
+    /// The backup store: a directory, or an s3://, gs:// or az:// URL. The default is `backup.to`.
     #[arg(long, value_name = "URL")]
     pub(crate) from: Option<String>,
     #[command(flatten)]
@@ -77,8 +96,8 @@ pub(crate) struct ReadingArguments {
 
 #[derive(Debug, Default, PartialEq, Args)]
 pub(crate) struct PointArguments {
-    /// Omit the transactions from this time on, such as 2026-11-28T10:30:00+01:00. The zone is required.
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    /// Omit the transactions from this time on, such as 2026-11-28T10:30:00+01:00 or the age 10m. A time needs its zone.
+    #[arg(long, value_name = "TIME", value_parser = zoned_age_or_time)]
     pub(crate) until: Option<Zoned>,
     /// Omit this transaction and all later ones.
     #[arg(long, value_name = "GTID", value_parser = parse_gtid, conflicts_with = "until")]
@@ -92,6 +111,12 @@ pub(crate) struct PointArguments {
     /// A directory with room for a temporary copy of the data. The default is `backup.work-dir`.
     #[arg(long, value_name = "DIR")]
     pub(crate) work_dir: Option<PathBuf>,
+    /// The temporary server's buffer pool, such as 16G. The default is 256M.
+    #[arg(long, value_name = "SIZE", value_parser = mebibytes)]
+    pub(crate) memory: Option<u32>,
+    /// The number of 4 MiB parts that are downloaded at once. The default is 3.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(crate) parallel: Option<u16>,
 }
 
 #[derive(Debug, Args)]
@@ -103,7 +128,7 @@ pub(crate) struct TemporaryArguments {
     /// The server's installation directory. The default is `mysql.basedir`, or /usr without a configuration.
     #[arg(long, value_name = "DIR")]
     pub(crate) basedir: Option<PathBuf>,
-    /// The option file with the data's page size, keyring and similar settings. The default is `mysql.defaults-file`.
+    /// The option file with the keyring, and with the settings of a backup that records none. The default is `mysql.defaults-file`.
     #[arg(long, value_name = "FILE")]
     pub(crate) defaults_file: Option<PathBuf>,
 }
@@ -116,6 +141,9 @@ pub(crate) struct DumpArguments {
     /// Make the script create the tables in this database, without their triggers.
     #[arg(long, value_name = "DB")]
     pub(crate) into: Option<String>,
+    /// Make the script create the only table under this name, without its triggers and foreign keys.
+    #[arg(long = "as", value_name = "TABLE")]
+    pub(crate) rename: Option<String>,
     /// A new file. The default is standard output.
     #[arg(long, value_name = "FILE")]
     pub(crate) to: Option<PathBuf>,
@@ -165,10 +193,28 @@ fn unquote(name: &str) -> String {
 }
 
 fn age_or_time(text: &str) -> Result<Timestamp, String> {
-    match xenon_duration::parse(text) {
-        Some(age) => Ok(Timestamp::now().checked_sub(age).unwrap_or(Timestamp::MIN)),
-        None => parse_time(text).map(|time| time.timestamp()),
-    }
+    zoned_age_or_time(text).map(|time| time.timestamp())
+}
+
+fn zoned_age_or_time(text: &str) -> Result<Zoned, String> {
+    let Some(age) = xenon_duration::parse(text) else { return parse_time(text) };
+    Ok(Timestamp::now()
+        .checked_sub(age)
+        .unwrap_or(Timestamp::UNIX_EPOCH)
+        .to_zoned(jiff::tz::TimeZone::system()))
+}
+
+fn period(text: &str) -> Result<Duration, String> {
+    let period = xenon_duration::parse(text).filter(|period| !period.is_zero());
+    period.ok_or_else(|| "expected a period above 0 with its unit, such as 14d".to_owned())
+}
+
+fn mebibytes(text: &str) -> Result<u32, String> {
+    let has_unit = !text.trim().ends_with(|last: char| last.is_ascii_digit());
+    let bytes = xenon_backup::memory_bytes(text).ok().filter(|_| has_unit);
+    bytes
+        .and_then(|bytes| u32::try_from(bytes >> 20).ok())
+        .ok_or_else(|| "expected a size such as 512M or 16G".to_owned())
 }
 
 #[cfg(test)]

@@ -84,7 +84,7 @@ pub(crate) async fn run_confirmed(
 
 /// Shows the progress of a job until it ends.
 pub(crate) async fn watch(session: &Session, output: Output, kind: JobKind) -> Outcome {
-    let (word, again) = (kind.word(), again(kind));
+    let word = kind.word();
     let mut show = JobDisplay::new(session.names().await);
     let mut heard = Instant::now();
     loop {
@@ -114,9 +114,7 @@ pub(crate) async fn watch(session: &Session, output: Output, kind: JobKind) -> O
                             JobState::Cancelled => format!("the {word} was cancelled"),
                             _ => format!("the {word} failed: {}", job.last_error),
                         };
-                        return Err(Failure::new(what).hint(format!(
-                            "to start it again, once the cause is removed: xenoncli mysql {again}"
-                        )));
+                        return Err(Failure::new(what).hint("once the cause is removed, repeat this command"));
                     }
                 }
             }
@@ -130,14 +128,6 @@ pub(crate) async fn watch(session: &Session, output: Output, kind: JobKind) -> O
             _ => {}
         }
         tokio::time::sleep(OBSERVE_INTERVAL).await;
-    }
-}
-
-fn again(kind: JobKind) -> &'static str {
-    match kind {
-        JobKind::Rebuild => "rebuildme",
-        JobKind::Backup => "backup",
-        JobKind::Restore => "restore",
     }
 }
 

@@ -79,6 +79,9 @@ impl Check<'_> {
             if bootstrap.restore_until.is_some() {
                 self.error("bootstrap.restore-until", "needs a store", format!("set {KEY}"));
             }
+            if bootstrap.restore_history.is_some() {
+                self.error("bootstrap.restore-history", "needs a store", format!("set {KEY}"));
+            }
             return;
         };
         self.store_location(KEY, store);

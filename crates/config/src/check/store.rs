@@ -5,10 +5,13 @@ use crate::Backup;
 
 impl Check<'_> {
     pub(super) fn store_location(&mut self, key: &str, location: &str) {
-        let bucket = location.strip_prefix("s3://").and_then(|rest| rest.split('/').next());
-        let is_s3 = bucket.is_some_and(|bucket| !bucket.is_empty() && !bucket.contains(['@', ':']));
-        if !is_s3 && !location.starts_with('/') {
-            self.error(key, "is not a store", "give an absolute path, or s3://bucket/prefix");
+        let path = ["s3://", "gs://", "az://"].iter().find_map(|scheme| location.strip_prefix(scheme));
+        let bucket = path.and_then(|path| path.split('/').next());
+        let is_bucket = bucket.is_some_and(|bucket| !bucket.is_empty() && !bucket.contains(['@', ':']));
+        if !is_bucket && !location.starts_with('/') {
+            let hint =
+                "give an absolute path, s3://bucket/prefix, gs://bucket/prefix or az://container/prefix";
+            self.error(key, "is not a store", hint);
         }
     }
 
@@ -18,15 +21,30 @@ impl Check<'_> {
         }
         if let Some(to) = &backup.to {
             self.store_location("backup.to", to);
-        } else if let Some(key) =
-            ["backup.every", "backup.at", "backup.drill-every"].iter().find(|key| self.gives(key))
-        {
+        } else if let Some(key) = ["backup.every", "backup.at"].iter().find(|key| self.gives(key)) {
             self.warn(key, "has no effect without a store", "set backup.to");
         }
-        if let Some(url) = &backup.s3_endpoint
-            && (url.contains('@') || !url.starts_with("https://") && !url.starts_with("http://"))
+        for (key, url) in
+            [("backup.s3-endpoint", &backup.s3_endpoint), ("backup.azure-endpoint", &backup.azure_endpoint)]
         {
-            self.error("backup.s3-endpoint", "is not a URL without a login", "write https://host:port");
+            if let Some(url) = url
+                && (url.contains('@') || !url.starts_with("https://") && !url.starts_with("http://"))
+            {
+                self.error(key, "is not a URL without a login", "write https://host:port");
+            }
+        }
+        match (backup.s3_encryption.as_deref(), &backup.s3_kms_key) {
+            (None | Some("AES256"), None) | (Some("aws:kms" | "aws:kms:dsse"), _) => {}
+            (None | Some("AES256"), Some(_)) => {
+                self.error("backup.s3-kms-key", "would not be used", "set backup.s3-encryption to aws:kms");
+            }
+            (Some(_), _) => {
+                self.error(
+                    "backup.s3-encryption",
+                    "is not a kind of encryption",
+                    "write AES256, aws:kms or aws:kms:dsse",
+                );
+            }
         }
         let has_id = backup.s3_access_key.is_some() || backup.s3_access_key_file.is_some();
         let key = match (has_id, &backup.s3_secret_key, &backup.s3_secret_key_file) {

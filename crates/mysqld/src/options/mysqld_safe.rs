@@ -22,6 +22,11 @@ impl SafeSection {
         Self(Defaults::of_safe_section(options).unwrap_or_default())
     }
 
+    /// Returns a section that only sets the server's `TZ`.
+    pub fn with_time_zone(zone: OsString) -> Self {
+        Self(Defaults { options: vec![("timezone".to_owned(), zone)] })
+    }
+
     /// Returns `--open-files-limit`, unless `[mysqld]` sets it.
     pub(crate) fn argument(&self, server: &Defaults) -> Option<String> {
         let limit = self.0.value("open_files_limit").filter(|_| !server.has("open_files_limit"))?;
@@ -31,7 +36,7 @@ impl SafeSection {
     /// Returns the environment variables for mysqld.
     pub(crate) fn environment(&self) -> impl Iterator<Item = (&'static str, OsString)> {
         let library = self.library().map(|path| ("LD_PRELOAD", OsString::from(path)));
-        let zone = self.0.value("timezone").map(|zone| ("TZ", OsString::from(zone)));
+        let zone = self.0.path("timezone").map(|zone| ("TZ", OsString::from(zone)));
         library.into_iter().chain(zone)
     }
 

@@ -4,6 +4,7 @@
 //! A damaged or unknown file is an error. `--persisted-globals-load=OFF` is no remedy: mysqld still exits on a damaged
 //! file (seen on 9.7.4), and would lose settings such as `gtid_mode`.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -39,14 +40,25 @@ pub fn persist_read_only(data_dir: &Path) -> Result<(), StartError> {
     correct_file(&data_dir.join(FILE), true).map(drop)
 }
 
-/// Returns a variable's persisted value from any group. Blocking.
+/// Returns a variable's persisted value. Blocking.
 pub(crate) fn value(data_dir: &Path, name: &str) -> Option<String> {
-    fn find<'a>(group: &'a Value, name: &str) -> Option<&'a str> {
-        let here = group.get(name).and_then(|variable| variable.get("Value").unwrap_or(variable).as_str());
-        here.or_else(|| group.as_object()?.values().find_map(|inner| find(inner, name)))
+    persisted_settings(data_dir).remove(name)
+}
+
+/// Returns the persisted variables of all groups, or none if the file cannot be read. Blocking.
+pub fn persisted_settings(data_dir: &Path) -> BTreeMap<String, String> {
+    fn collect(group: &Value, settings: &mut BTreeMap<String, String>) {
+        for (name, entry) in group.as_object().into_iter().flatten() {
+            match entry.get("Value").unwrap_or(entry).as_str() {
+                Some(value) => _ = settings.insert(name.clone(), value.to_owned()),
+                None => collect(entry, settings),
+            }
+        }
     }
-    let (text, _) = read(&data_dir.join(FILE)).ok()?;
-    find(&serde_json::from_slice(&text).ok()?, name).map(str::to_owned)
+    let text = read(&data_dir.join(FILE)).map(|(text, _)| text).unwrap_or_default();
+    let mut settings = BTreeMap::new();
+    collect(&serde_json::from_slice(&text).unwrap_or_default(), &mut settings);
+    settings
 }
 
 /// Returns the replaced values, or `None` without a file. `adds` also adds `read_only`, creating the file if necessary.

@@ -41,5 +41,6 @@ fn sample(cx: &Context, began: Instant) -> Option<Committed> {
         executed: logged_form(&server.executed),
         purged: server.purged.clone(),
         unix_ms: cx.unix_ms.saturating_sub(millis(cx.now - began) + 1),
+        server_version: server.version.to_string(),
     })
 }

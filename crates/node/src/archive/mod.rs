@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 use xenon_api::{ArchiveStatus, Reply};
 use xenon_config::Config;
 use xenon_gtid::GtidSet;
-use xenon_plan::archive::{ArchiveHold, Committed};
+use xenon_plan::archive::{ArchiveHold, Committed, logged_form};
 use xenon_plan::brief;
+use xenon_plan::observation::ServerState;
 
 /// A round may start this much early, because positions are confirmed only about once a second.
 const INTERVAL_TOLERANCE: Duration = Duration::from_millis(500);
@@ -23,6 +24,8 @@ pub(crate) struct Archive {
     leadership: Option<(u64, Instant)>,
     running: bool,
     last_round: Option<Instant>,
+    /// The time up to which a stopping leader archives before it leaves.
+    flush_unix_ms: Option<u64>,
     /// The term and the end of the archive in the last request that this node has served.
     supplied: Option<(u64, GtidSet)>,
     hold: ArchiveHold,
@@ -54,11 +57,37 @@ impl Archive {
             }
             None => ArchiveStatus { gaps: self.status.gaps, ..ArchiveStatus::default() },
         };
-        self.enabled.then(|| Box::new(ArchiveStatus { released: self.hold.is_released(), ..status }))
+        let keep_ms = Some(cx.config.backup.keep.ms);
+        self.enabled.then(|| Box::new(ArchiveStatus { released: self.hold.is_released(), keep_ms, ..status }))
+    }
+
+    /// A7: starts to archive the last commits of a stopping leader. Returns whether the stop should wait for that.
+    pub(crate) fn begin_flush(&mut self, cx: &Context, out: &mut Out) -> bool {
+        if self.enabled && cx.core.is_open_leader() && self.status.problem.is_none() {
+            self.flush_unix_ms = Some(cx.unix_ms);
+            out.act(Action::Observe);
+        }
+        self.is_flushing(cx)
+    }
+
+    /// Returns whether the archive lacks commits from before [`Archive::begin_flush`], and may still get them.
+    pub(crate) fn is_flushing(&self, cx: &Context) -> bool {
+        let is_behind = self.flush_unix_ms.is_some_and(|wanted| self.status.until_unix_ms < Some(wanted));
+        is_behind && cx.core.is_open_leader() && self.status.problem.is_none()
     }
 
     /// Starts a round if one is due and the observation confirms a position.
     pub(crate) fn on_observation(&mut self, cx: &Context, out: &mut Out, began: Instant) {
+        let is_flushing = self.is_flushing(cx);
+        let has_all =
+            |server: &ServerState| self.status.archived.contains_set(&logged_form(&server.executed));
+        let began_unix_ms = cx.unix_ms.saturating_sub(millis(cx.now - began));
+        if is_flushing
+            && self.flush_unix_ms <= Some(began_unix_ms + 1)
+            && cx.server.observed().is_some_and(has_all)
+        {
+            self.flush_unix_ms = None;
+        }
         let Some(commits) = &mut self.commits else { return };
         let term = cx.core.record().term;
         if cx.leads() && self.leadership.is_none_or(|(known, _)| known != term) {
@@ -69,7 +98,7 @@ impl Archive {
         let (Some(paths), Some(config)) = (cx.server.log_paths(), cx.core.config()) else { return };
         let interval = Duration::from_millis(cx.config.backup.archive_interval_ms);
         let is_due = self.last_round.is_none_or(|last| cx.now - last + INTERVAL_TOLERANCE >= interval);
-        if self.enabled && is_due && !self.running {
+        if self.enabled && (is_due || is_flushing) && !self.running {
             (self.running, self.last_round) = (true, Some(cx.now));
             let members = crate::purge::with_data(config, cx.core.id()).cloned().collect();
             let role = ArchiveRole::Leader { members };

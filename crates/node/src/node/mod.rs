@@ -126,7 +126,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     },
     Node::replace_closed_primary,
     |node| {
-        if node.departure.begin_leaving(&context!(node), &mut node.out) {
+        if node.departure.begin_leaving(&context!(node), &mut node.out, &mut node.archive) {
             node.switchover.on_stop(&context!(node), &mut node.out);
         }
         if node.departure.check(&context!(node), &mut node.out) {
@@ -481,7 +481,7 @@ impl Node {
             Input::Sources { own, servers } => self.members.absent.on_sources(cx, own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),
             Input::Stop => {
-                if self.departure.on_stop(cx, out) {
+                if self.departure.on_stop(cx, out, &mut self.archive) {
                     self.switchover.on_stop(cx, out);
                 }
                 self.server.retry_logins();

@@ -6,6 +6,7 @@ use xenon_api::{BlockedRepair, DonorFacts, JobPhase};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rebuild::{CopyMethod, Donor, Journal, Permit, Recipient};
+use xenon_plan::retry::Failure;
 
 /// The parameters that all phases share.
 #[derive(Debug, Clone, Default)]
@@ -138,9 +139,9 @@ pub enum PhaseOutcome {
     /// The result of either check.
     Checked(Box<Result<Admission, BlockedRepair>>),
     /// The copy is complete, or why not.
-    Copied(Result<(), String>),
+    Copied(Result<(), Failure>),
     /// The result of the verification, with the path that the old data will be moved to.
-    Verified(Result<Option<PathBuf>, String>),
+    Verified(Result<Option<PathBuf>, Failure>),
     /// The permission to discard this node's data, or the reason to wait.
     SwapChecked(Result<Permit, BlockedRepair>),
     /// The result of the swap.

@@ -133,8 +133,8 @@ impl Rebuild {
             }
             // The swap may be half done, and mysqld must not start in that state.
             PhaseOutcome::Swapped(Err(why)) => self.enter_rollback(cx, out, &why),
-            PhaseOutcome::Copied(Err(why)) | PhaseOutcome::Verified(Err(why)) => {
-                self.attempt_failed(cx, out, &why, true);
+            PhaseOutcome::Copied(Err(failure)) | PhaseOutcome::Verified(Err(failure)) => {
+                self.attempt_failed(cx, out, &failure.to_string(), failure.is_temporary());
             }
         }
         None

@@ -37,6 +37,16 @@ pub(super) fn about_store(store: &StoreStatus, unix_ms: u64) -> Vec<Warning> {
              starts automatically",
         ));
     }
+    if store.follows_upgrade && store.backups == 0 {
+        let message = "the server was upgraded, and later times cannot be restored until a backup of the new series is \
+                       complete. That backup starts automatically";
+        all.push(Code::ArchiveGap.warning(message).about("upgrade"));
+    }
+    if let Some(error) = &store.retention_error {
+        all.push(
+            Code::BackupFailing.warning(format!("no expired backup is deleted: {error}")).about("retention"),
+        );
+    }
     let overdue_ms = store.next_backup_unix_ms.map_or(0, |due| unix_ms.saturating_sub(due));
     if let Some(error) = &store.backup_error {
         all.push(

@@ -6,6 +6,7 @@ mod tests;
 
 pub use hold::ArchiveHold;
 
+use crate::store::{Header, History, is_later_series};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::{Gtid, GtidSet, Uuid, mariadb};
 
@@ -24,6 +25,9 @@ pub struct Committed {
     pub purged: GtidSet,
     /// The position includes every commit that finished before this time, in Unix milliseconds.
     pub unix_ms: u64,
+    /// The version of the leader's server. Empty if an older agent has sent the position.
+    #[serde(default)]
+    pub server_version: String,
 }
 
 /// Returns a set as binary logs show it: on MariaDB, without the UUID that stands for the term markers.
@@ -38,19 +42,54 @@ pub enum Succession {
     Continue,
     /// The leader's data differs from the archived data, so it begins a new history.
     Fork,
+    /// The leader's server is of a later series, whose statements an older backup's server may reject. It begins a new
+    /// history.
+    Upgrade,
     /// A later leader has written to the history, so this leader writes nothing.
     Deposed,
 }
 
 impl Committed {
-    /// Compares this position with the end of a history, which a leader of `term` wrote.
-    pub fn succession(&self, term: u64, archived: &GtidSet) -> Succession {
-        if term > self.term {
+    /// Compares this position with the last entry of a history.
+    pub fn succession(&self, last: &Header) -> Succession {
+        if last.term > self.term {
             Succession::Deposed
-        } else if term < self.forced_in || !self.executed.contains_set(archived) {
+        } else if last.term < self.forced_in || !self.executed.contains_set(&last.after) {
             Succession::Fork
+        } else if is_later_series(&self.server_version, &last.server_version) {
+            Succession::Upgrade
         } else {
             Succession::Continue
+        }
+    }
+
+    /// Returns the header of the entry that follows `last` and ends at `after`.
+    pub fn next_header(&self, last: &Header, after: GtidSet, complete_until_ms: u64) -> Header {
+        // A mixed cluster that fails over to its older series stays in the same history.
+        let keeps_version =
+            self.server_version.is_empty() || is_later_series(&last.server_version, &self.server_version);
+        Header {
+            number: last.number + 1,
+            term: self.term,
+            before: last.after.clone(),
+            after,
+            complete_until_ms: complete_until_ms.max(last.complete_until_ms),
+            server_version: if keeps_version { &last.server_version } else { &self.server_version }.clone(),
+            ..Header::default()
+        }
+    }
+
+    /// Returns a history that begins at this position, after the store's newest one.
+    pub fn new_history(&self, newest: Option<&History>, parent: Option<String>) -> History {
+        History {
+            id: History::id_after(newest),
+            cluster: self.cluster,
+            term: self.term,
+            parent,
+            start: self.executed.clone(),
+            unix_ms: self.unix_ms,
+            server_version: self.server_version.clone(),
+            ..History::default()
         }
     }
 }

@@ -12,15 +12,36 @@ fn position(term: u64, number: u64) -> GtidSet {
     mariadb::set_of(&format!("0-1-{}", gtid(term, number).number)).unwrap()
 }
 
+fn last(term: u64, count: u64) -> Header {
+    Header { term, after: set(count), ..Header::default() }
+}
+
+#[test]
+fn a4_a_later_server_series_begins_a_history_once() {
+    let leader = |version: &str| Committed {
+        executed: set(10),
+        server_version: version.to_owned(),
+        ..Committed::default()
+    };
+    let unknown = last(0, 10);
+    assert_eq!(leader("9.7.4").succession(&unknown), Succession::Continue);
+    let old = leader("8.4.1").next_header(&unknown, set(10), 0);
+    assert_eq!(leader("8.4.9").succession(&old), Succession::Continue);
+    assert_eq!(leader("9.7.4").succession(&old), Succession::Upgrade);
+    let upgraded = leader("9.7.4").new_history(None, None).start_header();
+    let failed_back = leader("8.4.1").next_header(&upgraded, set(10), 0);
+    assert_eq!(leader("9.7.4").succession(&failed_back), Succession::Continue);
+}
+
 #[test]
 fn a4_only_the_latest_leader_forks() {
     let leader = Committed { term: 5, executed: set(10), ..Committed::default() };
-    assert_eq!(leader.succession(4, &set(10)), Succession::Continue);
-    assert_eq!(leader.succession(4, &set(11)), Succession::Fork);
-    assert_eq!(leader.succession(6, &set(11)), Succession::Deposed);
+    assert_eq!(leader.succession(&last(4, 10)), Succession::Continue);
+    assert_eq!(leader.succession(&last(4, 11)), Succession::Fork);
+    assert_eq!(leader.succession(&last(6, 11)), Succession::Deposed);
     let forced = Committed { forced_in: 5, ..leader };
-    assert_eq!(forced.succession(4, &set(10)), Succession::Fork);
-    assert_eq!(forced.succession(5, &set(10)), Succession::Continue);
+    assert_eq!(forced.succession(&last(4, 10)), Succession::Fork);
+    assert_eq!(forced.succession(&last(5, 10)), Succession::Continue);
 }
 
 #[test]

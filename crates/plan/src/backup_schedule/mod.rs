@@ -5,15 +5,17 @@
 #[cfg(test)]
 mod tests;
 
+use crate::retry::{PAUSE_MAX, pause_after};
+use crate::store::Catalog;
 use std::collections::BTreeMap;
 
-/// The pause after the first failure. It triples with each further one.
-const RETRY_MIN_MS: u64 = 5_000;
-/// The longest pause, which also follows a cancelled backup and a failed drill.
-pub const RETRY_MAX_MS: u64 = 3_600_000;
+/// The pause after a cancelled backup and a failed drill.
+const RETRY_MAX_MS: u64 = PAUSE_MAX.as_secs() * 1000;
 /// How long a task waits for a replica, which may be restarting or catching up, before it uses the primary.
 const REPLICA_WAIT_MS: u64 = 60_000;
 const DAY_MS: u64 = 86_400_000;
+/// Intervals of several days count from 4 January 1970, so that weekly backups run on Sundays.
+const FIRST_SUNDAY_MS: u64 = 3 * DAY_MS;
 
 /// A member's suitability, best first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -120,10 +122,9 @@ impl Attempts {
     /// Records that the chosen member has refused or failed the task.
     pub fn on_failure(&mut self, now_ms: u64, error: &str) {
         let Some(id) = self.running_on.take() else { return };
-        let factor = 3_u64.saturating_pow(self.failures.values().sum());
-        self.not_before_ms = now_ms + RETRY_MIN_MS.saturating_mul(factor).min(RETRY_MAX_MS);
         self.error = Some(format!("{id}: {error}"));
         *self.failures.entry(id).or_default() += 1;
+        self.not_before_ms = now_ms + pause_after(self.failures.values().sum()).as_secs() * 1000;
     }
 
     fn choose<'a>(&mut self, now_ms: u64, workers: &'a [Worker]) -> Option<&'a Worker> {
@@ -144,9 +145,26 @@ impl Attempts {
 }
 
 /// Returns the time at which the backup after one at `last_unix_ms` is due. With `at_ms`, a time of day in UTC, the
-/// intervals count from the last occurrence of that time, so that the duration of backups does not shift the schedule.
+/// intervals count from a fixed time, so that neither the duration of backups nor an additional one shifts the schedule.
 pub fn next_due(last_unix_ms: u64, every_ms: u64, at_ms: Option<u64>) -> u64 {
     let every_ms = every_ms.max(1);
-    let into_interval = at_ms.map_or(0, |at| last_unix_ms.saturating_sub(at % DAY_MS) % DAY_MS % every_ms);
-    (last_unix_ms - into_interval).saturating_add(every_ms)
+    let into_interval = match at_ms {
+        Some(at_ms) if every_ms.is_multiple_of(DAY_MS) => {
+            (last_unix_ms % every_ms + every_ms - (FIRST_SUNDAY_MS + at_ms) % every_ms) % every_ms
+        }
+        Some(at_ms) => last_unix_ms.saturating_sub(at_ms % DAY_MS) % DAY_MS % every_ms,
+        None => 0,
+    };
+    last_unix_ms.saturating_add(every_ms - into_interval)
+}
+
+/// Returns the time at which a history's next backup is due, or `None` if it needs one at once.
+pub fn backup_due(catalog: &Catalog, every_ms: u64, at_ms: Option<u64>) -> Option<u64> {
+    let last = catalog.usable_backups().next_back()?;
+    catalog.is_current.then(|| next_due(last.info.unix_ms, every_ms, at_ms))
+}
+
+/// Returns the time at which the drill after one at `last_unix_ms` is due.
+pub fn drill_due(last_unix_ms: u64, has_failed: bool, every_ms: u64) -> u64 {
+    last_unix_ms.saturating_add(if has_failed { every_ms.min(RETRY_MAX_MS) } else { every_ms })
 }

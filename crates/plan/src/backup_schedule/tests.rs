@@ -17,7 +17,7 @@ fn starts(task: Task, workers: &[Worker]) -> Vec<(u64, usize)> {
 #[test]
 fn alternates_between_replicas_with_growing_pauses() {
     let starts = starts(Task::Backup, &workers(&[Primary, Replica, IdleReplica, Unfit]));
-    assert_eq!(starts[..4], [(0, 2), (6, 1), (22, 2), (68, 1)]);
+    assert_eq!(starts[..4], [(0, 2), (6, 1), (27, 2), (88, 1)]);
     assert_eq!(starts[9].0 - starts[8].0, 3_601);
 }
 
@@ -75,7 +75,9 @@ fn keeps_the_time_of_day() {
         (27, 24, Some(3), 51),
         (26, 24, Some(3), 27),
         (34, 6, Some(3), 39),
-        (29, 168, Some(3), 195),
+        // A backup on a Wednesday does not move the one on Sunday.
+        (150, 168, Some(3), 243),
+        (76, 168, Some(3), 243),
     ] {
         assert_eq!(next_due(ms(last), ms(every), at.map(ms)), ms(next), "{last} {every} {at:?}");
     }

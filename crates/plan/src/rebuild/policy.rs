@@ -3,12 +3,13 @@
 use crate::faults::DataDirState;
 use crate::follow::{has_diverged, lacks_purged};
 use crate::observation::ServerState;
+use crate::retry::pause_after;
 use crate::step::brief;
 use std::fmt;
 use xenon_gtid::GtidSet;
 
-/// The delay before each attempt. After the last one, an operator must act.
-const RETRY_DELAYS_S: [u64; 6] = [0, 5, 20, 60, 300, 900];
+/// After the last attempt, an operator must act.
+const AUTOMATIC_ATTEMPTS_MAX: u32 = 6;
 /// Manual rebuilds get fewer attempts, because the operator is waiting.
 const MANUAL_ATTEMPTS_MAX: u32 = 3;
 /// The free-space margin, as a minimum and a fraction, because the donor's data grows during the copy.
@@ -209,10 +210,8 @@ pub fn permit(seen: &ClusterHealth) -> Result<Permit, Denial> {
 
 /// Returns the delay in seconds before attempt `number`, counted from 1, or `None` if no attempt is left.
 pub fn retry_delay_s(number: u32, automatic: bool) -> Option<u64> {
-    if !automatic && number > MANUAL_ATTEMPTS_MAX {
-        return None;
-    }
-    RETRY_DELAYS_S.get(usize::try_from(number.checked_sub(1)?).ok()?).copied()
+    let attempts = if automatic { AUTOMATIC_ATTEMPTS_MAX } else { MANUAL_ATTEMPTS_MAX };
+    (1..=attempts).contains(&number).then(|| pause_after(number - 1).as_secs())
 }
 
 /// Returns the free space, in bytes, that a copy of this size needs.

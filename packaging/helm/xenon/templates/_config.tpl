@@ -67,6 +67,7 @@ backup.backupdir: /var/lib/mysql/data
 {{- with .Values.restore }}
 bootstrap.restore-from: {{ toJson .from }}
 bootstrap.restore-until: {{ and .from .until | toJson }}
+bootstrap.restore-history: {{ and .from .history (toString .history) | default "" | toJson }}
 {{- end }}
 {{- with .Values.backup }}
 backup.to: {{ toJson .to }}

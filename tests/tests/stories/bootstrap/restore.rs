@@ -3,7 +3,7 @@
 use super::NewNodes;
 use anyhow::{Result, ensure};
 use serde_json::json;
-use xenon_api::{JobKind, Request};
+use xenon_api::Request;
 use xenon_testkit::{Account, Fault, FaultTarget, Flavor, Sql};
 use xenon_tests::{HEALS, REBUILT, STATEMENT_TIMEOUT, Story, archive, configure};
 
@@ -124,7 +124,8 @@ async fn returns_from_its_store(flavor: Flavor) -> Result<()> {
     nodes.replace_volume(founder)?;
     story.cluster.start_agent(founder)?;
     story.wait_for_count(founder, "app.t", 5).await?;
-    ensure!(story.rebuilt(founder, REBUILT).await?.kind == JobKind::Rebuild);
+    // The status may already show the next job, a scheduled backup.
+    story.wait_for_output(founder, &["events"], "this node is rebuilt from").await?;
     ensure!(story.events(founder).await?.iter().all(|event| !event.text.contains("restoring backup")));
     ensure!(server_id(story, founder).await? != former_id, "a new volume has a new server_id");
     Ok(())

@@ -26,7 +26,7 @@ async fn load_error(cluster: &LocalCluster, stream: &[u8]) -> Result<String> {
         user: None,
         meta_dir: node.meta(),
     };
-    let options = ScratchOptions { mysqld, work: work.clone(), buffer_pool_mib: 32 };
+    let options = ScratchOptions::new(mysqld, work.clone(), 32);
     let mut load = Load::start(&options, &work.path().join("data")).await?;
     load.write(stream.to_vec()).await?;
     let result = load.finish().await;

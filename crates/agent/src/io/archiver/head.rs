@@ -2,11 +2,13 @@
 
 use super::Failure;
 use std::time::Duration;
-use xenon_archive::{Archive, Header, History, Position};
+use xenon_archive::{Archive, Claim, Header, History, Position, Predecessor, silence_ms};
 use xenon_gtid::{GtidSet, mariadb};
 use xenon_mysqld::{DiskError, gtids_before_file, log_files};
 use xenon_node::ArchiveRound;
 use xenon_plan::LogPaths;
+use xenon_plan::archive::Succession;
+use xenon_plan::store::{Takeover, TakeoverWatch};
 
 const DISK_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -20,39 +22,49 @@ pub(super) struct Head {
 
 impl Head {
     pub(super) async fn read(store: &Archive, history: &History) -> Result<Head, Failure> {
-        let start = || Header {
-            term: history.term,
-            after: history.start.clone(),
-            complete_until_ms: history.unix_ms,
-            ..Header::default()
-        };
-        let last = store.last_entry(&history.id).await?.map_or_else(start, |entry| entry.header);
+        let last =
+            store.last_entry(&history.id).await?.map_or_else(|| history.start_header(), |entry| entry.header);
         Ok(Head { store: store.clone(), history: history.id.clone(), last })
     }
+}
 
-    /// Returns the cluster's newest history. Begins one if there is none, or if the newest is `abandoned`. Another cluster
-    /// counts as stopped when it has not written for `silence_ms`.
+/// Chooses a leader's history.
+pub(super) struct HeadFinder {
+    /// This node's `backup.archive-interval`.
+    interval_ms: u64,
+    takeover: TakeoverWatch,
+}
+
+impl HeadFinder {
+    pub(super) fn new(interval_ms: u64) -> Self {
+        Self { interval_ms, takeover: TakeoverWatch::default() }
+    }
+
+    /// Returns the cluster's newest history. Begins one if there is none, or if the newest is `abandoned`.
     pub(super) async fn find(
+        &mut self,
         store: &Archive,
         round: &ArchiveRound,
-        abandoned: Option<&str>,
-        silence_ms: u64,
+        abandoned: Option<&Head>,
     ) -> Result<Head, Failure> {
         let committed = &round.committed;
+        let follows_upgrade =
+            abandoned.is_some_and(|head| committed.succession(&head.last) == Succession::Upgrade);
         let mut histories = store.histories().await?;
         loop {
-            let parent = match histories.iter().rfind(|history| history.cluster == committed.cluster) {
-                Some(own) if abandoned != Some(&own.id) => return Head::read(store, own).await,
-                Some(own) => Some(own.id.clone()),
-                None => ancestor(store, &histories, round, silence_ms).await?,
-            };
+            let (parent, overlaps_parent) =
+                match histories.iter().rfind(|history| history.cluster == committed.cluster) {
+                    Some(own) if abandoned.is_none_or(|head| head.history != own.id) => {
+                        return Head::read(store, own).await;
+                    }
+                    Some(own) => (Some(own.id.clone()), false),
+                    None => self.take_over(store, &histories, round).await?,
+                };
             let history = History {
-                id: History::id_after(histories.last()),
-                cluster: committed.cluster,
-                term: committed.term,
-                parent,
-                start: committed.executed.clone(),
-                unix_ms: committed.unix_ms,
+                interval_ms: self.interval_ms,
+                follows_upgrade,
+                overlaps_parent,
+                ..committed.new_history(histories.last(), parent)
             };
             // Another writer may take the ID first, so the stored record decides.
             store.create_history(&history).await?;
@@ -60,47 +72,58 @@ impl Head {
         }
     }
 
-    /// Returns the header of the next entry.
-    pub(super) fn next(&self, term: u64, after: GtidSet, complete_until_ms: u64) -> Header {
-        Header {
-            number: self.last.number + 1,
-            term,
-            before: self.last.after.clone(),
-            after,
-            complete_until_ms: complete_until_ms.max(self.last.complete_until_ms),
-            ..Header::default()
+    /// Checks that a new cluster may write to the store. Returns the history that its data descends from, and whether
+    /// the two clusters have run at the same time.
+    async fn take_over(
+        &mut self,
+        store: &Archive,
+        histories: &[History],
+        round: &ArchiveRound,
+    ) -> Result<(Option<String>, bool), Failure> {
+        let committed = &round.committed;
+        let predecessors = self.predecessors(store, histories, round).await?;
+        let claim = store.claim(committed.cluster).await?;
+        match self.takeover.decide(&predecessors, claim, committed.unix_ms) {
+            Takeover::Begin { parent, overlaps_parent } => Ok((parent, overlaps_parent)),
+            Takeover::Unrelated(cluster) => Err(Failure::UnrelatedCluster(cluster)),
+            Takeover::Wait(cluster) => Err(Failure::ActiveCluster(cluster)),
+            Takeover::Refused(cluster) => {
+                if claim != Some(Claim::Refused) {
+                    store.put_claim(committed.cluster, Claim::Refused).await?;
+                }
+                Err(Failure::Refused(cluster))
+            }
         }
     }
-}
 
-/// Checks that a new cluster may take over the store, and returns the history that its data descends from.
-async fn ancestor(
-    store: &Archive,
-    histories: &[History],
-    round: &ArchiveRound,
-    silence_ms: u64,
-) -> Result<Option<String>, Failure> {
-    let Some(newest) = histories.last() else { return Ok(None) };
-    let committed = &round.committed;
-    // MariaDB's GTIDs do not identify a cluster, but the logs of a restored server begin at a position of the history.
-    let origin = match mariadb::last_term(&committed.executed) {
-        Some(_) => Some(log_origin(&round.paths).await.map_err(Failure::Logs)?),
-        None => None,
-    };
-    let mut active = None;
-    for history in histories.iter().rev() {
-        let last = Head::read(store, history).await?.last;
-        let written_ms = store.idle_until_ms(&history.id, &last.after).await?.max(last.complete_until_ms);
-        if committed.unix_ms.saturating_sub(written_ms) < silence_ms {
-            active = Some(Failure::ActiveCluster(history.cluster));
+    async fn predecessors(
+        &self,
+        store: &Archive,
+        histories: &[History],
+        round: &ArchiveRound,
+    ) -> Result<Vec<Predecessor>, Failure> {
+        let executed = &round.committed.executed;
+        // MariaDB's GTIDs do not identify a cluster, but the logs of a restored server begin at a position of the history.
+        let origin = match mariadb::last_term(executed) {
+            Some(_) if !histories.is_empty() => Some(log_origin(&round.paths).await.map_err(Failure::Logs)?),
+            _ => None,
+        };
+        let mut predecessors = Vec::new();
+        for history in histories {
+            let end = store.end_of(history).await?;
+            let is_within = |origin| {
+                Position::of(origin).covers(&history.start) && Position::of(&end.after).covers(origin)
+            };
+            predecessors.push(Predecessor {
+                history: history.id.clone(),
+                cluster: history.cluster,
+                is_ancestor: executed.intersects(&end.after) && origin.as_ref().is_none_or(is_within),
+                written_ms: end.complete_until_ms,
+                silence_ms: silence_ms(self.interval_ms.max(history.interval_ms)),
+            });
         }
-        let is_within =
-            |origin| Position::of(origin).covers(&history.start) && Position::of(&last.after).covers(origin);
-        if committed.executed.intersects(&last.after) && origin.as_ref().is_none_or(is_within) {
-            return active.map_or(Ok(Some(history.id.clone())), Err);
-        }
+        Ok(predecessors)
     }
-    Err(Failure::UnrelatedCluster(newest.cluster))
 }
 
 /// Returns the position before the server's oldest binary log.

@@ -80,6 +80,11 @@ enum Failure {
     #[error("the cluster {0} still archives to backup.to; stop it, or give this cluster its own location")]
     ActiveCluster(Uuid),
     #[error(
+        "backup.to belongs to the cluster {0}, which has run beside this one; give this cluster its own location, or \
+         stop that cluster and run: xenoncli backup take-over"
+    )]
+    Refused(Uuid),
+    #[error(
         "a leader of the later term {0} has written to the archive; if this node still leads, change backup.to"
     )]
     Deposed(u64),
@@ -93,9 +98,10 @@ impl From<Failure> for ArchiveProblem {
             Failure::Store(_) => ArchiveCause::Store,
             Failure::Logs(_) | Failure::AwaitsMember => ArchiveCause::Logs,
             Failure::EncryptedLogs => ArchiveCause::EncryptedLogs,
-            Failure::UnrelatedCluster(_) | Failure::ActiveCluster(_) | Failure::Deposed(_) => {
-                ArchiveCause::OtherCluster
-            }
+            Failure::UnrelatedCluster(_)
+            | Failure::ActiveCluster(_)
+            | Failure::Refused(_)
+            | Failure::Deposed(_) => ArchiveCause::OtherCluster,
             Failure::NoThread => ArchiveCause::Other,
         };
         ArchiveProblem { cause, detail: failure.to_string() }

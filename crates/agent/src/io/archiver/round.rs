@@ -1,6 +1,6 @@
 //! A2, A3: appends pieces until the archive reaches a committed position, and handles logs that cannot continue it.
 
-use super::head::Head;
+use super::head::{Head, HeadFinder};
 use super::{Context, Failure, report};
 use futures_util::{StreamExt, stream};
 use std::sync::Arc;
@@ -11,24 +11,15 @@ use xenon_api::{Reply, Request};
 use xenon_archive::{Archive, ArchiveError, Created, Header, Location};
 use xenon_channel::ChannelError;
 use xenon_election::NodeId;
-use xenon_gtid::{GtidSet, Uuid};
+use xenon_gtid::Uuid;
 use xenon_mysqld::{LogCursor, LogPiece, Unarchived};
 use xenon_node::{ArchiveEvent, ArchiveRole, ArchiveRound};
 use xenon_plan::archive::{Committed, Discontinuity, Succession};
+use xenon_plan::store::{GapWatch, Supply};
 
-/// The time for which a leader waits for missing transactions. Later ones are not archived meanwhile.
-const SUPPLY_TIMEOUT: Duration = Duration::from_secs(60);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 const CONCURRENT_MEMBERS_MAX: usize = 16;
 const GAP_REASON: &str = "no member had these transactions in its binary logs";
-
-/// The members' answer to a request for missing transactions, from worst to best.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Supply {
-    Never,
-    Later,
-    Running,
-}
 
 /// The state that a node keeps between rounds. The store is the only durable state.
 pub(super) struct Writer {
@@ -39,19 +30,22 @@ pub(super) struct Writer {
     head: Option<((Uuid, u64), Head)>,
     store: watch::Receiver<Option<Location>>,
     cursor: LogCursor,
-    /// The oldest position that the archive has failed to reach, and the start of the wait for it.
-    awaited: Option<(GtidSet, Instant)>,
+    finder: HeadFinder,
+    gap: GapWatch,
+    began: Instant,
 }
 
 impl Writer {
     pub(super) fn new(context: Arc<Context>, event_loop: Handle) -> Writer {
         Writer {
             store: context.store.subscribe(),
+            finder: HeadFinder::new(context.config.backup.archive_interval_ms),
             context,
             event_loop,
             head: None,
             cursor: LogCursor::default(),
-            awaited: None,
+            gap: GapWatch::default(),
+            began: Instant::now(),
         }
     }
 
@@ -69,9 +63,9 @@ impl Writer {
         let mut head = match self.head.take().filter(|(known, _)| *known == leadership) {
             Some((_, head)) => head,
             None => {
-                self.awaited = None;
+                self.gap = GapWatch::default();
                 let store = Archive::open_or_create(&self.location()).await?;
-                Head::find(&store, round, None, self.silence_ms()).await?
+                self.finder.find(&store, round, None).await?
             }
         };
         let result = self.lead(&mut head, round, members).await;
@@ -85,10 +79,6 @@ impl Writer {
         self.store.borrow().clone().unwrap_or_default()
     }
 
-    fn silence_ms(&self) -> u64 {
-        self.context.config.backup.archive_interval_ms.saturating_mul(3).saturating_add(5_000)
-    }
-
     async fn lead(
         &mut self,
         head: &mut Head,
@@ -98,13 +88,13 @@ impl Writer {
         let committed = &round.committed;
         while self.read_next(head).await? {}
         loop {
-            let found = match committed.succession(head.last.term, &head.last.after) {
+            let found = match committed.succession(&head.last) {
                 Succession::Deposed => return Err(Failure::Deposed(head.last.term)),
-                Succession::Fork => Ok(Unarchived::Broken(Discontinuity::Diverged)),
+                Succession::Fork | Succession::Upgrade => Ok(Unarchived::Broken(Discontinuity::Diverged)),
                 Succession::Continue => {
                     let (history, archived) = (head.history.clone(), head.last.after.clone());
                     report(&self.context, ArchiveEvent::Advanced { history, archived }).await;
-                    self.awaited.take_if(|(awaited, _)| head.last.after.contains_set(awaited));
+                    self.gap.on_archived(&head.last.after);
                     self.cursor.find(&round.paths, &head.last.after, committed)
                 }
             };
@@ -118,10 +108,10 @@ impl Writer {
                     return Ok(Some(committed.unix_ms));
                 }
                 Ok(Unarchived::Broken(Discontinuity::Diverged)) => {
-                    *head = Head::find(&head.store, round, Some(&head.history), self.silence_ms()).await?;
-                    self.awaited = None;
+                    *head = self.finder.find(&head.store, round, Some(head)).await?;
+                    self.gap = GapWatch::default();
                 }
-                Ok(Unarchived::Pending) if self.may_wait(committed) => return Ok(None),
+                Ok(Unarchived::Pending) if self.waits(Supply::Later, committed) => return Ok(None),
                 Ok(Unarchived::Pending | Unarchived::Broken(Discontinuity::Missing)) => {
                     self.bridge(head, committed, members).await?;
                 }
@@ -158,7 +148,7 @@ impl Writer {
         let header = Header {
             transactions: piece.transactions,
             commit_us: piece.commit_us,
-            ..head.next(committed.term, piece.after.clone(), until_ms)
+            ..committed.next_header(&head.last, piece.after.clone(), until_ms)
         };
         let log = piece.into_reader().map_err(ArchiveError::from)?;
         match head.store.append_piece(&head.history, header.clone(), log).await? {
@@ -176,20 +166,16 @@ impl Writer {
         members: &[NodeId],
     ) -> Result<(), Failure> {
         let supply = self.ask_members(head, committed, members).await;
-        if supply == Supply::Running {
-            self.awaited = None;
-        }
-        if supply != Supply::Never && self.may_wait(committed) {
+        if self.waits(supply, committed) {
             return Err(Failure::AwaitsMember);
         }
-        let header = head.next(committed.term, committed.executed.clone(), committed.unix_ms);
+        let header = committed.next_header(&head.last, committed.executed.clone(), committed.unix_ms);
         head.store.append_gap(&head.history, header, GAP_REASON).await?;
         self.require_next(head).await
     }
 
-    fn may_wait(&mut self, committed: &Committed) -> bool {
-        self.awaited.get_or_insert_with(|| (committed.executed.clone(), Instant::now())).1.elapsed()
-            < SUPPLY_TIMEOUT
+    fn waits(&mut self, supply: Supply, committed: &Committed) -> bool {
+        self.gap.waits(supply, &committed.executed, self.began.elapsed().as_millis() as u64)
     }
 
     /// Advances the head by one entry, whoever wrote it. Returns whether there was one.

@@ -1,28 +1,22 @@
 //! Chooses the accounts of new or restored data. The running agent maintains the replication account.
 
-use std::net::IpAddr;
 use xenon_config::Config;
 use xenon_mysql::Administrator;
-use xenon_mysql::AdministratorRole::{Agent, Locked, Operator};
+use xenon_mysql::AdministratorRole::{Locked, Operator};
 
 const ROOT: &str = "root";
 
 /// Returns the agent's account, and the administrator if one is configured.
 pub(super) fn configured(config: &Config) -> Vec<Administrator> {
-    let (mysql, bootstrap) = (&config.mysql, &config.bootstrap);
-    let is_loopback =
-        mysql.host == "localhost" || mysql.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    // The agent falls back to TCP while the socket is missing. Its own address would not suit a rebuilt node.
-    let hosts: &[&str] = if is_loopback { &["localhost", "127.0.0.1", "::1"] } else { &["%"] };
-    let account = |user: &str, password: &str, hosts, role| Administrator {
-        user: user.to_owned(),
-        password: password.into(),
-        hosts,
-        role,
-    };
-    let mut accounts = vec![account(&mysql.admin, mysql.passwd.expose(), hosts, Agent)];
-    if let Some(password) = &bootstrap.admin_passwd {
-        accounts.push(account(&bootstrap.admin_user, password.expose(), &["%"], Operator));
+    let mut accounts = vec![xenon_restore::agent_account(config)];
+    if let Some(password) = &config.bootstrap.admin_passwd {
+        let user = config.bootstrap.admin_user.clone();
+        accounts.push(Administrator {
+            user,
+            password: password.expose().into(),
+            hosts: &["%"],
+            role: Operator,
+        });
     }
     accounts
 }

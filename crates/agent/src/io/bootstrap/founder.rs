@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use xenon_api::{JobKind, JobState};
 use xenon_archive::{Archive, ArchiveError, Location};
+use xenon_plan::store::{Founding, OwnStore};
 
 const STORE_TIMEOUT: Duration = Duration::from_secs(7);
 
@@ -18,28 +19,39 @@ pub(crate) async fn prepare_founder(context: &Arc<Context>) -> Result<(), String
 }
 
 async fn prepare(context: &Arc<Context>) -> Result<()> {
-    let Some(from) = &context.config.bootstrap.restore_from else {
-        return require_unused_store(context).await;
-    };
-    let status = status_of(context, &context.me).await?;
-    if let Some(job) = status.job {
-        ensure!(!job.is_active(), "{} is {}", context.me, job.sentence());
-        // The restored cluster had no databases.
-        if (job.kind, job.state) == (JobKind::Restore, JobState::Done) && !status.mysql.executed.is_empty() {
-            return Ok(());
-        }
+    let from = context.config.bootstrap.restore_from.as_deref();
+    if from.is_some() && has_restored(context).await? {
+        return Ok(());
     }
-    // A cluster that was once created from another store has newer data in its own.
-    let to = context.config.backup.to.as_deref();
-    if to.is_some_and(|to| to.trim_end_matches('/') != from.trim_end_matches('/')) {
-        require_unused_store(context).await?;
+    let url = context.config.backup.to.as_deref().unwrap_or_default();
+    match Founding::decide(own_store(context).await, from.is_some()) {
+        Founding::Empty => Ok(()),
+        Founding::Restore => bail!(restore::advance(context, from.unwrap_or_default())),
+        Founding::StoreIsUsed => bail!(
+            "all members are empty, but backup.to holds the data of an earlier cluster. To restore it, set \
+             bootstrap.restore-from to {url}. To start afresh, set backup.to to an unused location. Then restart the agents"
+        ),
+        Founding::StoreIsUnreadable(error) => bail!(
+            "all members are empty, and backup.to may hold the data of an earlier cluster, but cannot be read: {error}. \
+             Make {url} accessible, or change backup.to and restart the agents"
+        ),
     }
-    bail!(restore::advance(context, from))
 }
 
-async fn require_unused_store(context: &Context) -> Result<()> {
-    let Some(location) = Location::configured(&context.config.backup) else { return Ok(()) };
-    let url = location.url.clone();
+/// Returns whether this node has restored a cluster without databases. Fails while a job is running.
+async fn has_restored(context: &Context) -> Result<bool> {
+    let status = status_of(context, &context.me).await?;
+    let Some(job) = status.job else { return Ok(false) };
+    ensure!(!job.is_active(), "{} is {}", context.me, job.sentence());
+    Ok((job.kind, job.state) == (JobKind::Restore, JobState::Done) && !status.mysql.executed.is_empty())
+}
+
+async fn own_store(context: &Context) -> OwnStore {
+    let Some(location) = Location::configured(&context.config.backup) else { return OwnStore::Unused };
+    let from = context.config.bootstrap.restore_from.as_deref();
+    if from.is_some_and(|from| from.trim_end_matches('/') == location.url.trim_end_matches('/')) {
+        return OwnStore::RestoreSource;
+    }
     let has_history = isolated(Box::pin(async move {
         match Archive::open(&location).await {
             Err(ArchiveError::NoStore(_)) => Ok(false),
@@ -47,14 +59,8 @@ async fn require_unused_store(context: &Context) -> Result<()> {
         }
     }));
     match tokio::time::timeout(STORE_TIMEOUT, has_history).await.context("it does not answer").flatten() {
-        Ok(false) => Ok(()),
-        Ok(true) => bail!(
-            "all members are empty, but backup.to holds the data of an earlier cluster. To restore it, set \
-             bootstrap.restore-from to {url}. To start afresh, set backup.to to an unused location. Then restart the agents"
-        ),
-        Err(error) => bail!(
-            "all members are empty, and backup.to may hold the data of an earlier cluster, but cannot be read: {error}. \
-             Make {url} accessible, or change backup.to and restart the agents"
-        ),
+        Ok(false) => OwnStore::Unused,
+        Ok(true) => OwnStore::Used,
+        Err(error) => OwnStore::Unreadable(error.to_string()),
     }
 }

@@ -11,11 +11,13 @@ use tokio::sync::watch;
 use xenon_api::{EventKind, JobState, JobStatus, Request, RestoreOptions};
 use xenon_archive::{Archive, Location};
 use xenon_backup::ScratchGuard;
+use xenon_plan::retry::pause_after;
 use xenon_restore::{Phase, Plan, Progress, RestoredServer, Selection, Target, Workspace, parse_time};
 
 const WORK_DIR: &str = "xenon-bootstrap";
-/// The shortest pause after an attempt. A longer attempt is followed by a pause of its own length, to limit downloads.
-const RETRY_DELAY_MIN: Duration = Duration::from_secs(10);
+/// No cluster exists until the restore succeeds, so the pause stops growing after this many failures. A longer attempt
+/// is followed by a pause of its own length, to limit downloads.
+const FAILURES_COUNTED_MAX: u32 = 3;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -24,6 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct State {
     running: Option<watch::Receiver<Progress>>,
     retry_at: Option<Instant>,
+    failures: u32,
     error: Option<String>,
 }
 
@@ -58,9 +61,13 @@ async fn attempt(context: Arc<Context>, from: String, progress: watch::Sender<Pr
     let _guard = ScratchGuard(context.config.backup_work_dir().join(WORK_DIR));
     let began = Instant::now();
     let result = isolated(Box::pin(restore(Arc::clone(&context), from, progress))).await;
+    let failures = FAILURES_COUNTED_MAX.min(context.bootstrap.restore.borrow().failures + 1);
+    // A successful attempt pauses too, because the founder needs some time to see the new data.
+    let pause = pause_after(if result.is_ok() { FAILURES_COUNTED_MAX } else { failures });
     context.bootstrap.restore.send_replace(State {
         running: None,
-        retry_at: Some(Instant::now() + began.elapsed().max(RETRY_DELAY_MIN)),
+        retry_at: Some(Instant::now() + began.elapsed().max(pause)),
+        failures,
         error: result.err().map(|error| error.to_string()),
     });
 }
@@ -87,21 +94,30 @@ async fn build_backup(
     let target = until.map_or(Target::Latest, |time| Target::Until(time.timestamp()));
     let mut location = Location::new(from, &config.backup);
     location.key_file = config.restore_key_file().map(Into::into);
-    let archive = Archive::open(&location).await?;
-    let plan = Plan::new(&archive, Selection::default(), target, &workspace.logs()).await?;
+    let archive = Archive::open_for_transfers(&location).await?;
+    let mysqld = context.mysqld_options(None);
+    let selection = Selection {
+        history: config.bootstrap.restore_history.as_deref(),
+        backup: None,
+        server: xenon_mysqld::program_dialect(&mysqld.mysqld).await.ok(),
+    };
+    let mut plan = Plan::new(&archive, selection, target, &workspace.logs()).await?;
     let begins = format!("restoring backup {} of history {} from {from}", plan.backup_id(), plan.history);
     for line in [&begins].into_iter().chain(&plan.notes) {
         context.events.push(EventKind::Job, line.clone());
     }
-    let server =
-        Box::pin(RestoredServer::start(&plan, &context.mysqld_options(None), workspace, progress)).await?;
+    let server = Box::pin(RestoredServer::start(&mut plan, &mysqld.into(), workspace, progress)).await?;
+    for note in &server.notes {
+        context.events.push(EventKind::Warning, note.clone());
+    }
     server.client().set_administrators(&accounts::configured(config), REQUEST_TIMEOUT).await?;
     for (names, what) in [
         (server.prepared_xa().await?, "prepared XA transactions; commit or roll them back on the primary"),
         (
-            server.disabled_events().await?,
+            server.disabled_events.clone(),
             "disabled scheduled events; enable them on the primary with ALTER EVENT",
         ),
+        (server.missing_settings.clone(), "been written under settings that this node's options lack"),
     ] {
         if !names.is_empty() {
             context

@@ -1,6 +1,6 @@
 //! W3, W4: cleanup after a successful rebuild. Quarantines transactions that only the old data has, then removes it.
 
-use super::{CopyRequest, blocking};
+use super::{CopyRequest, JobError, blocking};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use xenon_backup::{CopyError, OldData, Swap, rebuild_dir};
@@ -26,8 +26,8 @@ pub(crate) struct Dropped {
 }
 
 /// Removes the work directory, and the old data unless it must be kept. Returns a message about anything kept.
-pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, String> {
-    rebuild_dir::remove(&order.mysqld).await.map_err(|error| error.to_string())?;
+pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, JobError> {
+    rebuild_dir::remove(&order.mysqld).await?;
     let Some(swap) = order.places.swap.clone() else { return Ok(None) };
     let of = swap.clone();
     let aside = blocking(move || {

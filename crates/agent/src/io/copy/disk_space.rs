@@ -1,6 +1,6 @@
 //! W4: disk checks for a rebuild: permissions, free space, and which disk holds the data.
 
-use super::{CopyPaths, blocking};
+use super::{CopyPaths, Result, blocking};
 use std::path::Path;
 use xenon_backup::{CopyError, Layout, rebuild_dir};
 use xenon_gtid::GtidSet;
@@ -20,7 +20,7 @@ impl CopyPaths {
 }
 
 /// Checks that the data directory can be replaced, and measures the free space. Changes nothing.
-pub(crate) async fn room(options: &MysqldOptions) -> Result<DiskSpace, String> {
+pub(crate) async fn room(options: &MysqldOptions) -> Result<DiskSpace> {
     let options = options.clone();
     blocking(move || {
         let layout = Layout::of(&options)?;

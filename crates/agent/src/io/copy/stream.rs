@@ -1,23 +1,19 @@
 //! W4: sends and receives a backup tool's output over the channel between agents, without SSH.
 
-use super::{COPY_DIR, CopyRequest, ProgressSender, QUERY_TIMEOUT, SCRATCH_MIB, blocking, logical};
-use crate::io::error_text;
+use super::runner::PROGRESS_INTERVAL;
+use super::{COPY_DIR, CopyRequest, JobError, ProgressSender, Result, SCRATCH_MIB, blocking, logical};
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
-use xenon_api::{
-    Call, DonorFacts, PATH_CALL, PATH_STREAM, PROTOCOL_VERSION, Reply, Request, Response, StreamRequest,
-    ToolFacts,
-};
+use xenon_api::{Call, PATH_CALL, PATH_STREAM, PROTOCOL_VERSION, Reply, Request, Response, StreamRequest};
 use xenon_backup::{
     BackupReceiver, BackupSender, BackupToolPaths, BackupTools, CopyPosition, Layout, ScratchOptions,
-    StreamLimits, Tool, WorkDir, find_backup_tools, logical_copy_obstacle, physical_copy_obstacle,
-    rebuild_dir,
+    StreamLimits, Tool, WorkDir, find_backup_tools, rebuild_dir,
 };
 use xenon_channel::{Bytes, Client, StreamBounds, StreamReader, StreamWriter};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, mariadb};
-use xenon_mysql::{MysqlClient, written_at};
+use xenon_mysql::written_at;
 use xenon_mysqld::MysqldOptions;
 use xenon_node::WorkProgress;
 use xenon_plan::rebuild::{BackupToolInfo, CopyMethod, server_name};
@@ -29,7 +25,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long to poll the donor until its status includes the copy's position.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 const STATUS_INTERVAL: Duration = Duration::from_millis(200);
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// A stream holds the data and the log written during the copy. Its generous limit is this multiple of the data size,
 /// plus `STREAM_EXTRA_BYTES`. A separate limit protects the disk.
 const STREAM_SIZE_FACTOR: u64 = 4;
@@ -85,51 +80,23 @@ pub(crate) async fn local_clone_obstacle(options: &MysqldOptions) -> Option<Stri
     xenon_backup::clone_obstacle(options).await
 }
 
-/// Completes a donor's facts with its size, and with the obstacle of each copy method.
-pub(crate) async fn describe_for_streams(
-    mysql_client: &MysqlClient,
-    data: &Path,
-    places: &BackupToolPaths,
-    facts: DonorFacts,
-) -> Result<DonorFacts, String> {
-    let no_tool = physical_copy_obstacle(mysql_client, CopyMethod::Xtrabackup, QUERY_TIMEOUT)
-        .await
-        .map_err(error_text)?;
-    let describe = |seen: BackupToolInfo| match no_tool.clone().map_or(seen.found, Err) {
-        Ok(version) => ToolFacts { method: seen.method, version: Some(version), lacks: String::new() },
-        Err(lacks) => ToolFacts { method: seen.method, version: None, lacks },
-    };
-    let tools = tools(places).await.into_iter().map(describe).collect();
-    let no_logical = logical_copy_obstacle(mysql_client, QUERY_TIMEOUT)
-        .await
-        .unwrap_or_else(|error| Some(error_text(error)));
-    let (data_bytes, no_clone) = match super::donor(mysql_client, data).await {
-        Ok(bytes) => (bytes, None),
-        Err(why) => (super::data_bytes(data).await?, Some(why)),
-    };
-    Ok(DonorFacts { data_bytes, no_clone, tools, logical: Some(no_logical.map_or(Ok(()), Err)), ..facts })
-}
-
 /// Receives, unpacks and prepares the copy in the work directory. Removes a partial copy on failure.
 pub(super) async fn copy(
     order: &CopyRequest,
     stream: &StreamCopyRequest,
     progress_tx: &ProgressSender,
-) -> Result<(), String> {
-    let (_, work) = rebuild_dir::open_empty(&order.mysqld).await.map_err(|error| error.to_string())?;
+) -> Result {
+    let (_, work) = rebuild_dir::open_empty(&order.mysqld).await?;
     let limits = StreamLimits::default();
     let copying = Box::pin(async {
         let Some(tool) = tool_of(stream.method) else {
             return logical::receive(&order.mysqld, stream, &work, progress_tx).await;
         };
-        let backup_tool = find_backup_tools(tool, &stream.places).await?;
+        let backup_tool = find_backup_tools(tool, &stream.places).await.map_err(JobError::Unsuitable)?;
         receive(stream, &backup_tool, &work, limits, progress_tx).await?;
         prepare(&order.mysqld, stream, &backup_tool, &work, limits, progress_tx).await
     });
-    let copied = match tokio::time::timeout(limits.total, copying).await {
-        Ok(result) => result,
-        Err(_) => Err(format!("the copy did not finish within {} s", limits.total.as_secs())),
-    };
+    let copied = copying.await;
     if copied.is_err() {
         // A failure here must not hide the first one: the next try removes leftovers first.
         if let Err(error) = rebuild_dir::kill_processes(&work).await {
@@ -149,19 +116,19 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    pub(super) async fn open(stream: &StreamCopyRequest) -> Result<Self, String> {
+    pub(super) async fn open(stream: &StreamCopyRequest) -> Result<Self> {
         let times =
             if stream.method == CopyMethod::Logical { LOGICAL_SIZE_FACTOR } else { STREAM_SIZE_FACTOR };
         let max_bytes = stream.data_bytes.saturating_mul(times).saturating_add(STREAM_EXTRA_BYTES);
         let bounds = StreamBounds { max_bytes, idle: IDLE_TIMEOUT };
         let opened =
             stream.client.open(stream.from.as_str(), PATH_STREAM, &stream.request, OPEN_TIMEOUT, bounds);
-        Ok(Self { inflow: opened.await.map_err(error_text)?, reported: Instant::now() })
+        Ok(Self { inflow: opened.await?, reported: Instant::now() })
     }
 
     /// Returns `None` only after the end mark has proved the stream's length and SHA-256.
-    pub(super) async fn next(&mut self, progress_tx: &ProgressSender) -> Result<Option<Bytes>, String> {
-        let piece = self.inflow.next().await.map_err(error_text)?;
+    pub(super) async fn next(&mut self, progress_tx: &ProgressSender) -> Result<Option<Bytes>> {
+        let piece = self.inflow.next().await?;
         if piece.is_none() || self.reported.elapsed() >= PROGRESS_INTERVAL {
             self.reported = Instant::now();
             let _ = progress_tx.send(WorkProgress::Bytes { done: self.inflow.bytes(), total: 0 }).await;
@@ -176,14 +143,13 @@ async fn receive(
     work: &WorkDir,
     limits: StreamLimits,
     progress_tx: &ProgressSender,
-) -> Result<(), String> {
+) -> Result {
     let mut incoming = Incoming::open(stream).await?;
-    let mut take = BackupReceiver::start(backup_tool, &work.path().join(COPY_DIR), work.path(), limits)
-        .map_err(error_text)?;
+    let mut take = BackupReceiver::start(backup_tool, &work.path().join(COPY_DIR), work.path(), limits)?;
     while let Some(piece) = incoming.next(progress_tx).await? {
-        take.write(&piece).await.map_err(error_text)?;
+        take.write(&piece).await?;
     }
-    take.finish().await.map_err(error_text)
+    take.finish().await.map_err(JobError::from)
 }
 
 async fn prepare(
@@ -193,18 +159,18 @@ async fn prepare(
     work: &WorkDir,
     limits: StreamLimits,
     progress_tx: &ProgressSender,
-) -> Result<(), String> {
+) -> Result {
     let line = format!(
         "S10  the stream is complete and unpacked; preparing it with {} {}",
         backup_tool.tool.word(),
         backup_tool.version
     );
     let _ = progress_tx.send(WorkProgress::Line(line)).await;
-    let memory = xenon_backup::memory_bytes(&stream.memory).map_err(error_text)?;
+    let memory = xenon_backup::memory_bytes(&stream.memory)?;
     let copy = work.path().join(COPY_DIR);
     let (mysqld, directory) = (mysqld.clone(), copy.clone());
     blocking(move || xenon_backup::Keyring::of(&mysqld)?.configure_prepare(&directory)).await?;
-    xenon_backup::prepare_copy(backup_tool, &copy, work.path(), memory, limits).await.map_err(error_text)
+    xenon_backup::prepare_copy(backup_tool, &copy, work.path(), memory, limits).await.map_err(JobError::from)
 }
 
 /// Turns the prepared copy into a data directory, and starts a server on it to verify the position that the tool
@@ -213,7 +179,7 @@ pub(super) async fn finalize_copy(
     order: &CopyRequest,
     stream: &StreamCopyRequest,
     progress_tx: &ProgressSender,
-) -> Result<GtidSet, String> {
+) -> Result<GtidSet> {
     let (options, method) = (order.mysqld.clone(), stream.method);
     let (work, copy, position) = blocking(move || {
         let layout = Layout::of(&options)?;
@@ -232,9 +198,9 @@ pub(super) async fn finalize_copy(
         Ok((work, copy, position))
     })
     .await?;
-    let position = position.map_err(error_text)?;
-    let scratch = ScratchOptions { mysqld: order.mysqld.clone(), work, buffer_pool_mib: SCRATCH_MIB };
-    let facts = xenon_backup::finalize_copy(&scratch, &copy, &position).await.map_err(error_text)?;
+    let position = position?;
+    let scratch = ScratchOptions::new(order.mysqld.clone(), work, SCRATCH_MIB);
+    let facts = xenon_backup::finalize_copy(&scratch, &copy, &position).await?;
     let line = format!(
         "S10  a server starts on the copy: {}, {} table(s), {}",
         server_name(&facts.version),
@@ -250,7 +216,7 @@ pub(super) async fn finalize_copy(
 
 /// Reconstructs the full GTID set of a MariaDB copy, whose own position covers only the last writer. Polls the donor
 /// until its status is at least as recent as the copy.
-async fn full_gtid_set(stream: &StreamCopyRequest, position: &GtidSet) -> Result<GtidSet, String> {
+async fn full_gtid_set(stream: &StreamCopyRequest, position: &GtidSet) -> Result<GtidSet> {
     let until = Instant::now() + STATUS_TIMEOUT;
     let mut later = GtidSet::new();
     while !later.contains_set(position) && Instant::now() < until {
@@ -269,10 +235,7 @@ async fn full_gtid_set(stream: &StreamCopyRequest, position: &GtidSet) -> Result
     let lacks = mariadb::without_terms(&had).subtract(&written);
     match lacks.is_empty() {
         true => Ok(written),
-        false => Err(format!(
-            "the copy lacks transactions that the donor had when it began: {}",
-            xenon_plan::brief(&lacks)
-        )),
+        false => Err(JobError::LacksTransactions(xenon_plan::brief(&lacks))),
     }
 }
 
@@ -290,15 +253,15 @@ pub(crate) async fn serve_copy(
     method: CopyMethod,
     places: BackupToolPaths,
     mut writer: StreamWriter,
-) -> Result<u64, String> {
+) -> Result<u64> {
     let sent = match tool_of(method) {
         Some(tool) => pump(&order, tool, &places, &mut writer).await,
         None => logical::send(&order, &mut writer).await,
     };
     let result = match sent {
-        Ok(bytes) => writer.finish().await.map(|()| bytes).map_err(error_text),
+        Ok(bytes) => writer.finish().await.map(|()| bytes).map_err(JobError::from),
         Err(why) => {
-            writer.fail(why.clone()).await;
+            writer.fail(why.to_string()).await;
             Err(why)
         }
     };
@@ -312,20 +275,19 @@ async fn pump(
     tool: Tool,
     places: &BackupToolPaths,
     writer: &mut StreamWriter,
-) -> Result<u64, String> {
-    let backup_tool = find_backup_tools(tool, places).await?;
-    let mut serve_copy =
-        BackupSender::start(&backup_tool, order, StreamLimits::default()).await.map_err(error_text)?;
+) -> Result<u64> {
+    let backup_tool = find_backup_tools(tool, places).await.map_err(JobError::Unsuitable)?;
+    let mut serve_copy = BackupSender::start(&backup_tool, order, StreamLimits::default()).await?;
     loop {
         let piece = tokio::select! {
-            piece = serve_copy.next() => piece.map_err(error_text)?,
+            piece = serve_copy.next() => piece?,
             // Without this branch, a silent tool would keep running after the recipient has left.
-            () = writer.hung_up() => return Err("the recipient has disconnected".to_owned()),
+            () = writer.hung_up() => return Err(JobError::RecipientLeft),
         };
         match piece {
-            Some(piece) => writer.send(Bytes::from(piece)).await.map_err(error_text)?,
+            Some(piece) => writer.send(Bytes::from(piece)).await?,
             None => break,
         }
     }
-    serve_copy.finish().await.map_err(error_text)
+    serve_copy.finish().await.map_err(JobError::from)
 }

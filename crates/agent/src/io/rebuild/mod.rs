@@ -7,11 +7,10 @@ pub(crate) use journal::{JournalFile, load};
 
 use super::copy::{self, CopyPaths, ServeRequest, StreamCopyRequest};
 use super::host::RealHost;
-use super::{Context, process};
+use super::{Context, error_text, process};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use xenon_api::{CopyMethod, DonorFacts, PROTOCOL_VERSION, Reply, Response, StreamRequest, Wanted};
 use xenon_channel::StreamWriter;
@@ -25,11 +24,10 @@ use xenon_node::{
 use xenon_plan::SqlError;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::Phase;
+use xenon_plan::retry::Failure;
 
 /// Timeout for each statement that detaches the copy from its donor.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Capacity of the progress queue.
-const QUEUE_CAPACITY: usize = 16;
 
 /// A rebuild's start time (Unix milliseconds), which identifies it, and its directories.
 type SharedPaths = Arc<Mutex<(u64, CopyPaths)>>;
@@ -50,19 +48,9 @@ impl Rebuild {
     pub(super) fn begin(&mut self, context: Arc<Context>, id: u64, work: RebuildWork, order: PhaseRequest) {
         let known = Arc::clone(&self.places);
         let task = tokio::spawn(async move {
-            let (progress_tx, mut progress) = mpsc::channel(QUEUE_CAPACITY);
             let report = |what| context.report(Input::Rebuild(Box::new(PhaseEvent { work: id, what })));
-            let mut working = std::pin::pin!(carry_out(&context, work, order, &known, progress_tx));
-            let what = loop {
-                tokio::select! {
-                    what = &mut working => break what,
-                    Some(progress) = progress.recv() => report(PhaseOutcome::Progress(progress)).await,
-                }
-            };
-            // Deliver the remaining progress reports before the result.
-            while let Ok(progress) = progress.try_recv() {
-                report(PhaseOutcome::Progress(progress)).await;
-            }
+            let phase = |progress_tx| carry_out(&context, work, order, &known, progress_tx);
+            let what = copy::run(phase, |progress| report(PhaseOutcome::Progress(progress))).await;
             report(what).await;
         });
         self.task = Some(task.abort_handle());
@@ -95,33 +83,39 @@ async fn carry_out(
         RebuildWork::CheckBackup { backup, force, cluster } => {
             PhaseOutcome::Checked(Box::new(restore::check(host, &for_copy, &backup, force, cluster).await))
         }
-        RebuildWork::Copy { own } => PhaseOutcome::Copied(match &order.journal.backup {
-            Some(backup) => copy::copy_backup(&for_copy, backup.as_ref(), &progress_tx).await,
-            None => copy::copy(&for_copy, own, &progress_tx).await,
-        }),
+        RebuildWork::Copy { own } => {
+            let copied = match &order.journal.backup {
+                Some(backup) => copy::copy_backup(&for_copy, backup.as_ref(), &progress_tx).await,
+                None => copy::copy(&for_copy, own, &progress_tx).await,
+            };
+            PhaseOutcome::Copied(copied.map_err(Failure::from))
+        }
         RebuildWork::Verify => {
-            PhaseOutcome::Verified(copy::verify(&for_copy, &progress_tx).await.map(|places| {
+            let verified = copy::verify(&for_copy, &progress_tx).await.map_err(Failure::from);
+            PhaseOutcome::Verified(verified.map(|places| {
                 let old_data = places.old_data().map(PathBuf::from);
                 *known.lock().unwrap_or_else(PoisonError::into_inner) = (began, places);
                 old_data
             }))
         }
         RebuildWork::CheckSwap(check) => PhaseOutcome::SwapChecked(admission::admit_swap(host, *check).await),
-        RebuildWork::Swap => PhaseOutcome::Swapped(copy::swap(&for_copy).await),
+        RebuildWork::Swap => PhaseOutcome::Swapped(copy::swap(&for_copy).await.map_err(error_text)),
         RebuildWork::VerifyServer => {
             let wanted = order.journal.donor.map(|donor| donor.executed).unwrap_or_default();
             // For a restore, `wanted` is the backup's own GTID set.
             let has = Some(for_copy.places.executed()).filter(|has| !has.is_empty()).unwrap_or(&wanted);
             PhaseOutcome::ServerVerified(settle(&context.mysql_client, &wanted, has).await)
         }
-        RebuildWork::RollBack => PhaseOutcome::RolledBack(copy::put_back(&for_copy).await),
-        RebuildWork::Clean => PhaseOutcome::Cleaned(copy::clean(&for_copy).await),
+        RebuildWork::RollBack => {
+            PhaseOutcome::RolledBack(copy::put_back(&for_copy).await.map_err(error_text))
+        }
+        RebuildWork::Clean => PhaseOutcome::Cleaned(copy::clean(&for_copy).await.map_err(error_text)),
         RebuildWork::Abort => {
             // Save first: removal can be slow, and an agent that is killed meanwhile must not resume the rebuild.
             let noted = journal::save(&file, kept).await;
             // Only an incomplete copy can be left; the next rebuild removes it, too.
             if let Err(error) = copy::abort_copy(&for_copy).await {
-                tracing::warn!(error, "the incomplete copy could not be removed");
+                tracing::warn!(%error, "the incomplete copy could not be removed");
             }
             PhaseOutcome::JournalSaved(noted)
         }
@@ -257,7 +251,7 @@ pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, c
             Reply::Ok(Response::Donor(Box::new(facts)))
         }
         Err(why) => Reply::refused(
-            why,
+            why.to_string(),
             "name another donor with --from; xenoncli doctor shows which nodes can be copied",
         ),
     };
@@ -284,6 +278,7 @@ pub(super) async fn serve_copy(context: Arc<Context>, donation: Donation, writer
         iops: backup.backup_iops_limits,
         throttle_mib_s,
     };
-    let result = copy::serve_copy(order, method, context.backup_tool_paths(), writer).await;
+    let result =
+        copy::serve_copy(order, method, context.backup_tool_paths(), writer).await.map_err(error_text);
     context.report(Input::CopyServed { to, result }).await;
 }

@@ -23,7 +23,7 @@ pub(super) async fn check(
         Err(why) => {
             return Err(BlockedRepair::new(
                 BlockCause::Other,
-                why,
+                why.to_string(),
                 "name a complete backup from a compatible server version",
             ));
         }

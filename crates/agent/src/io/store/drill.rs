@@ -1,6 +1,6 @@
 //! Runs a scheduled restore drill, and records its result in the store for this and later leaders.
 
-use super::{isolated, open, status_of};
+use super::{isolated, location, status_of};
 use crate::io::{Context, error_text};
 use crate::storage::events::unix_ms;
 use anyhow::Result;
@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 use xenon_api::{DrillResult, EventKind};
+use xenon_archive::Archive;
 use xenon_node::Input;
 use xenon_restore::Workspace;
 
@@ -21,7 +22,11 @@ pub(crate) async fn run(context: Arc<Context>, data_dir: Option<PathBuf>) {
 }
 
 async fn drill_and_record(context: Arc<Context>, data_dir: Option<PathBuf>) -> Result<String> {
-    let (began, archive) = (Instant::now(), open(&context).await?);
+    let began = Instant::now();
+    let archive = Archive::open_for_transfers(&location(&context)?).await?;
+    let previous: Option<DrillResult> = archive.note(NOTE).await?;
+    let passed_unix_ms =
+        previous.and_then(|it| if it.error.is_none() { Some(it.unix_ms) } else { it.passed_unix_ms });
     let cluster = status_of(&context, &context.me).await?.cluster;
     let report = xenon_restore::drill(
         &archive,
@@ -33,6 +38,7 @@ async fn drill_and_record(context: Arc<Context>, data_dir: Option<PathBuf>) -> R
     let result = DrillResult {
         node: context.me.to_string(),
         unix_ms: unix_ms(),
+        passed_unix_ms: if report.is_ok() { None } else { passed_unix_ms },
         duration_ms: began.elapsed().as_millis() as u64,
         error: report.as_ref().err().map(|error| match context.config.backup.key_file {
             // A server's error can quote rows, and notes are not encrypted.

@@ -9,16 +9,18 @@ pub(super) mod upload;
 use super::Context;
 use crate::input::Input;
 use anyhow::{Context as _, Result, anyhow, bail};
+use futures_util::StreamExt;
 use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use xenon_api::{Call, NodeStatus, PROTOCOL_VERSION, Reply, Request, Response};
-use xenon_archive::Archive;
+use xenon_archive::{Archive, Location};
 use xenon_election::NodeId;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+const CONCURRENT_MEMBERS_MAX: usize = 16;
 /// The limit on threads that a hung network file system can block.
 const BLOCKING_THREADS_MAX: usize = 16;
 
@@ -43,8 +45,21 @@ pub(crate) async fn isolated<T: Send + 'static>(
 
 /// Opens the store. Call this within [`isolated`].
 async fn open(context: &Context) -> Result<Archive> {
-    let location = context.store.borrow().clone().context("backup.to is not set")?;
-    Ok(Archive::open(&location).await?)
+    Ok(Archive::open(&location(context)?).await?)
+}
+
+fn location(context: &Context) -> Result<Location> {
+    context.store.borrow().clone().context("backup.to is not set")
+}
+
+/// Asks all members with data for their status.
+async fn member_statuses(context: &Context, own: &NodeStatus) -> Vec<(NodeId, Result<Box<NodeStatus>>)> {
+    let ids: Vec<_> = own.members.iter().filter(|it| !it.witness).map(|it| it.id.clone()).collect();
+    let answers = futures_util::stream::iter(ids).map(|id| async move {
+        let status = status_of(context, &id).await;
+        (id, status)
+    });
+    answers.buffered(CONCURRENT_MEMBERS_MAX).collect().await
 }
 
 /// Sends a request to a member, which may be this node.

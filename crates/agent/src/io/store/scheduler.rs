@@ -1,17 +1,18 @@
 //! The leader's loop: collects the members' statuses and the store's summary, and starts the tasks that
 //! [`xenon_plan::backup_schedule`] chooses.
 
-use super::{demand, drill, retention, status_of, summary};
+use super::{demand, drill, member_statuses, retention, status_of, summary};
 use crate::io::Context;
 use crate::storage::events::unix_ms;
-use futures_util::StreamExt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_api::{ArchiveCause, ArchiveStatus, NodeStatus, Request, StoreStatus};
+use xenon_archive::Audit;
 use xenon_election::NodeId;
 use xenon_node::{Input, backup_worker};
-use xenon_plan::backup_schedule::{Attempts, Fitness, RETRY_MAX_MS, Task, Worker};
+use xenon_plan::backup_schedule::{Attempts, Fitness, Task, Worker, drill_due};
+use xenon_plan::store::Disagreement;
 
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -21,7 +22,6 @@ const LIST_INTERVAL: Duration = Duration::from_secs(600);
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// A member answers after its preflight check, which measures the data directory.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-const CONCURRENT_MEMBERS_MAX: usize = 16;
 
 /// Starts the loop if this node has a store.
 pub(crate) fn start(context: &Arc<Context>) {
@@ -83,6 +83,8 @@ struct Scheduler {
     began: Instant,
     members: BTreeMap<NodeId, Member>,
     summary: StoreStatus,
+    audit: Audit,
+    retention_error: Option<String>,
     gaps_seen: u64,
     archive_fails: bool,
     /// The time of the last listing, or `None` if the store may have changed since.
@@ -99,6 +101,8 @@ impl Scheduler {
             began: Instant::now(),
             members: BTreeMap::new(),
             summary: StoreStatus { history: history.to_owned(), ..StoreStatus::default() },
+            audit: Audit::default(),
+            retention_error: None,
             gaps_seen: 0,
             archive_fails: false,
             listed: None,
@@ -116,10 +120,13 @@ impl Scheduler {
             self.listed = None;
         }
         if self.gaps_seen != archive.gaps || self.listed.is_none_or(|at| at.elapsed() > LIST_INTERVAL) {
-            match summary::read(Arc::clone(&self.context), self.summary.history.clone()).await {
-                Ok(summary) => {
-                    (self.summary, self.gaps_seen, self.listed) =
-                        (summary, archive.gaps, Some(Instant::now()))
+            match summary::read(Arc::clone(&self.context), self.summary.history.clone(), self.audit.clone())
+                .await
+            {
+                Ok(read) => {
+                    (self.summary, self.audit) = read;
+                    self.gaps_seen = archive.gaps;
+                    self.listed = Some(Instant::now());
                 }
                 Err(error) => {
                     self.publish(Some(format!("the store cannot be listed: {error}"))).await;
@@ -134,14 +141,15 @@ impl Scheduler {
     }
 
     async fn poll_members(&mut self, own: &NodeStatus) -> Vec<Worker> {
-        let ids: Vec<_> = own.members.iter().filter(|it| !it.witness).map(|it| it.id.clone()).collect();
-        let context = &self.context;
-        let answers =
-            futures_util::stream::iter(ids).map(|id| async move { (status_of(context, &id).await, id) });
-        let answers: Vec<_> = answers.buffered(CONCURRENT_MEMBERS_MAX).collect().await;
+        let answers = member_statuses(&self.context, own).await;
+        // The other reasons are normal during an upgrade, or have warnings of their own.
+        self.retention_error = match retention::agreed(&answers) {
+            Err(difference @ Disagreement::Differs(..)) => Some(difference.to_string()),
+            _ => None,
+        };
         let mut known = std::mem::take(&mut self.members);
         let tasks = |it: &Member| (it.job_started_unix_ms, it.worker.backs_up, it.worker.runs_drill);
-        for (status, id) in answers {
+        for (id, status) in answers {
             let before = known.remove(&id);
             let tasks_before = before.as_ref().map(tasks);
             let member = match (status, before) {
@@ -173,13 +181,10 @@ impl Scheduler {
     async fn start_due_task(&mut self, mut workers: Vec<Worker>) -> bool {
         let (store, now_ms) = (&self.summary, self.began.elapsed().as_millis() as u64);
         let drill_due = self.context.config.backup.drill_every.filter(|_| store.current).map(|every| {
-            store.last_drill.as_ref().map_or(0, |last| {
-                last.unix_ms.saturating_add(if last.error.is_some() {
-                    every.ms.min(RETRY_MAX_MS)
-                } else {
-                    every.ms
-                })
-            })
+            store
+                .last_drill
+                .as_ref()
+                .map_or(0, |last| drill_due(last.unix_ms, last.error.is_some(), every.ms))
         });
         let [backup_due, drill_due] =
             [store.next_backup_unix_ms.or(Some(0)), drill_due].map(|due| due.filter(|due| *due <= unix_ms()));
@@ -204,6 +209,7 @@ impl Scheduler {
         let summary = StoreStatus {
             backup_error: listing_error.or_else(|| self.backup.error().map(str::to_owned)),
             drill_error: self.drill.error().map(str::to_owned),
+            retention_error: self.retention_error.clone(),
             // Without further drills, a failure would stay in the status forever.
             last_drill: self.summary.last_drill.clone().filter(|_| drills_run),
             ..self.summary.clone()

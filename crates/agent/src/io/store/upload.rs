@@ -1,6 +1,6 @@
 //! Makes a backup in a temporary directory, uploads it once the archive covers it, and applies the retention period.
 
-use super::{isolated, open, retention, status_of};
+use super::{isolated, location, open, retention, status_of};
 use crate::io::Context;
 use crate::io::copy::{self, BackupEnd, BackupProgressReport};
 use crate::storage::events::unix_ms;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use xenon_api::{ArchiveCause, ArchiveStatus, EventKind, JobPhase, NodeStatus};
-use xenon_archive::{BackupInfo, Position};
+use xenon_archive::{Archive, BackupInfo, Position};
 use xenon_backup::{BackupRequest, WorkDir};
 
 const WORK_DIR: &str = "xenon-upload";
@@ -58,33 +58,42 @@ pub(crate) async fn back_up(
     cancel: watch::Receiver<bool>,
     progress: Progress,
 ) -> BackupEnd {
-    let history = match unless_cancelled(cancel.clone(), reach_archive(context)).await {
+    let history = match backup_step(cancel.clone(), reach_archive(context)).await {
         Ok(history) => history,
         Err(end) => return end,
     };
     let end = Box::pin(copy::take_backup(request, cancel.clone(), progress.clone())).await;
-    let BackupEnd::Done { bytes, executed, .. } = &end else { return end };
-    let info =
-        BackupInfo { history, node: context.me.to_string(), executed: executed.clone(), unix_ms: unix_ms() };
+    let BackupEnd::Done(manifest) = &end else { return end };
+    let bytes = manifest.bytes;
+    let info = BackupInfo {
+        history,
+        node: context.me.to_string(),
+        executed: manifest.gtid_executed.clone(),
+        unix_ms: unix_ms(),
+        server_version: manifest.server_version.clone(),
+    };
     let store = async {
         let _ =
             progress.send(BackupProgressReport { phase: JobPhase::AwaitArchive, done: 0, total: 0 }).await;
         await_archive(context, &info).await?;
-        let _ = progress.send(BackupProgressReport { phase: JobPhase::Upload, done: 0, total: *bytes }).await;
-        isolated(Box::pin(upload(Arc::clone(context), request.to.clone(), info, *bytes, progress))).await
+        let _ = progress.send(BackupProgressReport { phase: JobPhase::Upload, done: 0, total: bytes }).await;
+        isolated(Box::pin(upload(Arc::clone(context), request.clone(), info, bytes, progress))).await?;
+        // The backup is complete, and the next one repeats a failed deletion.
+        if let Err(error) = retention::apply(Arc::clone(context)).await {
+            context.events.push(EventKind::Warning, format!("expired backups were not deleted: {error}"));
+        }
+        Ok(())
     };
-    let stored = unless_cancelled(cancel, store).await;
+    let stored = backup_step(cancel, store).await;
     stored.err().unwrap_or(end)
 }
 
-async fn unless_cancelled<T>(
-    mut cancel: watch::Receiver<bool>,
+async fn backup_step<T>(
+    cancel: watch::Receiver<bool>,
     work: impl Future<Output = Result<T>>,
 ) -> Result<T, BackupEnd> {
-    tokio::select! {
-        result = work => result.map_err(|error| BackupEnd::Failed(error.to_string())),
-        Ok(_) = cancel.wait_for(|is_cancelled| *is_cancelled) => Err(BackupEnd::Cancelled),
-    }
+    let result = xenon_backup::unless_cancelled(cancel, work).await.ok_or(BackupEnd::Cancelled)?;
+    result.map_err(|error| BackupEnd::Failed(error.to_string()))
 }
 
 /// The statuses of this node and its leader.
@@ -168,25 +177,20 @@ fn copied(own: &NodeStatus, info: &BackupInfo) -> xenon_gtid::GtidSet {
 
 async fn upload(
     context: Arc<Context>,
-    dir: PathBuf,
+    request: BackupRequest,
     info: BackupInfo,
     total: u64,
     progress: Progress,
 ) -> Result<()> {
-    let archive = open(&context).await?;
+    let archive = Archive::open_for_transfers(&location(&context)?).await?;
     // If the queue is full, a later report replaces this one.
     let report = |done| {
         let _ = progress.try_send(BackupProgressReport { phase: JobPhase::Upload, done, total });
     };
-    let backup = archive.upload_backup(&dir, info, &report).await?;
-    ensure!(
-        archive.catalog(&backup.info.history).await?.is_usable(&backup),
-        "the backup {} was stored, but the archive lacks the transactions that follow it",
-        backup.id
-    );
-    // The backup is complete, and the next one repeats a failed deletion.
-    if let Err(error) = retention::apply(Arc::clone(&context)).await {
-        context.events.push(EventKind::Warning, format!("expired backups were not deleted: {error}"));
+    let backup = archive.upload_backup(&request.to, info, request.throttle_mib_per_s, &report).await?;
+    let catalog = archive.outline(&backup.info.history).await?;
+    match catalog.backups.into_iter().find(|stored| stored.id == backup.id).and_then(|stored| stored.defect) {
+        Some(defect) => bail!("the backup {} was stored, but {defect}", backup.id),
+        None => Ok(()),
     }
-    Ok(())
 }

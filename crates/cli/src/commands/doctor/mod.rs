@@ -50,7 +50,7 @@ pub(crate) async fn run(options: DoctorArguments, access: &Access, output: Outpu
     }
     findings.extend(compare_nodes(&answers));
     findings.extend(answers.into_iter().flat_map(|answer| answer.check_up.findings));
-    if nodes.len() == 1 {
+    if nodes.len() == 1 && !own.as_ref().is_ok_and(|status| status.cluster.is_some()) {
         let (text, hint) = match &own {
             Ok(_) => (
                 "only this node was checked: it belongs to no cluster",

@@ -14,11 +14,15 @@ pub(super) fn describe(store: &StoreStatus) -> Vec<String> {
         lines.push(format!("Gaps in the archive: {}. For all windows: xenoncli backup list", store.gaps));
     }
     if let Some(backup) = &store.last_backup {
-        let drill = store.last_drill.as_ref().map(|drill| {
-            let result = if drill.error.is_none() { "passed" } else { "FAILED" };
-            format!(" Last drill: {result} {}.", second(drill.unix_ms))
-        });
-        lines.push(format!("Last backup: {}.{}", second(backup.unix_ms), drill.unwrap_or_default()));
+        let drill = match &store.last_drill {
+            None => "No scheduled drill has proved a restore.".to_owned(),
+            Some(drill) if drill.error.is_none() => format!("Last drill: passed {}.", second(drill.unix_ms)),
+            Some(drill) => {
+                let passed = drill.passed_unix_ms.map_or("never".to_owned(), second);
+                format!("Last drill: FAILED {}. Last proved restore: {passed}.", second(drill.unix_ms))
+            }
+        };
+        lines.push(format!("Last backup: {}. {drill}", second(backup.unix_ms)));
     }
     lines
 }

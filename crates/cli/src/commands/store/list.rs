@@ -25,10 +25,7 @@ pub(super) async fn run(arguments: &StoreArguments, access: &Access, output: Out
             ("history", json!(catalog.as_ref().map(|catalog| &catalog.history.id))),
             ("histories", json!(all)),
             ("windows", list(|catalog| json!(catalog.windows))),
-            (
-                "backups",
-                list(|catalog| catalog.backups.iter().map(|backup| backup_json(catalog, backup)).collect()),
-            ),
+            ("backups", list(|catalog| catalog.backups.iter().map(backup_json).collect())),
             ("gaps", list(|catalog| json!(catalog.gaps))),
         ]));
     }
@@ -41,15 +38,17 @@ pub(super) async fn run(arguments: &StoreArguments, access: &Access, output: Out
     Ok(())
 }
 
-fn backup_json(catalog: &Catalog, backup: &Backup) -> Value {
+fn backup_json(backup: &Backup) -> Value {
     json!({
         "id": backup.id,
         "history": backup.info.history,
         "node": backup.info.node,
         "unix_ms": backup.info.unix_ms,
-        "bytes": backup.bytes(),
+        "bytes": backup.bytes,
         "gtid_executed": backup.info.executed,
-        "usable": catalog.is_usable(backup),
+        "server_version": backup.info.server_version,
+        "usable": backup.is_usable(),
+        "defect": backup.defect.as_ref().map(ToString::to_string),
     })
 }
 
@@ -74,13 +73,14 @@ fn text(catalog: &Catalog) -> String {
         ));
     }
     for backup in &catalog.backups {
-        let remark = if catalog.is_usable(backup) { "" } else { "; the archive does not continue it" };
-        lines.push(format!(
-            "backup      {}, {} MiB, from {}{remark}",
-            backup.id,
-            backup.bytes() >> 20,
-            backup.info.node
-        ));
+        let mut line = format!("backup      {}", backup.id);
+        if backup.position().is_some() {
+            line += &format!(", {} MiB, from {}", backup.bytes >> 20, backup.info.node);
+        }
+        if let Some(defect) = &backup.defect {
+            line += &format!("; {defect}");
+        }
+        lines.push(line);
     }
     lines.join("\n  ")
 }

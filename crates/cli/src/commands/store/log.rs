@@ -57,9 +57,19 @@ fn tables(entry: &LogEntry) -> Vec<String> {
 pub(super) fn lines(entries: &[LogEntry], zone: &TimeZone) -> Vec<String> {
     let line = |entry: &LogEntry| {
         let (time, kind) = (time_text(entry.time, zone), entry.statement.as_deref().unwrap_or("rows"));
+        let changes = if entry.changes.is_empty() {
+            String::new()
+        } else {
+            format!("  ({})", entry.changes.join(", "))
+        };
         printable(
-            format!("{time}  {}  {:>8} B  {kind} {}", entry.gtid, entry.bytes, tables(entry).join(", "))
-                .trim_end(),
+            format!(
+                "{time}  {}  {:>8} B  {kind} {}{changes}",
+                entry.gtid,
+                entry.bytes,
+                tables(entry).join(", ")
+            )
+            .trim_end(),
         )
     };
     entries.iter().map(line).collect()
@@ -73,6 +83,7 @@ pub(super) fn to_json(entries: &[LogEntry], zone: &TimeZone) -> Value {
             "unix_us": entry.time.as_microsecond(),
             "bytes": entry.bytes,
             "statement": entry.statement,
+            "changes": entry.changes,
             "tables": tables(entry),
         })
     };

@@ -1,7 +1,8 @@
-//! The commands that read the backup store. They run in this process, so they work when every agent is lost.
+//! The commands that use the backup store. They run in this process, so they work when every agent is lost.
 
 mod list;
 mod log;
+mod ownership;
 mod preview;
 mod progress;
 mod restore;
@@ -15,8 +16,10 @@ use crate::access::Access;
 use crate::arguments::{BackupCommand, BackupGroup};
 use crate::commands::backup;
 use crate::failure::{Failure, Outcome};
-use crate::output::Output;
+use crate::output::{self, Output};
 use crate::session::Session;
+use crate::views::Object;
+use serde_json::{Value, json};
 use xenon_api::{JobKind, Request};
 
 pub(crate) async fn run(arguments: BackupGroup, access: &Access, output: Output) -> Outcome {
@@ -42,6 +45,17 @@ pub(crate) async fn run(arguments: BackupGroup, access: &Access, output: Output)
         BackupCommand::Open(server) => temporary::open(server, access, output).await,
         BackupCommand::Extract { to, server } => temporary::extract(&to, server, access, output).await,
         BackupCommand::Drill(server) => temporary::drill(server, access, output).await,
+        BackupCommand::Prune(options) => Box::pin(ownership::prune(options, access, output)).await,
+        BackupCommand::TakeOver => Box::pin(ownership::take_over(access, output)).await,
+    }
+}
+
+fn done(output: Output, message: &str, details: Vec<(&'static str, Value)>) -> Outcome {
+    match output {
+        Output::Table => output::print(message),
+        Output::Json => output::json(&Object::new(
+            [vec![("ok", json!(true)), ("message", json!(message))], details].concat(),
+        )),
     }
 }
 

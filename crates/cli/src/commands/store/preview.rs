@@ -10,16 +10,28 @@ use crate::views::Object;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 use serde_json::json;
+use std::path::Path;
 
 /// The number of transactions that are shown on each side.
 const NEIGHBOURS: usize = 5;
 
-pub(super) async fn run(source: &Source, point: &PointArguments, output: Output) -> Outcome {
+pub(super) async fn run(
+    source: &Source,
+    point: &PointArguments,
+    basedir: Option<&Path>,
+    output: Output,
+) -> Outcome {
     let zone = point.until.as_ref().map_or_else(TimeZone::system, |time| time.time_zone().clone());
     let time = point.until.as_ref().map_or_else(Timestamp::now, Zoned::timestamp);
     let zone_name = time.to_zoned(zone.clone()).strftime("%:Q").to_string();
     workspace::using(workspace::for_reading(point.work_dir.as_deref()).await?, async |workspace| {
-        let (plan, logs) = (source.plan(point, workspace).await?, workspace.logs());
+        // A dry run also works on a host without a server.
+        let mysqld = source
+            .mysqld(basedir, None, workspace)
+            .ok()
+            .filter(|_| basedir.is_some() || source.config().is_some());
+        let plan = source.plan(point, mysqld.as_ref(), workspace).await?;
+        let logs = workspace.logs();
         let applied = plan.last_applied(NEIGHBOURS, &logs).await?;
         // Damage after the target does not affect the restore.
         let omitted = plan.first_omitted(NEIGHBOURS, &logs).await.unwrap_or_else(|error| {

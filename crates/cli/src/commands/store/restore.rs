@@ -2,6 +2,7 @@
 //!
 //! The agent never sees the target, so an agent of an older release cannot ignore it.
 
+use super::progress::Purpose;
 use super::source::Source;
 use super::{preview, progress, workspace};
 use crate::access::Access;
@@ -12,7 +13,7 @@ use crate::output::{Output, note};
 use crate::session::Session;
 use std::path::Path;
 use xenon_api::{JobKind, Request, RestoreOptions};
-use xenon_restore::Workspace;
+use xenon_restore::{Workspace, agent_account};
 
 /// Returns whether the arguments refer to a backup store rather than to one backup's directory.
 pub(crate) fn reads_store(arguments: &RestoreArguments) -> bool {
@@ -40,9 +41,10 @@ pub(crate) async fn restore(
             .hint("run the command under nohup or tmux")
             .usage());
     }
-    let source = Source::open(access, &StoreArguments { from: Some(from.clone()), reading }).await?;
+    let source =
+        Source::open_for(access, &StoreArguments { from: Some(from.clone()), reading }, &point).await?;
     if point.dry_run {
-        return preview::run(&source, &point, output).await;
+        return preview::run(&source, &point, None, output).await;
     }
     let session = Session::open_node(access).await?;
     check_node(&session, force).await?;
@@ -51,8 +53,15 @@ pub(crate) async fn restore(
     }
     let workspace = Workspace::create(&source.work_parent(&point), "xenon-restore").await?;
     let prepare = Box::pin(async {
-        let (mysqld, plan) = (source.mysqld(None, None, &workspace)?, source.plan(&point, &workspace).await?);
-        progress::make_backup(progress::start_server(&plan, &mysqld, &workspace).await?).await
+        let mysqld = source.mysqld(None, None, &workspace)?;
+        let mut plan = source.plan(&point, Some(&mysqld), &workspace).await?;
+        let server = progress::start_server(&mut plan, mysqld, &point, Purpose::Data, &workspace).await?;
+        if let Some(config) = source.config()
+            && server.admit(agent_account(config)).await?
+        {
+            note(&format!("  the account {} has got the password of mysql.passwd", config.mysql.admin));
+        }
+        progress::make_backup(server).await
     });
     if let Err(failure) = workspace::interruptible(prepare).await {
         workspace::remove(workspace).await;

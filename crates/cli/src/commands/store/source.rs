@@ -5,9 +5,9 @@ use crate::arguments::{PointArguments, StoreArguments};
 use crate::failure::{Failure, Outcome};
 use crate::output::note;
 use std::path::{Path, PathBuf};
-use xenon_archive::{Archive, Location};
+use xenon_archive::{Archive, ArchiveError, Location};
 use xenon_config::Config;
-use xenon_mysqld::{MysqldOptions, find_mysqld};
+use xenon_mysqld::{MysqldOptions, find_mysqld, program_dialect};
 use xenon_restore::{Plan, Selection, Target, Workspace};
 
 pub(super) struct Source {
@@ -22,6 +22,30 @@ pub(super) fn is_store(dir: &Path) -> bool {
 
 impl Source {
     pub(super) async fn open(access: &Access, arguments: &StoreArguments) -> Outcome<Self> {
+        Self::open_with(access, arguments, async |location| Archive::open(location).await).await
+    }
+
+    /// Opens the store for a restore, which waits for a failing store instead of starting over.
+    pub(super) async fn open_for(
+        access: &Access,
+        arguments: &StoreArguments,
+        point: &PointArguments,
+    ) -> Outcome<Self> {
+        let open = async |location: &Location| {
+            let archive = Archive::open_for_transfers(location).await?;
+            Ok(match point.parallel {
+                Some(parts) => archive.with_concurrent_parts(parts.into()),
+                None => archive,
+            })
+        };
+        Self::open_with(access, arguments, open).await
+    }
+
+    async fn open_with(
+        access: &Access,
+        arguments: &StoreArguments,
+        open: impl AsyncFnOnce(&Location) -> Result<Archive, ArchiveError>,
+    ) -> Outcome<Self> {
         let config = local_configuration(access)?;
         let settings = config.as_ref().map(|config| config.backup.clone()).unwrap_or_default();
         let url = arguments.from.as_ref().or(settings.to.as_ref()).ok_or_else(|| {
@@ -31,16 +55,30 @@ impl Source {
         let mut location = Location::new(url, &settings);
         location.key_file = arguments.reading.key_file.clone().or(location.key_file);
         Ok(Self {
-            archive: Box::pin(Archive::open(&location)).await?,
+            archive: Box::pin(open(&location)).await?,
             history: arguments.reading.history.clone(),
             config,
         })
     }
 
-    pub(super) async fn plan(&self, point: &PointArguments, workspace: &Workspace) -> Outcome<Plan<'_>> {
+    pub(super) fn config(&self) -> Option<&Config> {
+        self.config.as_ref()
+    }
+
+    pub(super) async fn plan(
+        &self,
+        point: &PointArguments,
+        mysqld: Option<&MysqldOptions>,
+        workspace: &Workspace,
+    ) -> Outcome<Plan<'_>> {
+        let server = match mysqld {
+            Some(mysqld) => program_dialect(&mysqld.mysqld).await.ok(),
+            None => None,
+        };
         let until = point.until.as_ref().map(|time| Target::Until(time.timestamp()));
         let target = until.or(point.before.map(Target::Before)).unwrap_or(Target::Latest);
-        let selection = Selection { history: self.history.as_deref(), backup: point.backup.as_deref() };
+        let selection =
+            Selection { history: self.history.as_deref(), backup: point.backup.as_deref(), server };
         let plan = Box::pin(Plan::new(&self.archive, selection, target, &workspace.logs())).await?;
         plan.notes.iter().for_each(|text| note(&format!("  {text}")));
         if target != Target::Latest && !point.dry_run {

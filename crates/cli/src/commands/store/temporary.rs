@@ -1,45 +1,39 @@
 //! `backup dump`, `open`, `extract` and `drill`: use a temporary server, and leave the cluster alone.
 
+use super::progress::Purpose;
 use super::source::Source;
-use super::{preview, progress, workspace};
+use super::{done, preview, progress, workspace};
 use crate::access::Access;
 use crate::arguments::{DumpArguments, TemporaryArguments};
 use crate::failure::{Failure, Outcome};
-use crate::output::{self, Output, note};
-use crate::views::Object;
-use serde_json::{Value, json};
+use crate::output::{Output, note};
+use serde_json::json;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
+use xenon_backup::{DumpRequest, dump_tables};
 use xenon_restore::{Plan, RestoreError, RestoredServer, Workspace};
 
 async fn with_server(
     arguments: &TemporaryArguments,
     access: &Access,
     output: Output,
+    purpose: Purpose,
     work: impl AsyncFnOnce(RestoredServer, &Plan<'_>, &Workspace) -> Outcome,
 ) -> Outcome {
     let TemporaryArguments { store, point, basedir, defaults_file } = arguments;
-    let source = Source::open(access, store).await?;
+    let source = Source::open_for(access, store, point).await?;
     if point.dry_run {
-        return preview::run(&source, point, output).await;
+        return preview::run(&source, point, basedir.as_deref(), output).await;
     }
     let workspace = Workspace::create(&source.work_parent(point), "xenon-temp").await?;
     workspace::using(workspace, async |workspace| {
         let mysqld = source.mysqld(basedir.as_deref(), defaults_file.as_deref(), workspace)?;
-        let plan = source.plan(point, workspace).await?;
-        work(progress::start_server(&plan, &mysqld, workspace).await?, &plan, workspace).await
+        let mut plan = source.plan(point, Some(&mysqld), workspace).await?;
+        let server = progress::start_server(&mut plan, mysqld, point, purpose, workspace).await?;
+        work(server, &plan, workspace).await
     })
     .await
-}
-
-fn done(output: Output, message: &str, details: Vec<(&'static str, Value)>) -> Outcome {
-    match output {
-        Output::Table => output::print(message),
-        Output::Json => output::json(&Object::new(
-            [vec![("ok", json!(true)), ("message", json!(message))], details].concat(),
-        )),
-    }
 }
 
 /// Checks that `path` is unused, and returns its directory.
@@ -52,20 +46,29 @@ fn parent_of_new(path: &Path) -> Outcome<PathBuf> {
 }
 
 pub(super) async fn dump(arguments: DumpArguments, access: &Access, output: Output) -> Outcome {
-    let DumpArguments { table, into, to, server } = arguments;
+    let DumpArguments { table, into, rename, to, server } = arguments;
+    if rename.is_some() && !matches!(table.as_slice(), [(_, name)] if name != "*") {
+        return Err(Failure::new("--as needs exactly one table")
+            .hint("--into moves several to another database")
+            .usage());
+    }
+    let request = DumpRequest { tables: &table, into: into.as_deref(), rename: rename.as_deref() };
     if output == Output::Json && to.is_none() && !server.point.dry_run {
         return Err(Failure::new("--output json needs --to for the SQL").usage());
     }
     // The file gets its name only when it is complete.
     let file =
         to.as_deref().map(parent_of_new).transpose()?.map(tempfile::NamedTempFile::new_in).transpose()?;
-    with_server(&server, access, output, async |server, _, _| {
+    with_server(&server, access, output, Purpose::Data, async |server, _, _| {
         let write = async |out: &mut dyn Write| -> Outcome<u64> {
             let mut out = BufWriter::new(out);
-            let rows =
-                Box::pin(xenon_backup::dump_tables(server.client(), &table, into.as_deref(), &mut out)).await;
+            let dumped = Box::pin(dump_tables(server.client(), request, &mut out)).await;
             out.flush()?;
-            Ok(rows.map_err(RestoreError::Copy)?)
+            let dumped = dumped.map_err(RestoreError::Copy)?;
+            for object in &dumped.omitted {
+                note(&format!("  the dump omits {object}"));
+            }
+            Ok(dumped.rows)
         };
         let Some((mut file, to)) = file.zip(to) else {
             note(&format!("  dumped {} row(s)", write(&mut std::io::stdout()).await?));
@@ -80,7 +83,7 @@ pub(super) async fn dump(arguments: DumpArguments, access: &Access, output: Outp
 }
 
 pub(super) async fn open(arguments: TemporaryArguments, access: &Access, output: Output) -> Outcome {
-    with_server(&arguments, access, output, async |server, plan, _| {
+    with_server(&arguments, access, output, Purpose::Data, async |server, plan, _| {
         let stop = workspace::stop_signal()?;
         let message = format!(
             "the temporary server runs until you press Ctrl-C; connect with:\n  mysql --defaults-file={}",
@@ -109,7 +112,7 @@ pub(super) async fn extract(
 ) -> Outcome {
     let parent = parent_of_new(to)?;
     arguments.point.work_dir = Some(parent.clone());
-    with_server(&arguments, access, output, async |server, plan, workspace| {
+    with_server(&arguments, access, output, Purpose::Data, async |server, plan, workspace| {
         progress::make_backup(server).await?;
         std::fs::rename(workspace.backup(), to)?;
         xenon_host::sync_dir(&parent)?;
@@ -121,7 +124,7 @@ pub(super) async fn extract(
 
 pub(super) async fn drill(arguments: TemporaryArguments, access: &Access, output: Output) -> Outcome {
     let begun = Instant::now();
-    with_server(&arguments, access, output, async |server, plan, _| {
+    with_server(&arguments, access, output, Purpose::Drill, async |server, plan, _| {
         let (backup, tables) = (plan.backup_id(), server.check_tables().await?);
         let message = format!(
             "the drill passed in {:.1} s: restored backup {backup}, replayed {} transaction(s), checked {tables} table(s)",

@@ -1,0 +1,88 @@
+//! Writes an SQL script for the `mysql` client, and proves it by running its statements on the dumped server.
+
+use std::io::Write;
+use std::path::Path;
+
+use xenon_mysql::literal::quoted;
+use xenon_plan::SqlError;
+
+use super::connection::Connection;
+use super::rows::TableCheck;
+use super::table::Sink;
+use crate::CopyError;
+
+/// Needs a privilege on MySQL, so a script has it only for a table that cannot be created otherwise.
+const NOT_STRICT: &str = "SET innodb_strict_mode = 0";
+
+pub(super) struct Script<'a> {
+    out: &'a mut dyn Write,
+    /// A session in an empty schema of the dumped server.
+    pub(super) trial: Connection,
+    /// The checks that have failed. The script is finished regardless, so that an operator can correct it.
+    pub(super) differences: Vec<String>,
+}
+
+impl<'a> Script<'a> {
+    pub(super) fn new(out: &'a mut dyn Write, trial: Connection) -> Self {
+        Self { out, trial, differences: Vec::new() }
+    }
+
+    pub(super) async fn create_table(&mut self, sql: Vec<u8>) -> Result<(), CopyError> {
+        match self.trial.run(&sql).await {
+            Err(SqlError::Server { .. }) => {
+                self.statement(NOT_STRICT.into()).await?;
+                self.statement(sql).await
+            }
+            created => {
+                created?;
+                self.write_statement(&sql)
+            }
+        }
+    }
+
+    /// Makes the import run `sql` unless `condition` is true. A condition that fails counts as false.
+    pub(super) fn unless(&mut self, condition: &str, sql: &str) -> Result<(), CopyError> {
+        let lines = format!(
+            "SET @xenon_sql = {};\nSET @xenon_sql = IF({condition}, 'DO 0', @xenon_sql);\n\
+             PREPARE xenon_sql FROM @xenon_sql;\nEXECUTE xenon_sql;\n",
+            quoted(sql)
+        );
+        self.write(&[lines.as_bytes()])
+    }
+
+    /// Makes all later statements fail unless `condition` is true. An interactive client continues after an error.
+    pub(super) fn require(&mut self, condition: &str) -> Result<(), CopyError> {
+        self.unless(condition, "SET SESSION TRANSACTION READ ONLY")
+    }
+
+    /// Escapes two bytes of string literals: the client rejects NUL, and drops a carriage return before a line feed.
+    pub(super) fn write_statement(&mut self, sql: &[u8]) -> Result<(), CopyError> {
+        for part in sql.split_inclusive(|byte| matches!(byte, 0 | b'\r')) {
+            match part {
+                [text @ .., 0] => self.write(&[text, b"\\0"])?,
+                [text @ .., b'\r'] => self.write(&[text, b"\\r"])?,
+                text => self.write(&[text])?,
+            }
+        }
+        self.write(&[b";\n"])
+    }
+
+    pub(super) fn write(&mut self, parts: &[&[u8]]) -> Result<(), CopyError> {
+        let written = parts.iter().try_for_each(|part| self.out.write_all(part));
+        written.map_err(|error| CopyError::io("cannot write", Path::new("the dump"), error))
+    }
+}
+
+impl Sink for Script<'_> {
+    async fn statement(&mut self, sql: Vec<u8>) -> Result<(), CopyError> {
+        self.write_statement(&sql)?;
+        Ok(self.trial.run(sql).await?)
+    }
+
+    async fn check(&mut self, check: TableCheck) -> Result<(), CopyError> {
+        if let Some(difference) = check.difference(&mut self.trial).await? {
+            self.differences.push(format!("{}: {difference}", self.trial.what));
+        }
+        Ok(())
+    }
+}
