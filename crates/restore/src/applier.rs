@@ -9,7 +9,7 @@ use xenon_binlog::{Statement, Transaction, TransactionKind};
 use xenon_dialect::Dialect;
 use xenon_mysql::MysqlClient;
 use xenon_mysql::link::text;
-use xenon_mysql::literal::{identifier, quoted};
+use xenon_mysql::literal::identifier;
 use xenon_mysqld::Table;
 
 use crate::error::Result;
@@ -59,6 +59,8 @@ impl Mode {
 pub(crate) struct Applier<'a> {
     client: &'a MysqlClient,
     mode: Option<Mode>,
+    /// The tables that the current mode ignores, as MariaDB's channel takes them.
+    pub(crate) mariadb_filter: String,
     /// Every table whose rows the applier has ignored.
     pub(crate) ignored: BTreeSet<Table>,
 }
@@ -68,7 +70,8 @@ impl<'a> Applier<'a> {
         // The backup of a replica has that replica's channels, but not their relay logs.
         let reset = |dialect: &Dialect| format!("RESET {} ALL", dialect.keywords().replica);
         client.query_once("removing the backup's replication channels", reset, STATEMENT_TIMEOUT).await?;
-        Ok(Self { client, mode: None, ignored: memory_tables(client).await?.into_iter().collect() })
+        let ignored = memory_tables(client).await?.into_iter().collect();
+        Ok(Self { client, mode: None, mariadb_filter: String::new(), ignored })
     }
 
     /// A MEMORY table that is created later gets all of its rows from the replay, unless it follows one from the backup.
@@ -86,6 +89,8 @@ impl<'a> Applier<'a> {
             tables = memory_tables(self.client).await?;
         }
         self.client.query_once(WHAT, |dialect| settings(dialect, mode, &tables), STATEMENT_TIMEOUT).await?;
+        let names: Vec<_> = tables.iter().map(|(schema, name)| format!("{schema}.{name}")).collect();
+        self.mariadb_filter = names.join(",");
         self.ignored.extend(tables);
         Ok(())
     }
@@ -98,8 +103,8 @@ async fn memory_tables(client: &MysqlClient) -> Result<Vec<Table>> {
 
 fn settings(dialect: &Dialect, mode: Mode, ignored: &[Table]) -> String {
     if dialect.is_mariadb() {
-        let names: Vec<_> = ignored.iter().map(|(schema, name)| format!("{schema}.{name}")).collect();
-        return format!("SET GLOBAL replicate_ignore_table = {}", quoted(&names.join(",")));
+        // The channel gets its filter when it is created.
+        return "DO 0".to_owned();
     }
     let names: Vec<_> =
         ignored.iter().map(|(schema, name)| format!("{}.{}", identifier(schema), identifier(name))).collect();

@@ -47,7 +47,7 @@ pub(crate) async fn replay(
                     )));
                 }
                 applier.set_mode(batch.mode).await?;
-                Box::pin(apply(batch, server, workspace)).await?;
+                Box::pin(apply(batch, &applier.mariadb_filter, server, workspace)).await?;
                 applied += batch.transactions;
                 progress.send_modify(|progress| progress.done += batch.piece_bytes);
             }
@@ -61,13 +61,13 @@ pub(crate) async fn replay(
     Ok((applied, applier.ignored))
 }
 
-async fn apply(batch: &Batch, server: &Scratch, workspace: &Workspace) -> Result {
+async fn apply(batch: &Batch, mariadb_filter: &str, server: &Scratch, workspace: &Workspace) -> Result {
     let files = control(server).await?.rescue_files(STATEMENT_TIMEOUT).await?;
     install(&batch.path, &files, server.data()).await?;
     // The server deletes the file once it is applied.
     let length = async || tokio::fs::metadata(files.file(1)).await.ok().map(|file| file.len());
     let written = length().await;
-    control(server).await?.start_rescue_applier(&files, STATEMENT_TIMEOUT).await?;
+    control(server).await?.start_rescue_applier(&files, Some(mariadb_filter), STATEMENT_TIMEOUT).await?;
     if length().await.is_some_and(|bytes| Some(bytes) < written) {
         return Err(RestoreError::Replay(
             "the server truncated a relay log that it considers damaged".to_owned(),

@@ -37,6 +37,15 @@ impl ColumnInfo {
     }
 }
 
+/// The place of a table's rows.
+pub(super) enum RowSource {
+    Own,
+    /// The members of a MERGE table, which are all in its schema.
+    SameSchema,
+    /// Tables of another schema or server.
+    Elsewhere,
+}
+
 pub(super) struct Definition {
     /// The `CREATE TABLE` statement.
     pub(super) sql: Vec<u8>,
@@ -99,6 +108,26 @@ impl Definition {
 
     pub(super) fn lines(&self) -> impl Iterator<Item = &[u8]> {
         self.sql.split(|byte| *byte == b'\n')
+    }
+
+    pub(super) fn row_source(&self) -> RowSource {
+        let options = self.lines().find_map(|line| line.strip_prefix(b") ENGINE=")).unwrap_or_default();
+        let engine = options.split(|byte| *byte == b' ').next().unwrap_or_default().to_ascii_uppercase();
+        match engine.as_slice() {
+            b"MRG_MYISAM" if find(options, b"`.`").is_none() => RowSource::SameSchema,
+            b"MRG_MYISAM" | b"FEDERATED" | b"SPIDER" | b"CONNECT" => RowSource::Elsewhere,
+            _ => RowSource::Own,
+        }
+    }
+
+    /// Returns the parenthesized conditions of the checks that a loaded row must pass.
+    pub(super) fn enforced_checks(&self) -> impl Iterator<Item = &[u8]> {
+        let constraints = self.lines().filter(|line| line.starts_with(CONSTRAINT));
+        constraints.filter_map(|line| {
+            let rest = after_identifier(&line[CONSTRAINT.len() - 1..]).strip_prefix(b" CHECK ")?;
+            let condition = parenthesized(rest)?;
+            find(&rest[condition.len()..], b"NOT ENFORCED").is_none().then_some(condition)
+        })
     }
 
     /// Returns the statement for another quoted name.

@@ -1,4 +1,4 @@
-//! Values that the recipient computes again: generated columns, and the indexes on them.
+//! Values that the recipient computes again: generated columns, the indexes on them, and checks.
 //!
 //! An expression over a TIMESTAMP depends on the zone of the session that wrote the row. Such a row is therefore loaded
 //! under the offset that the donor's zone has at that time. Unlike a zone, an offset has no ambiguous hour, and means the
@@ -64,7 +64,7 @@ pub(super) async fn row_offset(
 ) -> Result<Option<String>, CopyError> {
     let generated = definition.columns.iter().filter_map(|column| definition.generation(column));
     let functional = definition.lines().filter(|line| is_functional_key(line));
-    let expressions: Vec<_> = generated.chain(functional).collect();
+    let expressions: Vec<_> = generated.chain(functional).chain(definition.enforced_checks()).collect();
     let is_used =
         |column: &&ColumnInfo| expressions.iter().any(|text| find(text, column.name.as_bytes()).is_some());
     let used = definition.columns.iter().filter(|column| column.data_type == "timestamp").filter(is_used);
@@ -89,7 +89,7 @@ fn is_functional_key(line: &[u8]) -> bool {
     is_key && (find(line, b"((").is_some() || find(line, b",(").is_some())
 }
 
-/// Counts the stored values and the indexes that differ from their expression in this zone.
+/// Counts the stored values and the indexes that differ from their expression in this zone, and the failing checks.
 async fn mismatches(
     connection: &mut Connection,
     zone: &str,
@@ -109,6 +109,13 @@ async fn mismatches(
         connection
             .for_each(&format!("SELECT {} <=> {expression} FROM {table}", column.name), compare)
             .await?;
+    }
+    for condition in definition.enforced_checks().filter_map(|condition| str::from_utf8(condition).ok()) {
+        let violation = async |_| {
+            count += 1;
+            Ok(())
+        };
+        connection.for_each(&format!("SELECT 1 FROM {table} WHERE NOT {condition}"), violation).await?;
     }
     for index in indexes {
         let computed = RowFormat::compared(format!("{table} USE INDEX ()"), &index.columns);

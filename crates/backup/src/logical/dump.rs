@@ -12,7 +12,7 @@ use xenon_mysql::literal::{identifier, quoted};
 
 use super::catalog::{self, Table};
 use super::connection::{Connection, Server, bytes, strings};
-use super::definition::Definition;
+use super::definition::{Definition, RowSource};
 use super::script::Script;
 use super::table::export_content;
 use crate::CopyError;
@@ -59,7 +59,7 @@ pub struct Dumped {
 ///
 /// # Errors
 /// Nothing is written if a table does not exist. If an import would change data, the script is complete, and the error
-/// names the columns.
+/// names the cause.
 pub async fn dump_tables(
     client: &MysqlClient,
     request: DumpRequest<'_>,
@@ -72,9 +72,9 @@ pub async fn dump_tables(
     let stamp = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
     let temporary = format!("xenon_import_{stamp:x}");
     let mut trial = server.connect().await?;
-    trial
-        .run(format!("CREATE DATABASE {temporary}; USE {temporary}; {SESSION}, innodb_strict_mode = 1"))
-        .await?;
+    trial.run(format!("CREATE DATABASE {temporary}; USE {temporary}; {SESSION}")).await?;
+    // The checks compare the stored bytes, as the source's session reads them.
+    trial.run("SET innodb_strict_mode = 1, character_set_results = binary").await?;
 
     let mut script = Script::new(out, trial);
     script.write_statement(SESSION.as_bytes())?;
@@ -122,7 +122,8 @@ async fn resolve(
         }
         let found = catalog::tables(connection, &filter).await?;
         if found.is_empty() {
-            let why = "no such table exists at this point; xenoncli backup log shows when it was created and dropped";
+            let why = "no such table exists at this point, and views are not dumped; xenoncli backup log shows when a \
+                       table was created and dropped";
             return Err(CopyError::impossible(&connection.what, why));
         }
         for table in found {
@@ -137,6 +138,21 @@ async fn resolve(
                 }
                 None => tables.push(table),
             }
+        }
+    }
+    for table in &tables {
+        // The definition omits the schema of a MERGE table's members if it is the table's own.
+        connection.run(format!("USE {}", table.schema)).await?;
+        let definition = Definition::read(connection, &table.name).await?;
+        let is_alias = match definition.row_source() {
+            RowSource::Own => false,
+            RowSource::SameSchema => request.rename.is_some(),
+            RowSource::Elsewhere => request.rename.is_some() || request.into.is_some(),
+        };
+        if is_alias {
+            let why = "its rows are in other tables, so under another name it would read and change the live ones; \
+                       dump those tables instead";
+            return Err(CopyError::impossible(&format!("dumping {}", table.name), why));
         }
     }
     for table in tables.iter().filter(|table| table.is_versioned) {
@@ -168,7 +184,7 @@ async fn dump_table(
     }
     script.create_table(definition.renamed(temporary)).await?;
     let rows = export_content(connection, table, &definition, temporary, script).await?;
-    script.trial.run(format!("DROP TABLE {temporary}")).await?;
+    script.end_trial(temporary).await?;
 
     // A MERGE table counts the rows of others.
     if rows > 0 {

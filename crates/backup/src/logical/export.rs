@@ -19,7 +19,7 @@ use super::table::{Sink, export_content};
 use super::worker::{Worker, cancelled};
 use crate::{CopyError, StreamLimits};
 
-const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(80);
 const CHUNK_BYTES: usize = 64 << 10;
 /// Small non-transactional tables fit into the queue, so their locks do not depend on the recipient's speed.
 const QUEUED_CHUNKS_MAX: usize = 256;

@@ -77,7 +77,8 @@ async fn load(
     let mut connection = server.connect().await?;
     connection.run(NO_CHECKS).await?;
     if !server.dialect.has_initialize() {
-        connection.run("CREATE DATABASE IF NOT EXISTS performance_schema CHARACTER SET utf8").await?;
+        // Under another collation, the views of `sys` cannot be created (seen on MariaDB 11.8).
+        connection.run("CREATE DATABASE IF NOT EXISTS performance_schema COLLATE utf8mb3_general_ci").await?;
     }
     let mut loader = Loader {
         connection,

@@ -20,11 +20,19 @@ pub(super) struct Script<'a> {
     pub(super) trial: Connection,
     /// The checks that have failed. The script is finished regardless, so that an operator can correct it.
     pub(super) differences: Vec<String>,
+    /// The server has refused a statement of the current table.
+    has_failed: bool,
 }
 
 impl<'a> Script<'a> {
     pub(super) fn new(out: &'a mut dyn Write, trial: Connection) -> Self {
-        Self { out, trial, differences: Vec::new() }
+        Self { out, trial, differences: Vec::new(), has_failed: false }
+    }
+
+    /// Drops the trial's copy of the current table.
+    pub(super) async fn end_trial(&mut self, table: &str) -> Result<(), CopyError> {
+        self.has_failed = false;
+        Ok(self.trial.run(format!("DROP TABLE IF EXISTS {table}")).await?)
     }
 
     pub(super) async fn create_table(&mut self, sql: Vec<u8>) -> Result<(), CopyError> {
@@ -76,10 +84,21 @@ impl<'a> Script<'a> {
 impl Sink for Script<'_> {
     async fn statement(&mut self, sql: Vec<u8>) -> Result<(), CopyError> {
         self.write_statement(&sql)?;
-        Ok(self.trial.run(sql).await?)
+        match self.trial.run(sql).await {
+            Err(SqlError::Server { .. }) if self.has_failed => {}
+            Err(error @ SqlError::Server { .. }) => {
+                self.has_failed = true;
+                self.differences.push(error.to_string());
+            }
+            outcome => outcome?,
+        }
+        Ok(())
     }
 
     async fn check(&mut self, check: TableCheck) -> Result<(), CopyError> {
+        if self.has_failed {
+            return Ok(());
+        }
         if let Some(difference) = check.difference(&mut self.trial).await? {
             self.differences.push(format!("{}: {difference}", self.trial.what));
         }

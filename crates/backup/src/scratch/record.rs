@@ -40,7 +40,8 @@ const HOST_SETTINGS: &str = "\
     *memory_limit max_session_mem_used default_tmp_storage_engine \
     \
     sql_* autocommit completion_type transaction_* tx_* *_timeout max_execution_time max_statement_time max_join_size \
-    foreign_key_checks unique_checks enforce_storage_engine auto_increment_* *time_zone";
+    foreign_key_checks unique_checks enforce_storage_engine auto_increment_* *time_zone \
+    character_set_client character_set_connection character_set_results collation_connection information_schema_* show_*";
 
 /// The one path that decides what an index holds.
 const STOPWORD_FILE: &str = "ft_stopword_file";

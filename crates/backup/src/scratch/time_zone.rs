@@ -35,7 +35,8 @@ impl SystemZone {
     pub(super) async fn read(client: &MysqlClient) -> Result<Self, SqlError> {
         let mut link = client.open(Purpose::Reading, until(QUERY_TIMEOUT)).await?;
         link.run(WHAT, "SET time_zone = 'SYSTEM'", until(QUERY_TIMEOUT)).await?;
-        let times: Vec<i64> = (0..LAST_SECOND).step_by(SAMPLE_INTERVAL_S).collect();
+        // The time 0 converts to NULL (seen on MariaDB 11.8).
+        let times: Vec<i64> = (1..LAST_SECOND).step_by(SAMPLE_INTERVAL_S).collect();
         let offsets = offsets_at(&mut link, &times).await?;
         let first_s =
             *offsets.first().ok_or_else(|| SqlError::decode(WHAT, "the server converts no time"))?;

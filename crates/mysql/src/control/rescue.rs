@@ -138,21 +138,31 @@ impl Control {
                 "a partly received transaction is still being rolled back",
             ));
         }
-        self.start_rescue_applier(files, until.saturating_duration_since(Instant::now())).await
+        self.start_rescue_applier(files, None, until.saturating_duration_since(Instant::now())).await
     }
 
     /// Creates the channel on its existing files and starts its applier, on a server where no other applier runs.
+    ///
+    /// `ignored` replaces the channel's `replicate_ignore_table` on MariaDB, whose filters belong to one channel each.
     pub async fn start_rescue_applier(
         &mut self,
         files: &RescueFiles,
+        ignored: Option<&str>,
         deadline: Duration,
     ) -> Result<(), SqlError> {
         let what = "applying relay logs";
         let until = until(deadline);
         let link = self.link()?;
         if !link.dialect().has_for_channel() {
+            let filter = ignored.map_or(String::new(), |tables| {
+                format!(
+                    "SET default_master_connection = '{CHANNEL}'; SET GLOBAL replicate_ignore_table = {}; \
+                     SET default_master_connection = ''; ",
+                    quoted(tables)
+                )
+            });
             let sql = format!(
-                "CHANGE MASTER '{CHANNEL}' TO MASTER_HOST = 'xenon-rescue', {}; START SLAVE '{CHANNEL}' SQL_THREAD",
+                "CHANGE MASTER '{CHANNEL}' TO MASTER_HOST = 'xenon-rescue', {}; {filter}START SLAVE '{CHANNEL}' SQL_THREAD",
                 replay_options(&name_of(&files.file(1)), 4)
             );
             return link.run(what, sql, until).await;

@@ -111,6 +111,8 @@ async fn dump_never_writes_into_a_table_that_exists() -> Result<()> {
         "INSERT INTO app.orders VALUES (1)",
         "CREATE TABLE app.line (parent BIGINT UNSIGNED, CONSTRAINT own FOREIGN KEY (parent) REFERENCES app.orders (id))",
         "INSERT INTO app.line VALUES (1), (1)",
+        "CREATE DATABASE logs; CREATE TABLE logs.old (id INT) ENGINE = MyISAM",
+        "CREATE TABLE logs.merged (id INT) ENGINE = MERGE UNION = (logs.old)",
         "CREATE TRIGGER app.old BEFORE INSERT ON app.line FOR EACH ROW SET NEW.parent = NULL",
         "CREATE VIEW app.all_lines AS SELECT * FROM app.line",
         "DROP TRIGGER app.old",
@@ -134,6 +136,10 @@ async fn dump_never_writes_into_a_table_that_exists() -> Result<()> {
     shop.wait_for_count(0, "app.line", 2).await?;
     shop.wait_for_count(0, "information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'app'", 0).await?;
     shop.wait_for_count(0, "information_schema.TABLES WHERE TABLE_NAME LIKE 'xenon_import%'", 0).await?;
+
+    let alias = shop.xenoncli(0, &["backup", "dump", "--table=logs.merged", "--as=alias", &point]).await?;
+    let refusal = String::from_utf8_lossy(&alias.stderr);
+    ensure!(!alias.status.success() && refusal.contains("change the live ones"), "{refusal}");
 
     let dump = shop.xenoncli(0, &["backup", "dump", "--table=app.line", "--as=old line", &point]).await?;
     import(&shop, &dump.stdout, &[])?.success();

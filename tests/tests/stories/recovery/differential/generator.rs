@@ -33,7 +33,8 @@ static ZONED: [Feature; 3] = [
         ..feature("hourly TIMESTAMP NULL, KEY hourly ((HOUR(hourly)))", "hourly", "@")
     },
 ];
-static PLAIN: [Feature; 9] = [
+static PLAIN: [Feature; 10] = [
+    feature("word VARCHAR(9) CHARACTER SET latin1", "word", "CONCAT(_latin1 X'E9', #)"),
     feature("weight FLOAT NOT NULL DEFAULT 1.2345678", "weight", "# / 7e0"),
     feature("mood VARCHAR(9) CHARACTER SET utf8mb4 DEFAULT X'F09F9880'", "mood", "CONCAT('it''s ', # % 99)"),
     feature("raw BLOB", "raw", "CONCAT(X'000D0A275CFF', #)"),
@@ -108,6 +109,12 @@ impl Generator {
             "SET innodb_strict_mode = 0".to_owned(),
             format!("CREATE TABLE shop.wide (id INT PRIMARY KEY, {}) ROW_FORMAT = COMPACT", wide.join(", ")),
             "INSERT INTO shop.wide (id, text0) VALUES (1, 'short')".to_owned(),
+            // In every zone but the server's, one of the two times is outside the range.
+            "CREATE TABLE shop.checked (id INT PRIMARY KEY, at TIMESTAMP NULL, \
+             CHECK (at >= '2021-01-01 00:00:00' AND at < '2021-01-02 00:00:00'))"
+                .to_owned(),
+            "INSERT INTO shop.checked VALUES (1, '2021-01-01 00:00:00'), (2, '2021-01-01 23:59:59')"
+                .to_owned(),
         ];
         for (at, features) in self.tables.iter().enumerate() {
             let definitions: String =
