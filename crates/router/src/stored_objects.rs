@@ -12,6 +12,8 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+/// MariaDB needs about 5 s for 100,000 tables whose files are cached.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
 const SCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// The shortest pause after a scan, and the multiple of its duration that is added to limit the load on large schemas.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -70,8 +72,9 @@ impl StoredObjects {
                 (Instant::now(), phase(&routes.borrow()), self.scan.borrow().used);
             let wait = if known.is_some() { RESCAN_WAIT } else { FIRST_SCAN_WAIT };
             self.scan.send_replace(Scan { used: known, wait_until: Some(started + wait) });
-            let used = with_deadline(Box::pin(read_objects(account)))
+            let used = timeout(SCAN_TIMEOUT, Box::pin(read_objects(account)))
                 .await
+                .unwrap_or_else(|elapsed| Err(std::io::Error::from(elapsed).into()))
                 .inspect_err(|error| tracing::debug!(?error, "cannot read the definitions of stored objects"))
                 .map(|objects| combined_use(objects, known.unwrap_or_default()))
                 .ok();
@@ -101,7 +104,7 @@ async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
              AND {prefix}_schema NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')"
         )
     });
-    let mut server = account.log_in().await?;
+    let mut server = with_deadline(Box::pin(account.log_in())).await?;
     let answer = server.query(&selects.join(" UNION ALL ")).await?;
     let mut objects = Vec::new();
     for index in 0..answer.rows.len() {

@@ -6,6 +6,9 @@ use super::member_status::{Polled, being_rebuilt, candidates, cluster_seen, lead
 use crate::host::{DiskSpace, Host, status_of};
 use crate::{Admission, CheckRequest};
 use std::collections::BTreeSet;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, DonorFacts, Refusal, Reply, Request, Response};
 use xenon_election::NodeId;
@@ -16,8 +19,10 @@ use xenon_plan::rebuild::{
 
 /// How long the leader may take to grant the rebuild lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the donor may take to measure its data.
-const FACTS_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long a donor that still answers may take to examine its tables and measure its data.
+const FACTS_TIMEOUT: Duration = Duration::from_secs(900);
+/// The pause between two checks that such a donor still answers, and the timeout of each.
+const DONOR_CHECK_INTERVAL: Duration = Duration::from_secs(12);
 /// The members are polled several times, because a replica that reconnects or lags recovers within moments.
 const RETRIES: u32 = 5;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -256,7 +261,20 @@ async fn check_disk(host: &impl Host, request: &CheckRequest) -> Result<DiskSpac
 }
 
 async fn donor_facts(host: &impl Host, donor: &NodeId) -> Result<DonorFacts, BlockedRepair> {
-    let (detail, hint) = match host.call(donor, Request::DonorFacts { streams: true }, FACTS_TIMEOUT).await {
+    let mut facts = pin!(host.call(donor, Request::DonorFacts { streams: true }, FACTS_TIMEOUT));
+    let mut loss = pin!(async {
+        loop {
+            host.sleep(DONOR_CHECK_INTERVAL).await;
+            if let Err(why) = host.call(donor, Request::Status, DONOR_CHECK_INTERVAL).await {
+                return Err(why);
+            }
+        }
+    });
+    let answer = poll_fn(|cx| match facts.as_mut().poll(cx) {
+        Poll::Pending => loss.as_mut().poll(cx),
+        ready => ready,
+    });
+    let (detail, hint) = match answer.await {
         Ok(Reply::Ok(Response::Donor(facts))) => return Ok(*facts),
         Ok(Reply::Refused(refusal)) => (format!("{donor}: {}", refusal.what), refusal.hint),
         Ok(_) => (

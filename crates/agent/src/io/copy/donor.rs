@@ -8,8 +8,8 @@ use xenon_backup::{BackupToolPaths, logical_copy_obstacle, physical_copy_obstacl
 use xenon_mysql::MysqlClient;
 use xenon_plan::rebuild::{BackupToolInfo, CopyMethod};
 
-/// How long the donor's agent may take to measure its data.
-const MEASURE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The limit for one pass over all tables or files. MariaDB needs about 4 s for 100,000 tables whose files are cached.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Completes a donor's facts with its size, and with the obstacle of each copy method.
 pub(crate) async fn describe_for_streams(
@@ -18,13 +18,13 @@ pub(crate) async fn describe_for_streams(
     places: &BackupToolPaths,
     facts: DonorFacts,
 ) -> Result<DonorFacts> {
-    let no_tool = physical_copy_obstacle(mysql_client, CopyMethod::Xtrabackup, QUERY_TIMEOUT).await?;
+    let no_tool = physical_copy_obstacle(mysql_client, CopyMethod::Xtrabackup, SCAN_TIMEOUT).await?;
     let describe = |seen: BackupToolInfo| match no_tool.clone().map_or(seen.found, Err) {
         Ok(version) => ToolFacts { method: seen.method, version: Some(version), lacks: String::new() },
         Err(lacks) => ToolFacts { method: seen.method, version: None, lacks },
     };
     let tools = tools(places).await.into_iter().map(describe).collect();
-    let no_logical = logical_copy_obstacle(mysql_client, QUERY_TIMEOUT)
+    let no_logical = logical_copy_obstacle(mysql_client, SCAN_TIMEOUT)
         .await
         .unwrap_or_else(|error| Some(error.to_string()));
     let (data_bytes, no_clone) = match donor(mysql_client, data).await {
@@ -41,9 +41,9 @@ async fn data_bytes(data: &Path) -> Result<u64> {
         let all = xenon_backup::dir_facts(&data)?.bytes_on_disk;
         Ok(all.saturating_sub(log_bytes(&data)))
     });
-    tokio::time::timeout(MEASURE_TIMEOUT, sum)
+    tokio::time::timeout(SCAN_TIMEOUT, sum)
         .await
-        .unwrap_or(Err(JobError::NotMeasured(MEASURE_TIMEOUT.as_secs())))
+        .unwrap_or(Err(JobError::NotMeasured(SCAN_TIMEOUT.as_secs())))
 }
 
 /// Sums the binlogs and relay logs (`name.000001`) at the top of the data directory. Copies exclude them.
@@ -64,7 +64,7 @@ pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64
     if mysql_client.is_mariadb(QUERY_TIMEOUT).await? {
         return Err(JobError::Unsuitable("its server is MariaDB, which has no CLONE".to_owned()));
     }
-    let obstacle = physical_copy_obstacle(mysql_client, CopyMethod::Clone, QUERY_TIMEOUT).await;
+    let obstacle = physical_copy_obstacle(mysql_client, CopyMethod::Clone, SCAN_TIMEOUT).await;
     if let Some(why) = obstacle? {
         return Err(JobError::Unsuitable(why));
     }
