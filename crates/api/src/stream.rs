@@ -70,12 +70,15 @@ pub struct ChecksumsHead {
 }
 
 /// A table's line in [`Wanted::Checksums`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableChecksum {
     /// The result of `CHECKSUM TABLE`; `None` if the table does not exist or was skipped.
     pub checksum: Option<u64>,
     /// The reason why the table was skipped.
     pub why: Option<String>,
+    /// A checksum of the separate string values, in a comparison that an operator has asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strings: Option<String>,
 }
 
 impl fmt::Display for Wanted {

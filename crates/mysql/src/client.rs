@@ -13,7 +13,7 @@ use xenon_plan::observation::ServerState;
 
 use crate::abandoned::{Abandoned, kill_predecessors};
 use crate::admin_interface::AdminInterface;
-use crate::control::{KnownPasswords, PausedChannels};
+use crate::control::{KnownPasswords, PausedChannels, PausedScheduler};
 use crate::link::{Link, Login, Purpose, Rows, Transport, until};
 use crate::mariadb::MariaDbCache;
 use crate::{Control, MysqlClientOptions, observe};
@@ -66,6 +66,7 @@ struct Inner {
     predecessors_killed: AtomicBool,
     known_passwords: KnownPasswords,
     paused_channels: PausedChannels,
+    paused_scheduler: PausedScheduler,
     mariadb_cache: Arc<MariaDbCache>,
     observers: Pool,
     /// Occasional queries, such as scans of all tables, which must not delay observations.
@@ -143,6 +144,7 @@ impl MysqlClient {
                 predecessors_killed: AtomicBool::new(false),
                 known_passwords: KnownPasswords::default(),
                 paused_channels: PausedChannels::default(),
+                paused_scheduler: PausedScheduler::default(),
                 mariadb_cache: Arc::default(),
                 observers: Pool::new(OBSERVERS, 1),
                 occasional: Pool::new(OCCASIONAL, 0),
@@ -154,6 +156,10 @@ impl MysqlClient {
 
     pub(crate) fn paused_channels(&self) -> &PausedChannels {
         &self.inner.paused_channels
+    }
+
+    pub(crate) fn paused_scheduler(&self) -> &PausedScheduler {
+        &self.inner.paused_scheduler
     }
 
     /// Closes the pooled connections. A shutdown waits up to ten seconds for idle sessions (seen on 9.7.4).

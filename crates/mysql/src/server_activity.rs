@@ -63,10 +63,15 @@ impl MysqlClient {
         } else {
             rows(2).filter(|row| text(row, 3).as_deref() != Some("1")).filter_map(channel_of).collect()
         };
+        let scheduler = if self.paused_scheduler().is_paused() {
+            "ON".to_owned()
+        } else {
+            rows(1).next().and_then(|row| text(row, 0)).unwrap_or_default().to_ascii_uppercase()
+        };
         Ok(ServerActivity {
             stopped_channels,
             events: rows(0).filter_map(event_of).collect(),
-            scheduler: rows(1).next().and_then(|row| text(row, 0)).unwrap_or_default().to_ascii_uppercase(),
+            scheduler,
             channels,
             log_sessions,
         })
@@ -123,6 +128,7 @@ impl MysqlClient {
 
     /// Sets `event_scheduler`.
     pub async fn set_event_scheduler(&self, on: bool, deadline: Duration) -> Result<(), SqlError> {
+        self.paused_scheduler().set(false);
         let sql = format!("SET GLOBAL event_scheduler = {}", if on { "ON" } else { "OFF" });
         self.query_once("setting event_scheduler", |_| sql, deadline).await.map(drop)
     }

@@ -151,6 +151,37 @@ impl Snapshot {
         Ok(row.map(|row| text(row, 0).and_then(|bytes| bytes.parse().ok()).unwrap_or(0)))
     }
 
+    /// Returns a checksum of the table's string values, or `None` if it has fewer than two such columns. `CHECKSUM TABLE`
+    /// joins the values of a row, so `('ab', 'c')` equals `('a', 'bc')` there (seen on MariaDB 10.11).
+    pub async fn strings_checksum(
+        &mut self,
+        table: &Table,
+        deadline: Duration,
+    ) -> Result<Option<String>, SqlError> {
+        let until = until(deadline);
+        let sql = format!(
+            "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} \
+             AND CHARACTER_OCTET_LENGTH IS NOT NULL AND DATA_TYPE <> 'vector' AND EXTRA NOT LIKE '%VIRTUAL%' \
+             ORDER BY ORDINAL_POSITION",
+            quoted(&table.0),
+            quoted(&table.1)
+        );
+        let rows = self.link.query(SUMMING, sql, until).await?.concat();
+        let names = rows.iter().filter_map(|row| text(row, 0));
+        let sums: Vec<_> = names.map(|name| format!("IFNULL(CRC32({}), '-')", identifier(&name))).collect();
+        if sums.len() < 2 {
+            return Ok(None);
+        }
+        let sql = format!(
+            "SAVEPOINT xenon; SELECT IFNULL(SUM(CRC32(CONCAT_WS(',', {}))), 0) FROM {}.{}; ROLLBACK TO SAVEPOINT xenon",
+            sums.join(", "),
+            identifier(&table.0),
+            identifier(&table.1)
+        );
+        let rows = self.link.query(SUMMING, sql, until).await?.concat();
+        Ok(rows.first().and_then(|row| text(row, 0)))
+    }
+
     /// Runs `CHECKSUM TABLE`, which reads all rows. Returns `None` if the table is missing.
     ///
     /// # Errors

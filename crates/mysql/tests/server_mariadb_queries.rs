@@ -318,3 +318,18 @@ async fn server_mariadb_tables_are_listed_without_a_write_on_a_replica() {
         assert_eq!(column(&one, "SELECT @@gtid_binlog_pos").await != before, writes, "replica: {is_replica}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn closed_primary_runs_no_events() {
+    let server = open(203, "event-scheduler = ON").await;
+    let mut watcher = server.client().await;
+    let mut scheduler =
+        async || watcher.query_first::<String, _>("SELECT @@event_scheduler").await.unwrap().unwrap();
+    let mut control = server.mysql_client.control(LONG).await.unwrap();
+    control.set_read_only(LONG).await.unwrap();
+    control.stop_external_channels(LONG).await.unwrap();
+    assert_eq!(scheduler().await, "OFF");
+    assert_eq!(server.mysql_client.server_activity(LONG).await.unwrap().scheduler, "ON", "for the successor");
+    control.open_for_writes(LONG).await.unwrap();
+    assert_eq!(scheduler().await, "ON");
+}

@@ -20,6 +20,9 @@ pub struct PrimaryTasks {
     /// Schema and name of the events that are disabled.
     #[serde(default)]
     pub disabled: BTreeSet<(String, String)>,
+    /// Schema and name of the events that do not run, and wait for an operator's decision.
+    #[serde(default)]
+    pub undecided: BTreeSet<(String, String)>,
     /// `event_scheduler` is ON.
     pub scheduler: bool,
     /// Sources outside of the cluster that it replicates from.
@@ -115,14 +118,18 @@ pub struct ServerActivity {
 }
 
 impl ServerActivity {
-    /// Returns the summary that a successor needs.
-    pub fn tasks(&self) -> PrimaryTasks {
-        let (enabled, disabled): (Vec<_>, Vec<_>) =
+    /// Returns the summary that a successor needs. The events in `undecided` stay so until an operator alters them.
+    pub fn tasks(&self, undecided: &BTreeSet<(String, String)>) -> PrimaryTasks {
+        let (enabled, others): (Vec<_>, Vec<_>) =
             self.events.iter().partition(|event| event.state == EventState::Enabled);
+        let (undecided, disabled): (Vec<_>, Vec<_>) = others
+            .into_iter()
+            .partition(|event| event.state == EventState::ReplicaSide && undecided.contains(&event.key()));
         let names = |events: Vec<&ScheduledEvent>| events.into_iter().map(ScheduledEvent::key).collect();
         PrimaryTasks {
             events: names(enabled),
             disabled: names(disabled),
+            undecided: names(undecided),
             scheduler: self.scheduler == "ON",
             channels: self.channels.clone(),
             // Identifying outside readers needs the member list.
@@ -136,6 +143,8 @@ impl ServerActivity {
 pub struct Succession {
     /// Events to enable.
     pub enable: Vec<ScheduledEvent>,
+    /// Schema and name of the events that are left to an operator.
+    pub undecided: BTreeSet<(String, String)>,
     /// `event_scheduler` to set.
     pub scheduler: Option<bool>,
     /// The tasks left to an operator, one sentence each.
@@ -182,7 +191,8 @@ pub fn take_over(former: &PrimaryTasks, here: &ServerActivity) -> Succession {
              '{name}'"
         )
     }));
-    Succession { enable, scheduler: scheduler.then_some(former.scheduler), manual_steps }
+    let undecided = foreign.iter().chain(&unknown).map(ScheduledEvent::key).collect();
+    Succession { enable, undecided, scheduler: scheduler.then_some(former.scheduler), manual_steps }
 }
 
 /// ALTER EVENT is sent in UTF-8, but the server also stores the session's character set for the event's body.
@@ -215,8 +225,8 @@ mod tests {
 
     #[test]
     fn enables_only_previously_enabled_events() {
-        let former =
-            activity(vec![event("tick", EventState::Enabled), event("off", EventState::Disabled)]).tasks();
+        let former = activity(vec![event("tick", EventState::Enabled), event("off", EventState::Disabled)])
+            .tasks(&BTreeSet::new());
         let here = activity(vec![
             event("tick", EventState::ReplicaSide),
             event("off", EventState::ReplicaSide),
@@ -234,6 +244,16 @@ mod tests {
     }
 
     #[test]
+    fn undecided_event_is_reported_by_each_later_primary() {
+        let asleep = activity(vec![event("new", EventState::ReplicaSide)]);
+        let first = take_over(&PrimaryTasks::default(), &asleep);
+        let second = take_over(&asleep.tasks(&first.undecided), &asleep);
+        assert_eq!((second.manual_steps.len(), &second.manual_steps), (1, &first.manual_steps));
+        let decided = activity(vec![event("new", EventState::Disabled)]);
+        assert!(take_over(&decided.tasks(&second.undecided), &asleep).manual_steps.is_empty());
+    }
+
+    #[test]
     fn inherits_scheduler_setting() {
         for (was, is, set) in
             [(true, "OFF", Some(true)), (false, "ON", Some(false)), (true, "DISABLED", None)]
@@ -247,7 +267,7 @@ mod tests {
     #[test]
     fn reports_manual_steps() {
         let channel = Channel { name: "legacy".to_owned(), source: "old.example:3306".to_owned() };
-        let mut former = activity(vec![event("größe", EventState::Enabled)]).tasks();
+        let mut former = activity(vec![event("größe", EventState::Enabled)]).tasks(&BTreeSet::new());
         former.channels.push(channel.clone());
         let mut foreign = event("größe", EventState::ReplicaSide);
         foreign.charset.0 = "latin1".to_owned();

@@ -13,15 +13,17 @@ async fn compare(story: &Story, names: &[&str]) -> Result<(Option<i32>, Value)> 
 
 async fn finds_the_replica_that_differs(flavor: Flavor) -> Result<()> {
     let (story, primary) = Story::begin_with(options_of(flavor, 3)?, COMES_UP).await?;
-    let create = "CREATE DATABASE shop; CREATE TABLE shop.`a.b` (id INT PRIMARY KEY, v TEXT); \
-                  INSERT INTO shop.`a.b` VALUES (1, 'x'); CREATE TABLE shop.unchanged (id INT PRIMARY KEY)";
+    let create = "CREATE DATABASE shop; CREATE TABLE shop.`a.b` (id INT PRIMARY KEY, v TEXT, w TEXT); \
+                  INSERT INTO shop.`a.b` VALUES (1, 'ab', 'c'); CREATE TABLE shop.unchanged (id INT PRIMARY KEY)";
     story.run_on(primary, create).await?;
     let replica = (primary + 1) % 3;
     story.wait_for_count(replica, "shop.unchanged", 0).await?;
     let (code, report) = compare(&story, &[]).await?;
     ensure!(code == Some(0) && report["replicas"][1]["same"].as_u64() >= Some(3), "{report}");
 
-    let change = "SET sql_log_bin = 0; UPDATE shop.`a.b` SET v = 'y'; CREATE TABLE shop.extra (id INT)";
+    // `CHECKSUM TABLE` alone misses this change.
+    let change =
+        "SET sql_log_bin = 0; UPDATE shop.`a.b` SET v = 'a', w = 'bc'; CREATE TABLE shop.extra (id INT)";
     let change = match flavor {
         Flavor::MySql => format!("SET GLOBAL super_read_only = 0; {change}; SET GLOBAL super_read_only = 1"),
         Flavor::MariaDb => change.to_owned(),
@@ -41,6 +43,7 @@ async fn finds_the_replica_that_differs(flavor: Flavor) -> Result<()> {
         );
     }
     story.wait_for_status(replica, "the finding", |status| status.warns_of(&[Code::TablesDiffer])).await?;
+    story.wait_for_output(primary, &["switchover", changed.as_str(), "--dry-run"], "rows differ").await?;
     ensure!(compare(&story, &["shop", "unchanged"]).await?.0 == Some(0));
     let (code, report) = compare(&story, &["shop", "mistyped"]).await?;
     ensure!(code == Some(1) && report["what"] == "the primary has no table shop.mistyped", "{report}");

@@ -63,6 +63,7 @@ async fn observe_as_primary(
             return outcome;
         }
     };
+    let mut undecided = known.as_ref().map(|tasks| tasks.undecided.clone()).unwrap_or_default();
     // After a switchover, the former primary is still up and knows the latest changes.
     let tasks = match &former {
         Some(former) => match context.ask(former, Request::Duties, ANSWER_TIMEOUT).await {
@@ -76,6 +77,7 @@ async fn observe_as_primary(
     if let Some((former, tasks)) = former.zip(tasks) {
         let succession = take_over(&tasks, &here);
         outcome.manual_steps = succession.manual_steps;
+        undecided = succession.undecided;
         outcome.inherited = Some(KnownTasks { of: former, tasks });
         if let Some(on) = succession.scheduler {
             let word = if on { "ON" } else { "OFF" };
@@ -112,7 +114,7 @@ async fn observe_as_primary(
             }
         }
     }
-    outcome.known = Some(KnownTasks { of: me, tasks: here.tasks() });
+    outcome.known = Some(KnownTasks { of: me, tasks: here.tasks(&undecided) });
     outcome.prepared_xa = mysql_client.prepared_xa(STATEMENT_TIMEOUT).await.unwrap_or_default();
     outcome.here = Some(here);
     outcome

@@ -31,7 +31,7 @@ pub(crate) use variables::MANAGED_VARIABLES;
 pub(crate) use xa_recovery::XaRecovery;
 
 pub(crate) use account::{KnownPasswords, ReplicationAccounts, StoredPassword, require_certificate};
-pub(crate) use channels::PausedChannels;
+pub(crate) use channels::{PausedChannels, PausedScheduler};
 pub use handover::StillWriting;
 pub use marker::MarkerWritten;
 pub use read_only::ReadOnlyOutcome;

@@ -88,7 +88,7 @@ impl Control {
         link.run("opening for writes", sql, until(deadline)).await?;
         if let Err(error) = self.resume_other_appliers(until(deadline)).await {
             // Clients can already write, so this must not fail the promotion.
-            tracing::warn!(%error, "a replication channel is still stopped although this server is the primary again: start it manually");
+            tracing::warn!(%error, "a replication channel or the event scheduler is still stopped although this server is the primary again: start it manually");
         }
         Ok(())
     }

@@ -66,6 +66,7 @@ impl Node {
         let view = self.server.view(&server_context!(self));
         let unfit = view.unfit.or_else(|| self.rebuild.missing_data.need().map(|need| need.to_string()));
         let unfit = unfit.or_else(|| self.departure.unfit_reason());
+        let unfit = unfit.or_else(|| self.recovery.comparisons.unfit_reason(self.core.followed().is_some()));
         LocalView { unfit: unfit.or_else(|| self.maintenance.unfit_reason(&context!(self))), ..view }
     }
 

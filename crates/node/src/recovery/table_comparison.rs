@@ -61,6 +61,12 @@ impl Comparisons {
         (!tables.is_empty()).then(|| differ(me, &tables))
     }
 
+    /// Keeps a working primary from handing over to this node. Without a leader it may lead, because the primary may
+    /// be the one whose rows are wrong, and then all replicas differ.
+    pub(crate) fn unfit_reason(&self, hears_leader: bool) -> Option<String> {
+        (hears_leader && !self.differing.is_empty()).then(|| "its rows differ from the primary's".to_owned())
+    }
+
     /// Clears all state after a rebuild has replaced the data.
     pub(crate) fn forget(&mut self) {
         self.waiting.clear();
@@ -244,7 +250,7 @@ impl Comparisons {
 fn differ(node: &NodeId, tables: &[impl Borrow<str>]) -> String {
     format!(
         "{node} has different rows than the leader in {}, though both have the same transactions: rebuild it \
-         (xenoncli mysql rebuildme)",
+         (xenoncli rebuild {node})",
         brief_list(tables.iter().map(Borrow::borrow), TABLES_SHOWN)
     )
 }

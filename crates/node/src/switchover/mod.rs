@@ -293,6 +293,9 @@ fn refuse_failed_login(cx: &Context, target: &NodeId, error: &SqlError) -> Refus
         SqlError::AccessDenied { .. } | SqlError::Server { .. } => format!(
             "the agent of {target} repairs the account within seconds; if not, see why: xenoncli status"
         ),
+        SqlError::TooManyConnections { .. } => {
+            format!("raise max_connections on {target}, or close some of its clients, and try again")
+        }
         _ => format!(
             "check firewalls, bind_address there, and name resolution, and try again; or switch over without this \
              check: xenoncli raft trytoleader on {target}"

@@ -115,12 +115,12 @@ impl SnapshotPair {
         for table in tables {
             let name = format!("{}.{}", table.0, table.1);
             let theirs: TableChecksum = self.answers.next().await?;
-            if let Some(why) = theirs.why {
+            if let Some(why) = &theirs.why {
                 comparison.left_out.push(format!("{name} ({why})"));
                 continue;
             }
-            match self.own.checksum(table, table_timeout).await {
-                Ok(sum) if sum == theirs.checksum => comparison.same.push(name),
+            match checksums(&mut self.own, table, theirs.strings.is_some(), table_timeout).await {
+                Ok(own) if own == theirs => comparison.same.push(name),
                 Ok(_) => comparison.other.push(name),
                 Err(error) => comparison.left_out.push(format!("{name} ({error})")),
             }
@@ -271,11 +271,11 @@ async fn write_all_checksums(
     writer: &mut StreamWriter,
 ) -> Result<(), String> {
     for table in tables.iter().take(COMPARED_TABLES_MAX) {
-        let mut checksum = pin!(snapshot.checksum(table, REQUESTED_TABLE_TIMEOUT));
+        let mut checksum = pin!(checksums(snapshot, table, true, REQUESTED_TABLE_TIMEOUT));
         let answer = loop {
             match timeout(KEEP_ALIVE_INTERVAL, &mut checksum).await {
-                Ok(Ok(checksum)) => break TableChecksum { checksum, why: None },
-                Ok(Err(error)) => break TableChecksum { checksum: None, why: Some(error.to_string()) },
+                Ok(Ok(answer)) => break answer,
+                Ok(Err(error)) => break skipped(error.to_string()),
                 Err(_) => writer.send(Bytes::from_static(b"\n")).await.map_err(error_text)?,
             }
         };
@@ -294,8 +294,7 @@ async fn write_checksums(
     for table in tables.iter().take(TABLES_MAX) {
         // A timeout invalidates the snapshot, so the remaining tables report an error too.
         let answer = sum(snapshot, table, &mut bytes_left, until).await;
-        let answer =
-            answer.unwrap_or_else(|error| TableChecksum { checksum: None, why: Some(error.to_string()) });
+        let answer = answer.unwrap_or_else(|error| skipped(error.to_string()));
         send(writer, &answer).await?;
     }
     Ok(())
@@ -307,7 +306,7 @@ async fn sum(
     bytes_left: &mut u64,
     until: Instant,
 ) -> Result<TableChecksum, SqlError> {
-    let left_out = |why| Ok(TableChecksum { checksum: None, why: Some(why) });
+    let left_out = |why| Ok(skipped(why));
     let bytes = snapshot.table_bytes(table, STATEMENT_TIMEOUT).await?.unwrap_or(0);
     if bytes > TABLE_BYTES_MAX {
         return left_out(format!(
@@ -321,7 +320,22 @@ async fn sum(
         Some(rest) if !time_left.is_zero() => *bytes_left = rest,
         _ => return left_out("the comparison's size limit is reached".to_owned()),
     }
-    Ok(TableChecksum { checksum: snapshot.checksum(table, time_left).await?, why: None })
+    checksums(snapshot, table, false, time_left).await
+}
+
+async fn checksums(
+    snapshot: &mut Snapshot,
+    table: &Table,
+    with_strings: bool,
+    deadline: Duration,
+) -> Result<TableChecksum, SqlError> {
+    let checksum = snapshot.checksum(table, deadline).await?;
+    let strings = if with_strings { snapshot.strings_checksum(table, deadline).await? } else { None };
+    Ok(TableChecksum { checksum, strings, why: None })
+}
+
+fn skipped(why: String) -> TableChecksum {
+    TableChecksum { why: Some(why), ..TableChecksum::default() }
 }
 
 async fn send(writer: &mut StreamWriter, answer: &impl serde::Serialize) -> Result<(), String> {
