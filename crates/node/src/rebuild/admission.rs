@@ -265,9 +265,7 @@ async fn donor_facts(host: &impl Host, donor: &NodeId) -> Result<DonorFacts, Blo
     let mut loss = pin!(async {
         loop {
             host.sleep(DONOR_CHECK_INTERVAL).await;
-            if let Err(why) = host.call(donor, Request::Status, DONOR_CHECK_INTERVAL).await {
-                return Err(why);
-            }
+            host.call(donor, Request::Status, DONOR_CHECK_INTERVAL).await?;
         }
     });
     let answer = poll_fn(|cx| match facts.as_mut().poll(cx) {

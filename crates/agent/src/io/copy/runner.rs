@@ -61,7 +61,11 @@ mod tests {
                 sender.send(number).await.expect("sent");
             }
         };
-        run(step, |number| std::future::ready(seen.lock().expect("lock").push(number))).await;
+        let report = |number| {
+            seen.lock().expect("lock").push(number);
+            std::future::ready(())
+        };
+        run(step, report).await;
         assert_eq!(*seen.lock().expect("lock"), Vec::from_iter(0..3 * QUEUE_CAPACITY));
     }
 }
