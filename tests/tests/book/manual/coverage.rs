@@ -72,6 +72,8 @@ const NOT_RUN: &[(&str, &str)] = &[
         "xenoncli backup dump --table shop.orders",
         "needs a backup store: tests/tests/stories/replay.rs runs it",
     ),
+    ("xenoncli backup prune", "needs a backup store: tests/tests/stories/recovery/ownership.rs runs it"),
+    ("xenoncli backup take-over", "needs two clusters: tests/tests/stories/recovery/ownership.rs runs it"),
     ("xenoncli backup open", "needs a backup store: tests/tests/stories/replay.rs runs it"),
     ("xenoncli backup extract", "needs a backup store: tests/tests/stories/replay.rs runs it"),
     ("xenoncli backup drill", "needs a backup store: tests/tests/stories/replay.rs runs it"),
