@@ -19,7 +19,8 @@ fn follow_page(run_script: impl Fn(&str) -> Result<String>) -> Result<()> {
     let mut setup = String::new();
     for CommandLine { line, text, output } in commands()? {
         if text.starts_with("cd ") || text.starts_with("export ") {
-            setup += &format!("{text}\n");
+            // These lines precede every later command, whose output must not include their notes.
+            setup += &format!("{{ {text}; }} 2>/dev/null\n");
             continue;
         }
         let run = |command: &str| run_script(&format!("{setup}{command}"));
