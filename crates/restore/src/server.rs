@@ -57,7 +57,7 @@ pub struct RestoredServer {
     pub disabled_events: Vec<String>,
     /// The source's settings that this host's options do not choose, as `name=value`.
     pub missing_settings: Vec<String>,
-    /// What the restore has assumed or left out.
+    /// Descriptions of what the restore has assumed or left out.
     pub notes: Vec<String>,
 }
 

@@ -9,7 +9,7 @@ use xenon_mysqld::Mysqld;
 pub const UNTIL_STALLED: Duration = Duration::from_secs(365 * 86_400);
 /// A server counts as working if it has used this share of a core. An idle one uses less.
 const BUSY_PERCENT: u64 = 2;
-/// It also counts as working if it has read or written this much per second.
+/// A server also counts as working if it has read or written this much per second.
 const BUSY_BYTES_PER_S: u64 = 64 << 10;
 
 /// The work that a process has done so far.
