@@ -278,6 +278,7 @@ async fn load_previous_state(dir: &Path, events: &Events) -> (xenon_node::SavedS
         position: notes::read(dir, StateFile::Position),
         logs: notes::read(dir, StateFile::Logs),
         tasks: notes::read(dir, StateFile::PrimaryTasks),
+        unlogged_writes: notes::read(dir, StateFile::UnloggedWrites),
         throttle: notes::read(dir, StateFile::Throttle),
         planned: planned.or_else(damaged),
         maintenance: notes::read(dir, StateFile::Maintenance),

@@ -31,6 +31,7 @@ pub(crate) struct ClientPorts {
     book: AddressBook,
     routes: watch::Sender<Routes>,
     members: watch::Sender<Vec<NodeId>>,
+    leader: watch::Sender<Option<NodeId>>,
     router: Router,
 }
 
@@ -57,6 +58,7 @@ fn options(config: &Config) -> anyhow::Result<Options> {
     };
     Ok(Options {
         wait: Duration::from_millis(client.wait_ms),
+        drain: Duration::from_millis(client.drain_ms),
         sessions_max: usize::try_from(client.max_connections).unwrap_or(usize::MAX),
         tls: Some(tls),
         proxy_protocol: client.proxy_protocol,
@@ -84,7 +86,8 @@ pub(crate) fn start(
     }
     let (routes, followed) = watch::channel(Routes::default());
     let (members, ids) = watch::channel(Vec::new());
-    let peers = Members { context: Arc::clone(context), ids };
+    let leader = watch::Sender::new(None);
+    let peers = Members { context: Arc::clone(context), ids, leader: leader.subscribe() };
     let router = Router::new(Options { peers: Some(Arc::new(peers)), ..options(config)? }, followed);
     if let (Some(certificate), Some(key)) = (client.tls_cert.clone(), client.tls_key.clone()) {
         let router = router.clone();
@@ -106,7 +109,7 @@ pub(crate) fn start(
     }
     // Leak the runtime, so that a long-lived session cannot block the agent's exit.
     std::mem::forget(runtime);
-    Ok(Some(ClientPorts { book: context.client.book().clone(), routes, members, router }))
+    Ok(Some(ClientPorts { book: context.client.book().clone(), routes, members, leader, router }))
 }
 
 async fn serve(address: ListenAddress, port: Port, router: Router, events: Events) {
@@ -141,6 +144,9 @@ impl ClientPorts {
     /// Updates the routes. The event loop calls this after every iteration.
     pub(crate) fn publish(&self, routes: ClientRoutes) {
         self.members.send_replace(routes.members);
+        if routes.leader.is_some() {
+            self.leader.send_replace(routes.leader);
+        }
         let target = |server: ClientServer| Target {
             addresses: self.book.host_addresses(&server.host),
             host: server.host,
@@ -163,6 +169,10 @@ impl ClientPorts {
 
     pub(crate) fn router(&self) -> Router {
         self.router.clone()
+    }
+
+    pub(crate) fn unmovable_accounts(&self) -> Vec<String> {
+        self.router.unmovable_accounts()
     }
 
     /// Returns the session and statement counters.

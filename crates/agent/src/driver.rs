@@ -119,6 +119,13 @@ impl Driver {
                 self.step(NodeInput::Stop).await;
             }
             Input::Node(input) => self.step(input).await,
+            // Every login at another agent's port causes such a call, which the node has no use for.
+            Input::Call { call: Call { request: Request::Session { question }, who, .. }, reply } => {
+                let (context, router) = (self.io.context.clone(), self.router());
+                tokio::spawn(
+                    async move { reply.send(sessions::answer(&context, router, &who, question).await) },
+                );
+            }
             Input::Call { call, reply } => {
                 let Some((call, reply)) = self.answer_from_events(call, reply) else { return };
                 let caller = self.callers.on_call(&call, reply, &self.inputs);
@@ -188,6 +195,11 @@ impl Driver {
             http: self.http.as_ref().and_then(ApiHandle::warning),
             not_reloaded: self.reloader.warnings(),
             peer_port_closed: self.peer_port_closed.borrow().clone(),
+            unmovable_accounts: self
+                .clients
+                .as_ref()
+                .map(ClientPorts::unmovable_accounts)
+                .unwrap_or_default(),
             former_endpoint: self.former_endpoint.clone(),
         });
         // A call may start a rebuild, which a test may want to hold at its first phase.
@@ -249,11 +261,14 @@ impl Driver {
                         context.report(xenon_node::Input::PortsClosed).await;
                     });
                 }
-                Action::AwaitDrain { caller, timeout } => {
-                    tokio::spawn(drain::await_drain(self.io.context.clone(), self.router(), caller, timeout));
-                }
-                Action::DescribeSession { caller, question } => {
-                    tokio::spawn(sessions::answer(self.io.context.clone(), self.router(), caller, question));
+                Action::AwaitDrain { caller, timeout, pass } => {
+                    tokio::spawn(drain::await_drain(
+                        self.io.context.clone(),
+                        self.router(),
+                        caller,
+                        timeout,
+                        pass,
+                    ));
                 }
                 Action::ListPinned { caller } => {
                     tokio::spawn(drain::list_pinned(self.io.context.clone(), self.router(), caller));

@@ -1,7 +1,7 @@
 //! Requests of the command line to an agent, and of agents to each other.
 
 use crate::account::{NewAccount, Password};
-use crate::client_port::{DrainId, SessionQuestion};
+use crate::client_port::{DrainId, DrainPass, SessionQuestion};
 use crate::event::EventQuery;
 use crate::job::{BackupOptions, GivenCopy, JobKind, RebuildOptions, RestoreOptions};
 use crate::maintenance::Maintenance;
@@ -100,6 +100,9 @@ pub enum Request {
         drain: DrainId,
         /// How long the leader waits for the answer, milliseconds.
         timeout_ms: u64,
+        /// The statements to let through meanwhile. Older leaders omit it, and do not know [`crate::Response::Draining`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pass: Option<DrainPass>,
     },
     /// Between agents: the handover was aborted, and clients continue on the same primary.
     ReleaseClients {
@@ -108,7 +111,19 @@ pub enum Request {
     },
     /// Between agents: list the sessions at the client port that cannot move.
     PinnedSessions,
-    /// Between agents: a question about one client session.
+    /// Between agents: a session at a client port has written with `sql_log_bin=0`.
+    UnloggedWrite {
+        /// The server's host, as replicas reach it, and its port. The agents of other servers refuse the request.
+        server: (String, u16),
+        /// The session's user name.
+        user: String,
+    },
+    /// A comparison of all tables has found every replica equal to the primary.
+    ReplicasEqual {
+        /// How long ago the comparison began, milliseconds.
+        began_ms_ago: u64,
+    },
+    /// A message about the sessions of client ports.
     Session {
         /// The question.
         question: SessionQuestion,
@@ -327,6 +342,8 @@ impl Request {
             Request::ReleaseClients { .. } => "release clients",
             Request::PinnedSessions => "pinned sessions",
             Request::Session { .. } => "session",
+            Request::UnloggedWrite { .. } => "unlogged write",
+            Request::ReplicasEqual { .. } => "replicas equal",
             Request::Switchover { dry_run: true, .. } => "cluster switchover --dry-run",
             Request::Switchover { dry_run: false, .. } => "cluster switchover",
             Request::PlanSwitchover { .. } => "cluster switchover",
@@ -472,6 +489,8 @@ impl Request {
                 | Request::ReleaseClients { .. }
                 | Request::PinnedSessions
                 | Request::Session { .. }
+                | Request::UnloggedWrite { .. }
+                | Request::ReplicasEqual { .. }
                 | Request::CheckGlobals { .. }
                 | Request::Switchover { dry_run: true, .. }
                 | Request::Rebuild(RebuildOptions { dry_run: true, .. })

@@ -39,7 +39,10 @@ mod tests;
 pub use account::{Account, NewAccount, Password, Rights};
 pub use archive::{ArchiveCause, ArchiveProblem, ArchiveStatus};
 pub use call::{Call, Request};
-pub use client_port::{DrainId, PinnedSession, ServerThread, SessionQuestion};
+pub use client_port::{
+    ClosedSessions, DrainId, DrainPass, LockReport, LockUser, PinnedSession, ServerThread, SessionQuestion,
+    ThreadReport,
+};
 pub use codes::{CauseCode, EventCode, JobPhase, NodeState, TaskCode};
 pub use comparison::{COMPARED_TABLES_MAX, Comparison, ComparisonState, TableEntry};
 pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compare_nodes};

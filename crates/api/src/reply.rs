@@ -3,7 +3,7 @@
 #[cfg(doc)]
 use crate::Request;
 use crate::account::Account;
-use crate::client_port::{PinnedSession, ServerThread};
+use crate::client_port::{ClosedSessions, PinnedSession, ServerThread};
 use crate::comparison::{ComparisonState, TableEntry};
 use crate::doctor::CheckUp;
 use crate::event::EventPage;
@@ -100,6 +100,16 @@ pub enum Response {
     UserVariables {
         /// The names, without `@`.
         names: Vec<String>,
+    },
+    /// To [`Request::Session`], for a term.
+    ClosedSessions {
+        /// One entry for each reason.
+        closed: Vec<ClosedSessions>,
+    },
+    /// To [`Request::DrainClients`] with `pass`, while the port has not drained.
+    Draining {
+        /// The client hosts whose open work makes no progress.
+        stalled: Vec<std::net::IpAddr>,
     },
     /// To [`Request::PinnedSessions`].
     PinnedSessions {

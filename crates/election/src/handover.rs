@@ -413,7 +413,7 @@ impl Election {
             || self.is_paused()
             || leader.suspended.is_some()
             || self.may_change_config().is_err();
-        if busy || self.observations < leader.prefer_after_observation {
+        if busy || self.local.has_unlogged_writes || self.observations < leader.prefer_after_observation {
             return;
         }
         let mine = config.priority(&self.id);

@@ -6,7 +6,11 @@ use crate::MysqlClient;
 use crate::link::{Purpose, until};
 use std::time::Duration;
 
-const SLEEP_S: u64 = 3600;
+/// Tools such as mydumper and pt-kill react to statements that run for seconds. The client library cannot watch a connection
+/// without a statement, so the session repeats a short one.
+const SLEEP: &str = "DO SLEEP(0.9)";
+/// A hung server is for the probes to detect, and needs no new session every few seconds.
+const SLEEP_TIMEOUT: Duration = Duration::from_secs(3600);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl MysqlClient {
@@ -17,16 +21,13 @@ impl MysqlClient {
             Ok(link) => link,
             Err(error) => return (false, error),
         };
+        // The sleeps must stay out of the slow query log.
+        let mut statement = "SET SESSION long_query_time = 86400";
         loop {
-            let deadline = Duration::from_secs(SLEEP_S + 60);
-            let slept = link.run("holding a session", format!("DO SLEEP({SLEEP_S})"), until(deadline)).await;
-            if let Err(error) = slept {
+            if let Err(error) = link.run("holding a session", statement, until(SLEEP_TIMEOUT)).await {
                 return (true, error);
             }
-            // A killed SLEEP returns without an error, so check with another statement.
-            if let Err(error) = link.run("holding a session", "DO 1", until(CONNECT_TIMEOUT)).await {
-                return (true, error);
-            }
+            statement = SLEEP;
         }
     }
 }

@@ -41,6 +41,7 @@ mod options;
 mod peer_login;
 mod peer_tls;
 mod persisted;
+mod port_threads;
 mod process_list;
 mod purge;
 mod relay_log_names;

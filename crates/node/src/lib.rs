@@ -34,6 +34,7 @@ mod server;
 mod start;
 mod store;
 mod switchover;
+mod unlogged_writes;
 
 pub(crate) use context::{Context, ServerContext};
 pub(crate) use core_request::{CoreRequest, ReplyTo};

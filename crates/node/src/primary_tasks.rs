@@ -8,8 +8,9 @@ use crate::{Action, Context, FollowUp, KnownTasks, Out, StateFile, StateWrite, T
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::NodeId;
+use xenon_gtid::GtidSet;
 use xenon_plan::primary_tasks::{Channel, PrimaryTasks, take_over};
-use xenon_plan::readers::{MemberServers, Readers, failover_note};
+use xenon_plan::readers::{MemberServers, Reader, Readers, failover_note, rewind_warning};
 use xenon_plan::xa::UnfinishedXa;
 use xenon_plan::{Code, Warning};
 
@@ -169,6 +170,18 @@ impl PrimaryTaskWatch {
         self.known.as_ref().map(|known| &known.tasks)
     }
 
+    /// W1: reports the readers that may have received the transactions which a rewind discards.
+    pub(crate) fn name_readers_of(&self, out: &mut Out, discarded: &GtidSet) {
+        if let Some(what) = rewind_warning(self.own_readers(), discarded) {
+            out.log_warning(what.clone());
+            out.queue_follow_up(FollowUp { what, decide: true, ..FollowUp::default() });
+        }
+    }
+
+    fn own_readers(&self) -> &[Reader] {
+        self.known.as_ref().map_or(&[], |known| &known.own_readers)
+    }
+
     fn answer(&self) -> PrimaryTasks {
         self.known().cloned().unwrap_or_default()
     }
@@ -219,6 +232,9 @@ impl PrimaryTaskWatch {
             self.manual_steps.retain(|text| left.manual_steps.contains(text));
             self.failed.retain(|_| !left.enable.is_empty() || left.scheduler.is_some());
         }
+        if let Some(known) = &mut outcome.known {
+            known.own_readers = self.own_readers().to_vec();
+        }
         if let Some(known) = outcome.known.as_mut().filter(|_| !self.led && outcome.here.is_some()) {
             // Only a leader can distinguish members from external readers.
             known.tasks.readers = self.answer().readers;
@@ -230,6 +246,7 @@ impl PrimaryTaskWatch {
                 replication_user: cx.config.replication.user.clone(),
             };
             known.tasks.readers = self.readers.on_observation(&here.log_sessions, &members);
+            known.own_readers = self.readers.connected();
         }
         let Some(known) = outcome.known.filter(|known| self.known.as_ref() != Some(known)) else {
             return;

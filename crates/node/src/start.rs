@@ -67,6 +67,8 @@ pub struct SavedState {
     pub until: Option<Vec<u8>>,
     /// [`StateFile::BackupHold`](crate::StateFile::BackupHold).
     pub backup_hold: Option<Vec<u8>>,
+    /// [`StateFile::UnloggedWrites`](crate::StateFile::UnloggedWrites).
+    pub unlogged_writes: Option<Vec<u8>>,
     /// A rewind that is under way.
     pub rewind: Option<Rewind>,
     /// The last rebuild.

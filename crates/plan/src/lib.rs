@@ -32,6 +32,7 @@ mod non_members;
 pub mod observation;
 mod overload;
 mod peer_logins;
+pub mod port_leases;
 pub mod primary_tasks;
 mod promote;
 pub mod purge;

@@ -85,6 +85,11 @@ impl Readers {
         self.here.intersection(&before).cloned().collect()
     }
 
+    /// Returns the outside readers of the last observation.
+    pub fn connected(&self) -> Vec<Reader> {
+        self.here.iter().cloned().collect()
+    }
+
     /// Returns the former readers that have not reconnected. The same account on a new host counts as reconnected.
     fn missing(&self) -> Vec<&Reader> {
         let mut moved: Vec<&str> =
@@ -139,6 +144,19 @@ pub fn failover_note(readers: &[Reader]) -> Option<String> {
         format!(
             "{} read the binary log of the former primary, and must find the new one",
             brief_list(readers, LISTED_MAX)
+        )
+    })
+}
+
+/// Returns the warning for a rewind that removes `gtids`. A server sends a transaction to its readers before a replica has
+/// acknowledged it.
+pub fn rewind_warning(readers: &[Reader], gtids: &GtidSet) -> Option<String> {
+    (!readers.is_empty()).then(|| {
+        format!(
+            "{} read the binary log of the crashed primary, and may have received {}, which the rewind discards: remove \
+             these transactions from wherever they were delivered, or take a new snapshot",
+            brief_list(readers, LISTED_MAX),
+            brief(gtids)
         )
     })
 }

@@ -4,6 +4,7 @@ use crate::reply::ERR;
 use crate::routes::Port;
 
 pub(crate) const ACCESS_DENIED: u16 = 1045;
+pub(crate) const UNKNOWN_PREPARED_STATEMENT: u16 = 1243;
 
 /// Returns whether the server refused a statement because it accepts no writes.
 pub(crate) fn is_refusal(error: &[u8]) -> bool {
@@ -50,11 +51,6 @@ pub(crate) fn rolled_back() -> Vec<u8> {
     let text =
         "the server became unavailable, and the transaction was rolled back; try restarting transaction";
     error(1213, *b"40001", text)
-}
-
-pub(crate) fn outcome_unknown() -> Vec<u8> {
-    let text = "the connection to the server broke while the statement ran: it may have been executed";
-    error(1158, *b"08S01", text)
 }
 
 pub(crate) fn diagnostics_lost() -> Vec<u8> {

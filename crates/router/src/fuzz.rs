@@ -72,6 +72,6 @@ fn command(state: &mut State, head: Head, content: &[u8]) {
     }
     if !bit(3) {
         state.prepared.forward(&mut command, &mut Link::new(Box::new(tokio::io::empty())));
-        state.on_reply(&command, &Summary { failed: bit(4), ..Summary::default() });
+        state.on_reply(&command, &Summary { failed: bit(4), ..Summary::default() }, bit(5));
     }
 }

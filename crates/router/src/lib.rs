@@ -1,12 +1,14 @@
 //! The client port: routes MySQL sessions to the primary or a replica, and moves them when the routes change.
 //!
-//! **A client gets the result that a direct connection would give, or an error.** A session moves only when its state is
-//! known and the new server confirms that state. Otherwise the port closes the connection.
+//! **An application gets an outcome that direct connections could give, or an error.** A session moves only when its state
+//! is known, the new server confirms that state, and its host has lost no lock. Otherwise the port closes the connection.
 //!
 //! | module | job |
 //! |---|---|
 //! | `listener`, `sessions`, `routes` | accept clients, list their sessions, choose servers |
-//! | `peers` | ask other agents about sessions |
+//! | `drain`, `locks`, `readers` | keep a client host's connections together: in a drain, with their locks, on one replica |
+//! | `peers`, `threads` | ask and tell other agents about sessions |
+//! | `reason`, `closings` | explain and count the sessions that cannot move |
 //! | `login` | relay a client's login, and repeat it on another server |
 //! | `session` | relay commands; drain, move or close one session |
 //! | `state` | read session state from one server and restore it on another |
@@ -15,14 +17,19 @@
 //! | `server` | run the port's own queries in a client's session |
 //! | `link`, `command`, `reply`, `errors` | frame and parse packets |
 
+mod closings;
 mod command;
+mod drain;
 mod errors;
 #[doc(hidden)]
 pub mod fuzz;
 mod link;
 mod listener;
+mod locks;
 mod login;
 mod peers;
+mod readers;
+mod reason;
 mod reply;
 mod routes;
 mod server;
@@ -31,11 +38,14 @@ mod sessions;
 mod sql;
 mod state;
 mod stored_objects;
+mod threads;
 mod tls;
 
+pub use closings::ByReason;
 pub use listener::{Counts, Options, Router};
 pub use login::AgentAccount;
 pub use peers::{PeerAnswer, Peers};
+pub use reason::PinReason;
 pub use routes::{Port, Routes, Target};
-pub use sessions::{PinReason, PinnedSession};
+pub use sessions::PinnedSession;
 pub use tls::{Tls, TlsError, self_signed_tls, tls_from_files};

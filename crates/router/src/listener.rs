@@ -1,21 +1,27 @@
 //! Accepts clients, and holds the state that their sessions share.
 
+use crate::closings::{ByReason, Closings};
+use crate::drain::Pass;
 use crate::errors::{before_greeting, error};
 use crate::link::Link;
-use crate::login::{AgentAccount, Credentials, Key};
+use crate::locks::Locks;
+use crate::login::{AgentAccount, Credentials, Key, random};
 use crate::peers::Peers;
+use crate::readers::Readers;
 use crate::routes::{Port, Routes, Target};
-use crate::session;
 use crate::sessions::{PinnedSession, Sessions};
+use crate::state::VariableCatalog;
 use crate::stored_objects::StoredObjects;
 use crate::tls::Tls;
+use crate::{session, threads};
 use rustix::net::sockopt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
+use xenon_api::LockReport;
 
 /// The pause after a failed accept. The usual cause, a lack of file descriptors, would make an immediate retry fail.
 const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -23,12 +29,17 @@ const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_PROBES: u32 = 3;
+/// How long, and how often, a question about closed sessions waits for the sessions to leave the former primary.
+const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
+const SETTLE_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The settings of the client ports.
 #[derive(Clone)]
 pub struct Options {
     /// How long a client waits for a primary before it gets an error.
     pub wait: Duration,
+    /// How long a drain waits. It does not wait for a named lock that has been held for longer.
+    pub drain: Duration,
     /// The maximum number of concurrent sessions.
     pub sessions_max: usize,
     /// The certificate that is offered to clients until [`Router::renew_tls`] replaces it.
@@ -44,7 +55,7 @@ pub struct Options {
 }
 
 /// The current number of sessions, and counters since the start.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Clients that are connected.
     pub sessions: u64,
@@ -54,6 +65,8 @@ pub struct Counts {
     pub repeated: u64,
     /// Statements that failed because their server was lost.
     pub lost: u64,
+    /// Sessions that were closed because they could not move.
+    pub closed: ByReason,
 }
 
 #[derive(Debug, Default)]
@@ -79,6 +92,8 @@ impl Counters {
 
 /// The state that all sessions share.
 pub(crate) struct Shared {
+    /// Identifies this router in its reports to other agents.
+    pub(crate) id: u64,
     pub(crate) options: Options,
     /// The certificate for new sessions.
     pub(crate) tls: watch::Sender<Option<Tls>>,
@@ -87,7 +102,13 @@ pub(crate) struct Shared {
     pub(crate) key: Arc<Key>,
     pub(crate) counts: Counters,
     pub(crate) sessions: Arc<Sessions>,
+    pub(crate) closings: Closings,
+    pub(crate) locks: Locks,
+    pub(crate) readers: Readers,
+    pub(crate) pass: watch::Sender<Option<Pass>>,
     pub(crate) stored_objects: StoredObjects,
+    pub(crate) variables: VariableCatalog,
+    background_tasks: Once,
     /// Every listener and session holds a receiver.
     stopping: watch::Sender<bool>,
     slots: Semaphore,
@@ -96,20 +117,29 @@ pub(crate) struct Shared {
 /// Routes clients to servers. Cheap to clone.
 #[derive(Clone)]
 pub struct Router {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 impl Router {
     /// Creates a router whose sessions follow `routes`.
     pub fn new(options: Options, routes: watch::Receiver<Routes>) -> Router {
+        let mut id = [0; 8];
+        random(&mut id);
         let shared = Shared {
+            id: u64::from_le_bytes(id),
             routes,
             tls: watch::Sender::new(options.tls.clone()),
             credentials: Credentials::default(),
             key: Arc::default(),
             counts: Counters::default(),
             sessions: Arc::new(Sessions::new()),
+            closings: Closings::default(),
+            locks: Locks::default(),
+            readers: Readers::default(),
+            pass: watch::Sender::new(None),
             stored_objects: StoredObjects::default(),
+            variables: VariableCatalog::default(),
+            background_tasks: Once::new(),
             slots: Semaphore::new(options.sessions_max),
             stopping: watch::Sender::new(false),
             options,
@@ -130,24 +160,31 @@ impl Router {
             moved: counts.moved.load(Ordering::Relaxed),
             repeated: counts.repeated.load(Ordering::Relaxed),
             lost: counts.lost.load(Ordering::Relaxed),
+            closed: self.shared.closings.total(),
         }
     }
 
-    /// Resolves when the routes are draining and no session of the write port needs the old primary any more.
-    pub async fn drained(&self) {
-        let (mut routes, mut busy) = (self.shared.routes.clone(), self.shared.sessions.busy.subscribe());
-        // A session becomes busy before it reads the routes, so reading in the opposite order misses none.
+    /// Returns the sessions of the write port that the replacement of this term's primary has closed so far. A session
+    /// that the new server refuses is closed later, at its next command.
+    pub async fn closed_in_term(&self, term: u64) -> ByReason {
+        let deadline = Instant::now() + SETTLE_TIMEOUT;
         loop {
-            let is_draining = routes.borrow_and_update().draining;
-            if is_draining && *busy.borrow_and_update() == 0 {
-                return;
+            self.shared.check_locks();
+            if !self.shared.sessions.has_unsettled(term) || Instant::now() >= deadline {
+                return self.shared.closings.in_term(term);
             }
-            tokio::select! {
-                Ok(()) = routes.changed() => {}
-                Ok(()) = busy.changed(), if is_draining => {}
-                else => return std::future::pending().await,
-            }
+            sleep(SETTLE_INTERVAL).await;
         }
+    }
+
+    /// Returns the user names whose sessions at the write port are closed in every switchover, because of their login.
+    pub fn unmovable_accounts(&self) -> Vec<String> {
+        self.shared.closings.unmovable_accounts()
+    }
+
+    /// Takes note of the locks at another agent's port.
+    pub fn on_lock_report(&self, report: LockReport) {
+        self.shared.on_lock_report(report);
     }
 
     /// The sessions of the write port that a switchover would close.
@@ -168,15 +205,19 @@ impl Router {
 
     /// Serves the clients that come to this port, until the router shuts down.
     pub async fn serve(&self, listener: TcpListener, port: Port) {
-        let Shared { stored_objects, options, routes, .. } = &*self.shared;
-        tokio::select! {
-            biased;
-            () = stored_objects.keep_current(options.agent_account.as_ref(), routes.clone()) => {}
-            () = self.accept(listener, port) => {}
-        }
-    }
-
-    async fn accept(&self, listener: TcpListener, port: Port) {
+        // These tasks outlive the listeners, because sessions that close during a shutdown report their locks.
+        self.shared.background_tasks.call_once(|| {
+            let shared = Arc::clone(&self.shared);
+            tokio::spawn(async move {
+                tokio::join!(
+                    shared
+                        .stored_objects
+                        .keep_current(shared.options.agent_account.as_ref(), shared.routes.clone()),
+                    shared.exchange_lock_reports(),
+                    threads::keep_reported(&shared),
+                )
+            });
+        });
         let mut stopping = self.shared.stopping.subscribe();
         loop {
             let accepted = tokio::select! {

@@ -124,6 +124,8 @@ pub(crate) struct Summary {
     /// The last status.
     pub(crate) status: Option<StatusFlags>,
     pub(crate) failed: bool,
+    /// The number of the error, if the reply ends with one.
+    pub(crate) error_code: u16,
     pub(crate) has_warnings: bool,
     pub(crate) reports_change: bool,
     pub(crate) has_several_results: bool,
@@ -232,6 +234,7 @@ impl Reply {
         };
         if first == ERR {
             self.summary.failed = true;
+            self.summary.error_code = crate::errors::code_of(content);
             self.next = Next::Done;
             return Ok(None);
         }

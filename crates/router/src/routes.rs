@@ -60,12 +60,6 @@ pub enum Port {
 }
 
 impl Port {
-    /// Chooses a server. Different values of `spread` select different replicas.
-    pub(crate) fn target(self, routes: &Routes, spread: usize) -> Option<&Target> {
-        let index = spread.checked_rem(routes.replicas.len()).filter(|_| self == Port::Replica);
-        index.and_then(|index| routes.replicas.get(index)).or(routes.primary.as_ref())
-    }
-
     /// Returns whether the routes name a better server than `target`.
     pub(crate) fn has_replaced(self, routes: &Routes, target: &Target) -> bool {
         match (self, &routes.primary) {

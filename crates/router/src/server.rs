@@ -52,6 +52,7 @@ pub(crate) async fn with_deadline<T>(call: impl Future<Output = Result<T, Failur
 pub(crate) struct Answer {
     pub(crate) first: BytesMut,
     pub(crate) status: Option<StatusFlags>,
+    pub(crate) has_warnings: bool,
     pub(crate) columns: Vec<BytesMut>,
     pub(crate) rows: Vec<BytesMut>,
 }
@@ -140,6 +141,18 @@ impl Server {
         self.query(&format!("SELECT {expressions} LIMIT 1")).await
     }
 
+    /// Removes the warnings and errors of the port's own statements. MariaDB keeps them until a statement uses a table.
+    pub(crate) async fn clear_warnings(&mut self) -> Result<(), Failure> {
+        self.select("1 FROM (SELECT 1) AS t").await.map(drop)
+    }
+
+    /// Returns the sum of these status counters of the session. Its `sql_select_limit` must admit that many rows.
+    pub(crate) async fn sum_of_counters(&mut self, names: &[&str]) -> Result<u64, Failure> {
+        let sql = format!("SHOW SESSION STATUS WHERE variable_name IN ('{}')", names.join("', '"));
+        let answer = self.query(&sql).await?;
+        (0..answer.rows.len()).map(|index| answer.row(index)?.get(1).ok_or(MALFORMED)?.number()).sum()
+    }
+
     pub(crate) async fn query(&mut self, sql: &str) -> Result<Answer, Failure> {
         self.call(QUERY, sql.as_bytes()).await
     }
@@ -177,7 +190,7 @@ impl Server {
                     answer.rows.push(content);
                 }
             }
-            Ok(Answer { status: reply.summary.status, ..answer })
+            Ok(Answer { status: reply.summary.status, has_warnings: reply.summary.has_warnings, ..answer })
         })
         .await
     }

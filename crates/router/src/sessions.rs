@@ -1,53 +1,18 @@
 //! The list of open sessions: their ids, their servers, and whether a switchover must wait for them.
 
 use crate::login::random;
-use crate::routes::Target;
-use std::collections::HashMap;
-use std::fmt;
-use std::net::SocketAddr;
+use crate::reason::PinReason;
+use crate::routes::{Port, Target};
+use std::collections::{BTreeSet, HashMap};
+use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, watch};
 
 /// Connection ids of all client ports: above the servers' usual thread ids, and within a signed 32-bit integer.
 pub(crate) const IDS: Range<u32> = 1 << 30..1 << 31;
 const IDS_PER_NODE: u32 = 1 << 24;
-
-/// Why a session cannot move to another server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PinReason {
-    /// The port cannot repeat the session's login.
-    Login,
-    /// The session has a temporary table.
-    TemporaryTable,
-    /// The session holds a lock of `GET_LOCK()`.
-    NamedLock,
-    /// The session holds table locks or a backup lock.
-    TableLock,
-    /// The session has an open cursor, or has sent a part of a parameter.
-    Cursor,
-    /// A stored program or dynamic SQL has changed the session.
-    StoredProgram,
-    /// The session has a variable that cannot be copied.
-    Variable,
-    /// The session has other state that the port cannot read.
-    UnknownState,
-}
-
-impl fmt::Display for PinReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            PinReason::Login => "its login cannot be repeated on another server",
-            PinReason::TemporaryTable => "it has a temporary table",
-            PinReason::NamedLock => "it holds a lock of GET_LOCK()",
-            PinReason::TableLock => "it holds table locks",
-            PinReason::Cursor => "it has an open cursor or a partly sent parameter",
-            PinReason::StoredProgram => "a stored program or dynamic SQL may have changed its state",
-            PinReason::Variable => "it has set a variable that cannot be copied",
-            PinReason::UnknownState => "it has session state that cannot be copied",
-        })
-    }
-}
 
 /// A session of the write port that a switchover would close.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,35 +27,74 @@ pub struct PinnedSession {
     pub reason: PinReason,
 }
 
+/// Lets other tasks end a session.
+#[derive(Default)]
+pub(crate) struct Signals {
+    /// Asks the session to close at its next opportunity.
+    pub(crate) killed: Notify,
+    /// The session may depend on a lock that is gone, and must not run another command.
+    has_lost_lock: AtomicBool,
+}
+
+impl Signals {
+    pub(crate) fn has_lost_lock(&self) -> bool {
+        self.has_lost_lock.load(Ordering::SeqCst)
+    }
+}
+
 /// The facts that a session publishes about itself.
 #[derive(Clone)]
 pub(crate) struct Entry {
     pub(crate) user: Vec<u8>,
     /// The session's server, and its thread id there.
     pub(crate) thread: Option<(Target, u32)>,
-    /// Asks the session to close at its next opportunity.
-    pub(crate) killed: Arc<Notify>,
+    /// The term of the server at which the client has logged in.
+    pub(crate) login_term: Option<u64>,
+    pub(crate) signals: Arc<Signals>,
     client: SocketAddr,
+    port: Port,
     pin: Option<PinReason>,
+    /// A drain waits for the session's open work, which waits for the client.
+    is_stalled: bool,
 }
 
 impl Entry {
+    fn new(client: SocketAddr, port: Port) -> Entry {
+        Entry {
+            user: Vec::new(),
+            thread: None,
+            login_term: None,
+            signals: Arc::default(),
+            client,
+            port,
+            pin: None,
+            is_stalled: false,
+        }
+    }
+
     /// Describes a session of another agent, which can be ended through its server only.
     pub(crate) fn remote(thread: (Target, u32)) -> Entry {
-        let client = SocketAddr::from(([0; 4], 0));
-        Entry { user: Vec::new(), thread: Some(thread), killed: Arc::default(), client, pin: None }
+        Entry { thread: Some(thread), ..Entry::new(SocketAddr::from(([0; 4], 0)), Port::Primary) }
+    }
+
+    fn host(&self) -> IpAddr {
+        self.client.ip().to_canonical()
     }
 }
 
 struct Table {
     entries: HashMap<u32, Entry>,
     counter: u32,
+    /// The threads that were opened since the last call of [`Sessions::take_opened`].
+    opened: Vec<(Target, u32)>,
 }
 
 pub(crate) struct Sessions {
     table: Mutex<Table>,
     /// The number of sessions that a drain must wait for.
     pub(crate) busy: watch::Sender<usize>,
+    /// Notified when a session gets a thread on a server.
+    pub(crate) has_opened: Notify,
 }
 
 impl Sessions {
@@ -98,15 +102,20 @@ impl Sessions {
         // A random start keeps ids apart after a restart, and when a membership change gives this node another's range.
         let mut start = [0; 4];
         random(&mut start);
-        let table = Table { entries: HashMap::new(), counter: u32::from_le_bytes(start) };
-        Sessions { table: Mutex::new(table), busy: watch::Sender::new(0) }
+        let table = Table { entries: HashMap::new(), counter: u32::from_le_bytes(start), opened: Vec::new() };
+        Sessions { table: Mutex::new(table), busy: watch::Sender::new(0), has_opened: Notify::new() }
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn register(self: &Arc<Self>, node_index: usize, client: SocketAddr) -> Registration {
+    pub(crate) fn register(
+        self: &Arc<Self>,
+        node_index: usize,
+        client: SocketAddr,
+        port: Port,
+    ) -> Registration {
         let first = IDS.start + (node_index as u32).wrapping_mul(IDS_PER_NODE) % (IDS.end - IDS.start);
         let mut table = self.table();
         let id = loop {
@@ -115,10 +124,40 @@ impl Sessions {
                 break first + table.counter;
             }
         };
-        let killed = Arc::new(Notify::new());
-        let entry = Entry { user: Vec::new(), thread: None, killed: Arc::clone(&killed), client, pin: None };
+        let entry = Entry::new(client, port);
+        let signals = Arc::clone(&entry.signals);
         table.entries.insert(id, entry);
-        Registration { sessions: Arc::clone(self), id, killed, busy: false, pin: None }
+        Registration { sessions: Arc::clone(self), id, signals, busy: false, pin: None, is_stalled: false }
+    }
+
+    /// Closes the sessions of a host that have logged in at this port in `term` or earlier.
+    pub(crate) fn close_dependents(&self, host: IpAddr, port: Port, term: u64) {
+        for entry in self.table().entries.values() {
+            if entry.host() == host && entry.port == port && entry.login_term.is_some_and(|at| at <= term) {
+                entry.signals.has_lost_lock.store(true, Ordering::SeqCst);
+                entry.signals.killed.notify_one();
+            }
+        }
+    }
+
+    /// Returns whether a session of the write port has yet to leave the primary of `term`, or to close.
+    pub(crate) fn has_unsettled(&self, term: u64) -> bool {
+        self.table().entries.values().filter(|entry| entry.port == Port::Primary).any(|entry| {
+            entry.signals.has_lost_lock()
+                || entry.thread.as_ref().is_some_and(|(server, _)| server.term == term)
+        })
+    }
+
+    pub(crate) fn stalled_hosts(&self) -> BTreeSet<IpAddr> {
+        self.table().entries.values().filter(|entry| entry.is_stalled).map(Entry::host).collect()
+    }
+
+    pub(crate) fn threads(&self) -> Vec<(Target, u32)> {
+        self.table().entries.values().filter_map(|entry| entry.thread.clone()).collect()
+    }
+
+    pub(crate) fn take_opened(&self) -> Vec<(Target, u32)> {
+        std::mem::take(&mut self.table().opened)
     }
 
     pub(crate) fn find(&self, id: u32) -> Option<Entry> {
@@ -141,15 +180,31 @@ impl Sessions {
 pub(crate) struct Registration {
     sessions: Arc<Sessions>,
     pub(crate) id: u32,
-    pub(crate) killed: Arc<Notify>,
+    pub(crate) signals: Arc<Signals>,
     busy: bool,
     pin: Option<PinReason>,
+    is_stalled: bool,
 }
 
 impl Registration {
     pub(crate) fn update(&self, change: impl FnOnce(&mut Entry)) {
         if let Some(entry) = self.sessions.table().entries.get_mut(&self.id) {
             change(entry);
+        }
+    }
+
+    pub(crate) fn set_thread(&self, thread: Option<(Target, u32)>) {
+        self.update(|entry| entry.thread.clone_from(&thread));
+        // Only the threads on a primary are reported.
+        if let Some(thread) = thread.filter(|(server, _)| server.term > 0) {
+            self.sessions.table().opened.push(thread);
+            self.sessions.has_opened.notify_one();
+        }
+    }
+
+    pub(crate) fn set_stalled(&mut self, is_stalled: bool) {
+        if std::mem::replace(&mut self.is_stalled, is_stalled) != is_stalled {
+            self.update(|entry| entry.is_stalled = is_stalled);
         }
     }
 

@@ -8,8 +8,9 @@ use crate::server::{Failure, MALFORMED, Server, Value, with_deadline};
 use crate::sql::leftover::{FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE};
 use crate::sql::state_used_by;
 use std::future::pending;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// MariaDB needs about 5 s for 100,000 tables whose files are cached.
@@ -41,14 +42,18 @@ struct Scan {
 #[derive(Default)]
 pub(crate) struct StoredObjects {
     scan: watch::Sender<Scan>,
-    /// Only one of a router's listeners scans.
-    scanner: Mutex<()>,
+    /// An object calls `GET_LOCK()`.
+    takes_locks: AtomicBool,
 }
 
 impl StoredObjects {
     /// Returns the `leftover` values that objects use. Without a scan, every session that was not captured may hold a lock.
     pub(crate) fn used_state(&self) -> u8 {
         self.scan.borrow().used.unwrap_or(HIDDEN_LOCKS)
+    }
+
+    pub(crate) fn takes_locks(&self) -> bool {
+        self.takes_locks.load(Ordering::Relaxed)
     }
 
     /// Waits a bounded time for a running scan.
@@ -64,7 +69,6 @@ impl StoredObjects {
         mut routes: watch::Receiver<Routes>,
     ) {
         let Some(account) = account else { return pending().await };
-        let _scanner = self.scanner.lock().await;
         let phase = |routes: &Routes| (routes.draining, routes.primary.as_ref().map(|primary| primary.term));
         let _ = routes.wait_for(|routes| routes.primary.is_some()).await;
         loop {
@@ -76,6 +80,10 @@ impl StoredObjects {
                 .await
                 .unwrap_or_else(|elapsed| Err(std::io::Error::from(elapsed).into()))
                 .inspect_err(|error| tracing::debug!(?error, "cannot read the definitions of stored objects"))
+                .inspect(|objects| {
+                    let takes_locks = objects.iter().any(|object| object.definition.contains("get_lock"));
+                    self.takes_locks.store(takes_locks, Ordering::Relaxed);
+                })
                 .map(|objects| combined_use(objects, known.unwrap_or_default()))
                 .ok();
             self.scan.send_replace(Scan { used: used.or(known), wait_until: None });

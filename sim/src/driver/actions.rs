@@ -76,7 +76,7 @@ impl World {
                 self.send_input(at, delay, Input::PortsDrained { drain, late: Vec::new() });
             }
             Action::ClosePorts => self.send_input(at, 20 * MS, Input::PortsClosed),
-            Action::AwaitDrain { .. } | Action::ListPinned { .. } | Action::DescribeSession { .. } => {}
+            Action::AwaitDrain { .. } | Action::ListPinned { .. } => {}
             Action::LogIn { attempt, node, timeout, .. } => self.log_in(at, attempt, &node, timeout),
             Action::Ping { node, timeout } => {
                 let answered = node_of(node.as_str()).is_some_and(|to| self.reaches(at, to));

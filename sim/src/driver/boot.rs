@@ -110,6 +110,7 @@ impl World {
                 position: note(StateFile::Position),
                 logs: note(StateFile::Logs),
                 tasks: note(StateFile::PrimaryTasks),
+                unlogged_writes: note(StateFile::UnloggedWrites),
                 throttle: note(StateFile::Throttle),
                 planned: note(StateFile::ScheduledSwitchover)
                     .filter(|_| self.setup.mutant != Some(crate::mutants::Mutant::ForgetSchedule))

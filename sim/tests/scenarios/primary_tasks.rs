@@ -20,6 +20,7 @@ fn warning_lasts_until_another_node_leads() {
         let readers = vec![Reader { user: "cdc".to_owned(), host: "reports".to_owned() }];
         let known = KnownTasks {
             of: status(cluster, former).id,
+            own_readers: Vec::new(),
             tasks: PrimaryTasks { readers, ..PrimaryTasks::default() },
         };
         let left = TasksOutcome {

@@ -249,6 +249,14 @@ impl Network {
         Self::start_dns_on(self.lock().namespaces.values())
     }
 
+    /// Starts mock DNS servers on each node's host, with records of their own.
+    ///
+    /// # Errors
+    /// A server cannot be started.
+    pub fn start_dns_per_host(&self) -> Result<Vec<Names>> {
+        self.lock().namespaces.values().map(|host| Self::start_dns_on(std::iter::once(host))).collect()
+    }
+
     /// Starts mock DNS servers on the clients' host, with records of their own.
     ///
     /// # Errors

@@ -1,5 +1,9 @@
 //! Sessions on the client port survive a change of primary, and get an error if their transaction was lost.
 
+mod cooperation;
+mod hosts;
+mod unlogged;
+
 use anyhow::{Context, Result, bail, ensure};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, SslOpts};
@@ -48,6 +52,12 @@ async fn run(conn: &mut Conn, sql: &str) -> Result<()> {
         .context("no answer")
         .and_then(|done| Ok(done?));
     done.with_context(|| sql.to_owned())
+}
+
+/// Returns the command's output.
+fn switch_over(cluster: &LocalCluster, target: usize) -> Result<String> {
+    let arguments = ["switchover", &cluster.node(target)?.endpoint, "--wait", "20", "--yes"];
+    tokio::task::block_in_place(|| xenon_tests::xenoncli(cluster, target, &arguments))
 }
 
 /// A client that inserts by one connection until it is told to end, or sees an error.

@@ -96,6 +96,29 @@ async fn binlog_reader_is_reported_after_failover() -> Result<()> {
     story.cluster.end()
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn rewind_names_the_readers_of_the_discarded_transactions() -> Result<()> {
+    if xenon_tests::skip_without_rewind_support()? {
+        return Ok(());
+    }
+    let (story, leader) = Story::quiet(3).await?;
+    story
+        .cluster
+        .admin(leader)
+        .await?
+        .run("CREATE TABLE app.ghosts (id INT PRIMARY KEY)", STATEMENT_TIMEOUT)
+        .await?;
+    add_external_replica(&story, leader, false).await?;
+    let file = story.cluster.node(leader)?.meta().join("duties.json");
+    let is_known = async || std::fs::read_to_string(&file).ok().filter(|text| text.contains("own_readers"));
+    story.cluster.wait_until(HEALS, "the leader knows its reader", is_known).await?;
+    let died = story.die_with_tail(leader, &[&["INSERT INTO app.ghosts VALUES (1)"]]).await?;
+    story
+        .event(leader, "read the binary log of the crashed primary, and may have received", died.at, HEALS)
+        .await?;
+    story.cluster.end()
+}
+
 /// Commits cannot wait for one more there.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_doctor_reports_error_on_mariadb() -> Result<()> {

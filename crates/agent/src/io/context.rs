@@ -1,6 +1,7 @@
 //! State shared by all IO tasks: the config, clients for mysqld and other agents, and the channel to the node.
 
 use super::bootstrap::Bootstrap;
+use super::port_threads::PortThreads;
 use super::process;
 use crate::input::Input;
 use crate::storage::events::Events;
@@ -32,6 +33,7 @@ pub(crate) struct Context {
     pub(crate) client: Client,
     pub(crate) events: Events,
     pub(crate) bootstrap: Bootstrap,
+    pub(super) port_threads: PortThreads,
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) replication_user: String,
     pub(crate) replication_password: Secret,
@@ -64,6 +66,7 @@ impl Context {
             client,
             events,
             bootstrap: Bootstrap::default(),
+            port_threads: PortThreads::new(),
             inputs,
             replication_user: config.replication.user.clone(),
             replication_password: config.replication.passwd.expose().into(),

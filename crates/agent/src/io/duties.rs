@@ -25,7 +25,7 @@ pub(super) async fn observe(
         Some(leader) => {
             let tasks = ask(&context, &leader).await;
             TasksOutcome {
-                known: tasks.map(|tasks| KnownTasks { of: leader, tasks }),
+                known: tasks.map(|tasks| KnownTasks::new(leader, tasks)),
                 ..TasksOutcome::default()
             }
         }
@@ -55,7 +55,7 @@ async fn observe_as_primary(
         Ok(here) => here,
         Err(error) => {
             // `known` stays unset, so the next observation retries.
-            outcome.inherited = former.zip(known).map(|(of, tasks)| KnownTasks { of, tasks });
+            outcome.inherited = former.zip(known).map(|(of, tasks)| KnownTasks::new(of, tasks));
             outcome.failed.push(format!(
                 "scheduled events and channels of the former primary are not taken over yet: those of this server \
                  cannot be read: {error}"
@@ -78,7 +78,7 @@ async fn observe_as_primary(
         let succession = take_over(&tasks, &here);
         outcome.manual_steps = succession.manual_steps;
         undecided = succession.undecided;
-        outcome.inherited = Some(KnownTasks { of: former, tasks });
+        outcome.inherited = Some(KnownTasks::new(former, tasks));
         if let Some(on) = succession.scheduler {
             let word = if on { "ON" } else { "OFF" };
             match mysql_client.set_event_scheduler(on, STATEMENT_TIMEOUT).await {
@@ -114,7 +114,7 @@ async fn observe_as_primary(
             }
         }
     }
-    outcome.known = Some(KnownTasks { of: me, tasks: here.tasks(&undecided) });
+    outcome.known = Some(KnownTasks::new(me, here.tasks(&undecided)));
     outcome.prepared_xa = mysql_client.prepared_xa(STATEMENT_TIMEOUT).await.unwrap_or_default();
     outcome.here = Some(here);
     outcome

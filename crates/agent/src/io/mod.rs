@@ -17,6 +17,7 @@ pub(crate) mod host;
 mod marker;
 pub(crate) mod observer;
 mod operation;
+mod port_threads;
 pub(crate) mod process;
 mod questions;
 pub(crate) mod rebuild;
@@ -65,6 +66,7 @@ pub(crate) struct Io {
     /// The link to each peer, and the time of its last use.
     links: BTreeMap<NodeId, (Link, Instant)>,
     operation: Option<AbortHandle>,
+    drain: Option<AbortHandle>,
     disks: Disks,
     hook: Option<hooks::Running>,
     fencer: Fencer,
@@ -83,6 +85,7 @@ impl Io {
         rebuild: Rebuild,
     ) -> Io {
         tokio::spawn(bootstrap::remove_leftovers(Arc::clone(&context)));
+        tokio::spawn(port_threads::end_expired(Arc::clone(&context)));
         Io {
             process,
             address,
@@ -91,6 +94,7 @@ impl Io {
             rebuild,
             links: BTreeMap::new(),
             operation: None,
+            drain: None,
             disks: Disks::default(),
             hook: None,
             fencer: Fencer::default(),
@@ -185,7 +189,11 @@ impl Io {
                 tokio::spawn(agents::list_blockers(context, pause, target, history, dry_run_ports));
             }
             Action::DrainPorts { drain, ports, timeout_ms } => {
-                tokio::spawn(drain::drain_ports(context, drain, ports, timeout_ms));
+                let task = tokio::spawn(drain::drain_ports(context, drain, ports, timeout_ms));
+                // The rounds of an aborted handover would disturb the new one.
+                if let Some(earlier) = self.drain.replace(task.abort_handle()) {
+                    earlier.abort();
+                }
             }
             Action::LogIn { attempt, host, port, timeout, .. } => {
                 tokio::spawn(agents::log_in(context, attempt, host, port, timeout));
@@ -238,7 +246,6 @@ impl Io {
             | Action::ClosePorts
             | Action::AwaitDrain { .. }
             | Action::ListPinned { .. }
-            | Action::DescribeSession { .. }
             | Action::Stream { .. } => {}
         }
     }

@@ -1,14 +1,16 @@
-//! Lets a client port ask other agents for a session's server thread or user variables, and answers such queries.
+//! Carries a client port's questions and reports to the other agents, and answers theirs.
 
 use super::Context;
-use futures_util::future::select_ok;
+use futures_util::future::{join_all, select_ok};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
-use xenon_api::{Reply, Request, Response, ServerThread, SessionQuestion};
-use xenon_config::Config;
+use xenon_api::{
+    ClosedSessions, LockReport, Reply, Request, Response, ServerThread, SessionQuestion, ThreadReport,
+};
+use xenon_config::{Config, Endpoint};
 use xenon_election::NodeId;
-use xenon_node::Caller;
 use xenon_router::{AgentAccount, PeerAnswer, Peers, Router, Target};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,15 +26,25 @@ pub(crate) fn agent_account(config: &Config) -> AgentAccount {
 pub(crate) struct Members {
     pub(crate) context: Arc<Context>,
     pub(crate) ids: watch::Receiver<Vec<NodeId>>,
+    /// The last known leader.
+    pub(crate) leader: watch::Receiver<Option<NodeId>>,
 }
 
 impl Members {
-    /// Asks all members and returns the first answer.
+    fn others(&self) -> Vec<NodeId> {
+        self.ids.borrow().iter().filter(|id| **id != self.context.me).cloned().collect()
+    }
+
     async fn ask(&self, question: SessionQuestion) -> Option<Response> {
+        self.first_answer(Request::Session { question }).await
+    }
+
+    /// Asks all members and returns the first answer.
+    async fn first_answer(&self, request: Request) -> Option<Response> {
         let _permit = tokio::time::timeout(ANSWER_TIMEOUT, QUESTIONS.acquire()).await.ok()?;
         let ids = Some(self.ids.borrow().clone()).filter(|ids| !ids.is_empty())?;
         let calls = ids.into_iter().map(|node| {
-            let request = Request::Session { question: question.clone() };
+            let request = request.clone();
             Box::pin(async move {
                 match self.context.ask(&node, request, ANSWER_TIMEOUT).await {
                     Ok(Reply::Ok(response)) => Ok(response),
@@ -66,30 +78,101 @@ impl Peers for Members {
             Some(names)
         })
     }
+
+    fn report_locks(&self, report: LockReport) -> PeerAnswer<'_, ()> {
+        let deliveries = self.others().into_iter().map(|node| {
+            let context = Arc::clone(&self.context);
+            let request = Request::Session { question: SessionQuestion::Locks(report.clone()) };
+            // An agent that misses this report gets the next.
+            tokio::spawn(async move { context.ask(&node, request, ANSWER_TIMEOUT).await.is_ok() })
+        });
+        let deliveries = join_all(deliveries);
+        Box::pin(async move {
+            deliveries.await;
+            Some(())
+        })
+    }
+
+    fn report_threads(&self, report: ThreadReport) -> PeerAnswer<'_, ()> {
+        Box::pin(async move {
+            let leader = self.leader.borrow().clone()?;
+            // The kernel closes this agent's connections to its own server when the agent ends.
+            if leader == self.context.me {
+                return Some(());
+            }
+            let request = Request::Session { question: SessionQuestion::Threads(report) };
+            matches!(self.context.ask(&leader, request, ANSWER_TIMEOUT).await, Ok(Reply::Ok(_))).then_some(())
+        })
+    }
+
+    fn report_unlogged_write(&self, server: &Target, user: String) -> PeerAnswer<'_, ()> {
+        let request = Request::UnloggedWrite { server: (server.host.clone(), server.port), user };
+        Box::pin(async move { self.first_answer(request).await.map(drop) })
+    }
+
+    fn own_address(&self) -> Option<IpAddr> {
+        self.others().iter().find_map(|node| {
+            let endpoint: Endpoint = node.as_str().parse().ok()?;
+            let known = self.context.client.book().get(node.as_str());
+            let peer = endpoint.host().parse().ok().or(known.location).or(known.resolved.first().copied())?;
+            source_address_for(peer).filter(|own| !own.is_loopback())
+        })
+    }
 }
 
-/// Answers a question about this node's port or server. `router` is `None` on a node without a port.
+/// Asks the kernel's routing table. Connecting a datagram socket sends nothing.
+fn source_address_for(peer: IpAddr) -> Option<IpAddr> {
+    const ANY_PORT: u16 = 9;
+    let any: IpAddr =
+        if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((peer, ANY_PORT)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+/// Answers a message about this node's port or server. `router` is `None` on a node without a port.
 pub(crate) async fn answer(
-    context: Arc<Context>,
+    context: &Context,
     router: Option<Router>,
-    caller: Caller,
+    who: &str,
     question: SessionQuestion,
-) {
+) -> Reply {
     let config = &context.config;
+    let is_own_server = |host: &str, port| host == config.replication_host() && port == config.mysql.port;
     let response = match question {
         SessionQuestion::Locate(id) => router.and_then(|router| router.locate(id)).map(|(server, thread)| {
             Response::SessionThread(ServerThread { host: server.host, port: server.port, thread })
         }),
-        SessionQuestion::UserVariables(at)
-            if at.host == config.replication_host() && at.port == config.mysql.port =>
-        {
-            agent_account(config)
-                .user_variables(at.thread)
-                .await
-                .map(|names| Response::UserVariables { names })
+        SessionQuestion::UserVariables(at) if is_own_server(&at.host, at.port) => agent_account(config)
+            .user_variables(at.thread)
+            .await
+            .map(|names| Response::UserVariables { names }),
+        SessionQuestion::Threads(report) if is_own_server(&report.server.0, report.server.1) => {
+            context.port_threads.on_report(xenon_node::printable(who), report);
+            return Reply::done("the threads are recorded");
         }
-        SessionQuestion::UserVariables(_) => None,
+        SessionQuestion::UserVariables(_) | SessionQuestion::Threads(_) => None,
+        SessionQuestion::Locks(report) => {
+            if let Some(router) = router {
+                router.on_lock_report(report);
+            }
+            return Reply::done("the locks are recorded");
+        }
+        SessionQuestion::Closed(term) => {
+            let counts = match router {
+                Some(router) => router.closed_in_term(term).await,
+                None => Default::default(),
+            };
+            let closed = counts.into_iter().map(|(reason, count)| ClosedSessions {
+                reason: reason.name().to_owned(),
+                description: reason.to_string(),
+                count,
+            });
+            Some(Response::ClosedSessions { closed: closed.collect() })
+        }
     };
-    let unknown = || Reply::refused("this node does not know the session", "ask another member");
-    context.answer(caller, response.map_or_else(unknown, Reply::Ok)).await;
+    response.map_or_else(
+        || Reply::refused("this node does not know the session", "ask another member"),
+        Reply::Ok,
+    )
 }

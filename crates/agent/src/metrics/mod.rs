@@ -86,6 +86,13 @@ fn render(measured: &AgentMetrics, health: Option<&Health>, format: Format) -> S
     if let Some(clients) = &measured.clients {
         page.put(&names::CLIENTS, &[], clients.sessions);
         page.put(&names::CLIENTS_MOVED, &[], clients.moved);
+        for reason in xenon_router::PinReason::ALL {
+            page.put(
+                &names::CLIENTS_CLOSED,
+                &[reason.name()],
+                clients.closed.get(reason).copied().unwrap_or(0),
+            );
+        }
         page.put(&names::CLIENTS_REPEATED, &[], clients.repeated);
         page.put(&names::CLIENTS_LOST, &[], clients.lost);
     }

@@ -136,8 +136,9 @@ families! {
 
     CLIENTS: Gauge "xenon_client_sessions" [] "Clients connected to the client ports. The client metrics are absent without such a port.";
     CLIENTS_MOVED: Counter "xenon_client_sessions_moved_total" [] "Sessions moved to another server.";
+    CLIENTS_CLOSED: Counter "xenon_client_sessions_closed_total" ["reason"] "Sessions that the port has closed because they could not move. The page on the client port lists the reasons.";
     CLIENTS_REPEATED: Counter "xenon_client_statements_repeated_total" [] "Statements sent again since a server had refused them.";
-    CLIENTS_LOST: Counter "xenon_client_statements_lost_total" [] "Statements whose server was lost while they ran: the client got an error.";
+    CLIENTS_LOST: Counter "xenon_client_statements_lost_total" [] "Statements whose server was lost while they ran: the client lost its connection.";
 
     CPU: Counter "process_cpu_seconds_total" [] "Processor time that the agent has used.";
     RESIDENT: Gauge "process_resident_memory_bytes" [] "Memory of the agent that is in use.";

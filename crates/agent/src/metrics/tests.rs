@@ -168,7 +168,13 @@ pub(crate) fn full() -> AgentMetrics {
         events: BTreeMap::from([("step", 17)]),
         started_unix_ms: 1_700_000_000_000,
         witness: false,
-        clients: Some(Counts { sessions: 4, moved: 3, repeated: 2, lost: 1 }),
+        clients: Some(Counts {
+            sessions: 4,
+            moved: 3,
+            repeated: 2,
+            lost: 1,
+            closed: [(xenon_router::PinReason::NamedLock, 2)].into(),
+        }),
         failed_login_count: 3,
     }
 }

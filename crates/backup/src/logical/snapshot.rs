@@ -27,7 +27,7 @@ const LOCK_CONFLICTS: [u16; 2] = [1205, 1213];
 
 /// A flush waits for running statements, and blocks the other users of their tables even after it has timed out.
 const LONG_STATEMENTS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND IN ('Query', 'Execute') \
-     AND TIME >= 2 AND USER <> 'system user' AND INFO NOT LIKE '%DO SLEEP(%' AND STATE NOT LIKE 'Waiting for%' \
+     AND TIME >= 2 AND USER <> 'system user' AND STATE NOT LIKE 'Waiting for%' \
      AND STATE <> 'User lock' LIMIT 1";
 /// On MySQL, a commit that waits for an acknowledgement blocks the global read lock, but also every other commit.
 const STALLED_COMMITS: &str = "SELECT ID FROM information_schema.PROCESSLIST \

@@ -10,7 +10,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
-use xenon_api::{COMPARED_TABLES_MAX, Comparison, ComparisonState, Request, Response, TableEntry};
+use xenon_api::{COMPARED_TABLES_MAX, Code, Comparison, ComparisonState, Request, Response, TableEntry};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -34,6 +34,9 @@ struct Replica {
     same: usize,
     different: Vec<String>,
     not_compared: Vec<String>,
+    /// The number of entries in `not_compared` that no later comparison could cover either.
+    #[serde(skip)]
+    without_snapshots: usize,
 }
 
 pub(crate) async fn run(selection: Selection, access: &Access, output: Output) -> Outcome {
@@ -43,6 +46,7 @@ pub(crate) async fn run(selection: Selection, access: &Access, output: Output) -
     let Some(primary) = answers.iter().filter_map(Answer::status).find(|status| status.takes_writes()) else {
         return Err(Failure::new("there is no primary to compare with").hint("see xenoncli status"));
     };
+    let began = Instant::now();
     let tables = list(&session, primary.id.as_str(), &selection).await?;
     selection.require_in(&tables)?;
     let mut replicas = Vec::new();
@@ -62,7 +66,20 @@ pub(crate) async fn run(selection: Selection, access: &Access, output: Output) -
     if replicas.is_empty() {
         return Err(Failure::new("the cluster has no replica").hint("add one: xenoncli cluster add NODE"));
     }
-    let verdict = verdict(&replicas, &names);
+    let mut verdict = verdict(&replicas, &names);
+    if selection.database.is_none() && replicas.iter().all(Replica::has_no_known_difference) {
+        let unlogged = answers
+            .iter()
+            .filter_map(Answer::status)
+            .filter(|status| status.warns_of(&[Code::UnloggedWrites]));
+        for status in unlogged {
+            let began_ms_ago = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+            let ended = session
+                .ask(status.id.as_str(), Request::ReplicasEqual { began_ms_ago }, ANSWER_TIMEOUT)
+                .await;
+            verdict = verdict.and(ended.map(drop));
+        }
+    }
     match output {
         Output::Table => replicas.iter().try_for_each(|replica| output::print(&replica.shown(&names)))?,
         Output::Json => {
@@ -110,6 +127,7 @@ async fn compare(
         tables.entry(key).or_insert(table);
     }
     let (innodb, others): (Vec<_>, Vec<_>) = tables.into_values().partition(|table| table.engine == "InnoDB");
+    replica.without_snapshots = others.len();
     for TableEntry { database, name, engine, .. } in others {
         replica.not_compared.push(format!("{database}.{name} (the engine {engine} has no snapshots)"));
     }
@@ -163,6 +181,11 @@ async fn compare_batch(session: &Session, node: &str, tables: Vec<(String, Strin
 }
 
 impl Replica {
+    /// A MyISAM table must not keep a finding about unlogged writes for ever. The command still names it, and fails.
+    fn has_no_known_difference(&self) -> bool {
+        self.different.is_empty() && self.not_compared.len() == self.without_snapshots
+    }
+
     fn shown(&self, names: &Names) -> String {
         let mut lines =
             vec![format!("{}: {} table(s) are the same", names.substitute(&self.node), self.same)];

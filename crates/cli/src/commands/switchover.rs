@@ -9,11 +9,16 @@ use crate::output::{self, Output};
 use crate::session::{Named, Session};
 use crate::start_time::When;
 use crate::views::Object;
+use futures_util::future::join_all;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::time::Duration;
-use xenon_api::{Request, SwitchoverPlan};
+use xenon_api::{ClosedSessions, NodeStatus, Request, Response, SessionQuestion, SwitchoverPlan};
 use xenon_election::NodeId;
 use xenon_rolling::{SwitchedOver, plan_switchover, serves, switch_over};
+
+/// A port takes up to half a second to count its closed sessions.
+const CLOSED_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs, schedules or cancels a switchover. `asks` requires confirmation before clients are interrupted.
 pub(crate) async fn run(
@@ -70,7 +75,39 @@ async fn now(
     let agents = Named { session, names: &names };
     let SwitchedOver { target, took } = switch_over(&agents, &leader, own.view_id, target, wait).await?;
     let text = format!("{target} leads, and its server is open for writes, after {} ms", took.as_millis());
-    output::done(output, target.as_str(), &names.substitute(&text))
+    let message = names.substitute(&text);
+    let closed = closed_sessions(session, &own).await;
+    if output == Output::Json {
+        return output::json(&Object::new(vec![
+            ("ok", json!(true)),
+            ("message", json!(message)),
+            ("node", json!(target)),
+            ("closed_sessions", json!(closed)),
+        ]));
+    }
+    output::print(&message)?;
+    closed.iter().try_for_each(|ClosedSessions { description, count, .. }| {
+        output::print(&format!(
+            "the client ports closed {count} session(s): {}",
+            output::printable(description)
+        ))
+    })
+}
+
+/// Adds up the sessions that the ports have closed when the primary of this status was replaced. Agents that do not answer,
+/// or are too old to know the question, are left out.
+async fn closed_sessions(session: &Session, before: &NodeStatus) -> Vec<ClosedSessions> {
+    let request = Request::Session { question: SessionQuestion::Closed(before.view_id) };
+    let asked =
+        before.members.iter().map(|member| session.ask(member.id.as_str(), request.clone(), CLOSED_TIMEOUT));
+    let mut by_reason: BTreeMap<String, ClosedSessions> = BTreeMap::new();
+    for response in join_all(asked).await {
+        let Ok(Response::ClosedSessions { closed }) = response else { continue };
+        for entry in closed {
+            by_reason.entry(entry.reason.clone()).and_modify(|sum| sum.count += entry.count).or_insert(entry);
+        }
+    }
+    by_reason.into_values().collect()
 }
 
 /// Asks the operator to confirm the switchover.

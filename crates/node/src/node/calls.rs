@@ -7,6 +7,7 @@ use crate::members::majority::force_majority;
 use crate::switchover::SwitchoverRequest;
 use crate::switchover::pause::refuse_pause_end;
 use crate::{Action, Caller, Context, FollowUp, Newcomers, ReplyTo};
+use std::time::Duration;
 use xenon_api::{Call, PlannedSwitchover, Reply, Request, Response};
 use xenon_election::{NodeId, Request as Ask, Standing, State};
 
@@ -85,15 +86,20 @@ impl Node {
                 let planned = PlannedSwitchover { at_unix_ms, at, target, wait_ms, by, begun: false };
                 return self.switchover.plan_switchover(cx, out, planned, reply);
             }
-            Request::DrainClients { drain, timeout_ms } => {
-                return self.drain.hold(cx, out, drain, timeout_ms, reply);
+            Request::DrainClients { drain, timeout_ms, pass } => {
+                return self.drain.hold(cx, out, drain, timeout_ms, pass, reply);
             }
             Request::ReleaseClients { drain } => {
                 self.drain.release(drain);
                 Reply::done("clients are released")
             }
-            Request::Session { question } => {
-                return out.act(Action::DescribeSession { caller: reply, question });
+            Request::UnloggedWrite { server, user } => {
+                let answer = self.unlogged_writes.on_write(cx, out, server, &user);
+                self.publish_view();
+                answer
+            }
+            Request::ReplicasEqual { began_ms_ago } => {
+                self.unlogged_writes.on_replicas_equal(cx, out, Duration::from_millis(began_ms_ago))
             }
             Request::PinnedSessions => return out.act(Action::ListPinned { caller: reply }),
             Request::CancelSwitchover => return self.switchover.cancel_switchover(cx, out, reply),
@@ -166,10 +172,12 @@ impl Node {
             Request::MysqlRestart => self.server.mysql_restart(server_cx, out),
             Request::MysqlKill => self.server.mysql_kill(out),
             Request::Monitor { on } => self.server.set_monitor(server_cx, on),
-            // The agent keeps events and reports, and answers these requests itself.
-            Request::Events { .. } | Request::FindEvents(_) | Request::Reports | Request::Report { .. } => {
-                Reply::refused("the agent answers this itself", "report this")
-            }
+            // The agent keeps events, reports and client sessions, and answers these requests itself.
+            Request::Session { .. }
+            | Request::Events { .. }
+            | Request::FindEvents(_)
+            | Request::Reports
+            | Request::Report { .. } => Reply::refused("the agent answers this itself", "report this"),
         };
         self.out.answer(reply, answer);
     }

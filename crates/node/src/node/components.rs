@@ -185,6 +185,7 @@ impl Node {
                     // The clone's replication source was reset, so a new observation is needed.
                     self.server.on_change(&server_context!(self));
                     self.recovery.comparisons.forget();
+                    self.unlogged_writes.forget(&mut self.out);
                     self.server.release_applier();
                 }
             }

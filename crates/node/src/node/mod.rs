@@ -37,7 +37,8 @@ use crate::start::Start;
 use crate::store::StoreWatch;
 use crate::switchover::Switchover;
 use crate::switchover::drain::Drain;
-use crate::{Action, Input, JoinMode, Op, Out, SurveyOutcome};
+use crate::unlogged_writes::UnloggedWrites;
+use crate::{Action, Input, JoinMode, Op, Out, RewindOutcome, SurveyOutcome};
 use effects::Pending;
 use std::sync::Arc;
 use std::time::Instant;
@@ -60,6 +61,8 @@ pub struct AgentWarnings {
     pub not_reloaded: Vec<(&'static str, String)>,
     /// The reason why peers cannot connect.
     pub peer_port_closed: Option<String>,
+    /// The user names whose logins the client port cannot repeat.
+    pub unmovable_accounts: Vec<String>,
     /// This node's endpoint in the record at startup, if the configured one differs.
     pub former_endpoint: Option<xenon_election::NodeId>,
 }
@@ -100,6 +103,7 @@ pub struct Node {
     store: StoreWatch,
     archive: Archive,
     tasks: PrimaryTaskWatch,
+    unlogged_writes: UnloggedWrites,
     flow: Flow,
     reports: Reports,
 }
@@ -239,6 +243,7 @@ impl Node {
             purge: Purge::new(now, &config, notes.backup_hold),
             store: StoreWatch::default(),
             tasks: PrimaryTaskWatch::new(now, notes.tasks),
+            unlogged_writes: UnloggedWrites::new(now, notes.unlogged_writes),
             flow: Flow::new(notes.throttle),
             reports: Reports::new(now, notes.last_promotion),
             config,
@@ -429,13 +434,23 @@ impl Node {
                 }
             }
             Input::Preflight(preflight) => {
-                let request =
-                    self.switchover.on_preflight(cx, out, self.tasks.known(), &self.flow, *preflight);
+                let unlogged = self.unlogged_writes.blocker(cx);
+                let request = self.switchover.on_preflight(
+                    cx,
+                    out,
+                    self.tasks.known(),
+                    &self.flow,
+                    unlogged,
+                    *preflight,
+                );
                 self.ask_core_if(request);
             }
             Input::Logs(paths) => self.on_logs(*paths),
             Input::Classified { reading, judged } => self.on_classified(reading, judged),
             Input::Rewind(outcome) => {
+                if let RewindOutcome::Quarantined(Ok(rewind)) = &outcome {
+                    self.tasks.name_readers_of(out, &rewind.gtids);
+                }
                 let effect = self.recovery.on_rewind_outcome(cx, out, outcome);
                 self.apply_recovery_effect(effect);
             }

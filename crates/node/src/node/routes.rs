@@ -31,6 +31,8 @@ pub struct ClientRoutes {
     pub node_index: usize,
     /// The agents that the port can ask about sessions.
     pub members: Vec<NodeId>,
+    /// The primary's agent.
+    pub leader: Option<NodeId>,
 }
 
 impl Node {
@@ -56,6 +58,7 @@ impl Node {
         ClientRoutes {
             replicas: if self.reads_are_fresh() { vec![own(0, false)] } else { self.fresh_members() },
             primary,
+            leader: self.core.leader().cloned(),
             draining: self.drain.holds_until().is_some(),
             members: members.clone().cloned().collect(),
             node_index: members.take_while(|id| *id != self.core.id()).count(),

@@ -67,7 +67,8 @@ impl Node {
         let unfit = view.unfit.or_else(|| self.rebuild.missing_data.need().map(|need| need.to_string()));
         let unfit = unfit.or_else(|| self.departure.unfit_reason());
         let unfit = unfit.or_else(|| self.recovery.comparisons.unfit_reason(self.core.followed().is_some()));
-        LocalView { unfit: unfit.or_else(|| self.maintenance.unfit_reason(&context!(self))), ..view }
+        let unfit = unfit.or_else(|| self.maintenance.unfit_reason(&context!(self)));
+        LocalView { unfit, has_unlogged_writes: self.unlogged_writes.exist(), ..view }
     }
 
     /// S3: a doubt is saved before the new paths replace the evidence for it.

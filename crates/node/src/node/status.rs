@@ -178,6 +178,8 @@ impl Node {
         let missed = coded(Code::SwitchoverFailed, self.switchover.scheduled().warning(self.now));
         all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));
         all.extend(coded(Code::TablesDiffer, self.recovery.comparisons.warning(self.core.id())));
+        all.extend(self.unlogged_writes.warning(&cx));
+        all.extend(self.agent_warnings.unmovable_accounts.iter().map(|user| unmovable_account(user)));
         all.extend(coded(Code::HookFailed, self.address.start_command_warning()));
         all.extend(self.fencing.warnings());
         all.extend(self.members.majority_warnings(&cx));
@@ -296,6 +298,15 @@ impl Node {
             .filter(|_| self.rebuild.missing_data.need().is_none());
         self.members.survivor_facts(&context!(self), primary, repair)
     }
+}
+
+fn unmovable_account(user: &str) -> Warning {
+    let user = crate::printable(user);
+    let message = format!(
+        "the client port cannot repeat the logins of {user}, so every switchover closes that account's connections: \
+         connect with TLS, and use caching_sha2_password or mysql_native_password"
+    );
+    Code::LoginCannotMove.warning(message).about(user)
 }
 
 fn coded(code: Code, messages: impl IntoIterator<Item = String>) -> impl Iterator<Item = Warning> {

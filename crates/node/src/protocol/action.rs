@@ -277,13 +277,8 @@ pub enum Action {
         caller: Caller,
         /// The longest wait.
         timeout: Duration,
-    },
-    /// Answer a client port's question about a session.
-    DescribeSession {
-        /// The other agent's call.
-        caller: Caller,
-        /// The question.
-        question: xenon_api::SessionQuestion,
+        /// The statements to let through meanwhile; `None` from an older leader.
+        pass: Option<xenon_api::DrainPass>,
     },
     /// Answer the caller with the sessions at this node's client port that cannot move.
     ListPinned {
@@ -459,6 +454,8 @@ pub enum StateFile {
     Until,
     /// The newest backup, for which binary logs are kept.
     BackupHold,
+    /// The users that have written with `sql_log_bin=0`.
+    UnloggedWrites,
 }
 
 /// A state file to write. A newer version may supersede it before it is written.

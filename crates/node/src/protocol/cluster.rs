@@ -189,6 +189,16 @@ pub struct KnownTasks {
     /// The primary's scheduled events and external channels.
     #[serde(rename = "duties")]
     pub tasks: PrimaryTasks,
+    /// The outside readers of this node's own binary log when it last was the primary.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub own_readers: Vec<xenon_plan::readers::Reader>,
+}
+
+impl KnownTasks {
+    /// Describes the tasks of a primary.
+    pub fn new(of: NodeId, tasks: PrimaryTasks) -> KnownTasks {
+        KnownTasks { of, tasks, own_readers: Vec::new() }
+    }
 }
 
 /// The result of polling or taking over tasks.

@@ -389,8 +389,7 @@ mod tests {
     fn stored_field_names_match_released_agents() {
         assert!(serde_json::json!(SavedHistory::default()).get("room").is_some());
         assert!(serde_json::json!(xenon_plan::rebuild::Journal::default()).get("way").is_some());
-        let known =
-            crate::KnownTasks { of: xenon_election::NodeId::new("db1:8801"), tasks: Default::default() };
+        let known = crate::KnownTasks::new(xenon_election::NodeId::new("db1:8801"), Default::default());
         assert!(serde_json::json!(known).get("duties").is_some());
     }
 }

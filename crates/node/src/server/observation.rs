@@ -252,6 +252,7 @@ impl Server {
             stuck: self.local.health.verdict() == Verdict::Hung,
             failures: self.local.recent_failures(cx.now),
             harmless: self.harmless.known(),
+            has_unlogged_writes: false,
         }
     }
 

@@ -6,7 +6,7 @@
 use crate::clock::HANDOVER_TIMEOUT;
 use crate::{Action, Caller, Context, Out};
 use std::time::{Duration, Instant};
-use xenon_api::{DrainId, Request};
+use xenon_api::{DrainId, DrainPass, Request};
 use xenon_election::{NodeId, Ticket};
 
 /// The drain that this node has ordered as the leader.
@@ -81,13 +81,22 @@ impl Drain {
     }
 
     /// Holds new transactions at this node's port. The caller is answered when the open ones have finished.
-    pub(crate) fn hold(&mut self, cx: &Context, out: &mut Out, id: DrainId, timeout_ms: u64, caller: Caller) {
+    pub(crate) fn hold(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        id: DrainId,
+        timeout_ms: u64,
+        pass: Option<DrainPass>,
+        caller: Caller,
+    ) {
         if self.released != Some(id) && id.term >= cx.core.record().term {
             self.hold = Some((id, cx.now + HANDOVER_TIMEOUT));
         }
         out.act(Action::AwaitDrain {
             caller,
             timeout: Duration::from_millis(timeout_ms).min(HANDOVER_TIMEOUT),
+            pass,
         });
     }
 

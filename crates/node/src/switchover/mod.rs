@@ -161,6 +161,7 @@ impl Switchover {
         out: &mut Out,
         tasks: Option<&PrimaryTasks>,
         flow: &Flow,
+        unlogged_writes: Option<Refusal>,
         Preflight { work, login, purged, activity }: Preflight,
     ) -> Option<CoreRequest> {
         let Some(mut pending) = self.pending.take_if(|pending| pending.preparing.is_none()) else {
@@ -178,6 +179,11 @@ impl Switchover {
                     "check the current leader with xenoncli status, and repeat the switchover if still needed",
                 ),
             );
+            return None;
+        }
+        // Waiting does not bring the replicas the missing changes.
+        if let Some(refusal) = unlogged_writes.as_ref().filter(|_| !pending.dry_run) {
+            out.answer(pending.reply, Reply::Refused(refusal.clone()));
             return None;
         }
         let prepared_xa = pending.prepared_xa.get_or_insert_with(|| activity.prepared_xa.clone());
@@ -220,6 +226,7 @@ impl Switchover {
                 found.extend(login.map(|error| refuse_failed_login(cx, &plan.target, &error)));
                 found.extend(blockers_of(work));
                 found.extend(unfinished_xa);
+                found.extend(unlogged_writes);
                 let own = cx.server.observed().map(|server| &server.purged);
                 let lacks = own.map_or_else(GtidSet::new, |own| purged.subtract(own));
                 let mut notes = tasks.cloned().unwrap_or_default().left_behind(plan.target.as_str(), &lacks);

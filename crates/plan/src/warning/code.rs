@@ -151,6 +151,8 @@ codes! {
     TablesDiffer "tables-differ" Warning;
     /// The primary has data that is in no binary log.
     UnloggedData "unlogged-data" Warning;
+    /// A session at a client port has written with `sql_log_bin=0`.
+    UnloggedWrites "unlogged-writes" Warning;
     /// A node must be rebuilt and waits for an operator.
     RebuildNeeded "rebuild-needed" Critical;
     /// A rebuild is due and cannot start or continue.
@@ -211,6 +213,8 @@ codes! {
     // The agent
     /// The agent cannot listen for its peers.
     PeerPortClosed "peer-port-closed" Warning;
+    /// The client port cannot repeat an account's logins, so every switchover closes its sessions.
+    LoginCannotMove "login-cannot-move" Warning;
     /// A changed certificate or secret file cannot be loaded.
     ReloadFailed "reload-failed" Warning;
     /// The agent cannot serve the HTTP API.

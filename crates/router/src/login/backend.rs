@@ -3,7 +3,7 @@
 use super::credentials::{Credential, Secret};
 use super::handshake::{FIXED_PART, Greeting, Handshake, auth_switch};
 use super::old_tls;
-use super::origin::{Origin, proxy_header};
+use super::origin::{Source, proxy_header};
 use super::{CLEAR_TEXT, KEY_WANTED, PACKET_MAX, PASSWORD_WANTED, PROOF_ACCEPTED, UNKNOWN_METHOD};
 use crate::link::Link;
 use crate::reply::{ERR, OK};
@@ -13,8 +13,9 @@ use crate::{listener, tls};
 use mysql_common::constants::CapabilityFlags as Flags;
 use mysql_common::crypto;
 use rustls::pki_types::ServerName;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
@@ -22,10 +23,10 @@ use zeroize::Zeroizing;
 const ENCRYPTED_MAX: usize = 214;
 const OTHER_METHOD: Failure = Failure::Unsupported("the account needs another authentication method");
 
-/// Connects and reads the greeting. With `proxied`, the server is told the client's address.
-pub(crate) async fn connect(target: &Target, proxied: Option<Origin>) -> Result<Server, Failure> {
+/// Connects and reads the greeting.
+pub(crate) async fn connect(target: &Target, source: Source) -> Result<Server, Failure> {
     with_deadline(async {
-        let mut server = open(target, proxied).await?;
+        let mut server = open(target, source).await?;
         if old_tls::is_too_old(&server.greeting, &server.target).await? {
             server.greeting.capabilities.remove(Flags::CLIENT_SSL);
         }
@@ -34,20 +35,32 @@ pub(crate) async fn connect(target: &Target, proxied: Option<Origin>) -> Result<
     .await
 }
 
-pub(super) async fn open(target: &Target, proxied: Option<Origin>) -> Result<Server, Failure> {
-    let known: Vec<_> = target.addresses.iter().map(|ip| SocketAddr::new(*ip, target.port)).collect();
-    let stream = match known.as_slice() {
-        [] => TcpStream::connect((target.host.as_str(), target.port)).await?,
-        known => TcpStream::connect(known).await?,
-    };
+pub(super) async fn open(target: &Target, source: Source) -> Result<Server, Failure> {
+    let stream = open_socket(target, source.instead_of_loopback).await?;
     listener::set_tcp_options(&stream);
     let node_address = stream.local_addr()?.ip();
     let mut link = Link::new(Box::new(stream));
-    if let Some(origin) = proxied {
+    if let Some(origin) = source.proxied {
         link.put(proxy_header(origin.client, origin.port).as_bytes());
         link.flush().await?;
     }
     read_greeting(link, target, node_address).await
+}
+
+async fn open_socket(target: &Target, instead_of_loopback: Option<IpAddr>) -> io::Result<TcpStream> {
+    let mut addresses: Vec<_> = target.addresses.iter().map(|ip| SocketAddr::new(*ip, target.port)).collect();
+    if addresses.is_empty() {
+        addresses.extend(lookup_host((target.host.as_str(), target.port)).await?);
+    }
+    if let Some(own) = instead_of_loopback
+        && let Some(server) =
+            addresses.iter().find(|it| it.ip().is_loopback() && it.is_ipv4() == own.is_ipv4())
+    {
+        let socket = if own.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+        socket.bind(SocketAddr::new(own, 0))?;
+        return socket.connect(*server).await;
+    }
+    TcpStream::connect(addresses.as_slice()).await
 }
 
 pub(super) async fn read_greeting(
@@ -89,20 +102,20 @@ pub(super) async fn respond(mut server: Server, mut handshake: Handshake) -> Res
 /// Logs a session in on another server. The schema is selected later, because it may need a role.
 pub(crate) async fn log_in(
     target: &Target,
-    proxied: Option<Origin>,
+    source: Source,
     handshake: &Handshake,
     credential: &Credential,
 ) -> Result<Server, Failure> {
-    credential.attempt(Box::pin(log_in_with(target, proxied, handshake, &credential.secret))).await
+    credential.attempt(Box::pin(log_in_with(target, source, handshake, &credential.secret))).await
 }
 
 async fn log_in_with(
     target: &Target,
-    proxied: Option<Origin>,
+    source: Source,
     handshake: &Handshake,
     secret: &Secret,
 ) -> Result<Server, Failure> {
-    let server = connect(target, proxied).await?;
+    let server = connect(target, source).await?;
     with_deadline(prove(server, handshake.clone(), secret)).await
 }
 

@@ -3,7 +3,6 @@
 use super::{NATIVE, UNKNOWN_METHOD};
 use mysql_common::constants::CapabilityFlags as Flags;
 use mysql_common::io::{BufMutExt, ParseBuf};
-use xenon_dialect::ServerVersion;
 
 /// The capabilities that the port relays: all up to CLIENT_DEPRECATE_EOF, except compression. The later ones change the
 /// format of packets that the port parses.
@@ -23,7 +22,7 @@ fn until_nul<'a>(rest: &mut ParseBuf<'a>) -> &'a [u8] {
 /// A server's greeting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Greeting {
-    pub(super) version: Vec<u8>,
+    pub(crate) version: Vec<u8>,
     pub(crate) id: u32,
     pub(super) nonce: Vec<u8>,
     pub(super) capabilities: Flags,
@@ -75,14 +74,6 @@ impl Greeting {
     /// MariaDB identifies itself by clearing the first capability.
     pub(crate) fn is_mariadb(&self) -> bool {
         !self.capabilities.contains(Flags::CLIENT_LONG_PASSWORD)
-    }
-
-    /// Returns the prefix of the variables for the isolation level and the access mode. MariaDB renamed them in 11.1.
-    pub(crate) fn transaction_prefix(&self) -> &'static str {
-        let version = ServerVersion::parse(&String::from_utf8_lossy(&self.version));
-        // MariaDB 10 prefixes its version with `5.5.5-`.
-        let is_old = matches!(version.map(ServerVersion::series), Some((5, 5) | (10, _) | (11, 0)));
-        if self.is_mariadb() && is_old { "tx" } else { "transaction" }
     }
 }
 

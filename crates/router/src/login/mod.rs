@@ -15,7 +15,7 @@ pub(crate) use credentials::{Credential, Credentials};
 pub(crate) use handshake::{Greeting, Handshake, auth_switch};
 pub(crate) use key::{Key, random};
 pub use native::AgentAccount;
-pub(crate) use origin::Origin;
+pub(crate) use origin::{Origin, Source};
 pub(crate) use relay::{authenticate, greet};
 
 /// The longest packet of a login.

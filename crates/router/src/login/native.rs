@@ -4,6 +4,7 @@
 use super::backend::{connect, prove, read_greeting};
 use super::credentials::{Challenge, Secret};
 use super::handshake::Handshake;
+use super::origin::Source;
 use crate::link::Link;
 use crate::routes::Target;
 use crate::server::{Answer, Failure, Server, hex};
@@ -70,7 +71,7 @@ impl AgentAccount {
                 }
                 server
             }
-            None => connect(&self.target, None).await?,
+            None => connect(&self.target, Source::default()).await?,
         };
         prove(server, handshake, &self.secret).await
     }

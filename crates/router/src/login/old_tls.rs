@@ -28,7 +28,7 @@ pub(super) async fn is_too_old(greeting: &Greeting, target: &Target) -> Result<b
     }
     let mut handshake = Handshake::own("xenon_no_client");
     handshake.capabilities.insert(Flags::CLIENT_SSL);
-    let probe = Box::pin(open(target, None)).await?;
+    let probe = Box::pin(open(target, super::Source::default())).await?;
     let is_too_old = match Box::pin(prove(probe, handshake, &Secret::password(&[]))).await {
         Err(Failure::Broken(error)) => match error.get_ref() {
             Some(cause) if cause.is::<rustls::Error>() => true,

@@ -9,11 +9,24 @@ pub(crate) struct Origin {
     pub(crate) port: SocketAddr,
 }
 
+/// How the port presents itself to a server.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Source {
+    /// The client, if the server is told its address.
+    pub(crate) proxied: Option<Origin>,
+    /// The address to connect from if the server's name resolves to a loopback address. Debian maps a host's own name to
+    /// 127.0.1.1, and the server would see 127.0.0.1, which the accounts for the nodes' network do not admit.
+    pub(crate) instead_of_loopback: Option<IpAddr>,
+}
+
 impl Origin {
     /// Returns whether the server chose `account` (`user@host`) only because it saw this node's address.
     pub(crate) fn borrows_node_account(&self, account: &[u8], node: IpAddr) -> bool {
         let client = self.client.ip().to_canonical();
-        if client == node.to_canonical() || client == self.port.ip().to_canonical() {
+        let is_on_node = client == node.to_canonical()
+            || client == self.port.ip().to_canonical()
+            || client.is_loopback() && !node.to_canonical().is_loopback();
+        if is_on_node {
             return false;
         }
         let account = String::from_utf8_lossy(account);

@@ -1,13 +1,16 @@
 //! A session's view of its router: the routes, its entry in the list, and waiting for a server.
 
+use crate::drain::{Held, Pass};
 use crate::errors::{self, ACCESS_DENIED};
 use crate::listener::Shared;
-use crate::login::{self, Origin};
+use crate::login::{self, Origin, Source};
+use crate::readers::ReaderHost;
 use crate::routes::{Port, Routes, Target};
 use crate::server::{Failure, Server};
 use crate::sessions::Registration;
 use std::future::pending;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -26,10 +29,16 @@ pub(super) struct Context {
     pub(super) registration: Registration,
     pub(super) routes: watch::Receiver<Routes>,
     pub(super) stopping: watch::Receiver<bool>,
+    /// Present at the read port.
+    pub(super) reader_host: Option<Arc<ReaderHost>>,
+    pub(super) passes: watch::Receiver<Option<Pass>>,
+    /// The drain does not hold the current command back.
+    pub(super) has_pass: bool,
 }
 
 /// The progress of one command's or login's wait for a server.
 pub(super) struct Retry {
+    pub(super) since: Instant,
     until: Instant,
     attempts: u32,
     /// A primary has refused the command before.
@@ -38,7 +47,8 @@ pub(super) struct Retry {
 
 impl Retry {
     pub(super) fn new(context: &Context) -> Retry {
-        Retry { until: Instant::now() + context.shared.options.wait, attempts: 0, was_refused: false }
+        let since = Instant::now();
+        Retry { since, until: since + context.shared.options.wait, attempts: 0, was_refused: false }
     }
 
     pub(super) fn is_over(&self) -> bool {
@@ -52,38 +62,84 @@ impl Context {
         self.registration.set_busy(busy && self.port == Port::Primary);
     }
 
+    pub(super) fn host(&self) -> IpAddr {
+        self.origin.client.ip().to_canonical()
+    }
+
     pub(super) fn is_draining(&self) -> bool {
-        self.port.is_draining(&self.routes.borrow())
+        self.is_held_by(&self.routes.borrow())
+    }
+
+    pub(super) fn is_held_by(&self, routes: &Routes) -> bool {
+        self.port.is_draining(routes) && !self.has_pass
+    }
+
+    /// Returns whether the primary of this term is being replaced, or has been.
+    pub(super) fn is_ending(&self, term: u64) -> bool {
+        let routes = self.routes.borrow();
+        routes.draining || routes.primary.as_ref().is_none_or(|primary| primary.term != term)
+    }
+
+    /// Finds out whether the current round of a drain lets a command through. The session must be busy.
+    pub(super) fn check_pass(&mut self, held: Held) {
+        let host = self.host();
+        self.has_pass = self.passes.borrow_and_update().as_ref().is_some_and(|pass| pass.admits(host, held));
     }
 
     pub(super) fn has_replaced(&self, target: &Target) -> bool {
-        self.port.has_replaced(&self.routes.borrow(), target)
+        self.is_replaced_in(&self.routes.borrow(), target)
     }
 
-    pub(super) fn proxied(&self) -> Option<Origin> {
-        self.shared.options.proxy_protocol.then_some(self.origin)
+    pub(super) fn is_replaced_in(&self, routes: &Routes, target: &Target) -> bool {
+        match &self.reader_host {
+            Some(host) => host.server(routes).is_some_and(|server| !server.is_same_server(target)),
+            None => self.port.has_replaced(routes, target),
+        }
+    }
+
+    pub(super) fn source(&self, target: &Target) -> Source {
+        let options = &self.shared.options;
+        let proxied = options.proxy_protocol.then_some(self.origin);
+        if target.host == "localhost" || target.host.parse::<IpAddr>().is_ok() {
+            return Source { proxied, instead_of_loopback: None };
+        }
+        // A single node has no other member to find its address by.
+        let listening = Some(self.origin.port.ip().to_canonical()).filter(|address| !address.is_loopback());
+        let own = options.peers.as_ref().and_then(|peers| peers.own_address());
+        Source { proxied, instead_of_loopback: own.or(listening) }
     }
 
     /// Chooses a server and marks the session as busy, unless a drain is under way or no server is known.
-    pub(super) fn claim_target(&mut self, retry: &Retry) -> Option<Target> {
+    pub(super) fn claim_target(&mut self) -> Option<Target> {
         self.set_busy(true);
         let routes = self.routes.borrow();
-        let spread = self.registration.id as usize + retry.attempts as usize;
-        let target = self.port.target(&routes, spread).filter(|_| !self.port.is_draining(&routes)).cloned();
+        let target = match &self.reader_host {
+            Some(host) => host.server(&routes),
+            None if self.is_held_by(&routes) => None,
+            None => routes.primary.clone(),
+        };
         drop(routes);
         self.set_busy(target.is_some());
         target
     }
 
+    /// Notes that a server has not accepted a connection.
+    pub(super) fn avoid(&self, target: &Target) {
+        if let Some(host) = &self.reader_host {
+            host.avoid(&self.routes.borrow(), target);
+        }
+    }
+
     pub(super) async fn pause(&mut self, retry: &mut Retry) {
         let mut until = retry.until;
-        // Only a change of the routes ends a drain.
+        // Only a change of the routes or a pass ends the wait in a drain.
         if !self.is_draining() {
             until = until.min(Instant::now() + PAUSE_MAX.min(PAUSE_MIN * (1 << retry.attempts.min(8))));
             retry.attempts += 1;
         }
         tokio::select! {
             Ok(()) = self.routes.changed() => retry.attempts = 0,
+            Ok(()) = self.passes.changed() => {}
             () = sleep_until(until) => {}
         }
     }
@@ -103,7 +159,7 @@ impl Context {
     ) -> Result<T, Failure> {
         tokio::select! {
             biased;
-            () = self.until_routes(|routes| self.port.has_replaced(routes, target)) => Err(io::Error::other("the routes have changed").into()),
+            () = self.until_routes(|routes| self.is_replaced_in(routes, target)) => Err(io::Error::other("the routes have changed").into()),
             result = call => result,
         }
     }
@@ -126,7 +182,7 @@ impl Context {
     }
 
     async fn responds(&self, target: &Target) -> bool {
-        match login::connect(target, self.proxied()).await {
+        match login::connect(target, self.source(target)).await {
             Ok(server) => login::abandon(server).await,
             Err(Failure::Broken(_)) => return false,
             Err(_) => {}
@@ -138,12 +194,16 @@ impl Context {
     pub(super) async fn connect(&mut self) -> Result<Server, Failure> {
         let mut retry = Retry::new(self);
         loop {
+            self.set_busy(true);
+            self.check_pass(Held { since: retry.since, opens_work: false, has_stalled: false });
             // A relayed login cannot be retried, and a server that is not open may be offline or lack the account.
-            if let Some(target) = self.claim_target(&retry).filter(|target| !target.opens) {
-                let connected = self.unless_replaced(&target, login::connect(&target, self.proxied())).await;
+            if let Some(target) = self.claim_target().filter(|target| !target.opens) {
+                let connected =
+                    self.unless_replaced(&target, login::connect(&target, self.source(&target))).await;
                 if let Some(server) = unless_temporary(connected)? {
                     return Ok(server);
                 }
+                self.avoid(&target);
             }
             if retry.is_over() {
                 return Err(Failure::Refused(errors::no_server(self.port)));

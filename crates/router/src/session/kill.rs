@@ -62,7 +62,7 @@ impl Session {
             // The victim's server checks the privileges of this session's account.
             (Some((target, thread)), Some(credential)) => {
                 let mut server =
-                    login::log_in(target, self.context.proxied(), &self.handshake, credential).await?;
+                    login::log_in(target, self.context.source(target), &self.handshake, credential).await?;
                 let scope = if kill.query_only { "QUERY" } else { "CONNECTION" };
                 let result = server.query(&format!("KILL {scope} {thread}")).await;
                 server.quit().await;
@@ -78,7 +78,7 @@ impl Session {
             }
         }
         if !kill.query_only {
-            victim.killed.notify_one();
+            victim.signals.killed.notify_one();
         }
         Ok(())
     }

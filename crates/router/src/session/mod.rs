@@ -1,26 +1,32 @@
 //! One client's session. This file waits for commands and decides whether they may run.
 
 mod context;
+mod ending;
 mod exchange;
 mod kill;
+mod locks;
 mod placement;
 mod start;
+mod unlogged;
 
+use crate::closings::AccountUse;
 use crate::command::{
-    BINLOG_DUMP, BINLOG_DUMP_GTID, CHANGE_USER, CLOSE, Command, INIT_DB, PREPARE, QUIT, REGISTER_REPLICA,
-    RESET_CONNECTION, SET_OPTION, TABLE_DUMP,
+    BINLOG_DUMP, BINLOG_DUMP_GTID, CHANGE_USER, CLOSE, Command, INIT_DB, PREPARE, QUERY, QUIT,
+    REGISTER_REPLICA, RESET_CONNECTION, SET_OPTION, TABLE_DUMP,
 };
+use crate::drain::STALL;
 use crate::errors;
 use crate::link::{Head, Link, PAYLOAD_MAX};
 use crate::listener::Shared;
 use crate::login::{Credential, Handshake};
+use crate::reason::PinReason;
 use crate::reply::{Shape, Summary};
 use crate::routes::Port;
-use crate::server::{Failure, Server};
-use crate::sessions::PinReason;
+use crate::server::Server;
 use crate::sql::Kind;
 use crate::state::{State, Transaction};
 use context::{Context, Retry};
+use ending::End;
 use exchange::Outcome;
 use mysql_common::constants::CapabilityFlags;
 use std::future::pending;
@@ -28,35 +34,7 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-
-/// Why a session has ended.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum End {
-    #[error("the client closed the connection")]
-    ClientLeft,
-    #[error("the connection to the server broke")]
-    ServerLeft,
-    #[error("the session was killed or timed out")]
-    Killed,
-    #[error("the agent is stopping")]
-    Stopping,
-    #[error("the server answered with error {0}")]
-    Refused(u16),
-    #[error("the session cannot move: {0}")]
-    Pinned(PinReason),
-    #[error("{0}")]
-    Unsafe(&'static str),
-}
-
-impl From<Failure> for End {
-    fn from(failure: Failure) -> End {
-        match failure {
-            Failure::Refused(error) => End::Refused(errors::code_of(&error)),
-            Failure::Unsupported(reason) => End::Unsafe(reason),
-            Failure::Broken(_) => End::ServerLeft,
-        }
-    }
-}
+use unlogged::UnloggedWrites;
 
 struct Session {
     context: Context,
@@ -75,6 +53,16 @@ struct Session {
     idle_since: Instant,
     /// Since when a pinned reader has been on a server that the routes no longer list.
     unlisted_since: Option<Instant>,
+    /// The term of the session's current or last server.
+    term: u64,
+    /// The session has left a server, where its statements of SQL's PREPARE have stayed.
+    has_moved: bool,
+    /// The session's current or last open work has stalled.
+    has_stalled: bool,
+    /// The other sessions of the client's host know that this one may hold a lock.
+    is_lock_holder: bool,
+    unlogged_writes: UnloggedWrites,
+    account_use: Option<AccountUse>,
 }
 
 /// Serves a client until its session ends.
@@ -94,13 +82,16 @@ pub(crate) async fn serve(
             break end;
         }
     };
-    Box::pin(session.close()).await;
+    Box::pin(session.close(&end)).await;
     end
 }
 
 impl Session {
     async fn turn(&mut self) -> Result<(), End> {
         let head = self.idle().await?;
+        if self.has_open_work() {
+            self.has_stalled |= self.idle_since.elapsed() >= STALL;
+        }
         let packet = self.client.take(PAYLOAD_MAX).await.map_err(|_| End::ClientLeft)?;
         let mut command = Command::new(head, packet);
         self.state.analyze(&mut command);
@@ -127,13 +118,6 @@ impl Session {
         }
     }
 
-    async fn close(mut self: Box<Self>) {
-        if let Some(server) = self.server.take() {
-            server.quit().await;
-        }
-        self.client.close().await;
-    }
-
     fn pin(&self) -> Option<PinReason> {
         if self.credential.is_none() || !self.is_started { Some(PinReason::Login) } else { self.state.pin() }
     }
@@ -147,10 +131,13 @@ impl Session {
     /// Waits for the client's next command, and follows the routes meanwhile.
     async fn idle(&mut self) -> Result<Head, End> {
         self.idle_since = Instant::now();
+        self.context.has_pass = false;
         loop {
             let mut wake_at = None;
             if !self.is_on_routed_server() || *self.context.stopping.borrow() {
                 wake_at = Box::pin(self.follow_routes_while_idle()).await?;
+            } else {
+                self.context.registration.set_stalled(false);
             }
             self.client.shrink();
             let server = async {
@@ -166,7 +153,7 @@ impl Session {
                 // A command must not go to a server that is already known to have closed the connection.
                 biased;
                 head = server => Box::pin(self.on_idle_server(head.ok())).await?,
-                () = self.context.registration.killed.notified() => return Err(End::Killed),
+                () = self.context.registration.signals.killed.notified() => return Err(End::Killed),
                 head = self.client.next() => return head.map_err(|_| End::ClientLeft),
                 Ok(()) = self.context.routes.changed() => {}
                 Ok(()) = self.context.stopping.changed() => {}
@@ -185,6 +172,10 @@ impl Session {
             self.context.set_busy(true);
             if !self.is_on_routed_server() {
                 if !Box::pin(self.acquire_server(command, &mut retry)).await? {
+                    // Some applications take an error for an empty result, but reconnect after a closed connection.
+                    if command.kind() == Some(Kind::Read) {
+                        return Err(End::NoServer);
+                    }
                     return self.reject(command, &errors::no_server(self.context.port)).await;
                 }
                 if self.is_part_of_lost_transaction(command) {
@@ -194,6 +185,10 @@ impl Session {
             if let Some(answer) = self.admit(command).await? {
                 return self.reject(command, &answer).await;
             }
+            if self.context.registration.signals.has_lost_lock() {
+                return Err(End::Killed);
+            }
+            self.has_stalled &= self.has_open_work() || !self.state.may_open_work(command);
             match self.exchange(command).await? {
                 Outcome::Answered(summary) => return self.finish(command, &summary).await,
                 Outcome::Refused(error) => {
@@ -230,8 +225,11 @@ impl Session {
     /// Makes the last checks before a command is sent. Returns the answer if the port gives it in place of the server.
     async fn admit(&mut self, command: &mut Command) -> Result<Option<Vec<u8>>, End> {
         let server = self.server.as_mut().ok_or(End::ServerLeft)?;
+        // A write depends on sql_log_bin, which a procedure may have changed.
         let needs_settings = command.code == PREPARE
-            || command.prepared.is_some() && command.runs().is_some_and(|it| it.reads == 0);
+            || command
+                .runs()
+                .is_some_and(|it| it.reads == 0 && (command.prepared.is_some() || it.kind == Kind::Write));
         if needs_settings && self.state.has_stale_settings() {
             Box::pin(self.state.refresh_settings(server)).await?;
         }
@@ -261,6 +259,12 @@ impl Session {
             if self.state.leftovers.are_missing_for(statement) {
                 return Ok(Some(errors::diagnostics_lost()));
             }
+            if self.state.may_use_next_transaction(statement) {
+                Box::pin(self.state.count_commits(server, command)).await?;
+            }
+            if self.state.is_unlogged && statement.changes_data {
+                Box::pin(self.before_unlogged_write()).await;
+            }
         }
         match kill::targets(command) {
             kills if kills.is_empty() => Ok(None),
@@ -279,7 +283,16 @@ impl Session {
             }
             self.state.transaction = Transaction::None;
         }
-        self.state.on_reply(command, summary);
+        if self.has_moved && command.code == QUERY && summary.error_code == errors::UNKNOWN_PREPARED_STATEMENT
+        {
+            // After the error, a pool would keep a connection on which the statement fails every time.
+            self.client.discard_output();
+            return Err(End::Unsafe("a statement of PREPARE stayed on the previous server"));
+        }
+        self.state.on_reply(command, summary, self.context.shared.stored_objects.takes_locks());
+        if self.state.is_unlogged {
+            Box::pin(self.after_unlogged_statement(command, summary)).await;
+        }
         if command.code == SET_OPTION && !summary.failed {
             let is_on = command.argument().first() == Some(&0);
             self.handshake.capabilities.set(CapabilityFlags::CLIENT_MULTI_STATEMENTS, is_on);
@@ -306,6 +319,15 @@ impl Session {
             && (command.code == INIT_DB || statement.is_some_and(|it| it.only_sets))
         {
             Box::pin(self.state.refresh_settings_after_set(server)).await?;
+        }
+        if self.state.named_locks.needs_check()
+            && !self.state.leftovers.are_expected()
+            && matches!(command.kind(), Some(Kind::Read | Kind::Set))
+        {
+            Box::pin(self.state.check_named_locks(server)).await?;
+        }
+        if self.is_lock_holder != self.state.may_hold_lock() {
+            Box::pin(self.publish_locks()).await?;
         }
         self.publish_pin();
         self.client.flush().await.map_err(|_| End::ClientLeft)

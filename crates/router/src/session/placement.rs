@@ -3,12 +3,12 @@
 use super::context::{DROPPED_SERVER_TIMEOUT, Retry, unless_temporary};
 use super::{End, Session};
 use crate::command::Command;
-use crate::errors;
+use crate::drain::{Held, STALL};
 use crate::link::{Head, PAYLOAD_MAX};
 use crate::login;
-use crate::routes::Port;
+use crate::reason::PinReason;
+use crate::routes::{Port, Routes};
 use crate::server::{Failure, Server};
-use crate::sessions::PinReason;
 use crate::sql::{Kind, leftover};
 use crate::state::Transaction;
 use std::time::Duration;
@@ -16,18 +16,21 @@ use tokio::time::{Instant, timeout};
 
 /// The time that a client gets to read warnings or row counts before a capture overwrites them.
 const DIAGNOSTICS_GRACE: Duration = Duration::from_millis(50);
+/// That time after `SQL_CALC_FOUND_ROWS`, which `FOUND_ROWS()` nearly always follows.
+const FOUND_ROWS_GRACE: Duration = Duration::from_millis(500);
 /// The deadline for a capture that the session can do without, on a replaced server that may hang.
 const OPTIONAL_CAPTURE_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl Session {
     /// Returns whether commands can go to the current server without further checks.
     pub(super) fn is_on_routed_server(&mut self) -> bool {
-        let (port, routes) = (self.context.port, self.context.routes.borrow());
-        let is_right = |server: &Server| !port.has_replaced(&routes, &server.target);
+        let routes = self.context.routes.borrow();
+        let is_right = |server: &Server| !self.is_replaced_in(&routes, server);
         // A drain ends when the election begins, which is before the routes name the new primary.
         let has_open_primary = routes.primary.as_ref().is_some_and(|primary| !primary.opens);
-        self.awaits_primary = port.is_draining(&routes) || self.awaits_primary && !has_open_primary;
-        let is_on_routed_server = !self.awaits_primary && self.server.as_ref().is_some_and(is_right);
+        let awaits_primary = self.context.is_held_by(&routes) || self.awaits_primary && !has_open_primary;
+        let is_on_routed_server = !awaits_primary && self.server.as_ref().is_some_and(is_right);
+        self.awaits_primary = awaits_primary;
         if is_on_routed_server {
             self.unlisted_since = None;
         }
@@ -35,12 +38,23 @@ impl Session {
     }
 
     fn is_replaced(&self) -> bool {
-        self.server.as_ref().is_some_and(|server| self.context.has_replaced(&server.target))
+        self.server.as_ref().is_some_and(|server| self.is_replaced_in(&self.context.routes.borrow(), server))
+    }
+
+    fn is_replaced_in(&self, routes: &Routes, server: &Server) -> bool {
+        // A reader's host stays with its lock, so only the holder itself follows the routes.
+        if self.is_lock_holder {
+            self.context.port.has_replaced(routes, &server.target)
+        } else {
+            self.context.is_replaced_in(routes, &server.target)
+        }
     }
 
     pub(super) fn replace_server(&mut self, server: Option<Server>) -> Option<Server> {
-        let thread = server.as_ref().map(|server| (server.target.clone(), server.greeting.id));
-        self.context.registration.update(|entry| entry.thread = thread);
+        self.term = server.as_ref().map_or(self.term, |server| server.target.term);
+        self.context
+            .registration
+            .set_thread(server.as_ref().map(|server| (server.target.clone(), server.greeting.id)));
         std::mem::replace(&mut self.server, server)
     }
 
@@ -48,8 +62,11 @@ impl Session {
     pub(super) async fn follow_routes_while_idle(&mut self) -> Result<Option<Instant>, End> {
         let is_stopping = *self.context.stopping.borrow();
         if is_stopping || self.context.is_draining() || self.is_replaced() {
-            let grace_end = self.idle_since + DIAGNOSTICS_GRACE;
+            let grace =
+                if self.state.leftovers.has_calculated_rows { FOUND_ROWS_GRACE } else { DIAGNOSTICS_GRACE };
+            let grace_end = self.idle_since + grace;
             if self.state.leftovers.are_expected()
+                && self.state.transaction != Transaction::Open
                 && !self.state.is_captured()
                 && Instant::now() < grace_end
                 && !is_stopping
@@ -58,11 +75,22 @@ impl Session {
             }
             self.settle().await?;
         }
-        if is_stopping && !self.state.has_open_work() {
+        if is_stopping && !self.has_open_work() {
             return Err(End::Stopping);
         }
+        let stall_at = self.publish_stall();
         if self.server.is_some() {
-            return Ok(None);
+            // An idle lock holder must not keep its host on a dropped replica.
+            let stay_end = self
+                .unlisted_since
+                .filter(|_| self.is_lock_holder)
+                .map(|since| since + DROPPED_SERVER_TIMEOUT);
+            let now = Instant::now();
+            return Ok([stall_at, self.short_lock_end(), stay_end]
+                .into_iter()
+                .flatten()
+                .filter(|at| *at > now)
+                .min());
         }
         self.context.set_busy(false);
         match self.idle_since.checked_add(self.state.wait_timeout()) {
@@ -71,12 +99,25 @@ impl Session {
         }
     }
 
+    /// Tells a drain whether the session's open work has stalled. Returns the time at which it would.
+    fn publish_stall(&mut self) -> Option<Instant> {
+        let is_awaited = self.context.is_draining() && self.has_open_work();
+        let stall_at = self.idle_since + STALL;
+        self.has_stalled |= is_awaited && Instant::now() >= stall_at;
+        self.context.registration.set_stalled(is_awaited && self.has_stalled);
+        is_awaited.then_some(stall_at)
+    }
+
     /// Captures the state once the open work is finished, and leaves a replaced server.
     async fn settle(&mut self) -> Result<(), End> {
         self.capture().await?;
-        if self.state.has_open_work() && (self.state.may_be_in_transaction() || !self.is_replaced()) {
+        if !self.state.may_hold_lock() {
+            self.withdraw_locks();
+        }
+        if self.has_open_work() && (self.state.may_be_in_transaction() || !self.is_replaced()) {
             return Ok(());
         }
+        self.context.registration.set_stalled(false);
         self.publish_pin();
         self.context.set_busy(false);
         if self.is_replaced() && !self.may_stay_as_reader() {
@@ -98,16 +139,14 @@ impl Session {
     }
 
     async fn capture(&mut self) -> Result<(), End> {
-        let is_movable = self.pin().is_none();
+        let can_log_in = self.credential.is_some() && self.is_started;
         let is_optional = self.is_replaced() && self.state.survives_server();
         let (state, Some(server)) = (&mut self.state, &mut self.server) else { return Ok(()) };
         let peers = self.context.shared.options.peers.as_deref();
         let used_by_objects = self.context.shared.stored_objects.used_state();
         let capture = async {
-            if state.is_transaction_in_doubt() {
-                state.refresh_status(server).await?;
-            }
-            if is_movable && !state.has_open_work() {
+            state.resolve_doubts(server).await?;
+            if can_log_in && state.pin().is_none() && !state.has_open_work() {
                 state.capture(server, peers, used_by_objects).await?;
             }
             Ok(())
@@ -130,14 +169,16 @@ impl Session {
 
     /// Continues without the server if the session's state is known.
     fn drop_server(&mut self) -> Result<(), End> {
-        self.replace_server(None);
+        self.server = None;
         if let Some(reason) = self.pin() {
             return Err(End::Pinned(reason));
         }
         if !self.state.survives_server() {
-            return Err(End::Unsafe("the session's state was lost with its server"));
+            return Err(End::Pinned(PinReason::LostServer));
         }
+        self.replace_server(None);
         self.state.on_server_left();
+        self.has_moved = true;
         Ok(())
     }
 
@@ -154,17 +195,29 @@ impl Session {
         }
         // A new connection on which the state is not restored yet.
         let mut next = None;
+        let held = Held {
+            since: retry.since,
+            opens_work: self.state.may_open_work(command),
+            has_stalled: self.has_stalled,
+        };
+        // Other sessions may be waiting for the lock, however old it is.
+        let releases_lock = self.state.named_locks.held_since.is_some()
+            && command.runs().is_some_and(|it| it.releases_lock());
         loop {
             self.context.set_busy(true);
+            self.context.check_pass(held);
+            self.context.has_pass |= releases_lock;
+            if self.is_on_routed_server() {
+                return Ok(true);
+            }
             if self.awaits_primary || self.is_replaced() {
                 self.settle().await?;
-                if self.server.is_some() && (self.state.has_open_work() || self.context.port == Port::Replica)
-                {
+                if self.server.is_some() && (self.has_open_work() || self.context.port == Port::Replica) {
                     return Ok(true);
                 }
             }
             if self.server.is_none() {
-                self.try_move(&mut next, retry).await?;
+                self.try_move(&mut next).await?;
             }
             self.context.set_busy(true);
             if self.is_on_routed_server() {
@@ -180,11 +233,11 @@ impl Session {
                 let Some(server) = &mut self.server else { return std::future::pending().await };
                 server.link.next().await
             };
-            let killed = std::sync::Arc::clone(&self.context.registration.killed);
+            let signals = std::sync::Arc::clone(&self.context.registration.signals);
             tokio::select! {
                 biased;
                 () = self.client.closed(), if !command.is_partial() => return Err(End::ClientLeft),
-                () = killed.notified() => return Err(End::Killed),
+                () = signals.killed.notified() => return Err(End::Killed),
                 _ = server => self.on_disconnect().await?,
                 () = self.context.pause(retry) => {}
             }
@@ -192,14 +245,14 @@ impl Session {
     }
 
     /// Makes one attempt to continue the session on the server that the routes name.
-    async fn try_move(&mut self, next: &mut Option<Server>, retry: &Retry) -> Result<(), End> {
-        let Some(target) = self.context.claim_target(retry) else { return Ok(()) };
+    async fn try_move(&mut self, next: &mut Option<Server>) -> Result<(), End> {
+        let Some(target) = self.context.claim_target() else { return Ok(()) };
         let Session { context, state, handshake, .. } = self;
         let credential = self.credential.as_ref().ok_or(End::Pinned(PinReason::Login))?;
         let attempt = async {
             let mut server = match next.take().filter(|server| !context.has_replaced(&server.target)) {
                 Some(server) => server,
-                None => login::log_in(&target, context.proxied(), handshake, credential).await?,
+                None => login::log_in(&target, context.source(&target), handshake, credential).await?,
             };
             // Until the promotion is over, the server may lack the session's schema and tables. The routes can also
             // still name a primary that has been fenced.
@@ -207,7 +260,7 @@ impl Session {
                 *next = Some(server);
                 return Ok(None);
             }
-            let account = state.restore(&mut server).await?;
+            let account = state.restore(&mut server, &context.shared.variables).await?;
             context.check_account(&account, &server)?;
             context.shared.stored_objects.wait_for_scan().await;
             if state.leftovers.has_lost(context.shared.stored_objects.used_state()) {
@@ -218,12 +271,16 @@ impl Session {
             }
             Ok(Some(server))
         };
-        if let Some(server) =
-            unless_temporary(context.unless_replaced(&target, Box::pin(attempt)).await)?.flatten()
-        {
-            self.replace_server(Some(server));
-            self.awaits_primary = false;
-            self.context.shared.counts.moved();
+        match unless_temporary(context.unless_replaced(&target, Box::pin(attempt)).await)? {
+            Some(Some(server)) => {
+                self.replace_server(Some(server));
+                self.awaits_primary = false;
+                // The session must learn of a lock on the previous primary before it runs a command.
+                self.context.shared.check_locks();
+                self.context.shared.counts.moved();
+            }
+            Some(None) => {}
+            None => self.context.avoid(&target),
         }
         Ok(())
     }
@@ -244,15 +301,13 @@ impl Session {
     /// timeout, and then the client's connection ends too.
     async fn on_disconnect(&mut self) -> Result<(), End> {
         let target = self.server.take().ok_or(End::ServerLeft)?.target;
-        self.drop_server()?;
-        let Session { context, handshake, credential: Some(credential), .. } = self else {
-            return Err(End::ServerLeft);
+        let dropped = self.drop_server();
+        let Session { context, handshake, credential: Some(credential), awaits_primary: false, .. } = self
+        else {
+            return dropped;
         };
-        if self.awaits_primary {
-            return Ok(());
-        }
         let probe = async {
-            let mut server = login::log_in(&target, context.proxied(), handshake, credential).await?;
+            let mut server = login::log_in(&target, context.source(&target), handshake, credential).await?;
             let was_replica = target.term == 0;
             let still_serves = was_replica || server.is_writable().await?;
             server.quit().await;
@@ -260,7 +315,7 @@ impl Session {
         };
         match unless_temporary(context.unless_replaced(&target, Box::pin(probe)).await)? {
             Some(true) => Err(End::Killed),
-            _ => Ok(()),
+            _ => dropped,
         }
     }
 
@@ -297,6 +352,7 @@ impl Session {
     }
 
     /// Handles a connection that broke before any reply. The session continues only if the command cannot have committed.
+    /// Otherwise the connection closes without an error packet, as a dead server's does, so that the client reconnects.
     pub(super) async fn on_broken(&mut self, command: &Command, retry: &Retry) -> Result<(), End> {
         let was_rolled_back = self.state.transaction == Transaction::Open
             && matches!(command.kind(), Some(Kind::Read | Kind::Write));
@@ -310,7 +366,6 @@ impl Session {
         if result.is_err() {
             self.server = None;
             self.context.shared.counts.lost();
-            self.client.put_payload(command.number.wrapping_add(1), &errors::outcome_unknown());
         }
         result
     }

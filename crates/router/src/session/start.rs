@@ -1,6 +1,7 @@
 //! Starts a session: at the first login, and again after COM_CHANGE_USER or COM_RESET_CONNECTION.
 
 use super::context::Context;
+use super::unlogged::UnloggedWrites;
 use super::{End, Session};
 use crate::command::Command;
 use crate::errors;
@@ -44,8 +45,11 @@ impl Session {
         };
         let routes = shared.routes.clone();
         let node_index = routes.borrow().node_index;
-        let registration = shared.sessions.register(node_index, from);
+        let registration = shared.sessions.register(node_index, from, port);
         let mut context = Context {
+            reader_host: (port == Port::Replica).then(|| shared.readers.host(from.ip().to_canonical())),
+            passes: shared.pass.subscribe(),
+            has_pass: false,
             shared,
             port,
             origin: Origin { client: from, port: to },
@@ -80,12 +84,18 @@ impl Session {
             awaits_primary: false,
             idle_since: Instant::now(),
             unlisted_since: None,
+            term: 0,
+            has_moved: false,
+            has_stalled: false,
+            is_lock_holder: false,
+            unlogged_writes: UnloggedWrites::None,
+            account_use: None,
         });
         let result = session.authenticate(server).await;
         match session.answer_login(result).await {
             Ok(()) => Ok(session),
             Err(end) => {
-                session.close().await;
+                session.close(&end).await;
                 Err(end)
             }
         }
@@ -100,6 +110,8 @@ impl Session {
             server.quit().await;
         }
         (self.state, self.is_started) = (self.state.cleared(), false);
+        self.account_use = None;
+        self.withdraw_locks();
         let result = match self.context.connect().await {
             Ok(server) => self.authenticate(server).await,
             Err(failure) => Err(failure),
@@ -126,7 +138,15 @@ impl Session {
         self.credential = login.credential;
         self.replace_server(Some(login.server));
         self.start().await?;
-        self.context.registration.update(|entry| entry.user.clone_from(&self.handshake.user));
+        self.context.registration.update(|entry| {
+            entry.user.clone_from(&self.handshake.user);
+            entry.login_term = Some(self.term);
+        });
+        // An expired password also leaves no credential, but only until it is changed.
+        if self.context.port == Port::Primary && self.is_started {
+            self.account_use =
+                self.context.shared.closings.on_login(&self.handshake.user, self.credential.is_some());
+        }
         self.publish_pin();
         Ok(login.ok)
     }
@@ -140,7 +160,7 @@ impl Session {
     /// Begins to track the session's state, and checks its account.
     pub(super) async fn start(&mut self) -> Result<(), Failure> {
         let server = self.server.as_mut().ok_or(MALFORMED)?;
-        match self.state.start(server, self.context.port).await {
+        match self.state.start(server, self.context.port, &self.context.shared.variables).await {
             // The client is about to replace the password that the port knows.
             Err(Failure::Refused(error)) if errors::code_of(&error) == MUST_CHANGE_PASSWORD => {
                 self.credential = None

@@ -1,6 +1,9 @@
 //! Finds the session state that the definition of a stored object uses.
 
-use super::leftover::{FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, WARNINGS};
+use super::leftover::{
+    FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_SETTINGS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, WARNINGS,
+};
+use super::unscoped;
 use xenon_dialect::lexer::{Lexer, Syntax, Token};
 
 /// Returns the [`super::leftover`] values that the definition may read from earlier statements or create unreported.
@@ -10,6 +13,7 @@ pub(crate) fn state_used_by(definition: &str) -> u8 {
     let mut lexer = Lexer::new(text.as_bytes(), Syntax::default());
     let (mut used, mut renewing, mut renewed) = (0, 0, 0);
     let (mut previous, mut in_targets) = (Token::End, false);
+    let mut sets_next_transaction = false;
     while !lexer.rest.is_empty() {
         let token = lexer.next_token();
         let is_call = lexer.peek() == Token::Symbol(b'(');
@@ -17,6 +21,9 @@ pub(crate) fn state_used_by(definition: &str) -> u8 {
             & match token {
                 Token::UserVariable(_) if in_targets || lexer.peek() == Token::Symbol(b':') => {
                     HIDDEN_VARIABLES
+                }
+                Token::SystemVariable(name) | Token::Word(name) if is_random_seed(unscoped(name)) => {
+                    HIDDEN_SETTINGS
                 }
                 Token::SystemVariable(name) => state_in_variable(name),
                 _ if is_call && token.is("row_count") => ROW_COUNT,
@@ -36,16 +43,23 @@ pub(crate) fn state_used_by(definition: &str) -> u8 {
         } else if !is_call && token.is_any(&["insert", "update", "delete", "replace"]) {
             renewing |= ROW_COUNT;
         }
+        if token.is("transaction") && previous.is_any(&["set", "start"]) {
+            sets_next_transaction = previous.is("set");
+        }
         let continues_list = token == Token::Symbol(b',') || lexer.peek() == Token::Symbol(b',');
         in_targets = token.is("into") || in_targets && continues_list;
         previous = token;
     }
-    used
+    if sets_next_transaction { used | HIDDEN_SETTINGS } else { used }
+}
+
+pub(super) fn is_random_seed(name: &[u8]) -> bool {
+    Token::Word(name).is_any(&["rand_seed1", "rand_seed2"])
 }
 
 /// Returns the [`super::leftover`] value that a system variable shows. The name may include a scope.
 pub(super) fn state_in_variable(name: &[u8]) -> u8 {
-    match Token::Word(name.rsplit(|byte| *byte == b'.').next().unwrap_or(name)) {
+    match Token::Word(unscoped(name)) {
         name if name.is_any(&["warning_count", "error_count"]) => WARNINGS,
         name if name.is_any(&["identity", "last_insert_id"]) => INSERT_ID,
         name if name.is("last_gtid") => SEQUENCE,

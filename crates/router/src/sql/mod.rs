@@ -1,23 +1,24 @@
 //! Finds the session state that a statement names.
 //!
-//! Servers report that a session has changed, but neither list its state nor report locks. The text supplies the names to
-//! ask for; values always come from the server. A reported change that the text does not explain pins the session.
+//! The text is read only for what a server does not show: the names of user variables, temporary tables and locks, and the
+//! statements that a drain must wait for. Values always come from the server.
 
 mod definition;
+mod expressions;
 mod functions;
+mod lock_name;
 mod set;
 #[cfg(test)]
 mod tests;
 
-use crate::sessions::PinReason;
+use crate::reason::PinReason;
 pub(crate) use definition::state_used_by;
+pub(crate) use lock_name::LockName;
 pub(crate) use xenon_dialect::lexer::Syntax;
 use xenon_dialect::lexer::{Lexer, Token};
 
 /// A text with more effects pins its session.
 const EFFECTS_MAX: usize = 1000;
-/// Tables that show the session's system variables.
-const VARIABLE_TABLES: [&str; 3] = ["session_variables", "system_variables", "variables_by_thread"];
 
 /// Bits for the values that a statement leaves for later ones.
 pub(crate) mod leftover {
@@ -29,6 +30,8 @@ pub(crate) mod leftover {
     /// Locks and user variables that a trigger or view may have created without a report from the server.
     pub(crate) const HIDDEN_LOCKS: u8 = 32;
     pub(crate) const HIDDEN_VARIABLES: u8 = 64;
+    /// Settings that a routine may have changed and that no variable shows: `SET TRANSACTION` and the random seed.
+    pub(crate) const HIDDEN_SETTINGS: u8 = 128;
     pub(crate) const DIAGNOSTICS: u8 = WARNINGS | ROW_COUNT | FOUND_ROWS;
 }
 
@@ -60,9 +63,10 @@ pub(crate) struct TableName {
 /// A statement's effect on its session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Effect {
-    /// Changes the schema, the role or one of the variables that the port always reads.
+    /// Changes the schema, the role or a system variable.
     Settings,
-    SystemVariable(String),
+    /// Sets `session_track_state_change`, whose reports the client then expects.
+    TracksChanges,
     UserVariable {
         name: String,
         access: Access,
@@ -72,11 +76,15 @@ pub(crate) enum Effect {
     CreateTemporary(TableName),
     DropTable(TableName),
     RenameTable,
-    GetLock,
-    ReleaseLock,
+    GetLock(LockName),
+    ReleaseLock(LockName),
     ReleaseAllLocks,
     LockTables,
+    /// `FLUSH TABLES WITH READ LOCK`. Unlike `LOCK TABLES`, it outlasts the start of a transaction.
+    LockAllTables,
     UnlockTables,
+    /// Takes a lock whose release the port does not follow.
+    OtherLock(PinReason),
     BeginXa,
     EndXa,
     Pin(PinReason),
@@ -110,7 +118,17 @@ pub(crate) struct Statement {
     pub(crate) reads: u8,
     pub(crate) renews: u8,
     pub(crate) calls_procedure: bool,
+    /// The text runs statements that the port cannot see, and that need not be in any stored object.
+    pub(crate) is_dynamic: bool,
     pub(crate) may_call_function: bool,
+    /// The text may change rows, definitions or accounts.
+    pub(crate) changes_data: bool,
+    /// The text may switch `sql_log_bin` off.
+    pub(crate) disables_binlog: bool,
+    /// The statement adds one to the session's counters of created tables, table locks or flushes.
+    pub(crate) is_counted: bool,
+    /// The last statement names a table.
+    pub(crate) uses_tables: bool,
     /// The text accounts for a state change that the server reports.
     pub(crate) explains_change: bool,
     /// Every statement is a SET or a USE.
@@ -126,7 +144,7 @@ impl Statement {
     /// Returns the analysis of a text that the port cannot read.
     pub(crate) fn opaque() -> Statement {
         let effects = vec![Effect::Pin(PinReason::UnknownState)];
-        Statement { kind: Kind::Compound, effects, ..Statement::default() }
+        Statement { kind: Kind::Compound, effects, changes_data: true, ..Statement::default() }
     }
 
     pub(crate) fn parse(text: &[u8], syntax: Syntax) -> Statement {
@@ -165,6 +183,19 @@ impl Statement {
         self.calls_procedure || self.may_call_function
     }
 
+    pub(crate) fn releases_lock(&self) -> bool {
+        self.effects.iter().any(|effect| matches!(effect, Effect::ReleaseLock(_) | Effect::ReleaseAllLocks))
+    }
+
+    /// Returns whether a drain would have to wait for further statements after this one, even with autocommit.
+    pub(crate) fn opens_work(&self) -> bool {
+        use Effect::{BeginXa, GetLock, LockAllTables, LockTables, NextTransaction};
+        let opens = |effect: &Effect| {
+            matches!(effect, BeginXa | GetLock(_) | LockAllTables | LockTables | NextTransaction)
+        };
+        matches!(self.kind, Kind::Begin | Kind::Compound) || self.effects.iter().any(opens)
+    }
+
     fn add(&mut self, effect: Effect) {
         if self.effects.len() < EFFECTS_MAX {
             self.effects.push(effect);
@@ -195,6 +226,7 @@ impl Statement {
         };
         // MySQL reports the variables of a SET_VAR hint, although it restores them afterwards.
         self.explains_change |= rest.rest.trim_ascii_start().starts_with(b"/*+");
+        self.changes_data |= changes_data(first, rest);
         match keyword {
             b"select" | b"with" | b"do" | b"savepoint" | b"release" => return Kind::Read,
             b"insert" | b"update" | b"delete" | b"replace" => return Kind::Write,
@@ -220,22 +252,36 @@ impl Statement {
             }
             b"get" => self.read(leftover::WARNINGS | leftover::ROW_COUNT),
             b"use" => self.add_reported(Effect::Settings),
+            b"prepare" => self.dynamic_sql(rest),
+            b"deallocate" | b"drop" if rest.accept(&["prepare"]) => self.explains_change = true,
             b"create" | b"drop" => self.definition(keyword == b"create", rest),
             b"rename" => self.add(Effect::RenameTable),
             b"alter" if rest.has(&["rename"]) => self.add(Effect::RenameTable),
-            b"lock" if rest.accept(&["table", "tables"]) => self.add(Effect::LockTables),
-            b"flush" if rest.has(&["lock", "export"]) => self.add(Effect::LockTables),
+            b"lock" if rest.accept(&["table", "tables"]) => {
+                self.is_counted = true;
+                self.add(Effect::LockTables);
+            }
+            // This resets the counters that reveal what stored programs have done.
+            b"flush" if rest.has(&["status"]) => self.add(Effect::Pin(PinReason::UnknownState)),
+            b"flush" => {
+                self.is_counted = true;
+                if rest.has(&["lock", "export"]) {
+                    self.add(Effect::LockAllTables);
+                }
+            }
             b"unlock" if rest.accept(&["table", "tables"]) => self.add(Effect::UnlockTables),
-            b"lock" | b"backup" => self.add(Effect::Pin(PinReason::TableLock)),
+            b"lock" | b"backup" => self.add(Effect::OtherLock(PinReason::TableLock)),
             b"handler" => self.add(Effect::Pin(PinReason::Cursor)),
             b"xa" if rest.accept(&["start", "begin"]) => self.add(Effect::BeginXa),
             b"xa" if rest.accept(&["commit", "rollback"]) => self.add(Effect::EndXa),
             b"kill" => self.kill(rest, text_len),
-            _ if first.is_any(&[
-                "prepare", "execute", "begin", "if", "case", "for", "while", "loop", "repeat", "declare",
-            ]) || rest.peek() == Token::Symbol(b':') =>
+            _ if first
+                .is_any(&["execute", "begin", "if", "case", "for", "while", "loop", "repeat", "declare"])
+                || rest.peek() == Token::Symbol(b':') =>
             {
-                self.add(Effect::Pin(PinReason::StoredProgram));
+                self.dynamic_sql(rest);
+                self.is_dynamic = true;
+                self.changes_data = true;
                 self.calls_procedure = true;
                 return Kind::Compound;
             }
@@ -244,12 +290,31 @@ impl Statement {
         Kind::Other
     }
 
+    /// Searches the strings of PREPARE and EXECUTE IMMEDIATE like the definition of a routine.
+    fn dynamic_sql(&mut self, mut rest: Lexer<'_>) {
+        self.explains_change = true;
+        loop {
+            match rest.next_token() {
+                Token::End => return,
+                Token::Quoted(text) => {
+                    let used = state_used_by(&String::from_utf8_lossy(text));
+                    self.read(used & (leftover::DIAGNOSTICS | leftover::SEQUENCE));
+                    if used & leftover::HIDDEN_SETTINGS != 0 {
+                        self.add(Effect::Pin(PinReason::StoredProgram));
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
     fn definition(&mut self, creates: bool, mut rest: Lexer<'_>) {
         while rest.accept(&["or", "replace"]) {}
         let is_temporary = rest.accept(&["temporary"]);
         if !creates && rest.accept(&["database", "schema"]) {
             return self.add_reported(Effect::Settings);
         }
+        self.is_counted = creates && rest.peek().is("table");
         if creates && !is_temporary || !rest.accept(&["table", "tables", "sequence"]) {
             return;
         }
@@ -279,80 +344,21 @@ impl Statement {
             self.kills.push(Kill { id, at: text_len - rest.rest.len() - len, len, query_only });
         }
     }
+}
 
-    /// Consumes the rest of one statement and notes the variables and functions in it.
-    fn scan(&mut self, first: Token<'_>, lexer: &mut Lexer<'_>) {
-        let is_call = first.is("call");
-        // In these statements `@` introduces the host of an account, and functions are not called.
-        let is_definition = self.kind == Kind::Other
-            && first.is_any(&["create", "alter", "drop", "grant", "revoke", "rename", "show"])
-            && !lexer.peek().is_any(&["table", "temporary"]);
-        let mut expects_columns = first.is_any(&["insert", "replace", "create", "alter"]);
-        let (mut previous, mut in_targets) = (first, first.is_any(&["get", "load"]));
-        let mut uses_tables = self.kind == Kind::Write;
-        loop {
-            let token = lexer.next_token();
-            match token {
-                Token::End => break,
-                _ if is_definition => {}
-                Token::Symbol(b'(') if !expects_columns => self.function(previous),
-                Token::UserVariable(name) => {
-                    let next = lexer.peek();
-                    let is_assigned = first.is("set")
-                        && (previous == first || previous == Token::Symbol(b','))
-                        && next == Token::Symbol(b'=');
-                    let access = match () {
-                        () if in_targets || is_assigned || next == Token::Symbol(b':') => Access::Write,
-                        () if is_call => Access::Argument,
-                        () => Access::Read,
-                    };
-                    self.add(plain_name(name).map_or(Effect::Pin(PinReason::Variable), |name| {
-                        Effect::UserVariable { name, access }
-                    }));
-                }
-                Token::SystemVariable(name) => self.read(definition::state_in_variable(name)),
-                Token::Word(name) | Token::Quoted(name) if Token::Word(name).is_any(&VARIABLE_TABLES) => {
-                    self.read(leftover::INSERT_ID)
-                }
-                Token::Word(_) => {
-                    in_targets = token.is("into") || first.is_any(&["get", "load"]);
-                    expects_columns = expects_columns && !token.is_any(&["values", "value", "select", "set"]);
-                    uses_tables |= previous.is("from") && !token.is("dual");
-                    self.calculates_found_rows |= token.is("sql_calc_found_rows");
-                    if token.is("currval") || token.is("value") && previous.is("previous") {
-                        self.read(leftover::SEQUENCE);
-                    }
-                }
-                Token::Quoted(_) => uses_tables |= previous.is("from"),
-                Token::Symbol(_) => {}
-            }
-            previous = token;
-        }
-        self.renews |= leftover::ROW_COUNT;
-        if first.is("select") {
-            self.renews |= leftover::FOUND_ROWS;
-        }
-        if uses_tables {
-            self.renews |= leftover::WARNINGS;
-        }
-    }
+fn changes_data(first: Token<'_>, rest: Lexer<'_>) -> bool {
+    const ALWAYS: [&str; 12] = [
+        "insert", "update", "delete", "replace", "load", "call", "alter", "truncate", "rename", "grant",
+        "revoke", "import",
+    ];
+    first.is_any(&ALWAYS)
+        || first.is_any(&["create", "drop"]) && !rest.peek().is_any(&["temporary", "prepare"])
+        || first.is("with") && rest.has(&["update", "delete"])
+}
 
-    fn function(&mut self, name: Token<'_>) {
-        let (Token::Word(text) | Token::Quoted(text)) = name else { return };
-        match Token::Word(text) {
-            name if name.is("row_count") => self.read(leftover::ROW_COUNT),
-            name if name.is("found_rows") => self.read(leftover::FOUND_ROWS),
-            name if name.is("last_insert_id") => self.read(leftover::INSERT_ID),
-            name if name.is("lastval") => self.read(leftover::SEQUENCE),
-            name if name.is("get_lock") => self.add(Effect::GetLock),
-            name if name.is("release_lock") => self.add(Effect::ReleaseLock),
-            name if name.is("release_all_locks") => self.add(Effect::ReleaseAllLocks),
-            name if name.is_any(&["service_get_read_locks", "service_get_write_locks"]) => {
-                self.add(Effect::Pin(PinReason::NamedLock))
-            }
-            _ => self.may_call_function = self.may_call_function || !functions::is_built_in(text),
-        }
-    }
+/// Returns the name of a system variable without its scope.
+fn unscoped(name: &[u8]) -> &[u8] {
+    name.rsplit(|byte| *byte == b'.').next().unwrap_or(name)
 }
 
 fn table_name(rest: &mut Lexer<'_>) -> Option<TableName> {

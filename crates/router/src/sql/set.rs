@@ -1,16 +1,14 @@
 //! Finds the targets of a SET statement.
 
-use super::{Effect, Statement, plain_name};
-use crate::sessions::PinReason;
+use super::definition::is_random_seed;
+use super::{Effect, Statement};
+use crate::reason::PinReason;
 use xenon_dialect::lexer::{Lexer, Token};
 
 pub(super) const ACCESS_MODE: [&str; 2] = ["transaction_read_only", "tx_read_only"];
 const ISOLATION: [&str; 2] = ["transaction_isolation", "tx_isolation"];
 const GLOBAL: [&str; 3] = ["global", "persist", "persist_only"];
 const SESSION: [&str; 2] = ["session", "local"];
-/// Prefixes of variables whose effect cannot be recreated from their value.
-const NOT_COPYABLE: [&str; 8] =
-    ["timestamp", "insert_id", "rand_seed", "gtid_", "pseudo_", "server_id", "profiling", "optimizer_trace"];
 
 impl Statement {
     pub(super) fn set(&mut self, mut rest: Lexer<'_>) {
@@ -39,19 +37,21 @@ impl Statement {
                 }
                 Token::SystemVariable(name) => match name.iter().position(|byte| *byte == b'.') {
                     Some(dot) if Token::Word(&name[..dot]).is_any(&GLOBAL) => {}
-                    Some(dot) if Token::Word(&name[..dot]).is_any(&SESSION) => self.assign(&name[dot + 1..]),
+                    Some(dot) if Token::Word(&name[..dot]).is_any(&SESSION) => {
+                        self.assign(&name[dot + 1..], rest)
+                    }
                     _ => {
                         if Token::Word(name).is_any(&ACCESS_MODE) || Token::Word(name).is_any(&ISOLATION) {
                             self.add(Effect::NextTransaction);
                         }
-                        self.assign(name);
+                        self.assign(name, rest);
                     }
                 },
                 _ if is_global => {}
                 Token::Word(name) | Token::Quoted(name)
                     if matches!(rest.peek(), Token::Symbol(b'=' | b':')) =>
                 {
-                    self.assign(name)
+                    self.assign(name, rest)
                 }
                 _ => self.add(Effect::Pin(PinReason::Variable)),
             }
@@ -61,15 +61,21 @@ impl Statement {
         }
     }
 
-    fn assign(&mut self, name: &[u8]) {
-        self.allows_writes |= name.is_empty() || Token::Word(name).is_any(&ACCESS_MODE);
-        match plain_name(name) {
-            // Every reply carries the first; the others are read before every move.
-            Some(name) if ["autocommit", "last_insert_id", "identity"].contains(&name.as_str()) => {}
-            Some(name) if !NOT_COPYABLE.iter().any(|prefix| name.starts_with(prefix)) => {
-                self.add(Effect::SystemVariable(name))
-            }
-            _ => self.add(Effect::Pin(PinReason::Variable)),
+    fn assign(&mut self, name: &[u8], mut rest: Lexer<'_>) {
+        let word = Token::Word(name);
+        self.allows_writes |= name.is_empty() || word.is_any(&ACCESS_MODE);
+        // Every reply carries the first; the others are read before every move.
+        if word.is_any(&["autocommit", "last_insert_id", "identity"]) {
+            return;
+        }
+        self.add(Effect::Settings);
+        if is_random_seed(name) {
+            self.add(Effect::Pin(PinReason::Variable));
+        } else if word.is("session_track_state_change") {
+            self.add(Effect::TracksChanges);
+        } else if word.is("sql_log_bin") {
+            rest.skip_past(|token| token == Token::Symbol(b'='));
+            self.disables_binlog |= !rest.accept(&["1", "on", "true"]);
         }
     }
 }

@@ -27,9 +27,45 @@ fn classifies_statements() {
 }
 
 #[test]
-fn finds_the_session_variables_of_a_set() {
-    let effects = parse("SET A = IF(1, 2, 3), GLOBAL b = 1, c = 1, @@d = 1, SESSION `e` := ',f=', @@global.g = 1, @@local.h = 1").effects;
-    assert_eq!(effects, ["a", "d", "e", "h"].map(|name| Effect::SystemVariable(name.into())));
+fn only_session_variables_make_the_port_read_the_settings() {
+    for (text, reads_settings) in [
+        ("SET @a = IF(1, 2, 3), `e` := ',f='", true),
+        ("SET GLOBAL b = 1, c = 1, @@d = 1", true),
+        ("SET GLOBAL b = 1, c = 1, @@global.g = 1", false),
+        ("SET autocommit = 0", false),
+    ] {
+        assert_eq!(parse(text).effects.contains(&Effect::Settings), reads_settings, "{text}");
+    }
+}
+
+#[test]
+fn finds_the_names_of_locks() {
+    for (text, name) in [
+        ("SELECT IF(GET_LOCK( 'wiki:page', 0), 1, NULL)", LockName::Plain("wiki:page".into())),
+        ("SELECT GET_LOCK(?, ?)", LockName::FirstParameter),
+        ("SELECT ?, GET_LOCK(?, 0)", LockName::Unknown),
+        ("SELECT GET_LOCK('a' 'b', 0)", LockName::Unknown),
+        ("SELECT GET_LOCK('a''b', 0)", LockName::Unknown),
+        ("SELECT GET_LOCK(`name`, 0) FROM jobs", LockName::Unknown),
+    ] {
+        assert_eq!(parse(text).effects, [Effect::GetLock(name)], "{text}");
+    }
+}
+
+#[test]
+fn finds_statements_that_show_connection_ids() {
+    for (text, shows_id) in [
+        ("SELECT CONNECTION_ID()", true),
+        ("UPDATE jobs SET owner = connection_id()", true),
+        ("SHOW FULL PROCESSLIST", true),
+        ("SELECT id FROM `information_schema`.`PROCESSLIST`", true),
+        ("SELECT @@session.pseudo_thread_id", true),
+        ("SELECT IS_USED_LOCK('job') = CONNECTION_ID()", false),
+        ("SELECT connection_id FROM visits", false),
+        ("INSERT INTO notes VALUES ('processlist')", false),
+    ] {
+        assert_eq!(parse(text).effects.contains(&Effect::Pin(PinReason::ConnectionId)), shows_id, "{text}");
+    }
 }
 
 #[test]
@@ -37,7 +73,7 @@ fn strings_end_where_the_server_ends_them() {
     let text = br"SELECT 'a\', GET_LOCK(1, 1) -- '";
     assert_eq!(Statement::parse(text, Syntax::default()).effects, []);
     let syntax = Syntax { no_backslash_escapes: true, ..Syntax::default() };
-    assert_eq!(Statement::parse(text, syntax).effects, [Effect::GetLock]);
+    assert_eq!(Statement::parse(text, syntax).effects, [Effect::GetLock(LockName::Unknown)]);
 }
 
 #[test]

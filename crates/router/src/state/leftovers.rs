@@ -15,7 +15,7 @@ pub(crate) struct Leftovers {
     pub(crate) were_just_read: bool,
     has_warnings: bool,
     last_statement_warned: bool,
-    has_calculated_rows: bool,
+    pub(crate) has_calculated_rows: bool,
     client_reads_counts: bool,
 }
 

@@ -1,26 +1,27 @@
 //! Tracks a session's state from its commands and replies. A *capture* (see `transfer`) reads that state from the
 //! server, so that the session can move to another one. A session that cannot move is *pinned*.
 
+mod catalog;
 mod leftovers;
+mod named_locks;
 mod prepared;
 mod settings;
+mod statements;
 mod transfer;
 mod variables;
 
-use crate::command::{Command, INIT_DB, PREPARE, QUERY};
-use crate::reply::{PreparedOk, Summary};
-use crate::sessions::PinReason;
-use crate::sql::{Effect, Kind, Statement, Syntax, TableName, leftover};
+use crate::command::{Command, PREPARE, QUERY};
+use crate::reason::PinReason;
+use crate::reply::PreparedOk;
+use crate::sql::{Kind, Statement, Syntax, TableName, leftover};
+pub(crate) use catalog::VariableCatalog;
 use leftovers::Leftovers;
-use mysql_common::constants::StatusFlags;
+use named_locks::NamedLocks;
 use prepared::PreparedStatements;
-use settings::{STATE_TRACKER, Settings};
+use settings::Settings;
 use std::sync::Arc;
 use std::time::Duration;
 use variables::UserVariables;
-
-/// A session with more temporary tables or newly set variables is pinned.
-const NAMES_MAX: usize = 256;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Transaction {
@@ -49,19 +50,37 @@ enum Uncaptured {
     Anything,
 }
 
+/// The characteristics of `SET TRANSACTION`, which the session's next transaction uses up.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum NextTransaction {
+    #[default]
+    Unset,
+    Pending,
+    /// Statements have run with autocommit. They have used the characteristics up if the session's number of commits has
+    /// grown from this value.
+    PendingUnlessCommitted(u64),
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) transaction: Transaction,
     pub(crate) prepared: PreparedStatements,
     pub(crate) leftovers: Leftovers,
+    pub(crate) named_locks: NamedLocks,
+    /// The session has `sql_log_bin=0`, or has set it since the settings were read.
+    pub(crate) is_unlogged: bool,
     /// The client would get the state tracker's entries on a direct connection too.
     pub(crate) client_tracks_changes: bool,
     is_mariadb: bool,
     autocommit: bool,
     syntax: Syntax,
     settings: Settings,
-    /// Present if the settings must be read again, with the variables to add to them.
-    stale_settings: Option<Vec<String>>,
+    are_settings_stale: bool,
+    /// A stored program, trigger or dynamic SQL may have changed anything since the last capture.
+    has_unexplained_change: bool,
+    /// The number of the client's own statements that the server has counted; see [`Statement::is_counted`].
+    counted_statements: u64,
+    has_called_procedure: bool,
     prepare_context: Option<Arc<Settings>>,
     variables: UserVariables,
     /// Stored programs may have set user variables whose names are unknown: on this server, and on an earlier one.
@@ -73,11 +92,11 @@ pub(crate) struct State {
     /// A pin that lasts until the session is reset.
     pinned: Option<PinReason>,
     temporary_tables: Vec<TableName>,
-    /// An estimate that spares lock holders the destructive check in a capture.
-    named_locks: u32,
     has_table_locks: bool,
+    has_global_lock: bool,
+    has_other_lock: bool,
     in_xa: bool,
-    has_next_transaction_settings: bool,
+    next_transaction: NextTransaction,
 }
 
 impl State {
@@ -89,13 +108,29 @@ impl State {
     pub(crate) fn pin(&self) -> Option<PinReason> {
         self.pinned
             .or((!self.temporary_tables.is_empty()).then_some(PinReason::TemporaryTable))
-            .or((self.named_locks > 0).then_some(PinReason::NamedLock))
-            .or(self.has_table_locks.then_some(PinReason::TableLock))
+            .or(self.named_locks.held_since.map(|_| PinReason::NamedLock))
+            .or((self.has_table_locks || self.has_global_lock).then_some(PinReason::TableLock))
+            .or(self.is_unlogged.then_some(PinReason::Unlogged))
+            .or(self.settings.prevent_move.then_some(PinReason::Variable))
             .or(self.prepared.has_open().then_some(PinReason::Cursor))
     }
 
     pub(crate) fn set_pin(&mut self, reason: PinReason) {
         self.pinned.get_or_insert(reason);
+    }
+
+    /// Returns whether the session may hold a lock that the client's other connections rely on.
+    pub(crate) fn may_hold_lock(&self) -> bool {
+        self.named_locks.held_since.is_some()
+            || self.named_locks.may_have_more
+            || self.has_table_locks
+            || self.has_global_lock
+            || self.has_other_lock
+    }
+
+    /// Returns whether the command may leave work open that a drain would have to wait for.
+    pub(crate) fn may_open_work(&self, command: &Command) -> bool {
+        command.runs().is_some_and(|it| it.opens_work() || !self.autocommit && it.kind != Kind::Set)
     }
 
     pub(crate) fn may_be_in_transaction(&self) -> bool {
@@ -106,17 +141,18 @@ impl State {
     pub(crate) fn has_open_work(&self) -> bool {
         self.may_be_in_transaction()
             || self.in_xa
-            || self.has_next_transaction_settings
+            || self.next_transaction != NextTransaction::Unset
             || self.has_table_locks
+            || self.has_global_lock
             || self.prepared.has_open()
     }
 
     pub(crate) fn is_captured(&self) -> bool {
-        self.uncaptured == Uncaptured::Nothing && self.stale_settings.is_none()
+        self.uncaptured == Uncaptured::Nothing && !self.are_settings_stale
     }
 
     pub(crate) fn has_stale_settings(&self) -> bool {
-        self.stale_settings.is_some() && self.pinned.is_none()
+        self.are_settings_stale
     }
 
     pub(crate) fn is_transaction_in_doubt(&self) -> bool {
@@ -127,10 +163,11 @@ impl State {
     pub(crate) fn survives_server(&self) -> bool {
         self.pin().is_none()
             && self.uncaptured < Uncaptured::Anything
-            && self.stale_settings.is_none()
+            && !self.are_settings_stale
+            && !self.named_locks.may_have_more
             && self.transaction != Transaction::Unknown
             && !self.in_xa
-            && !self.has_next_transaction_settings
+            && self.next_transaction == NextTransaction::Unset
     }
 
     pub(crate) fn wait_timeout(&self) -> Duration {
@@ -155,6 +192,10 @@ impl State {
             self.last_insert_id = 0;
             self.leftovers.lose(leftover::INSERT_ID);
         }
+        if std::mem::take(&mut self.has_called_procedure) {
+            self.leftovers.lose(leftover::HIDDEN_SETTINGS);
+        }
+        self.counted_statements = 0;
         self.lost_unlisted_variables |= std::mem::take(&mut self.has_unlisted_variables);
     }
 
@@ -180,154 +221,5 @@ impl State {
     pub(crate) fn may_execute(&mut self, id: u32) -> bool {
         let context = self.prepare_context.get_or_insert_with(|| self.settings.prepare_context());
         self.is_mariadb || self.prepared.has_same_meaning(id, context)
-    }
-
-    pub(crate) fn on_reply(&mut self, command: &Command, summary: &Summary) {
-        self.prepared.on_reply(command, summary);
-        if let Some(status) = summary.status {
-            self.on_status(status);
-        }
-        match command.runs() {
-            Some(statement)
-                if statement.may_define_program
-                    && statement.kind == Kind::Compound
-                    && !summary.has_several_results
-                    && !summary.reports_change =>
-            {
-                self.on_statement(&Statement::default(), summary);
-            }
-            // The server reports its switch to the schema of a prepared statement and back.
-            Some(statement)
-                if summary.reports_change
-                    && !statement.runs_program()
-                    && self
-                        .prepared
-                        .context(command)
-                        .is_some_and(|context| context.schema != self.settings.schema) =>
-            {
-                self.on_statement(statement, &Summary { reports_change: false, ..*summary });
-            }
-            Some(statement) => self.on_statement(statement, summary),
-            None if summary.failed || summary.has_warnings && command.code == PREPARE => {
-                self.leftovers.on_reply(&Statement::default(), summary, self.is_mariadb)
-            }
-            None if command.code == INIT_DB => self.apply(&Effect::Settings, true),
-            None => {}
-        }
-    }
-
-    fn on_status(&mut self, status: StatusFlags) {
-        self.autocommit = status.contains(StatusFlags::SERVER_STATUS_AUTOCOMMIT);
-        self.syntax.no_backslash_escapes = status.contains(StatusFlags::SERVER_STATUS_NO_BACKSLASH_ESCAPES);
-        if !matches!(self.transaction, Transaction::Lost { .. }) {
-            let is_open = status.contains(StatusFlags::SERVER_STATUS_IN_TRANS);
-            self.transaction = if is_open { Transaction::Open } else { Transaction::None };
-        }
-    }
-
-    fn on_statement(&mut self, statement: &Statement, summary: &Summary) {
-        self.leftovers.on_reply(statement, summary, self.is_mariadb);
-        let is_compound = statement.kind == Kind::Compound;
-        if summary.failed {
-            self.transaction = match (self.transaction, statement.kind) {
-                (Transaction::None, _) if self.autocommit && !is_compound => Transaction::None,
-                (Transaction::Unknown, _) => Transaction::Unknown,
-                (_, Kind::Read | Kind::Write) => Transaction::OpenOrRolledBack,
-                _ => Transaction::Unknown,
-            };
-        } else if matches!(statement.kind, Kind::Commit | Kind::Rollback) {
-            self.has_next_transaction_settings = false;
-        }
-        for effect in &statement.effects {
-            // A failed statement has no effects, except those of the expressions that it has evaluated.
-            if !summary.failed
-                || is_compound
-                || matches!(effect, Effect::UserVariable { .. } | Effect::Pin(_))
-            {
-                self.apply(effect, !is_compound);
-            }
-        }
-        if self.transaction == Transaction::Open {
-            self.has_next_transaction_settings = false;
-        }
-        let runs_program = statement.runs_program();
-        // An error packet does not report what a procedure changed before it failed.
-        if summary.reports_change && runs_program || summary.failed && statement.calls_procedure {
-            self.set_pin(PinReason::StoredProgram);
-        } else if summary.reports_change && !statement.explains_change {
-            self.set_pin(PinReason::UnknownState);
-        }
-        self.on_attempt(statement);
-    }
-
-    /// Notes that a statement has reached the server, whatever its outcome.
-    fn on_attempt(&mut self, statement: &Statement) {
-        let runs_program = statement.runs_program();
-        let may_generate_id =
-            !matches!(statement.kind, Kind::Read | Kind::Begin | Kind::Commit | Kind::Rollback)
-                || statement.reads & leftover::INSERT_ID != 0;
-        let uncaptured = if runs_program
-            || !self.variables.names.is_empty()
-            || statement.effects.contains(&Effect::GetLock)
-        {
-            Uncaptured::Anything
-        } else if may_generate_id {
-            Uncaptured::Writes
-        } else {
-            Uncaptured::Reads
-        };
-        self.uncaptured = self.uncaptured.max(uncaptured);
-        self.has_unlisted_variables |=
-            runs_program || matches!(statement.kind, Kind::Write | Kind::Compound | Kind::Other);
-        self.has_run_program |= runs_program;
-    }
-
-    /// Applies an effect. One that is not certain to have happened can pin the session, but cannot release it.
-    fn apply(&mut self, effect: &Effect, is_certain: bool) {
-        match effect {
-            Effect::Settings => _ = self.stale_settings.get_or_insert_default(),
-            Effect::SystemVariable(name) => {
-                self.client_tracks_changes |= name == STATE_TRACKER;
-                let names = self.stale_settings.get_or_insert_default();
-                if names.len() >= NAMES_MAX {
-                    self.set_pin(PinReason::Variable);
-                } else if !names.contains(name) {
-                    names.push(name.clone());
-                }
-            }
-            Effect::UserVariable { name, .. } => {
-                if !self.variables.add(name) {
-                    self.set_pin(PinReason::Variable);
-                }
-            }
-            Effect::CreateTemporary(table) => match self.qualified(table) {
-                Some(table) if self.temporary_tables.contains(&table) && is_certain => {}
-                Some(table) if self.temporary_tables.len() < NAMES_MAX && is_certain => {
-                    self.temporary_tables.push(table)
-                }
-                _ => self.set_pin(PinReason::TemporaryTable),
-            },
-            Effect::RenameTable if self.temporary_tables.is_empty() => {}
-            Effect::RenameTable => self.set_pin(PinReason::TemporaryTable),
-            Effect::NextTransaction => self.has_next_transaction_settings = true,
-            Effect::GetLock => self.named_locks = self.named_locks.saturating_add(1),
-            Effect::ReleaseLock => self.named_locks = self.named_locks.saturating_sub(1),
-            Effect::ReleaseAllLocks => self.named_locks = 0,
-            Effect::LockTables => self.has_table_locks = true,
-            Effect::BeginXa => self.in_xa = true,
-            Effect::Pin(reason) => self.set_pin(*reason),
-            _ if !is_certain => {}
-            Effect::DropTable(table) => {
-                let table = self.qualified(table);
-                self.temporary_tables.retain(|known| Some(known) != table.as_ref());
-            }
-            Effect::UnlockTables => self.has_table_locks = false,
-            Effect::EndXa => self.in_xa = false,
-        }
-    }
-
-    fn qualified(&self, table: &TableName) -> Option<TableName> {
-        let current = || self.settings.schema.clone().filter(|_| self.stale_settings.is_none());
-        Some(TableName { schema: Some(table.schema.clone().or_else(current)?), name: table.name.clone() })
     }
 }

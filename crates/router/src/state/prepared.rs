@@ -7,6 +7,7 @@ use crate::reply::{self, PreparedOk, Shape, Summary};
 use crate::server::{Failure, Server};
 use crate::sql::Statement;
 use mysql_common::constants::StatusFlags;
+use mysql_common::io::ParseBuf;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -50,8 +51,22 @@ impl PreparedStatements {
         !self.open.is_empty()
     }
 
-    pub(super) fn context(&self, command: &Command) -> Option<&Settings> {
-        Some(&self.by_id.get(&command.prepared?)?.context)
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    /// Returns the first parameter of an execution if it is a string in the command itself.
+    pub(super) fn first_text<'a>(&self, command: &'a Command) -> Option<&'a [u8]> {
+        const STRING_TYPES: [u8; 4] = [0x0F, 0xFC, 0xFD, 0xFE];
+        const NULL_BITMAP: usize = ARGUMENT + 9;
+        let id = command.prepared.filter(|id| command.code == EXECUTE && !self.open.contains(id))?;
+        let prepared = self.by_id.get(&id)?;
+        let place = TypesPosition::find(command, prepared.parameters)?;
+        if command.packet.get(NULL_BITMAP)? & 1 != 0 || !STRING_TYPES.contains(prepared.types.first()?) {
+            return None;
+        }
+        let values_at = place.at + if place.is_filled { prepared.types.len() } else { 0 };
+        ParseBuf(command.packet.get(values_at..)?).checked_eat_lenenc_str()
     }
 
     /// MySQL parses a statement again, under the current settings, when the type of a parameter changes. If these differ

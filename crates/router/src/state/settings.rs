@@ -1,81 +1,110 @@
 //! A session's schema, role and system variables, as its server reports them.
 
-use crate::command::INIT_DB;
-use crate::server::{Failure, MALFORMED, Server, Value, ValueKind};
+use super::catalog::VariableList;
+use crate::command::{INIT_DB, QUERY};
+use crate::reply::Shape;
+use crate::server::{Failure, MALFORMED, Server, Value, ValueKind, hex};
 use crate::sql::Syntax;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// The variables that a prepared statement keeps from the moment of its preparation.
 const PREPARE_CONTEXT: [&str; 5] =
     ["character_set_client", "collation_connection", "div_precision_increment", "sql_mode", "time_zone"];
 const RESULTS: &str = "character_set_results";
-/// Makes `IS NULL` depend on earlier inserts in a way that cannot be copied.
-pub(super) const AUTO_IS_NULL: &str = "sql_auto_is_null";
+/// Variables that a move compares and does not set: the first follows from the schema, and the second is read-only.
+const ONLY_COMPARED: [&str; 2] = ["collation_database", "max_allowed_packet"];
 pub(super) const STATE_TRACKER: &str = "session_track_state_change";
+const CLOCK: &[u8] = b"SELECT @@session.timestamp LIMIT 1";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Settings {
     /// In UTF-8, like the role.
     pub(super) schema: Option<Vec<u8>>,
     role: Option<Vec<u8>>,
-    /// Names and SQL literals, sorted by name. A character set therefore precedes the collation that it would reset.
-    variables: Vec<(String, String)>,
+    pub(super) list: Arc<VariableList>,
+    /// One SQL literal for each name in the list, a line each. One string keeps an idle session small.
+    values: String,
+    /// A variable has a value whose effect cannot be recreated.
+    pub(super) prevent_move: bool,
 }
 
 impl Settings {
-    /// Returns the variables that are read for every session: statements change them without naming them, or their
-    /// defaults must not change in a move.
-    pub(super) fn standard_names(server: &Server) -> Vec<String> {
-        let prefix = server.greeting.transaction_prefix();
-        let fixed = PREPARE_CONTEXT.into_iter().chain([RESULTS, "wait_timeout", AUTO_IS_NULL, STATE_TRACKER]);
-        fixed
-            .map(String::from)
-            .chain([format!("{prefix}_isolation"), format!("{prefix}_read_only")])
-            .collect()
-    }
-
-    pub(super) fn names(&self) -> Vec<String> {
-        self.variables.iter().map(|(name, _)| name.clone()).collect()
-    }
-
     /// Reads the settings. Also returns the account, as `user@host`.
     pub(super) async fn read(
         server: &mut Server,
-        mut names: Vec<String>,
+        list: Arc<VariableList>,
     ) -> Result<(Settings, Vec<u8>), Failure> {
-        names.sort_unstable();
-        names.dedup();
         // MySQL 5.7 has no roles.
-        let mut expressions = String::from(
-            "CAST(CURRENT_USER() AS BINARY),CAST(DATABASE() AS BINARY),\
-             CAST(COALESCE(/*!80000 CURRENT_ROLE(),*/ /*M! CURRENT_ROLE(),*/ NULL) AS BINARY)",
+        let mut sql = format!(
+            "SELECT CAST(CURRENT_USER() AS BINARY) v,CAST(DATABASE() AS BINARY) v,\
+             CAST(COALESCE(/*!80000 CURRENT_ROLE(),*/ /*M! CURRENT_ROLE(),*/ NULL) AS BINARY) v,({}) v,@@session.timestamp v",
+            list.condition
         );
-        expressions.extend(names.iter().flat_map(|name| [",@@session.", name]));
-        let answer = server.select(&expressions).await?;
-        let [account, schema, role, values @ ..] = &answer.row(0)?[..] else { return Err(MALFORMED) };
-        let variables = names.into_iter().zip(values).map(|(name, value)| {
+        sql.extend(list.names.iter().flat_map(|name| [",@@session.", name, " v"]));
+        sql.push_str(" LIMIT 1");
+        server.queue(QUERY, sql.as_bytes());
+        // Two statements see the same time only after SET timestamp. On MySQL this one also clears the warnings about
+        // deprecated variables.
+        server.queue(QUERY, CLOCK);
+        let answer = server.answer(Shape::Results).await;
+        if let Err(failure @ (Failure::Broken(_) | Failure::Unsupported(_))) = answer {
+            return Err(failure);
+        }
+        let later = server.answer(Shape::Results).await?;
+        let answer = answer?;
+        if answer.has_warnings && server.greeting.is_mariadb() {
+            server.clear_warnings().await?;
+        }
+        let [account, schema, role, condition, time, values @ ..] = &answer.row(0)?[..] else {
+            return Err(MALFORMED);
+        };
+        let literals = list.names.iter().zip(values).map(|(name, value)| {
             // This variable holds a collation but shows only its character set. The collation labels every text column.
             let is_label = name == RESULTS && value.bytes.is_some_and(|charset| charset != b"binary");
-            Some((name, if is_label { value.collation.to_string() } else { literal(value)? }))
+            if is_label { value.collation.to_string() } else { literal(value) }
         });
+        let has_fixed_time = later.values::<1>()?[0].bytes == time.bytes;
+        // The port cannot read answers in UTF-16 or a similar character set.
+        let has_wide_results = values.iter().any(|value| value.bytes.is_some_and(|bytes| bytes.contains(&0)));
         let settings = Settings {
             schema: schema.bytes.map(Vec::from),
             role: role.bytes.map(Vec::from),
-            variables: variables
-                .collect::<Option<_>>()
-                .ok_or(Failure::Unsupported("a variable cannot be copied"))?,
+            values: literals.collect::<Vec<_>>().join("\n"),
+            prevent_move: condition.bytes != Some(b"1") || has_fixed_time || has_wide_results,
+            list,
         };
         Ok((settings, account.bytes.unwrap_or_default().to_vec()))
     }
 
+    fn variables(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.list.names.iter().map(String::as_str).zip(self.values.split('\n'))
+    }
+
     pub(super) fn value(&self, name: &str) -> Option<&str> {
-        self.variables.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+        self.variables().find(|(known, _)| *known == name).map(|(_, value)| value)
     }
 
     pub(super) fn record(&mut self, name: &str, value: &str) {
-        if let Some((_, known)) = self.variables.iter_mut().find(|(known, _)| known == name) {
-            value.clone_into(known);
-        }
+        let values = self.variables().map(|(known, old)| if known == name { value } else { old });
+        self.values = values.collect::<Vec<_>>().join("\n");
+    }
+
+    /// Returns the variables of `wanted` that have another value here. Those that this server lacks have no effect on it.
+    fn differences<'a>(&self, wanted: &'a Settings) -> Vec<(&'a str, &'a str)> {
+        let own: HashMap<_, _> = self.variables().collect();
+        wanted
+            .variables()
+            .filter(|(name, value)| own.get(name).is_some_and(|own| !covers(own, value)))
+            .collect()
+    }
+
+    /// Returns whether a session with these settings behaves like one with the `wanted` ones.
+    pub(super) fn fulfil(&self, wanted: &Settings) -> bool {
+        self.schema == wanted.schema
+            && self.role == wanted.role
+            && !self.prevent_move
+            && self.differences(wanted).is_empty()
     }
 
     pub(super) fn syntax(&self) -> Syntax {
@@ -94,9 +123,17 @@ impl Settings {
 
     /// Returns the part of the settings that a prepared statement depends on.
     pub(super) fn prepare_context(&self) -> Arc<Settings> {
-        let mut context = self.clone();
-        context.variables.retain(|(name, _)| PREPARE_CONTEXT.contains(&name.as_str()));
-        Arc::new(context)
+        let (names, values): (Vec<_>, Vec<_>) =
+            self.variables().filter(|(name, _)| PREPARE_CONTEXT.contains(name)).unzip();
+        let list =
+            VariableList { names: names.into_iter().map(String::from).collect(), condition: String::new() };
+        Arc::new(Settings {
+            schema: self.schema.clone(),
+            role: self.role.clone(),
+            list: Arc::new(list),
+            values: values.join("\n"),
+            prevent_move: false,
+        })
     }
 
     /// Changes the server's session, whose settings are `self`, to have the `wanted` ones.
@@ -128,15 +165,18 @@ impl Settings {
             && wanted.value("character_set_client").is_some_and(|client| client.trim_matches('\'') == charset)
         {
             server.query(&format!("SET NAMES {charset} COLLATE {collation}")).await?;
-            (*self, _) = Settings::read(server, self.names()).await?;
+            (*self, _) = Settings::read(server, Arc::clone(&self.list)).await?;
+        }
+        let mut changes = self.differences(wanted);
+        changes.retain(|(name, _)| !ONLY_COMPARED.contains(name));
+        // An assignment to max_join_size resets sql_big_selects.
+        if changes.iter().any(|(name, _)| *name == "max_join_size") {
+            changes.extend(wanted.variables().filter(|(name, _)| *name == "sql_big_selects"));
         }
         let mut assignments = Vec::new();
-        for (name, value) in &wanted.variables {
-            // An assignment to max_join_size, which comes earlier, resets sql_big_selects.
-            if self.value(name) != Some(value) || name == "sql_big_selects" {
-                assignments.push(format!("@@session.{name} = {value}"));
-                self.record(name, value);
-            }
+        for (name, value) in changes {
+            assignments.push(format!("@@session.{name} = {value}"));
+            self.record(name, value);
         }
         if !assignments.is_empty() {
             server.query(&format!("SET {}", assignments.join(", "))).await?;
@@ -145,10 +185,34 @@ impl Settings {
     }
 }
 
-/// Returns a literal that means the same in every character set and SQL mode.
-fn literal(value: &Value<'_>) -> Option<String> {
-    let Some(bytes) = value.bytes else { return Some("NULL".into()) };
+/// Returns whether `own` has the value `wanted`. A newer server has more flags in a list such as `optimizer_switch`.
+fn covers(own: &str, wanted: &str) -> bool {
+    fn flags(list: &str) -> impl Iterator<Item = &str> {
+        list.trim_matches('\'').split(',')
+    }
+    own == wanted || flags(wanted).all(|flag| flag.contains('=') && flags(own).any(|own| own == flag))
+}
+
+/// Returns a literal that means the same in every SQL mode. Text that is not ASCII keeps its bytes, and the comparison after
+/// a move finds out whether the server has read them as intended.
+fn literal(value: &Value<'_>) -> String {
+    let Some(bytes) = value.bytes else { return "NULL".into() };
     let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && !b"'\\".contains(byte);
-    let text = str::from_utf8(bytes).ok().filter(|_| bytes.iter().all(is_plain))?;
-    Some(if value.kind == ValueKind::Text { format!("'{text}'") } else { text.to_owned() })
+    if !bytes.iter().all(is_plain) {
+        return format!("CONVERT(X'{}' USING utf8mb4)", hex(bytes));
+    }
+    let text = String::from_utf8_lossy(bytes);
+    if value.kind == ValueKind::Text { format!("'{text}'") } else { text.into_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_lists_of_flags_may_grow() {
+        assert!(covers("'a=on,b=off,c=on'", "'a=on,c=on'"));
+        assert!(!covers("'a=on,c=off'", "'a=on,c=on'"));
+        assert!(!covers("'ANSI_QUOTES,STRICT_ALL_TABLES'", "'ANSI_QUOTES'"));
+    }
 }

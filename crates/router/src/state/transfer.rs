@@ -1,26 +1,65 @@
 //! Reads a session's state from one server and recreates it on another.
 
-use super::settings::{AUTO_IS_NULL, STATE_TRACKER, Settings};
-use super::{State, Uncaptured};
-use crate::command::PING;
+use super::settings::{STATE_TRACKER, Settings};
+use super::{NextTransaction, State, Uncaptured, VariableCatalog};
+use crate::command::{CLOSE, Command, PING, PREPARE, QUERY};
+use crate::errors::code_of;
 use crate::peers::Peers;
+use crate::reason::PinReason;
+use crate::reply::{self, Shape};
 use crate::routes::Port;
 use crate::server::{Failure, MALFORMED, Server};
-use crate::sessions::PinReason;
 use crate::sql::leftover::{
     DIAGNOSTICS, FOUND_ROWS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, WARNINGS,
 };
-use crate::sql::{Access, Effect, Statement};
+use crate::sql::{Access, Effect, Kind, Statement};
+use std::sync::Arc;
 
 const READ_ONLY: &str = "SET SESSION TRANSACTION READ ONLY";
+const UNKNOWN_VARIABLE: u16 = 1193;
+/// The counters of the statements that can leave a temporary table, a lock or a cursor behind. They include the statements
+/// of stored programs and dynamic SQL.
+const STATEMENT_COUNTERS: [&str; 9] = [
+    "Com_backup",
+    "Com_backup_lock",
+    "Com_create_sequence",
+    "Com_create_table",
+    "Com_create_temporary_table",
+    "Com_flush",
+    "Com_ha_open",
+    "Com_lock_instance",
+    "Com_lock_tables",
+];
+const COMMIT_COUNTER: [&str; 1] = ["Handler_commit"];
+
+/// Reads the settings of a new session, and its account.
+async fn read_defaults(
+    server: &mut Server,
+    catalog: &VariableCatalog,
+) -> Result<(Settings, Vec<u8>), Failure> {
+    let list = catalog.list(server).await?;
+    match Settings::read(server, list).await {
+        Err(Failure::Refused(error)) if code_of(&error) == UNKNOWN_VARIABLE => {
+            catalog.forget_lists();
+            let list = catalog.list(server).await?;
+            Settings::read(server, list).await
+        }
+        result => result,
+    }
+}
 
 impl State {
     /// Reads the defaults of a new session and has the server report changes. Returns the session's account.
-    pub(crate) async fn start(&mut self, server: &mut Server, port: Port) -> Result<Vec<u8>, Failure> {
+    pub(crate) async fn start(
+        &mut self,
+        server: &mut Server,
+        port: Port,
+        catalog: &VariableCatalog,
+    ) -> Result<Vec<u8>, Failure> {
         if port == Port::Replica {
             server.query(READ_ONLY).await?;
         }
-        let (mut settings, account) = Settings::read(server, Settings::standard_names(server)).await?;
+        let (mut settings, account) = read_defaults(server, catalog).await?;
         self.client_tracks_changes = settings.value(STATE_TRACKER) == Some("1");
         self.is_mariadb = server.greeting.is_mariadb();
         settings.record(STATE_TRACKER, "1");
@@ -31,14 +70,16 @@ impl State {
     }
 
     fn adopt(&mut self, settings: Settings) {
-        if settings.value(STATE_TRACKER) != Some("1") || settings.value(AUTO_IS_NULL) == Some("1") {
+        // Changes go unreported while the tracker is off, so switching it on again does not help.
+        if settings.value(STATE_TRACKER) != Some("1") {
             self.set_pin(PinReason::Variable);
         }
+        self.is_unlogged = settings.value("sql_log_bin") == Some("0");
         if settings != self.settings {
             (self.syntax, self.prepare_context) = (settings.syntax(), None);
             self.settings = settings;
         }
-        self.stale_settings = None;
+        self.are_settings_stale = false;
     }
 
     /// Makes a session of the read port read-only again after a statement that may have changed that.
@@ -49,12 +90,14 @@ impl State {
 
     /// Reads the settings after a statement has changed them.
     pub(crate) async fn refresh_settings(&mut self, server: &mut Server) -> Result<(), Failure> {
-        let Some(added) = self.stale_settings.clone() else { return Ok(()) };
         self.leftovers.lose(if self.is_mariadb { ROW_COUNT | FOUND_ROWS } else { DIAGNOSTICS });
-        match Settings::read(server, [self.settings.names(), added].concat()).await {
+        match Settings::read(server, Arc::clone(&self.settings.list)).await {
             Ok((settings, _)) => self.adopt(settings),
             Err(broken @ Failure::Broken(_)) => return Err(broken),
-            Err(_) => self.set_pin(PinReason::Variable),
+            Err(_) => {
+                self.set_pin(PinReason::Variable);
+                self.are_settings_stale = false;
+            }
         }
         Ok(())
     }
@@ -67,10 +110,89 @@ impl State {
         Ok(())
     }
 
-    /// Asks whether a transaction is open.
-    pub(crate) async fn refresh_status(&mut self, server: &mut Server) -> Result<(), Failure> {
-        self.leftovers.lose(ROW_COUNT | WARNINGS);
-        self.on_status(server.call(PING, &[]).await?.status.ok_or(MALFORMED)?);
+    pub(crate) async fn check_named_locks(&mut self, server: &mut Server) -> Result<(), Failure> {
+        self.leftovers.lose(if self.is_mariadb { ROW_COUNT | FOUND_ROWS } else { DIAGNOSTICS });
+        self.named_locks.check(server).await
+    }
+
+    /// Returns whether this statement is the first that may use up a `SET TRANSACTION` without leaving a transaction open.
+    pub(crate) fn may_use_next_transaction(&self, statement: &Statement) -> bool {
+        self.next_transaction == NextTransaction::Pending
+            && self.autocommit
+            && matches!(statement.kind, Kind::Read | Kind::Write)
+            && statement.uses_tables
+            && statement.reads == 0
+    }
+
+    /// Notes the number of commits before such a statement. Only a transactional table uses the characteristics up.
+    pub(crate) async fn count_commits(&mut self, server: &mut Server, command: &Command) -> Result<(), Failure> {
+        // MySQL also counts a commit when it loads a table's definition (seen on 9.7). Preparing the text does that now.
+        if command.code == QUERY && !command.is_partial() {
+            server.queue(PREPARE, command.argument());
+            match server.answer(Shape::Prepared).await {
+                Ok(answer) => server.queue(CLOSE, &reply::prepared(&answer.first).ok_or(MALFORMED)?.id.to_le_bytes()),
+                Err(Failure::Refused(_)) => return Ok(()),
+                Err(failure) => return Err(failure),
+            }
+        }
+        if let Some(commits) = self.read_counters(server, &COMMIT_COUNTER).await? {
+            self.next_transaction = NextTransaction::PendingUnlessCommitted(commits);
+        }
+        Ok(())
+    }
+
+    /// Returns the sum of the counters, or `None` if the server does not show them all.
+    async fn read_counters(&mut self, server: &mut Server, names: &[&str]) -> Result<Option<u64>, Failure> {
+        let row_limit = self.settings.value("sql_select_limit").and_then(|limit| limit.parse::<usize>().ok());
+        let Some(row_limit) = row_limit.filter(|limit| *limit > 0 && !self.are_settings_stale) else {
+            return Ok(None);
+        };
+        self.leftovers.lose(DIAGNOSTICS);
+        let mut sum = 0;
+        for names in names.chunks(row_limit) {
+            match server.sum_of_counters(names).await {
+                Ok(part) => sum += part,
+                Err(broken @ Failure::Broken(_)) => return Err(broken),
+                Err(_) => return Ok(None),
+            }
+        }
+        Ok(Some(sum))
+    }
+
+    /// Asks the server about whatever is in doubt and could make a drain wait for the session, or pin it.
+    pub(crate) async fn resolve_doubts(&mut self, server: &mut Server) -> Result<(), Failure> {
+        if self.is_transaction_in_doubt() {
+            self.leftovers.lose(ROW_COUNT | WARNINGS);
+            self.on_status(server.call(PING, &[]).await?.status.ok_or(MALFORMED)?);
+        }
+        if self.may_be_in_transaction() {
+            return Ok(());
+        }
+        if self.are_settings_stale {
+            self.refresh_settings(server).await?;
+        }
+        if self.named_locks.needs_check() {
+            self.check_named_locks(server).await?;
+        }
+        if let NextTransaction::PendingUnlessCommitted(before) = self.next_transaction {
+            let commits = self.read_counters(server, &COMMIT_COUNTER).await?;
+            let is_used = commits.is_some_and(|commits| commits > before);
+            self.next_transaction = if is_used { NextTransaction::Unset } else { NextTransaction::Pending };
+        }
+        Ok(())
+    }
+
+    /// Finds out what stored programs, triggers and dynamic SQL have done to the session.
+    async fn explain_changes(&mut self, server: &mut Server) -> Result<(), Failure> {
+        let context = self.settings.prepare_context();
+        self.refresh_settings(server).await?;
+        // The port cannot tell which statements were prepared before the change.
+        let has_outdated_statements = !self.prepared.is_empty() && self.settings.prepare_context() != context;
+        let counted = self.read_counters(server, &STATEMENT_COUNTERS).await?;
+        if has_outdated_statements || counted.is_none_or(|counted| counted > self.counted_statements) {
+            self.set_pin(PinReason::StoredProgram);
+        }
+        self.has_unexplained_change = false;
         Ok(())
     }
 
@@ -81,9 +203,11 @@ impl State {
         peers: Option<&dyn Peers>,
         used_by_objects: u8,
     ) -> Result<(), Failure> {
-        self.refresh_settings(server).await?;
         if self.uncaptured == Uncaptured::Nothing {
             return Ok(());
+        }
+        if self.has_unexplained_change {
+            self.explain_changes(server).await?;
         }
         self.leftovers.lose(DIAGNOSTICS);
         if used_by_objects & HIDDEN_VARIABLES != 0 {
@@ -101,8 +225,11 @@ impl State {
         let answer = server.select("LAST_INSERT_ID(), RELEASE_ALL_LOCKS()").await?;
         let [id, locks] = answer.values()?;
         if locks.number()? > 0 {
+            self.has_other_lock = true;
+            self.set_pin(PinReason::NamedLock);
             return Err(Failure::Unsupported("the session held a lock of GET_LOCK()"));
         }
+        self.named_locks.may_have_more = false;
         self.last_insert_id = id.number()?;
         self.uncaptured = Uncaptured::Nothing;
         Ok(())
@@ -126,8 +253,12 @@ impl State {
     }
 
     /// Recreates the state in a new session and verifies its settings. Returns the session's account.
-    pub(crate) async fn restore(&mut self, server: &mut Server) -> Result<Vec<u8>, Failure> {
-        let (mut current, _) = Settings::read(server, self.settings.names()).await?;
+    pub(crate) async fn restore(
+        &mut self,
+        server: &mut Server,
+        catalog: &VariableCatalog,
+    ) -> Result<Vec<u8>, Failure> {
+        let (mut current, _) = read_defaults(server, catalog).await?;
         // MySQL derives types from the user variables when it prepares a statement.
         self.variables.restore(server).await?;
         self.prepared.restore(server, &mut current).await?;
@@ -135,13 +266,13 @@ impl State {
         let (autocommit, id) = (u8::from(self.autocommit), self.last_insert_id);
         server.query(&format!("SET SESSION autocommit = {autocommit}, last_insert_id = {id}")).await?;
         if self.is_mariadb {
-            // MariaDB keeps the warnings of the steps above until a statement uses a table.
-            server.select("1 FROM (SELECT 1) AS t").await?;
+            server.clear_warnings().await?;
         }
-        let (restored, account) = Settings::read(server, self.settings.names()).await?;
-        if restored != self.settings {
+        let (restored, account) = Settings::read(server, current.list).await?;
+        if !restored.fulfil(&self.settings) {
             return Err(Failure::Unsupported("the new server has not accepted the session's settings"));
         }
+        self.adopt(restored);
         Ok(account)
     }
 

@@ -30,6 +30,7 @@ pub(crate) struct Login<'a> {
 pub(crate) enum Parameter {
     Integer(i64),
     Double(f64),
+    Text(&'static str),
     /// The value was sent ahead.
     LongData,
 }
@@ -255,6 +256,7 @@ impl Client {
             let (kind, value) = match parameter {
                 Parameter::Integer(value) => (8, value.to_le_bytes().to_vec()),
                 Parameter::Double(value) => (5, value.to_le_bytes().to_vec()),
+                Parameter::Text(value) => (0xFD, [&[value.len() as u8], value.as_bytes()].concat()),
                 Parameter::LongData => (0xFC, Vec::new()),
             };
             command.extend(if sends_type { vec![0, 1, kind, 0] } else { vec![0, 0] });

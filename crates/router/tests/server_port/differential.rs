@@ -63,6 +63,11 @@ const UNITS: &[&str] = &[
     "UPDATE t SET v = '#'|SELECT ROW_COUNT()",
     "DO CAST('x' AS SIGNED)|SHOW WARNINGS",
     "USE a|CALL put()",
+    "SET TRANSACTION READ ONLY|INSERT INTO t (v) VALUES ('refused')|SELECT * FROM t ORDER BY id|INSERT INTO t (v) VALUES ('after')",
+    "CALL a.hidden_setting()|SELECT @@time_zone",
+    "SET timestamp = 100#|SELECT NOW()|SET timestamp = DEFAULT",
+    "PREPARE s FROM 'SELECT #'|EXECUTE s|DEALLOCATE PREPARE s",
+    "LOCK TABLES t READ|BEGIN|INSERT INTO t (v) VALUES ('unlocked')|COMMIT",
 ];
 /// Sequences after which the port may close the session.
 const UNMOVABLE: &[&str] = &[
@@ -215,7 +220,7 @@ fn generate(
     (Login { capabilities, ..USER }, groups)
 }
 
-fn seeds() -> Range<u64> {
+pub(crate) fn seeds() -> Range<u64> {
     let Ok(range) = std::env::var("XENON_PORT_SEEDS") else { return 0..UNITS.len() as u64 };
     let (start, end) = range.split_once("..").expect("a range such as 0..100");
     start.parse().unwrap()..end.parse().unwrap()
@@ -273,7 +278,7 @@ fn forced_moves_give_the_same_result_or_an_error(fixture: &mut Fixture<'_>) {
                     }
                     // The client swallows the port's error and carries on to the end of its transaction.
                     let reply = step.run(&mut client);
-                    has_failed |= matches!(reply.error, Some(CLOSED | 1105 | 1158 | 1213));
+                    has_failed |= matches!(reply.error, Some(CLOSED | 1105 | 1213));
                     if !has_failed {
                         answered.push((step, reply));
                     }
@@ -295,11 +300,9 @@ fn forced_moves_give_the_same_result_or_an_error(fixture: &mut Fixture<'_>) {
 }
 
 /// Like a real drain, this one has a deadline. The comparison holds whether or not the session meets it.
-fn force_move(fixture: &mut Fixture<'_>, drains: bool) {
+pub(crate) fn force_move(fixture: &mut Fixture<'_>, drains: bool) {
     if drains {
-        fixture.set_draining(true);
-        let deadline = std::time::Duration::from_millis(70);
-        let _ = fixture.block_on(async { tokio::time::timeout(deadline, fixture.router.drained()).await });
+        fixture.drain(std::time::Duration::from_millis(70));
     }
     fixture.fail_over();
 }

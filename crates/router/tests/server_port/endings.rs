@@ -1,13 +1,15 @@
 //! Cancellation, the end of sessions, and the read port.
 
-use crate::client::RESET_CONNECTION;
-use crate::fixture::{Fixture, Health, USER, connect};
+use crate::client::{CLOSED, RESET_CONNECTION};
+use crate::fixture::{Fixture, Health, USER, connect, wait_until};
 
 crate::on_both_families!(
     cancel_reaches_only_its_session,
     kill_and_wait_timeout_close_the_connection,
     statement_of_a_departed_client_is_dropped,
     shutdown_waits_for_open_transactions,
+    crash_closes_without_an_error_packet,
+    threads_are_reported,
     read_port_never_writes,
     readers_leave_a_hung_replica,
 );
@@ -80,6 +82,28 @@ fn shutdown_waits_for_open_transactions(fixture: &mut Fixture<'_>) {
     assert_eq!(fixture.stored(), "last");
 }
 
+fn crash_closes_without_an_error_packet(fixture: &mut Fixture<'_>) {
+    const SLEEP: &str = "SELECT SLEEP(98)";
+    let mut client = fixture.client();
+    client.start(SLEEP);
+    fixture.wait_until_running(SLEEP, 1);
+    fixture.fail_over();
+    let reply = client.reply();
+    assert_eq!((reply.error, reply.packets), (Some(CLOSED), Vec::new()));
+    assert_eq!(fixture.router.counts().lost, 1);
+}
+
+fn threads_are_reported(fixture: &mut Fixture<'_>) {
+    for moves in [false, true] {
+        let mut client = fixture.client();
+        if moves {
+            fixture.switch_over();
+        }
+        let thread = client.run("SELECT CONNECTION_ID()").parse().unwrap();
+        wait_until(|| fixture.agents.threads.lock().unwrap().contains(&thread));
+    }
+}
+
 /// Without a replica the read port uses the writable primary.
 fn read_port_never_writes(fixture: &mut Fixture<'_>) {
     for attempt in [
@@ -115,5 +139,5 @@ fn readers_leave_a_hung_replica(fixture: &mut Fixture<'_>) {
     replica.health.send_replace(Health::Hung);
     fixture.routes.send_modify(|routes| routes.replicas.clear());
     assert_eq!(idle.run("SELECT @@time_zone"), "+03:00");
-    assert_eq!(waiting.reply().error, Some(1158));
+    assert_eq!(waiting.reply().error, Some(CLOSED));
 }

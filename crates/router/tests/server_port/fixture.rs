@@ -1,14 +1,15 @@
 //! A router whose "servers" are TCP relays to one real server. Cutting a relay looks like a crash.
 
 use crate::client::{Client, DEPRECATE_EOF, Login};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
+use xenon_api::{DrainPass, LockReport, ThreadReport};
 use xenon_router::{AgentAccount, Options, PeerAnswer, Peers, Port, Router, Routes, Target};
 use xenon_testkit::{Flavor, Installation, PlainServer};
 
@@ -26,6 +27,11 @@ const SCHEMA: &str = "
     CREATE PROCEDURE a.hidden_variable() SELECT 8 INTO @hidden;
     CREATE PROCEDURE a.hidden_setting() SET time_zone = '+09:00';
     CREATE PROCEDURE a.hidden_table() BEGIN CREATE TEMPORARY TABLE t (id INT, v TEXT); SIGNAL SQLSTATE '45000'; END;
+    CREATE PROCEDURE a.only_fail() SIGNAL SQLSTATE '45000';
+    CREATE FUNCTION b.seven() RETURNS INT RETURN 7; CREATE VIEW b.sevens AS SELECT b.seven() x;
+    CREATE TABLE b.triggered (v INT); CREATE TRIGGER b.g1 BEFORE INSERT ON b.triggered FOR EACH ROW SET NEW.v = 1;
+    CREATE TABLE a.counted (v INT); CREATE TRIGGER a.g2 BEFORE INSERT ON a.counted FOR EACH ROW SET @n = 1;
+    CREATE TABLE a.plain (v INT) ENGINE = MyISAM;
     CREATE FUNCTION a.hidden_lock() RETURNS INT RETURN GET_LOCK('job', 20)";
 
 pub(crate) type Case = (&'static str, fn(&mut Fixture<'_>));
@@ -94,15 +100,52 @@ async fn relay(listener: TcpListener, server: SocketAddr, health: watch::Receive
     connections.shutdown().await;
 }
 
-struct OnlyAgent(AgentAccount);
+/// The other agents. They share the server, and note what they are told.
+pub(crate) struct Agents {
+    account: AgentAccount,
+    /// The routers that get lock reports.
+    pub(crate) routers: Mutex<Vec<Router>>,
+    pub(crate) threads: Mutex<Vec<u32>>,
+    pub(crate) unlogged_writes: Mutex<Vec<String>>,
+}
 
-impl Peers for OnlyAgent {
+impl Agents {
+    fn new(options: &Options) -> Arc<Agents> {
+        Arc::new(Agents {
+            account: options.agent_account.clone().unwrap(),
+            routers: Mutex::default(),
+            threads: Mutex::default(),
+            unlogged_writes: Mutex::default(),
+        })
+    }
+}
+
+impl Peers for Agents {
     fn locate(&self, _: u32) -> PeerAnswer<'_, (Target, u32)> {
         Box::pin(async { None })
     }
 
     fn user_variables(&self, _: &Target, thread: u32) -> PeerAnswer<'_, Vec<String>> {
-        Box::pin(self.0.user_variables(thread))
+        Box::pin(self.account.user_variables(thread))
+    }
+
+    fn report_locks(&self, report: LockReport) -> PeerAnswer<'_, ()> {
+        self.routers.lock().unwrap().iter().for_each(|router| router.on_lock_report(report.clone()));
+        Box::pin(async { Some(()) })
+    }
+
+    fn report_threads(&self, report: ThreadReport) -> PeerAnswer<'_, ()> {
+        self.threads.lock().unwrap().extend(report.threads);
+        Box::pin(async { Some(()) })
+    }
+
+    fn report_unlogged_write(&self, _: &Target, user: String) -> PeerAnswer<'_, ()> {
+        self.unlogged_writes.lock().unwrap().push(user);
+        Box::pin(async { Some(()) })
+    }
+
+    fn own_address(&self) -> Option<IpAddr> {
+        None
     }
 }
 
@@ -114,6 +157,10 @@ pub(crate) struct Fixture<'a> {
     pub(crate) routes: watch::Sender<Routes>,
     pub(crate) write_port: SocketAddr,
     pub(crate) read_port: SocketAddr,
+    pub(crate) agents: Arc<Agents>,
+    options: Options,
+    /// The routers of [`Fixture::add_node`].
+    other_routers: Vec<Router>,
     primary: Option<Relay>,
     term: u64,
     pub(crate) runtime: Runtime,
@@ -133,6 +180,7 @@ impl<'a> Fixture<'a> {
         let (address, user, password) = (server.address, &server.admin.user, &server.admin.password);
         let mut options = Options {
             wait: TIMEOUT * 2,
+            drain: Duration::from_millis(300),
             sessions_max: 100,
             tls: Some(xenon_router::self_signed_tls("localhost").unwrap()),
             proxy_protocol: false,
@@ -146,10 +194,11 @@ impl<'a> Fixture<'a> {
                 password,
             )),
         };
-        options.peers = Some(Arc::new(OnlyAgent(options.agent_account.clone().unwrap())));
+        let agents = Agents::new(&options);
+        options.peers = Some(agents.clone());
         change(&mut options);
         let routes = watch::Sender::new(Routes::default());
-        let router = Router::new(options, routes.subscribe());
+        let router = Router::new(options.clone(), routes.subscribe());
         let [write_port, read_port] = [Port::Primary, Port::Replica].map(|port| {
             let listener = runtime.block_on(TcpListener::bind((address.ip(), 0))).unwrap();
             let (address, router) = (listener.local_addr().unwrap(), router.clone());
@@ -165,6 +214,9 @@ impl<'a> Fixture<'a> {
             routes,
             write_port,
             read_port,
+            agents,
+            options,
+            other_routers: Vec::new(),
             primary: None,
             term: 0,
             runtime,
@@ -179,6 +231,61 @@ impl<'a> Fixture<'a> {
 
     pub(crate) fn client(&self) -> Client {
         connect(self.write_port, USER).unwrap()
+    }
+
+    /// Logs in from the client host 127.1.0.`host`.
+    pub(crate) fn connect_from(
+        &self,
+        host: u8,
+        address: SocketAddr,
+        login: Login<'_>,
+    ) -> Result<Client, u16> {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 1, 0, host], 0).into()).unwrap();
+        let stream = self.block_on(socket.connect(address)).unwrap().into_std().unwrap();
+        stream.set_nonblocking(false).unwrap();
+        Client::log_in(stream, login)
+    }
+
+    /// Starts the write port of a second node, which follows the same routes.
+    pub(crate) fn add_node(&mut self) -> (Router, SocketAddr) {
+        let agents = Agents::new(&self.options);
+        agents.routers.lock().unwrap().push(self.router.clone());
+        let router =
+            Router::new(Options { peers: Some(agents), ..self.options.clone() }, self.routes.subscribe());
+        self.agents.routers.lock().unwrap().push(router.clone());
+        self.other_routers.push(router.clone());
+        let listener = self.block_on(TcpListener::bind((self.server.address.ip(), 0))).unwrap();
+        let address = listener.local_addr().unwrap();
+        let serving = router.clone();
+        self.runtime.spawn(async move { serving.serve(listener, Port::Primary).await });
+        (router, address)
+    }
+
+    /// Drains all ports in rounds, as a leader does. Returns whether they have drained in time.
+    pub(crate) fn drain(&self, limit: Duration) -> bool {
+        const ROUND: Duration = Duration::from_millis(10);
+        self.set_draining(true);
+        let deadline = Instant::now() + limit;
+        let mut hosts = Vec::new();
+        while Instant::now() < deadline {
+            let pass = DrainPass { hosts, may_begin: true };
+            let routers = self.other_routers.iter().chain([&self.router]);
+            let open: Vec<_> =
+                routers.filter_map(|it| self.block_on(it.drain_round(pass.clone(), ROUND)).err()).collect();
+            if open.is_empty() {
+                return true;
+            }
+            hosts = open.concat();
+        }
+        false
+    }
+
+    /// Waits until the server has ended the threads of the connections that a failover has cut, and released their locks.
+    pub(crate) fn wait_until_cut(&mut self) {
+        wait_until(|| {
+            self.admin.run("SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'shop'") == "0"
+        });
     }
 
     pub(crate) fn empty_tables(&mut self) {
@@ -228,8 +335,7 @@ impl<'a> Fixture<'a> {
     }
 
     pub(crate) fn switch_over(&mut self) {
-        self.set_draining(true);
-        self.block_on(self.router.drained());
+        assert!(self.drain(TIMEOUT), "the ports did not drain");
         self.fail_over();
     }
 }

@@ -1,6 +1,6 @@
 //! The greeting and the login.
 
-use crate::client::{CLOSED, Client, Login};
+use crate::client::{CLOSED, Login};
 use crate::fixture::{Fixture, USER, connect};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, SslOpts};
@@ -127,6 +127,7 @@ fn drivers_without_key_retrieval_connect(fixture: &mut Fixture<'_>) {
     let client = connect(fixture.write_port, Login { driver: "MariaDB Connector/J", ..USER }).unwrap();
     assert!(!client.was_asked_for_password);
     assert_eq!(fixture.router.pinned_sessions().len(), usize::from(!fixture.is_mariadb()));
+    assert_eq!(fixture.router.unmovable_accounts().len(), usize::from(!fixture.is_mariadb()));
 }
 
 fn other_methods_are_relayed(fixture: &mut Fixture<'_>) {
@@ -174,13 +175,7 @@ fn change_user_works_after_a_move(fixture: &mut Fixture<'_>) {
 }
 
 fn node_accounts_are_refused_from_elsewhere(fixture: &mut Fixture<'_>) {
-    let from_elsewhere = |fixture: &Fixture<'_>, login| {
-        let socket = tokio::net::TcpSocket::new_v4().unwrap();
-        socket.bind(([127, 1, 0, 9], 0).into()).unwrap();
-        let stream = fixture.block_on(socket.connect(fixture.write_port)).unwrap().into_std().unwrap();
-        stream.set_nonblocking(false).unwrap();
-        Client::log_in(stream, login)
-    };
+    let from_elsewhere = |fixture: &Fixture<'_>, login| fixture.connect_from(9, fixture.write_port, login);
     fixture.admin.run("CREATE USER node@'127.0.0.1' IDENTIFIED BY 'for-tests'");
     assert_eq!(connect(fixture.write_port, login("node")).err(), None);
     assert_eq!(from_elsewhere(fixture, login("node")).err(), Some(1045));

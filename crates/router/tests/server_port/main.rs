@@ -2,9 +2,11 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod client;
+mod cooperation;
 mod differential;
 mod endings;
 mod fixture;
+mod groups;
 mod logins;
 mod moves;
 mod stored_objects;

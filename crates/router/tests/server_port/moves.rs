@@ -1,7 +1,7 @@
 //! Session state in a move. The differential test covers the combinations.
 
-use crate::client::{CLOSED, Parameter, RESET_CONNECTION};
-use crate::fixture::Fixture;
+use crate::client::{CLOSED, Login, Parameter, RESET_CONNECTION};
+use crate::fixture::{Fixture, USER, connect};
 use xenon_router::PinReason;
 
 crate::on_both_families!(
@@ -9,6 +9,10 @@ crate::on_both_families!(
     prepared_statement_keeps_its_schema,
     prepared_statement_keeps_its_sql_mode_or_fails,
     role_is_restored_before_the_schema,
+    inherited_variables_move,
+    harmless_statements_move,
+    hidden_state_closes_the_connection,
+    unlogged_writes_are_reported,
     pinned_sessions_are_listed_and_closed,
     lost_values_give_an_error,
     failed_move_closes_the_connection,
@@ -24,6 +28,10 @@ fn values_move(fixture: &mut Fixture<'_>) {
         ("CALL hidden_variable()", "@hidden", "8"),
         ("SET max_join_size = 1; SET sql_big_selects = 1", "@@max_join_size, @@sql_big_selects", "1,1"),
         ("CALL output(@x)", "@x", "7"),
+        ("CALL hidden_setting()", "@@time_zone", "+09:00"),
+        ("INSERT INTO counted VALUES (1)", "@n", "1"),
+        ("PREPARE s FROM 'SET lc_time_names = de_DE'; EXECUTE s", "@@lc_time_names", "de_DE"),
+        ("SET optimizer_switch = 'index_merge=off'", "LOCATE('index_merge=off', @@optimizer_switch)", "1"),
         ("SET @x = REPEAT('x', 300000)", "LENGTH(@x)", "300000"),
         (
             "SET SESSION long_query_time = 1.5, foreign_key_checks = OFF",
@@ -86,11 +94,102 @@ fn role_is_restored_before_the_schema(fixture: &mut Fixture<'_>) {
     assert_eq!(client.run("SELECT DATABASE()"), "é");
 }
 
+fn inherited_variables_move(fixture: &mut Fixture<'_>) {
+    const QUERY: &str = "SELECT LENGTH(GROUP_CONCAT(REPEAT('x', 2000000))), WEEK('2027-01-01')";
+    for change_primary in [Fixture::switch_over, Fixture::fail_over] {
+        fixture.admin.run("SET GLOBAL group_concat_max_len = 4000000, GLOBAL default_week_format = 3");
+        let mut client = fixture.client();
+        fixture.admin.run("SET GLOBAL group_concat_max_len = DEFAULT, GLOBAL default_week_format = DEFAULT");
+        change_primary(fixture);
+        assert_eq!(client.run(QUERY), "2000000,53");
+    }
+    // No session can set this variable.
+    let mut client = fixture.client();
+    fixture.admin.run("SET GLOBAL max_allowed_packet = @@global.max_allowed_packet + 1024");
+    fixture.switch_over();
+    assert_eq!(client.query("DO 1").error, Some(CLOSED));
+}
+
+fn harmless_statements_move(fixture: &mut Fixture<'_>) {
+    for statements in [
+        "INSERT INTO b.triggered VALUES (2)",
+        "INSERT INTO counted VALUES (2)",
+        "SET @d = LAST_DAY('2020-02-01')|SET @a = INET_ATON('127.0.0.1')|SET @p = POINT(1, 2)",
+        "CALL only_fail()",
+        "PREPARE s FROM 'SELECT 1'|EXECUTE s|DEALLOCATE PREPARE s",
+        "SET timestamp = 100|SET timestamp = DEFAULT",
+        "SELECT b.seven()|SELECT * FROM b.sevens",
+        "SELECT * FROM information_schema.columns LIMIT 1",
+        "LOCK TABLE t READ|BEGIN|COMMIT",
+        "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE|SELECT * FROM t",
+        "CREATE TEMPORARY TABLE mine (i INT)|DROP TEMPORARY TABLE mine|LOCK TABLE t READ|UNLOCK TABLES|CALL only_fail()",
+        "DO GET_LOCK('own', 0)|SELECT IS_USED_LOCK('own') = CONNECTION_ID()|DO RELEASE_LOCK('own')",
+        "DO GET_LOCK(CONCAT('o', 'wn'), 0)|DO RELEASE_LOCK(CONCAT('o', 'wn'))",
+    ] {
+        let mut client = fixture.client();
+        for statement in statements.split('|') {
+            assert!(matches!(client.query(statement).error, None | Some(1644)), "{statement}");
+        }
+        for _ in 0..2 {
+            fixture.switch_over();
+            assert_eq!(client.query("DO 1").error, None, "{statements}");
+        }
+    }
+}
+
+fn hidden_state_closes_the_connection(fixture: &mut Fixture<'_>) {
+    let mut cases = vec![
+        ("CALL hidden_table()", "DO 1"),
+        ("CREATE TEMPORARY TABLE mine (i INT)|DROP TEMPORARY TABLE mine|CALL hidden_table()", "DO 1"),
+        ("CREATE TABLE t (i INT)|CALL hidden_table()", "DO 1"),
+        ("LOCK TABLE t READ|UNLOCK TABLES|SET sql_select_limit = 1|CALL hidden_table()", "DO 1"),
+        ("SET @q = 'CREATE TEMPORARY TABLE u (i INT)'|PREPARE s FROM @q|EXECUTE s", "DO 1"),
+        ("PREPARE s FROM 'SELECT 1'", "EXECUTE s"),
+        // A table without transactions does not use the characteristics up.
+        ("SET TRANSACTION READ ONLY|SELECT * FROM plain", "INSERT INTO t () VALUES ()"),
+    ];
+    if fixture.is_mariadb() {
+        cases.push(("EXECUTE IMMEDIATE CONCAT('LOCK', ' TABLES t READ')", "DO 1"));
+        cases.push(("EXECUTE IMMEDIATE 'SET TRANSACTION READ ONLY'", "DO 1"));
+    }
+    for (before, after) in cases {
+        let mut client = fixture.client();
+        for statement in before.split('|') {
+            assert!(matches!(client.query(statement).error, None | Some(1050 | 1644)), "{statement}");
+        }
+        fixture.drain(std::time::Duration::from_secs(1));
+        fixture.fail_over();
+        assert_eq!(client.query(after).error, Some(CLOSED), "{before}");
+    }
+}
+
+fn unlogged_writes_are_reported(fixture: &mut Fixture<'_>) {
+    fixture.admin.run("CREATE USER loader IDENTIFIED BY 'for-tests'; GRANT ALL ON *.* TO loader");
+    fixture.admin.run("CREATE PROCEDURE a.unlog() SET sql_log_bin = 0");
+    for (statements, is_reported, moves) in [
+        ("SET sql_log_bin = 0|SELECT * FROM t|SHOW TABLES", false, false),
+        ("SET sql_log_bin = 0|SET sql_log_bin = 1|INSERT INTO t () VALUES ()", false, true),
+        ("SET sql_log_bin = 0|INSERT INTO t () VALUES ()", true, false),
+        ("SET @@SESSION.SQL_LOG_BIN = OFF|TRUNCATE t|SET sql_log_bin = 1", true, true),
+        ("SET sql_log_bin = 0; DELETE FROM t; SET sql_log_bin = 1", true, true),
+        ("CALL unlog()|INSERT INTO t () VALUES ()", true, false),
+    ] {
+        let mut client = connect(fixture.write_port, Login { user: "loader", ..USER }).unwrap();
+        statements.split('|').for_each(|statement| drop(client.run(statement)));
+        let reported = std::mem::take(&mut *fixture.agents.unlogged_writes.lock().unwrap());
+        assert_eq!(reported.contains(&"loader".to_owned()), is_reported, "{statements}");
+        fixture.switch_over();
+        assert_eq!(client.query("DO 1").error.is_none(), moves, "{statements}");
+    }
+}
+
 fn pinned_sessions_are_listed_and_closed(fixture: &mut Fixture<'_>) {
     for (statement, reason) in [
         ("CREATE TEMPORARY TABLE mine (i INT)", PinReason::TemporaryTable),
-        ("DO GET_LOCK('job', 20)", PinReason::NamedLock),
-        ("CALL hidden_setting()", PinReason::StoredProgram),
+        ("SELECT CONNECTION_ID()", PinReason::ConnectionId),
+        ("SHOW PROCESSLIST", PinReason::ConnectionId),
+        ("SET insert_id = 5", PinReason::Variable),
+        ("SET rand_seed1 = 5", PinReason::Variable),
         ("SET sql_auto_is_null = 1", PinReason::Variable),
         ("SET @`é` = 1", PinReason::Variable),
         ("SET character_set_results = utf16", PinReason::Variable),
@@ -106,7 +205,13 @@ fn pinned_sessions_are_listed_and_closed(fixture: &mut Fixture<'_>) {
         };
         assert_eq!(listed(client.greeting.connection_id()), Some(("shop".into(), reason)));
         assert_eq!(listed(reset.greeting.connection_id()), None);
+        let term = fixture.routes.borrow().primary.as_ref().unwrap().term;
         fixture.switch_over();
+        assert_eq!(
+            fixture.block_on(fixture.router.closed_in_term(term)),
+            [(reason, 1)].into(),
+            "{statement}"
+        );
         client.wait_until_closed();
         reset.run("DO 1");
     }

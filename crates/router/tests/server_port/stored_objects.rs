@@ -79,6 +79,8 @@ fn counts_and_sequences(fixture: &mut Fixture<'_>) {
 fn locks_and_variables(fixture: &mut Fixture<'_>) {
     check(fixture, &format!("{TRIGGER} DO GET_LOCK(CONCAT(UUID()), 0)"), INSERT, "DO 1", [None; 2]);
     check(fixture, "CREATE VIEW w AS SELECT a.hidden_lock() x", "SELECT * FROM w", "DO 1", [None; 2]);
+    let procedure = "CREATE PROCEDURE p() SET TRANSACTION READ ONLY";
+    check(fixture, procedure, "CALL p()", INSERT, [None; 2]);
     for body in [
         "SET NEW.v = (@n := IFNULL(@n, 0) + 1)",
         "BEGIN SELECT IFNULL(@n, 0) + 1 INTO @n; SET NEW.v = @n; END",

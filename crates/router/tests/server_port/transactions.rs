@@ -64,12 +64,13 @@ fn held_commands_time_out_unexecuted(fixture: &mut Fixture<'_>) {
     let mut fixture = Fixture::with_options(fixture.server, fixture.base, |options| {
         options.wait = std::time::Duration::from_millis(50)
     });
-    let (mut client, mut uploader) = (fixture.client(), fixture.client());
+    let [mut client, mut uploader, mut reader] = [(); 3].map(|()| fixture.client());
     client.run("CREATE TEMPORARY TABLE mine (i INT)");
     uploader.prepare("INSERT INTO t (v) VALUES (?)");
     fixture.set_draining(true);
     assert_eq!(client.query("CALL put()").error, Some(3168));
     assert_eq!(connect(fixture.write_port, USER).err(), Some(3168));
+    assert_eq!(reader.query("SELECT * FROM t").error, Some(CLOSED));
     uploader.send_long_data(0, "a part that cannot be answered with an error");
     uploader.wait_until_closed();
     // An aborted switchover costs a pinned session nothing.

@@ -28,6 +28,10 @@ metadata:
   {{- end }}
 spec:
   type: {{ $service.type }}
+  {{- if eq $port "read" }}
+  # Each pod's read port uses another replica, and the connections of one client must see the same one.
+  sessionAffinity: ClientIP
+  {{- end }}
   selector: {{- include "xenon.selector" $ | nindent 4 }}
   ports:
     - {name: mysql, port: 3306, targetPort: {{ $port }}}
