@@ -162,6 +162,7 @@ lint: ## Lint the Rust code, scripts, Helm chart, dashboard and driver tests, an
 	scripts/check-purity
 	scripts/weblint
 	scripts/drivers lint
+	scripts/applications lint
 	helm=$$(scripts/helm) && for values in packaging/helm/xenon/ci/*.yaml; do \
 		"$$helm" lint --strict --quiet packaging/helm/xenon --values "$$values" || exit; \
 	done
@@ -212,4 +213,5 @@ clean-cache: ## Remove the downloaded servers and tools, and the builds of earli
 	@scripts/browser clean
 	@scripts/weblint clean
 	@scripts/drivers clean
+	@scripts/applications clean
 	rm -rf '$(CACHE)/tools' '$(CACHE)/promtool' '$(CACHE)/azurite' '$(CACHE)'/data-* '$(CACHE)'/released-* '$(CACHE)'/kubernetes-* '$(CACHE)'/helm-* '$(CACHE)'/minio-*

@@ -6,6 +6,7 @@ mod admin_connections;
 mod agent_killed;
 mod agent_locked_out;
 mod api_fuzz;
+mod applications;
 mod apply_backlog;
 mod backup;
 mod bootstrap;
