@@ -11,7 +11,7 @@ const TERMS_MAX: usize = 4;
 /// Further accounts are not reported.
 const ACCOUNTS_MAX: usize = 20;
 /// An account without a session stays listed for this long after its last login.
-const ACCOUNT_EXPIRY: Duration = Duration::from_secs(3600);
+const ACCOUNT_EXPIRY: Duration = Duration::from_secs(600);
 
 /// Numbers of sessions.
 pub type ByReason = BTreeMap<PinReason, u64>;
@@ -67,6 +67,10 @@ impl Closings {
         }
         if accounts.len() >= ACCOUNTS_MAX && !accounts.contains_key(user) {
             return None;
+        }
+        if !accounts.contains_key(user) {
+            let user = String::from_utf8_lossy(user);
+            tracing::warn!(?user, "the client port cannot repeat this account's logins, so every switchover closes its connections; connect with TLS");
         }
         let (sessions, at) =
             accounts.entry(user.to_vec()).or_insert_with(|| (Arc::default(), Instant::now()));

@@ -125,12 +125,18 @@ impl State {
     }
 
     /// Notes the number of commits before such a statement. Only a transactional table uses the characteristics up.
-    pub(crate) async fn count_commits(&mut self, server: &mut Server, command: &Command) -> Result<(), Failure> {
+    pub(crate) async fn count_commits(
+        &mut self,
+        server: &mut Server,
+        command: &Command,
+    ) -> Result<(), Failure> {
         // MySQL also counts a commit when it loads a table's definition (seen on 9.7). Preparing the text does that now.
         if command.code == QUERY && !command.is_partial() {
             server.queue(PREPARE, command.argument());
             match server.answer(Shape::Prepared).await {
-                Ok(answer) => server.queue(CLOSE, &reply::prepared(&answer.first).ok_or(MALFORMED)?.id.to_le_bytes()),
+                Ok(answer) => {
+                    server.queue(CLOSE, &reply::prepared(&answer.first).ok_or(MALFORMED)?.id.to_le_bytes())
+                }
                 Err(Failure::Refused(_)) => return Ok(()),
                 Err(failure) => return Err(failure),
             }
