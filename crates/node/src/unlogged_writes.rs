@@ -101,8 +101,8 @@ impl UnloggedWrites {
 fn remedy(cx: &Context) -> String {
     if cx.leads() {
         format!(
-            "repeat them with the binary log on (myloader --enable-binlog), or run xenoncli rebuild NODE --from {} for \
-             each replica. Then run: xenoncli cluster compare",
+            "run xenoncli rebuild NODE --from {} for each replica, or undo the changes with sql_log_bin=0 and repeat them \
+             with the binary log on (myloader --enable-binlog). Then run: xenoncli cluster compare",
             cx.core.id()
         )
     } else {

@@ -70,7 +70,10 @@ impl Closings {
         }
         if !accounts.contains_key(user) {
             let user = String::from_utf8_lossy(user);
-            tracing::warn!(?user, "the client port cannot repeat this account's logins, so every switchover closes its connections; connect with TLS");
+            tracing::warn!(
+                ?user,
+                "the client port cannot repeat this account's logins, so every switchover closes its connections; connect with TLS"
+            );
         }
         let (sessions, at) =
             accounts.entry(user.to_vec()).or_insert_with(|| (Arc::default(), Instant::now()));

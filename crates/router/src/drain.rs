@@ -71,8 +71,7 @@ impl Router {
         loop {
             let is_draining = routes.borrow_and_update().draining;
             if is_draining && *busy.borrow_and_update() == 0 {
-                self.shared.check_locks();
-                return self.shared.locks.deliver().await;
+                return self.shared.report_remaining_locks().await;
             }
             tokio::select! {
                 Ok(()) = routes.changed() => {}

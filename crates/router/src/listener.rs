@@ -110,7 +110,7 @@ pub(crate) struct Shared {
     pub(crate) variables: VariableCatalog,
     background_tasks: Once,
     /// Every listener and session holds a receiver.
-    stopping: watch::Sender<bool>,
+    pub(crate) stopping: watch::Sender<bool>,
     slots: Semaphore,
 }
 
@@ -201,6 +201,7 @@ impl Router {
     pub async fn shut_down(&self) {
         self.shared.stopping.send_replace(true);
         self.shared.stopping.closed().await;
+        self.shared.report_remaining_locks().await;
     }
 
     /// Serves the clients that come to this port, until the router shuts down.

@@ -42,14 +42,13 @@ impl Table {
     }
 
     /// Drops what is outdated, and returns the users whose locks are gone.
-    fn update(&mut self, term: u64, is_draining: bool) -> Vec<LockUser> {
+    fn update(&mut self, term: u64, must_be_exact: bool) -> Vec<LockUser> {
         let mut gone: Vec<_> =
             self.holders.extract_if(|_, user| user.term < term).map(|(_, user)| user).collect();
         gone.iter().for_each(|user| self.add_loss(*user));
         let listed = self.listed.len();
-        // The other ports decide by the last report before a switchover, so that report must be exact.
         self.listed.retain(|user, at| {
-            !is_draining && user.term >= term && at.elapsed() < LINGER
+            !must_be_exact && user.term >= term && at.elapsed() < LINGER
                 || self.holders.values().any(|held| held == user)
         });
         self.version += u64::from(self.listed.len() != listed);
@@ -120,11 +119,18 @@ impl Shared {
     pub(crate) fn check_locks(&self) {
         let routes = self.routes.borrow();
         let term = routes.primary.as_ref().map_or(0, |primary| primary.term);
-        let is_draining = routes.draining;
+        // The other ports decide by the last report before a switchover, or before this port falls silent.
+        let must_be_exact = routes.draining || *self.stopping.borrow();
         drop(routes);
         // The table stays locked, so that no other caller finds the users gone while their sessions are still open.
         let mut table = self.locks.table();
-        self.close_dependents(table.update(term, is_draining));
+        self.close_dependents(table.update(term, must_be_exact));
+    }
+
+    /// Tells the other ports which locks remain.
+    pub(crate) async fn report_remaining_locks(&self) {
+        self.check_locks();
+        self.locks.deliver().await;
     }
 
     pub(crate) fn on_lock_report(&self, report: LockReport) {

@@ -39,6 +39,7 @@ reasons! {
     TableLock "table-lock" "it holds table locks";
     LostLock "lost-lock" "another connection of its host has lost a lock";
     Cursor "cursor" "it has an open cursor or a partly sent parameter";
+    NextTransaction "next-transaction" "it has run SET TRANSACTION and not begun that transaction";
     StoredProgram "stored-program" "a stored program or dynamic SQL may have changed its state";
     Variable "variable" "it has set a variable that cannot be copied";
     Unlogged "unlogged" "it has set sql_log_bin=0";

@@ -42,7 +42,9 @@ impl Session {
     fn reason_for(&self, end: &End) -> Option<PinReason> {
         match end {
             End::Killed if self.context.registration.signals.has_lost_lock() => {
-                Some(self.pin().unwrap_or(PinReason::LostLock))
+                let unpinned =
+                    if self.state.may_hold_lock() { PinReason::LostServer } else { PinReason::LostLock };
+                Some(self.pin().unwrap_or(unpinned))
             }
             End::ClientLeft | End::Killed | End::Stopping => None,
             End::Pinned(reason) => Some(*reason),
@@ -54,8 +56,21 @@ impl Session {
         }
     }
 
+    /// A KILL during a statement looks like a crash, but must not cost the client's host its other connections.
+    async fn was_killed(&mut self) -> bool {
+        let entry = self.context.shared.sessions.find(self.context.registration.id);
+        let Some((server, _)) = entry.and_then(|entry| entry.thread) else { return false };
+        matches!(self.still_serves(&server).await, Ok(true))
+    }
+
     pub(super) async fn close(mut self: Box<Self>, end: &End) {
-        let reason = self.reason_for(end);
+        // The server may complete a statement whose client has left.
+        if self.unlogged_writes.is_running {
+            self.report_unlogged_write().await;
+        }
+        let is_killed_holder =
+            matches!(end, End::ServerLeft) && self.is_lock_holder && self.was_killed().await;
+        let reason = if is_killed_holder { None } else { self.reason_for(end) };
         if let Some(reason) = reason {
             let is_change_of_primary =
                 self.context.port == Port::Primary && self.context.is_ending(self.term);

@@ -262,9 +262,7 @@ impl Session {
             if self.state.may_use_next_transaction(statement) {
                 Box::pin(self.state.count_commits(server, command)).await?;
             }
-            if self.state.is_unlogged && statement.changes_data {
-                Box::pin(self.before_unlogged_write()).await;
-            }
+            self.unlogged_writes.is_running = self.state.is_unlogged && statement.may_write();
         }
         match kill::targets(command) {
             kills if kills.is_empty() => Ok(None),

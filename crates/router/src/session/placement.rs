@@ -7,7 +7,7 @@ use crate::drain::{Held, STALL};
 use crate::link::{Head, PAYLOAD_MAX};
 use crate::login;
 use crate::reason::PinReason;
-use crate::routes::{Port, Routes};
+use crate::routes::{Port, Routes, Target};
 use crate::server::{Failure, Server};
 use crate::sql::{Kind, leftover};
 use crate::state::Transaction;
@@ -146,10 +146,13 @@ impl Session {
         let used_by_objects = self.context.shared.stored_objects.used_state();
         let capture = async {
             state.resolve_doubts(server).await?;
-            if can_log_in && state.pin().is_none() && !state.has_open_work() {
+            if state.has_open_work() {
+                return Ok(());
+            }
+            if can_log_in && state.pin().is_none() {
                 state.capture(server, peers, used_by_objects).await?;
             }
-            Ok(())
+            state.rule_out_locks(server).await
         };
         // Each query has a deadline of its own.
         let limit = if is_optional { OPTIONAL_CAPTURE_TIMEOUT } else { Duration::MAX };
@@ -302,21 +305,23 @@ impl Session {
     async fn on_disconnect(&mut self) -> Result<(), End> {
         let target = self.server.take().ok_or(End::ServerLeft)?.target;
         let dropped = self.drop_server();
+        if self.still_serves(&target).await? { Err(End::Killed) } else { dropped }
+    }
+
+    /// Returns whether a server that has closed this session's connection still serves other sessions.
+    pub(super) async fn still_serves(&mut self, target: &Target) -> Result<bool, Failure> {
         let Session { context, handshake, credential: Some(credential), awaits_primary: false, .. } = self
         else {
-            return dropped;
+            return Ok(false);
         };
         let probe = async {
-            let mut server = login::log_in(&target, context.source(&target), handshake, credential).await?;
+            let mut server = login::log_in(target, context.source(target), handshake, credential).await?;
             let was_replica = target.term == 0;
             let still_serves = was_replica || server.is_writable().await?;
             server.quit().await;
             Ok(still_serves)
         };
-        match unless_temporary(context.unless_replaced(&target, Box::pin(probe)).await)? {
-            Some(true) => Err(End::Killed),
-            _ => dropped,
-        }
+        Ok(unless_temporary(context.unless_replaced(target, Box::pin(probe)).await)? == Some(true))
     }
 
     /// Returns whether the session can recover if a read-only primary refuses this command.

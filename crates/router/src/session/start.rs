@@ -88,7 +88,7 @@ impl Session {
             has_moved: false,
             has_stalled: false,
             is_lock_holder: false,
-            unlogged_writes: UnloggedWrites::None,
+            unlogged_writes: UnloggedWrites::default(),
             account_use: None,
         });
         let result = session.authenticate(server).await;

@@ -155,6 +155,12 @@ impl Statement {
                 // MariaDB reports the variables of SET STATEMENT … FOR, although it restores them afterwards.
                 statement.explains_change = true;
                 statement.allows_writes |= lexer.has(&set::ACCESS_MODE);
+                let mut assignments = lexer;
+                if assignments.skip_past(|token| token.is_any(&["for", "sql_log_bin"]))
+                    && assignments.peek() == Token::Symbol(b'=')
+                {
+                    statement.assign(b"sql_log_bin", assignments);
+                }
                 lexer.skip_past(|token| token.is("for"));
                 first = lexer.next_token();
             }
@@ -181,6 +187,10 @@ impl Statement {
 
     pub(crate) fn runs_program(&self) -> bool {
         self.calls_procedure || self.may_call_function
+    }
+
+    pub(crate) fn may_write(&self) -> bool {
+        self.changes_data || self.may_call_function
     }
 
     pub(crate) fn releases_lock(&self) -> bool {

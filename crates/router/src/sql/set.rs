@@ -61,7 +61,7 @@ impl Statement {
         }
     }
 
-    fn assign(&mut self, name: &[u8], mut rest: Lexer<'_>) {
+    pub(super) fn assign(&mut self, name: &[u8], mut rest: Lexer<'_>) {
         let word = Token::Word(name);
         self.allows_writes |= name.is_empty() || word.is_any(&ACCESS_MODE);
         // Every reply carries the first; the others are read before every move.

@@ -112,6 +112,7 @@ impl State {
             .or((self.has_table_locks || self.has_global_lock).then_some(PinReason::TableLock))
             .or(self.is_unlogged.then_some(PinReason::Unlogged))
             .or(self.settings.prevent_move.then_some(PinReason::Variable))
+            .or((self.next_transaction == NextTransaction::Pending).then_some(PinReason::NextTransaction))
             .or(self.prepared.has_open().then_some(PinReason::Cursor))
     }
 

@@ -45,7 +45,8 @@ impl NamedLocks {
         self.on_change();
     }
 
-    fn on_change(&mut self) {
+    /// Notes that a lock may have been taken or released.
+    pub(super) fn on_change(&mut self) {
         self.needs_check = !self.names.is_empty();
         let is_held = self.needs_check || self.unnamed > 0;
         self.held_since = is_held.then(|| self.held_since.unwrap_or_else(Instant::now));

@@ -29,6 +29,9 @@ impl State {
             Some(statement) => {
                 self.named_locks.may_have_more |=
                     statement.is_dynamic || objects_take_locks && statement.runs_program();
+                if statement.runs_program() {
+                    self.named_locks.on_change();
+                }
                 self.on_statement(command, statement, summary);
             }
             None if summary.failed || summary.has_warnings && command.code == PREPARE => {

@@ -227,7 +227,15 @@ impl State {
         if self.pin().is_some() {
             return Ok(());
         }
-        // An unprivileged session can count its locks only by releasing them.
+        self.last_insert_id = self.release_unknown_locks(server).await?;
+        self.uncaptured = Uncaptured::Nothing;
+        Ok(())
+    }
+
+    /// Fails if the session has held a lock, because an unprivileged session can count its locks only by releasing them.
+    /// Returns LAST_INSERT_ID(), which saves a capture one round trip.
+    async fn release_unknown_locks(&mut self, server: &mut Server) -> Result<u64, Failure> {
+        self.leftovers.lose(DIAGNOSTICS);
         let answer = server.select("LAST_INSERT_ID(), RELEASE_ALL_LOCKS()").await?;
         let [id, locks] = answer.values()?;
         if locks.number()? > 0 {
@@ -236,8 +244,14 @@ impl State {
             return Err(Failure::Unsupported("the session held a lock of GET_LOCK()"));
         }
         self.named_locks.may_have_more = false;
-        self.last_insert_id = id.number()?;
-        self.uncaptured = Uncaptured::Nothing;
+        id.number()
+    }
+
+    /// Spares the other connections of a host whose session cannot move and only might hold a lock.
+    pub(crate) async fn rule_out_locks(&mut self, server: &mut Server) -> Result<(), Failure> {
+        if self.named_locks.may_have_more && self.named_locks.held_since.is_none() {
+            self.release_unknown_locks(server).await?;
+        }
         Ok(())
     }
 

@@ -10,6 +10,7 @@ crate::on_both_families!(
     lock_of_a_lost_port_closes_the_work_elsewhere,
     stopping_port_closes_the_work_elsewhere,
     killed_lock_holder_closes_nothing_else,
+    released_locks_close_nothing,
     drain_waits_for_a_short_lock,
     refused_lock_pins_nothing,
     host_stays_on_one_replica,
@@ -77,10 +78,34 @@ fn stopping_port_closes_the_work_elsewhere(fixture: &mut Fixture<'_>) {
 
 /// On direct connections, too, the other sessions continue.
 fn killed_lock_holder_closes_nothing_else(fixture: &mut Fixture<'_>) {
-    let [mut holder, mut worker] = [(); 2].map(|()| fixture.client());
+    const SLEEP: &str = "SELECT SLEEP(97)";
+    for is_running in [false, true] {
+        let [mut holder, mut worker] = [(); 2].map(|()| fixture.client());
+        holder.run("DO GET_LOCK('job', 20)");
+        if is_running {
+            holder.start(SLEEP);
+            fixture.wait_until_running(SLEEP, 1);
+        }
+        worker.run(&format!("KILL {}", holder.greeting.connection_id()));
+        holder.wait_until_closed();
+        worker.run(WORK);
+    }
+}
+
+fn released_locks_close_nothing(fixture: &mut Fixture<'_>) {
+    let (other_router, other_port) = fixture.add_node();
+    let mut worker = fixture.client();
+    let mut pinned = fixture.client();
+    pinned.run("CREATE TEMPORARY TABLE mine (i INT); PREPARE s FROM 'DO 1'; EXECUTE s");
+    fixture.switch_over();
+    pinned.wait_until_closed();
+    worker.run(WORK);
+
+    let mut holder = connect(other_port, USER).unwrap();
     holder.run("DO GET_LOCK('job', 20)");
-    worker.run(&format!("KILL {}", holder.greeting.connection_id()));
-    holder.wait_until_closed();
+    holder.run("DO RELEASE_LOCK('job')");
+    fixture.block_on(other_router.shut_down());
+    fixture.fail_over();
     worker.run(WORK);
 }
 

@@ -27,6 +27,7 @@ const SCHEMA: &str = "
     CREATE PROCEDURE a.hidden_variable() SELECT 8 INTO @hidden;
     CREATE PROCEDURE a.hidden_setting() SET time_zone = '+09:00';
     CREATE PROCEDURE a.hidden_table() BEGIN CREATE TEMPORARY TABLE t (id INT, v TEXT); SIGNAL SQLSTATE '45000'; END;
+    CREATE PROCEDURE a.unlock_own() DO RELEASE_LOCK('own');
     CREATE PROCEDURE a.only_fail() SIGNAL SQLSTATE '45000';
     CREATE FUNCTION b.seven() RETURNS INT RETURN 7; CREATE VIEW b.sevens AS SELECT b.seven() x;
     CREATE TABLE b.triggered (v INT); CREATE TRIGGER b.g1 BEFORE INSERT ON b.triggered FOR EACH ROW SET NEW.v = 1;

@@ -124,6 +124,7 @@ fn harmless_statements_move(fixture: &mut Fixture<'_>) {
         "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE|SELECT * FROM t",
         "CREATE TEMPORARY TABLE mine (i INT)|DROP TEMPORARY TABLE mine|LOCK TABLE t READ|UNLOCK TABLES|CALL only_fail()",
         "DO GET_LOCK('own', 0)|SELECT IS_USED_LOCK('own') = CONNECTION_ID()|DO RELEASE_LOCK('own')",
+        "DO GET_LOCK('own', 0)|CALL unlock_own()",
         "DO GET_LOCK(CONCAT('o', 'wn'), 0)|DO RELEASE_LOCK(CONCAT('o', 'wn'))",
     ] {
         let mut client = fixture.client();
@@ -166,16 +167,33 @@ fn hidden_state_closes_the_connection(fixture: &mut Fixture<'_>) {
 fn unlogged_writes_are_reported(fixture: &mut Fixture<'_>) {
     fixture.admin.run("CREATE USER loader IDENTIFIED BY 'for-tests'; GRANT ALL ON *.* TO loader");
     fixture.admin.run("CREATE PROCEDURE a.unlog() SET sql_log_bin = 0");
-    for (statements, is_reported, moves) in [
+    fixture
+        .admin
+        .run("CREATE FUNCTION a.put_one() RETURNS INT BEGIN INSERT INTO t () VALUES (); RETURN 1; END");
+    let mut cases = vec![
+        ("SET sql_log_bin = 0|SELECT put_one()", true, false),
+        ("SET sql_log_bin = 0|BEGIN|INSERT INTO t () VALUES ()|COMMIT", true, false),
+        ("SET sql_log_bin = 0|INSERT INTO missing VALUES ()", false, false),
         ("SET sql_log_bin = 0|SELECT * FROM t|SHOW TABLES", false, false),
         ("SET sql_log_bin = 0|SET sql_log_bin = 1|INSERT INTO t () VALUES ()", false, true),
         ("SET sql_log_bin = 0|INSERT INTO t () VALUES ()", true, false),
         ("SET @@SESSION.SQL_LOG_BIN = OFF|TRUNCATE t|SET sql_log_bin = 1", true, true),
         ("SET sql_log_bin = 0; DELETE FROM t; SET sql_log_bin = 1", true, true),
         ("CALL unlog()|INSERT INTO t () VALUES ()", true, false),
-    ] {
+    ];
+    if fixture.is_mariadb() {
+        cases.push((
+            "SET STATEMENT max_statement_time = 20, sql_log_bin = 0 FOR INSERT INTO t () VALUES ()",
+            true,
+            true,
+        ));
+        cases.push(("SET STATEMENT max_statement_time = 20 FOR INSERT INTO t () VALUES ()", false, true));
+    }
+    for (statements, is_reported, moves) in cases {
         let mut client = connect(fixture.write_port, Login { user: "loader", ..USER }).unwrap();
-        statements.split('|').for_each(|statement| drop(client.run(statement)));
+        for statement in statements.split('|') {
+            assert!(matches!(client.query(statement).error, None | Some(1146)), "{statement}");
+        }
         let reported = std::mem::take(&mut *fixture.agents.unlogged_writes.lock().unwrap());
         assert_eq!(reported.contains(&"loader".to_owned()), is_reported, "{statements}");
         fixture.switch_over();
