@@ -129,6 +129,8 @@ pub(crate) struct Summary {
     pub(crate) has_warnings: bool,
     pub(crate) reports_change: bool,
     pub(crate) has_several_results: bool,
+    /// The result of a statement that only asks for a lock is 0 or NULL.
+    pub(crate) refuses_lock: bool,
 }
 
 /// The reply to a successful COM_STMT_PREPARE.
@@ -265,6 +267,15 @@ impl Reply {
             _ => Next::Done,
         };
         Ok(Some(ok))
+    }
+}
+
+/// Returns whether a row with one integer column has the value 0 or NULL, in the text or the binary protocol.
+pub(crate) fn is_false(row: &[u8]) -> bool {
+    match row {
+        [1, b'0'] | [0xFB] | [OK, 4] => true,
+        [OK, 0, value @ ..] => !value.is_empty() && value.iter().all(|byte| *byte == 0),
+        _ => false,
     }
 }
 

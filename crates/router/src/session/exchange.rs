@@ -8,6 +8,9 @@ use crate::reply::{self, ERR, Reply, Shape, Summary, Tracking};
 use crate::state::{State, Transaction};
 use mysql_common::constants::{CapabilityFlags, StatusFlags};
 
+/// The length of a binary row with one 64-bit integer.
+const LOCK_ROW_MAX: usize = 10;
+
 pub(super) enum Outcome {
     /// The reply was relayed. Its end is still in the client's buffer.
     Answered(Summary),
@@ -112,6 +115,11 @@ impl Exchange<'_> {
     }
 
     async fn relay_data(&mut self, head: Head) -> Result<(), End> {
+        let is_row = !self.reply.is_first() && !self.reply.is_column();
+        if is_row && self.command.runs().is_some_and(|it| it.returns_lock_result) {
+            let row = self.server.front(LOCK_ROW_MAX).await.map_err(|_| End::ServerLeft)?;
+            self.reply.summary.refuses_lock = reply::is_false(row);
+        }
         let mut column_count = &mut [][..];
         if self.reply.is_first() {
             column_count = self.server.front(9).await.map_err(|_| End::ServerLeft)?;

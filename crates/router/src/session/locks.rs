@@ -13,13 +13,12 @@ impl Session {
 
     /// Returns until when a drain waits for the session's named locks. A lock that is older is unlikely to be released.
     pub(super) fn short_lock_end(&self) -> Option<Instant> {
-        let end = self.state.named_locks.held_since?.checked_add(self.context.shared.options.drain)?;
-        (Instant::now() < end).then_some(end)
+        self.state.named_locks.held_since?.checked_add(self.context.shared.options.drain)
     }
 
     /// Returns whether the client is in the middle of something that a drain lets it finish.
     pub(super) fn has_open_work(&self) -> bool {
-        self.state.has_open_work() || self.short_lock_end().is_some()
+        self.state.has_open_work() || self.short_lock_end().is_some_and(|end| Instant::now() < end)
     }
 
     /// Publishes that the session has taken its first lock or released its last. The client has not got the reply yet.

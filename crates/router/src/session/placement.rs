@@ -60,6 +60,8 @@ impl Session {
 
     /// Reacts to a drain, a new route or a shutdown. Returns the time at which to look again.
     pub(super) async fn follow_routes_while_idle(&mut self) -> Result<Option<Instant>, End> {
+        // A deadline that passes during this call must still wake the session.
+        let began = Instant::now();
         let is_stopping = *self.context.stopping.borrow();
         if is_stopping || self.context.is_draining() || self.is_replaced() {
             let grace =
@@ -85,11 +87,10 @@ impl Session {
                 .unlisted_since
                 .filter(|_| self.is_lock_holder)
                 .map(|since| since + DROPPED_SERVER_TIMEOUT);
-            let now = Instant::now();
             return Ok([stall_at, self.short_lock_end(), stay_end]
                 .into_iter()
                 .flatten()
-                .filter(|at| *at > now)
+                .filter(|at| *at > began)
                 .min());
         }
         self.context.set_busy(false);

@@ -37,3 +37,14 @@ impl LockName {
         }
     }
 }
+
+/// Returns whether the arguments of a call are followed by nothing but `AS` and an alias.
+pub(super) fn is_only_column(arguments: Lexer<'_>) -> bool {
+    let mut rest = arguments;
+    let mut tokens_outside = 0;
+    while rest.skip_past(|_| true) {
+        tokens_outside += 1;
+    }
+    rest = arguments;
+    tokens_outside == 0 || tokens_outside == 2 && rest.skip_past(|token| token.is("as"))
+}

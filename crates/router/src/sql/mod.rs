@@ -127,6 +127,8 @@ pub(crate) struct Statement {
     pub(crate) disables_binlog: bool,
     /// The statement adds one to the session's counters of created tables, table locks or flushes.
     pub(crate) is_counted: bool,
+    /// The only result is that of one `GET_LOCK()`.
+    pub(crate) returns_lock_result: bool,
     /// The last statement names a table.
     pub(crate) uses_tables: bool,
     /// The text accounts for a state change that the server reports.
@@ -182,6 +184,8 @@ impl Statement {
             statement.kind = Kind::Compound;
             statement.effects = Statement::opaque().effects;
         }
+        let lock_calls = statement.effects.iter().filter(|effect| matches!(effect, Effect::GetLock(_)));
+        statement.returns_lock_result &= statement.kind == Kind::Read && lock_calls.count() == 1;
         statement
     }
 
@@ -238,6 +242,10 @@ impl Statement {
         self.explains_change |= rest.rest.trim_ascii_start().starts_with(b"/*+");
         self.changes_data |= changes_data(first, rest);
         match keyword {
+            b"select" if rest.accept(&["get_lock"]) => {
+                self.returns_lock_result = lock_name::is_only_column(rest);
+                return Kind::Read;
+            }
             b"select" | b"with" | b"do" | b"savepoint" | b"release" => return Kind::Read,
             b"insert" | b"update" | b"delete" | b"replace" => return Kind::Write,
             b"set" => {

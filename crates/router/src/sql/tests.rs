@@ -53,6 +53,21 @@ fn finds_the_names_of_locks() {
 }
 
 #[test]
+fn reads_the_result_of_a_lock_only_if_nothing_else_decides_it() {
+    for (text, is_lock_result) in [
+        ("SELECT GET_LOCK(CONCAT(@a, 'b'), 0)", true),
+        ("select get_lock(@a, 0) AS `taken`;", true),
+        ("SELECT GET_LOCK(@a, 0) - 1", false),
+        ("SELECT GET_LOCK(@a, 0), 0", false),
+        ("SELECT GET_LOCK(name, 0) FROM jobs", false),
+        ("SELECT GET_LOCK(@a, GET_LOCK(@b, 0))", false),
+        ("SELECT GET_LOCK(@a, 0); SELECT 0", false),
+    ] {
+        assert_eq!(parse(text).returns_lock_result, is_lock_result, "{text}");
+    }
+}
+
+#[test]
 fn finds_statements_that_show_connection_ids() {
     for (text, shows_id) in [
         ("SELECT CONNECTION_ID()", true),

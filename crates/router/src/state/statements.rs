@@ -79,7 +79,8 @@ impl State {
                 effect,
                 Effect::UserVariable { .. } | Effect::Pin(_) | Effect::GetLock(_) | Effect::ReleaseLock(_)
             );
-            if !summary.failed || is_compound || is_in_expression {
+            let is_refused_lock = summary.refuses_lock && matches!(effect, Effect::GetLock(_));
+            if !is_refused_lock && (!summary.failed || is_compound || is_in_expression) {
                 self.apply(command, effect, !is_compound);
             }
         }

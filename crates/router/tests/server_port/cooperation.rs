@@ -133,15 +133,26 @@ fn refused_lock_pins_nothing(fixture: &mut Fixture<'_>) {
     for change_primary in [Fixture::switch_over, Fixture::fail_over] {
         let [mut by_text, mut by_parameter] = [(); 2].map(|()| fixture.client());
         assert_eq!(by_text.run("SELECT GET_LOCK('cron', 0)"), "0");
-        by_parameter.prepare("SELECT GET_LOCK(?, 0)");
-        for sends_type in [true, false] {
-            assert_eq!(by_parameter.execute(0, Some(Parameter::Text("cron")), sends_type).error, None);
+        assert_eq!(by_text.run("SELECT GET_LOCK(CONCAT('cr', 'on'), 0) AS taken"), "0");
+        assert_eq!(by_text.run("SELECT IF(GET_LOCK('cron', 0), 'yes', 'no')"), "no");
+        for (index, sql) in ["DO GET_LOCK(?, 0)", "SELECT GET_LOCK(LOWER(?), 0)"].into_iter().enumerate() {
+            by_parameter.prepare(sql);
+            for sends_type in [true, false] {
+                assert_eq!(
+                    by_parameter.execute(index, Some(Parameter::Text("cron")), sends_type).error,
+                    None
+                );
+            }
         }
         assert_eq!(fixture.router.pinned_sessions(), []);
         change_primary(fixture);
         by_text.run("DO 1");
         by_parameter.run("DO 1");
     }
+    let mut holder = fixture.client();
+    holder.prepare("SELECT GET_LOCK(LOWER(?), 0)");
+    holder.execute(0, Some(Parameter::Text("free")), true);
+    assert_eq!(fixture.router.pinned_sessions().len(), 1);
 }
 
 fn host_stays_on_one_replica(fixture: &mut Fixture<'_>) {
