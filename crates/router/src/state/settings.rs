@@ -12,8 +12,9 @@ use std::sync::Arc;
 const PREPARE_CONTEXT: [&str; 5] =
     ["character_set_client", "collation_connection", "div_precision_increment", "sql_mode", "time_zone"];
 const RESULTS: &str = "character_set_results";
-/// Variables that a move compares and does not set: the first follows from the schema, and the second is read-only.
-const ONLY_COMPARED: [&str; 2] = ["collation_database", "max_allowed_packet"];
+/// Prefixes of variables that change how a statement runs, and not its result. A server of another series often refuses the
+/// old defaults, and then keeps its own.
+const TUNING: [&str; 2] = ["connection_memory_", "optimizer_"];
 pub(super) const STATE_TRACKER: &str = "session_track_state_change";
 const CLOCK: &[u8] = b"SELECT @@session.timestamp LIMIT 1";
 
@@ -93,10 +94,7 @@ impl Settings {
     /// Returns the variables of `wanted` that have another value here. Those that this server lacks have no effect on it.
     fn differences<'a>(&self, wanted: &'a Settings) -> Vec<(&'a str, &'a str)> {
         let own: HashMap<_, _> = self.variables().collect();
-        wanted
-            .variables()
-            .filter(|(name, value)| own.get(name).is_some_and(|own| !covers(own, value)))
-            .collect()
+        wanted.variables().filter(|(name, value)| own.get(name).is_some_and(|own| own != value)).collect()
     }
 
     /// Returns whether a session with these settings behaves like one with the `wanted` ones.
@@ -104,7 +102,7 @@ impl Settings {
         self.schema == wanted.schema
             && self.role == wanted.role
             && !self.prevent_move
-            && self.differences(wanted).is_empty()
+            && self.differences(wanted).iter().all(|(name, _)| is_tuning(name))
     }
 
     pub(super) fn syntax(&self) -> Syntax {
@@ -168,7 +166,14 @@ impl Settings {
             (*self, _) = Settings::read(server, Arc::clone(&self.list)).await?;
         }
         let mut changes = self.differences(wanted);
-        changes.retain(|(name, _)| !ONLY_COMPARED.contains(name));
+        // The schema has brought its own collation.
+        changes.retain(|(name, _)| *name != "collation_database" || wanted.schema.is_none());
+        for (name, value) in changes.extract_if(.., |(name, _)| is_tuning(name)).collect::<Vec<_>>() {
+            match server.query(&format!("SET @@session.{name} = {value}")).await {
+                Ok(_) | Err(Failure::Refused(_)) => {}
+                Err(failure) => return Err(failure),
+            }
+        }
         // An assignment to max_join_size resets sql_big_selects.
         if changes.iter().any(|(name, _)| *name == "max_join_size") {
             changes.extend(wanted.variables().filter(|(name, _)| *name == "sql_big_selects"));
@@ -185,12 +190,8 @@ impl Settings {
     }
 }
 
-/// Returns whether `own` has the value `wanted`. A newer server has more flags in a list such as `optimizer_switch`.
-fn covers(own: &str, wanted: &str) -> bool {
-    fn flags(list: &str) -> impl Iterator<Item = &str> {
-        list.trim_matches('\'').split(',')
-    }
-    own == wanted || flags(wanted).all(|flag| flag.contains('=') && flags(own).any(|own| own == flag))
+fn is_tuning(name: &str) -> bool {
+    TUNING.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns a literal that means the same in every SQL mode. Text that is not ASCII keeps its bytes, and the comparison after
@@ -203,16 +204,4 @@ fn literal(value: &Value<'_>) -> String {
     }
     let text = String::from_utf8_lossy(bytes);
     if value.kind == ValueKind::Text { format!("'{text}'") } else { text.into_owned() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_lists_of_flags_may_grow() {
-        assert!(covers("'a=on,b=off,c=on'", "'a=on,c=on'"));
-        assert!(!covers("'a=on,c=off'", "'a=on,c=on'"));
-        assert!(!covers("'ANSI_QUOTES,STRICT_ALL_TABLES'", "'ANSI_QUOTES'"));
-    }
 }

@@ -17,7 +17,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const USER: Login<'static> =
     Login { user: "shop", password: "for-tests", schema: "a", capabilities: DEPRECATE_EOF, driver: "test" };
 
-const SCHEMA: &str = "
+pub(crate) const SCHEMA: &str = "
     CREATE DATABASE a; CREATE DATABASE b;
     CREATE USER shop IDENTIFIED BY 'for-tests'; GRANT ALL ON a.* TO shop; GRANT ALL ON b.* TO shop;
     CREATE TABLE a.t (id INT AUTO_INCREMENT PRIMARY KEY, v MEDIUMTEXT) CHARSET utf8mb4; CREATE TABLE b.t LIKE a.t;

@@ -11,6 +11,7 @@ mod logins;
 mod moves;
 mod stored_objects;
 mod transactions;
+mod upgrades;
 
 /// Declares one test for each server family, which runs the cases on a shared server.
 macro_rules! on_both_families {
