@@ -134,6 +134,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         dir: None,
         gtid_domain: 0,
         waits_for_one: false,
+        kill_can_tear_binlog: false,
         unacknowledged_commits: 0,
         dump_thread_stuck: false,
         unacknowledged_marker: None,

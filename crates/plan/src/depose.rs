@@ -1,6 +1,7 @@
 //! D1–D3: the order in which a server stops being the primary.
 
 use crate::OldSessions;
+use crate::disk::Disk;
 use crate::faults::LockedOut;
 use crate::health::Verdict;
 use crate::observation::ServerState;
@@ -66,6 +67,9 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
         return None;
     }
     let server = server?;
+    if kill_if_disk_is_full(reason, server, seen, plan) {
+        return None;
+    }
     let went_offline = close(reason, server, plan);
     // A server that was always a replica keeps its read-only sessions.
     let may_wait = seen.sessions == OldSessions::InGracePeriod && server.super_read_only;
@@ -77,6 +81,19 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
         plan.push(Step::GoOnline, "the server is read-only, so clients may connect again");
     }
     Some(server)
+}
+
+/// D3: ending the sessions could damage the middle of the binary log. No replica could then follow this server, although it
+/// would win every election. After SIGKILL the damage is at the end, where crash recovery removes it.
+fn kill_if_disk_is_full(reason: &str, server: &ServerState, seen: &Seen, plan: &mut Plan) -> bool {
+    let must_kill = server.kill_can_tear_binlog && seen.faults.disk == Disk::Full && !server.super_read_only;
+    if must_kill {
+        plan.push(
+            Step::KillMysqld,
+            format!("ending its sessions on a full disk would damage its binary log: {reason}"),
+        );
+    }
+    must_kill
 }
 
 /// D1: closes writes, and returns whether it sets `offline_mode` first. `super_read_only` waits for commits, and a
@@ -127,6 +144,9 @@ pub(crate) fn plan_suspended(reason: &str, seen: &Seen, plan: &mut Plan) {
         _ => {}
     }
     let Some(server) = &seen.server else { return };
+    if kill_if_disk_is_full(reason, server, seen, plan) {
+        return;
+    }
     if server.super_read_only {
         if seen.sessions != OldSessions::Gone {
             plan.push(Step::KillSessions, format!("clients must look for the new primary: {reason}"));

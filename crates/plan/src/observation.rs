@@ -51,6 +51,9 @@ pub struct ServerState {
     pub has_ordered_gtids: bool,
     /// The server's commits wait for one acknowledgement, and cannot wait for more (MariaDB).
     pub waits_for_one: bool,
+    /// A killed session that waits for disk space abandons its half-written binlog event, and later events follow it
+    /// (MariaDB, seen on 10.11). MySQL aborts instead.
+    pub kill_can_tear_binlog: bool,
     /// MariaDB: the number of commits that ended without an acknowledgement (`Rpl_semi_sync_master_no_tx`).
     pub unacknowledged_commits: u64,
     /// MariaDB: no semi-sync replica is connected, and one cannot reconnect because its old dump thread never exits.

@@ -1,6 +1,7 @@
 //! The steps that demote a primary (D1–D3).
 
 use crate::support::*;
+use xenon_plan::disk::Disk;
 use xenon_plan::health::Verdict;
 use xenon_plan::{Address, DesiredRole, OldSessions, Process, Step, plan};
 
@@ -47,6 +48,19 @@ fn d1_closing_needs_no_observation() {
     }
     // S3: a plan from a stale observation could discard transactions that have arrived since.
     assert!(plan(&follow("new"), &replica_of("old")).without_observation().is_empty());
+}
+
+#[test]
+fn d3_a_server_whose_binlog_a_kill_would_tear_is_killed_on_a_full_disk() {
+    for (can_tear, disk, is_killed) in
+        [(true, Disk::Full, true), (false, Disk::Full, false), (true, Disk::Healthy, false)]
+    {
+        let mut seen = open_primary();
+        seen.faults.disk = disk;
+        server_of(&mut seen).kill_can_tear_binlog = can_tear;
+        let steps = steps(&fenced(), &seen);
+        assert_eq!(steps == [Step::AddressDown, Step::KillMysqld], is_killed, "{steps:?}");
+    }
 }
 
 #[test]

@@ -191,6 +191,7 @@ impl World {
             dir: Some(server.dir),
             has_ordered_gtids: true,
             waits_for_one: true,
+            kill_can_tear_binlog: true,
             unacknowledged_marker: self.unacknowledged_marker(at),
             binlog_file: String::new(),
             binlog_position: 0,

@@ -1,9 +1,9 @@
 //! The cluster survives full, stalled and read-only disks for the data, the binary log and the election record.
 
 use anyhow::Result;
-use std::time::Duration;
-use xenon_testkit::{Damage, Fault, FaultTarget, Options, Volume};
-use xenon_tests::{HEALS, OUTAGE_TIMEOUT, Story, on_hosts_with};
+use std::time::{Duration, Instant};
+use xenon_testkit::{Damage, Fault, FaultTarget, Flavor, Options, Volume};
+use xenon_tests::{HEALS, OUTAGE_TIMEOUT, REBUILT, Story, on_hosts_with};
 
 fn on_disks(
     volumes: &'static [Volume],
@@ -35,6 +35,27 @@ fn nightly_full_data_disk_on_primary() -> Result<()> {
 #[test]
 fn nightly_full_binlog_disk_on_primary() -> Result<()> {
     primary_replaced(Volume::Binlog, Damage::Full)
+}
+
+/// With one replica away, the old primary would win the election. No replica could follow it if the end of its sessions had
+/// left a torn event in the middle of its binary log.
+#[test]
+fn mariadb_serves_again_after_its_binlog_disk_was_full() -> Result<()> {
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
+    let change =
+        |options: &mut Options| (options.base, options.disks) = (base, vec![Volume::Data, Volume::Binlog]);
+    on_hosts_with(3, change, async |mut story, leader| {
+        let away = story.strike(Fault::Kill((leader + 1) % 3, FaultTarget::Both)).await?;
+        let full = story.strike(Fault::Disk(leader, Volume::Binlog, Damage::Full)).await?;
+        story.event(leader, "would damage its binary log", full.at, HEALS).await?;
+        story.wait_for_step_down(leader, HEALS).await?;
+        story.heal(full).await?;
+        // The server has counted the torn transaction, so its vote is in doubt after the restart (S3).
+        story.heal(away).await?;
+        story.wait_for_recovery(Instant::now(), HEALS).await?;
+        story.cluster.wait_all_following(2, REBUILT).await?;
+        story.end_with_returned(leader).await.map(drop)
+    })
 }
 
 #[test]

@@ -103,6 +103,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         repoint_drops_relay_logs: true,
         has_ordered_gtids: true,
         waits_for_one: true,
+        kill_can_tear_binlog: true,
         dump_thread_stuck: false,
         unacknowledged_commits: status
             .get("rpl_semi_sync_source_no_tx")
