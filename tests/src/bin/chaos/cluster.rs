@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use std::sync::Arc;
+use xenon_api::Code;
 use xenon_testkit::{Flavor, LocalCluster, Network, Volume};
 use xenon_tests::archive::Store;
 use xenon_tests::{HEALS, STATEMENT_TIMEOUT, wait_for_success};
@@ -52,6 +53,19 @@ pub(crate) async fn check_host_names(cluster: &LocalCluster) -> Result<()> {
         ensure!(found == name, "node{} runs as {found}, not as {name}", index + 1);
     }
     Ok(())
+}
+
+/// Rebuilds a node as an operator does whom the status tells to. Returns whether that was needed. A MariaDB replica without
+/// file descriptors can log a DROP TABLE that fails, and its applier then refuses the GTID for good (seen on 10.11).
+pub(crate) async fn rebuild_if_applier_stays_stopped(cluster: &LocalCluster, node: usize) -> Result<bool> {
+    let applies =
+        async || cluster.status(node).await.ok().filter(|status| !status.warns_of(&[Code::ApplierStopped]));
+    if cluster.wait_until(HEALS, "the applier runs", applies).await.is_ok() {
+        return Ok(false);
+    }
+    let endpoint = cluster.node(node)?.endpoint;
+    xenon_tests::xenoncli(cluster, node, &["rebuild", &endpoint, "--yes"])?;
+    Ok(true)
 }
 
 /// Deletes the old data that rebuilds have kept, as an operator does after checking it. It would fill the disks.

@@ -10,8 +10,8 @@ use jiff::Timestamp;
 use std::time::{Duration, Instant};
 use xenon_api::{NodeState, NodeStatus, Request};
 use xenon_testkit::{
-    Check, Delay, Fault, History, InjectedFault, Inserter, InserterOptions, LocalCluster, WritableOverlap,
-    WriterWatch, check,
+    Check, Delay, Fault, History, InjectedFault, Inserter, InserterOptions, LocalCluster, Resource,
+    WritableOverlap, WriterWatch, check,
 };
 use xenon_tests::workload::{Job, Workload};
 
@@ -146,6 +146,7 @@ impl Chaos<'_> {
             }
         }
         tokio::time::sleep(round.hold).await;
+        let faults: Vec<Fault> = struck.iter().map(|struck| struck.fault).collect();
         for struck in struck {
             self.heal(struck).await?;
         }
@@ -153,6 +154,13 @@ impl Chaos<'_> {
         self.revive()?;
         self.serves(begun).await?;
         self.workload.wait_for_progress(self.cluster, WHOLE).await?;
+        for fault in faults {
+            if let Fault::Exhausted(node, Resource::Descriptors) = fault
+                && crate::cluster::rebuild_if_applier_stays_stopped(self.cluster, node).await?
+            {
+                self.say("rebuild", &format!("node{}: its applier has stayed stopped", node + 1));
+            }
+        }
         let statuses = self.cluster.statuses().await;
         let is_damaged =
             statuses.iter().flatten().any(|status| is_invalid(status) || status.repair.is_some());
