@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The interval between calls of [`PortLeases::on_tick`].
 pub const TICK_MS: u64 = 1_000;
 /// A port reports every two seconds. The lease counts ticks, so that it does not run out while this agent is suspended.
-/// It outlasts the five seconds after which other ports close the sessions that depend on the lost port's locks.
+/// The lease outlasts the five seconds after which other ports close the sessions that depend on the lost port's locks.
 const LEASE_TICKS: u32 = 8;
 
 /// The threads of one port.

@@ -1,7 +1,7 @@
 //! Work never outlives its lock: when a session loses a named lock or a table lock on the primary, the other sessions of
 //! its client host close too. A migration tool, for example, holds its lock on one connection and works on another.
 //!
-//! Those sessions can be at other agents' ports, and a port can be lost together with the primary. Each port therefore
+//! A host's sessions can be at several agents' ports, and a port can be lost together with the primary. Each port therefore
 //! tells the others which hosts hold locks, before the client learns that it has one.
 
 use crate::listener::Shared;

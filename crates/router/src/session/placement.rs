@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 
 /// The time that a client gets to read warnings or row counts before a capture overwrites them.
 const DIAGNOSTICS_GRACE: Duration = Duration::from_millis(50);
-/// That time after `SQL_CALC_FOUND_ROWS`, which `FOUND_ROWS()` nearly always follows.
+/// The longer grace period after `SQL_CALC_FOUND_ROWS`, which `FOUND_ROWS()` nearly always follows.
 const FOUND_ROWS_GRACE: Duration = Duration::from_millis(500);
 /// The deadline for a capture that the session can do without, on a replaced server that may hang.
 const OPTIONAL_CAPTURE_TIMEOUT: Duration = Duration::from_millis(200);
