@@ -1,4 +1,5 @@
-//! The periods in which a deposed server may still show `read_only=0`, because its agent or its disk is out of action.
+//! The periods in which a deposed server may still show `read_only=0`, because its agent or its disk is out of action,
+//! or because it accepts no connection from its agent.
 //!
 //! An excuse covers only that setting. A commit that such a server acknowledges still fails the run.
 
@@ -15,6 +16,22 @@ pub(crate) struct Excuse {
     node: String,
     from: Instant,
     until: Option<Instant>,
+    /// The agent works throughout, so it has only [`CLOSES`] from the first sighting, however long the fault lasts.
+    agent_can_act: bool,
+}
+
+impl Excuse {
+    fn matches(&self, sighting: &WritableOverlap) -> bool {
+        let (one, another) = &sighting.nodes;
+        (self.node == *one || self.node == *another)
+            && sighting.at >= self.from
+            && self.until.is_none_or(|until| sighting.at <= until)
+    }
+
+    fn covers(&self, sighting: &WritableOverlap, all: &[WritableOverlap]) -> bool {
+        let Some(first) = all.iter().find(|other| self.matches(other)) else { return false };
+        self.matches(sighting) && (!self.agent_can_act || sighting.at <= first.at + CLOSES)
+    }
 }
 
 /// All of them so far.
@@ -30,8 +47,12 @@ impl Excuses {
                 | Fault::Kill(_, FaultTarget::Agent)
                 | Fault::Disk(_, _, Damage::Stalled)
         );
-        if let Some(node) = cluster.node(fault.node()).ok().filter(|_| open) {
-            self.0.push(Excuse { node: node.name, from: Instant::now(), until: None });
+        // D1.4: the agent may have to wait for a probe's connection, while the successor already opens.
+        let agent_can_act = matches!(fault, Fault::Exhausted(..));
+        if (open || agent_can_act)
+            && let Ok(node) = cluster.node(fault.node())
+        {
+            self.0.push(Excuse { node: node.name, from: Instant::now(), until: None, agent_can_act });
         }
     }
 
@@ -43,15 +64,8 @@ impl Excuses {
     }
 
     /// Those sightings that nothing excuses.
-    pub(crate) fn unexcused(&self, mut sightings: Vec<WritableOverlap>) -> Vec<WritableOverlap> {
-        sightings.retain(|sighting| {
-            let (one, another) = &sighting.nodes;
-            !self.0.iter().any(|excuse| {
-                (excuse.node == *one || excuse.node == *another)
-                    && sighting.at >= excuse.from
-                    && excuse.until.is_none_or(|until| sighting.at <= until)
-            })
-        });
-        sightings
+    pub(crate) fn unexcused(&self, sightings: &[WritableOverlap]) -> Vec<WritableOverlap> {
+        let is_excused = |sighting| self.0.iter().any(|excuse| excuse.covers(sighting, sightings));
+        sightings.iter().filter(|sighting| !is_excused(sighting)).cloned().collect()
     }
 }

@@ -374,7 +374,7 @@ impl Chaos<'_> {
         self.serves(Instant::now()).await?;
         self.whole().await?;
         let sightings = self.watch.take().map_or(Ok(Vec::new()), WriterWatch::finish)?;
-        let sightings = self.excuses.unexcused(sightings);
+        let sightings = self.excuses.unexcused(&sightings);
         self.check(sightings).await?;
         self.say("end", &self.tally.to_string());
         self.tally.check()?;
