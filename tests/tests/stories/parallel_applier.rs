@@ -122,3 +122,43 @@ async fn replica_rescues_the_binary_log_of_a_dead_primary_and_leads() -> Result<
     ensure!(report.rescued.count() >= ROWS && report.rescue_failed.is_empty(), "{report:?}");
     cluster.end()
 }
+
+/// The primary dies while it sends a transaction whose beginning has locked a row of the previous one on both replicas.
+#[tokio::test(flavor = "multi_thread")]
+async fn incomplete_transaction_does_not_block_the_promotion() -> Result<()> {
+    let (cluster, leader) = start_cluster(3).await?;
+    let mut primary = cluster.admin(leader).await?;
+    let tables = "CREATE TABLE app.pair (id INT PRIMARY KEY, n INT); INSERT INTO app.pair VALUES (1, 0), (2, 0); \
+                  CREATE TABLE app.large (v LONGTEXT)";
+    primary.run(tables, STATEMENT_TIMEOUT).await?;
+    cluster.wait_for_replication(leader, HEALS).await?;
+    let replicas = [(leader + 1) % 3, (leader + 2) % 3];
+    let mut locks = Vec::new();
+    for replica in replicas {
+        let mut lock = cluster.admin(replica).await?;
+        lock.run("BEGIN; SELECT n FROM app.pair WHERE id = 1 FOR UPDATE", STATEMENT_TIMEOUT).await?;
+        lock.run("SET GLOBAL read_binlog_speed_limit = 20", STATEMENT_TIMEOUT).await?;
+        locks.push(lock);
+    }
+    primary.run("UPDATE app.pair SET n = 1", STATEMENT_TIMEOUT).await?;
+    let incomplete = "BEGIN; UPDATE app.pair SET n = 2 WHERE id = 2; \
+                      INSERT INTO app.large SELECT REPEAT('x', 5000) FROM app.seq_1_to_2000; COMMIT";
+    tokio::spawn(async move { primary.run(incomplete, FAILOVER_TIMEOUT).await });
+    let has_begun = "SELECT 1 FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 1";
+    for replica in replicas {
+        let begins = async || {
+            // InnoDB refreshes this table only after 100 ms without a read.
+            tokio::time::sleep(Duration::from_millis(150)).await;
+            cluster.admin(replica).await.ok()?.row::<u8>(has_begun, STATEMENT_TIMEOUT).await.ok()
+        };
+        cluster.wait_until(HEALS, "the second transaction has begun", begins).await?;
+    }
+    cluster.kill_node(leader)?;
+
+    let new = cluster.wait_for_leader(FAILOVER_TIMEOUT).await?.value;
+    let values = cluster.admin(new).await?.rows::<u8>("SELECT n FROM app.pair", STATEMENT_TIMEOUT).await?;
+    assert_eq!(values, [1, 1]);
+    let log = std::fs::read_to_string(cluster.node(new)?.agent_log())?;
+    ensure!(log.contains("an incomplete transaction blocks"), "the applier was not blocked");
+    Ok(())
+}

@@ -29,6 +29,11 @@ const WOULD_SKIP: &str = "MariaDB would skip the failed transaction, because it 
 
 /// Selects the receiver threads. The process list does not show their channels.
 const RECEIVERS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Slave_IO' LIMIT 2";
+/// Selects a parallel worker that must roll back for an earlier transaction, and waits for the rest of its own instead.
+const BLOCKING_WORKER: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'system user' \
+     AND COMMAND = 'Killed' AND STATE = 'Waiting for work from SQL thread' LIMIT 1";
+/// A stopping applier first finishes the transactions that its workers have begun.
+const APPLIER_RESTART_TIMEOUT: Duration = Duration::from_secs(5);
 const RECEIVER_EXIT_TIMEOUT: Duration = Duration::from_millis(50);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -293,9 +298,31 @@ impl Control {
         let sets = link.query(what, sql, until).await?;
         match sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() {
             Some("0") => Ok(Applied::Applied),
-            Some("-1") => Ok(Applied::TimedOut),
+            Some("-1") => {
+                Box::pin(self.abandon_incomplete_transaction()).await?;
+                Ok(Applied::TimedOut)
+            }
             other => Err(SqlError::decode(what, format!("{other:?}"))),
         }
+    }
+
+    /// Restarts an applier that a partly received transaction blocks. The replay ends before that transaction.
+    ///
+    /// A worker keeps the row locks of such a transaction until its next event arrives, which never happens once the
+    /// receiver has stopped. An earlier transaction then times out on those locks again and again (seen on 10.11).
+    async fn abandon_incomplete_transaction(&mut self) -> Result<(), SqlError> {
+        let what = "restarting an applier that an incomplete transaction blocks";
+        let until = until(APPLIER_RESTART_TIMEOUT);
+        let link = self.link()?;
+        let only_applies = |row: Row| runs(&row, "Slave_SQL_Running") && !runs(&row, "Slave_IO_Running");
+        if !status(link, what, until).await?.is_some_and(only_applies)
+            || link.query(what, BLOCKING_WORKER, until).await?.iter().all(Vec::is_empty)
+        {
+            return Ok(());
+        }
+        tracing::info!("{what}");
+        link.run(what, "STOP SLAVE SQL_THREAD FOR CHANNEL ''", until).await?;
+        self.mariadb_start_applier(false, APPLIER_RESTART_TIMEOUT).await
     }
 }
 

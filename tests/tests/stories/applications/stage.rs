@@ -114,9 +114,23 @@ impl Stage {
         let cluster = &self.story.cluster;
         let target = (self.primary() + 1) % NODES;
         let leads = async || cluster.followed_by(NODES - 1).await.filter(|leader| *leader == target);
-        cluster.wait_until(HEALS, "both replicas follow the target", leads).await?;
+        if let Err(error) = cluster.wait_until(HEALS, "both replicas follow the target", leads).await {
+            return Err(error.context(self.process_lists().await?));
+        }
         self.primary.set(target);
         Ok(())
+    }
+
+    /// Describes the sessions of all servers, which show what an applier waits for.
+    async fn process_lists(&self) -> Result<String> {
+        let sql = "SELECT CONCAT_WS(' | ', ID, USER, COMMAND, TIME, STATE, LEFT(INFO, 80)) \
+                   FROM information_schema.PROCESSLIST";
+        let mut lines = Vec::new();
+        for node in 0..NODES {
+            lines.push(format!("sessions of {}:", self.node(node)?.name));
+            lines.extend(self.story.cluster.admin(node).await?.rows::<String>(sql, HEALS).await?);
+        }
+        Ok(lines.join("\n"))
     }
 
     /// Kills the primary's server, and waits until all nodes are back.
