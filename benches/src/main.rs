@@ -6,6 +6,7 @@ mod archive;
 mod chart;
 mod client_port;
 mod commit_cost;
+mod flow_control;
 mod load;
 mod long_statement;
 mod network_faults;
@@ -31,8 +32,9 @@ use std::path::{Path, PathBuf};
 use xenon_testkit::{Executables, Flavor, Options};
 
 /// The sections that follow the fault tables, in page order.
-const SECTIONS: [&str; 13] = [
+const SECTIONS: [&str; 14] = [
     "saturation-mariadb",
+    "flow-control",
     "saturation-switchover",
     "flow-targets",
     "long-statement",
@@ -54,7 +56,7 @@ struct Arguments {
     /// Runs per fault. Switchovers and the pressure section run four times as often.
     #[arg(long, default_value_t = 5, env = "RUNS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     runs: u32,
-    /// Crashes of each system after 30 s at saturation.
+    /// Crashes of each system after 30 s at saturation, and runs of each case of `flow-control`.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     saturation_runs: u32,
     /// Seconds at saturation before the late crash.
@@ -96,6 +98,10 @@ impl Arguments {
     fn wants(&self, name: &str) -> bool {
         self.only.is_empty() || self.only.iter().any(|wanted| section_of(wanted) == name)
     }
+
+    fn wants_part(&self, section: &str, part: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|wanted| wanted == section || wanted == part)
+    }
 }
 
 /// Maps the name of a subsection to its section.
@@ -104,6 +110,7 @@ fn section_of(name: &str) -> &str {
         "idle" => "growth",
         "busy" | "slow-disk" | "distance" => "pressure",
         "rewind" => "rejoin",
+        name if flow_control::CASES.contains(&name) => "flow-control",
         name => name,
     }
 }
@@ -155,6 +162,7 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
         let done = match name {
             "saturation-mariadb" => saturation::on_mariadb(&mut page, arguments, options).await,
             "saturation-switchover" => saturation::switchover::measure(&mut page, options).await,
+            "flow-control" => Box::pin(flow_control::measure(&mut page, arguments, options)).await,
             "flow-targets" => saturation::compare_targets(&mut page, options).await,
             "long-statement" => long_statement::measure(&mut page, options).await,
             "pressure" => pressure::measure(&mut page, arguments, options).await,

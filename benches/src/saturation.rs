@@ -54,6 +54,7 @@ struct Results {
 pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &Options) -> Vec<Row> {
     let systems = [
         System::of(Kind::Agents, options),
+        System::through_ports(options),
         System::without_flow_control(options),
         System::of(Kind::Group, options),
         System::fastest_group(options),
@@ -62,21 +63,17 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
     page.section(
         "Failover at full load",
         &format!(
-            "`{WORKLOAD}` runs directly against the primary of a new\n\
-             cluster of three MySQL {} servers, until its mysqld is killed. The outage is the longest wait of a probe that inserts a row every\n\
+            "`{WORKLOAD}` runs against the primary of a new cluster of three\n\
+             MySQL {} servers, directly or through the ports of all nodes, until its mysqld is killed.\n\
+             The outage is the longest wait of a probe that inserts a row every\n\
              10 ms on whichever node accepts it. The systems alternate in {} runs of {SHORT_LOAD_S} s; the longer load runs once.\n\
              \"Fastest\" is `group_replication_member_expel_timeout=0`.\n\n\
-             The targets are a tenth of Group Replication's default outage, no longer outage after the longer load, and a throughput of at\n\
-             least Group Replication's and 0.9 of that without flow control.",
+             The targets are a tenth of Group Replication's default outage, and no longer outage after the longer load.",
             options.base.version, arguments.saturation_runs,
         ),
     );
-    let [ours, unthrottled, group, fastest] = &results;
-    let targets = Targets {
-        outage_ms: group.early.outages_ms.median() / 10.0,
-        rate: group.early.rates.median().max(0.9 * unthrottled.early.rates.median()),
-    };
-    write_table(page, arguments, &systems, &results, &targets);
+    let [ours, _, _, group, fastest] = &results;
+    write_table(page, arguments, &systems, &results, group.early.outages_ms.median() / 10.0);
     let row = |title, of: fn(&Results) -> &Samples| Row {
         title,
         series: [ours, group, fastest].map(|results| of(results).clone()),
@@ -93,19 +90,22 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
 
 pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
     let options = system::on_mariadb(options)?;
-    let systems = [System::of(Kind::Agents, &options), System::without_flow_control(&options)];
+    let systems = [
+        System::of(Kind::Agents, &options),
+        System::through_ports(&options),
+        System::without_flow_control(&options),
+    ];
     let results = measure(page, arguments, &systems).await;
     page.section(
         "MariaDB at full load",
         &format!(
-            "The same method on MariaDB {}, with {} runs of {SHORT_LOAD_S} s. The targets are a quarter of the outage and 0.9 of the throughput\n\
-             without flow control, and no longer outage after the longer load.",
+            "The same method on MariaDB {}, with {} runs of {SHORT_LOAD_S} s. The targets are a quarter of the outage without flow control,\n\
+             and no longer outage after the longer load.",
             options.base.version, arguments.saturation_runs,
         ),
     );
-    let Crashes { outages_ms, rates } = &results[1].early;
-    let targets = Targets { outage_ms: outages_ms.median() / 4.0, rate: 0.9 * rates.median() };
-    write_table(page, arguments, &systems, &results, &targets);
+    let [_, _, unthrottled] = &results;
+    write_table(page, arguments, &systems, &results, unthrottled.early.outages_ms.median() / 4.0);
     Ok(())
 }
 
@@ -148,39 +148,31 @@ pub(crate) async fn compare_targets(page: &mut Page, options: &Options) -> Resul
     Ok(())
 }
 
-/// The bounds for the medians of the first system.
-struct Targets {
-    outage_ms: f64,
-    rate: f64,
-}
-
+/// `target_ms` bounds the outages of the first two systems.
 fn write_table(
     page: &mut Page,
     arguments: &Arguments,
     systems: &[System],
     results: &[Results],
-    targets: &Targets,
+    target_ms: f64,
 ) {
-    let (ours, long) = (&results[0], arguments.long_load);
-    let row = |title: String, is_met: bool, cell: fn(&Results) -> String| {
-        [title, bold_if_missed(cell(ours), is_met)].into_iter().chain(results[1..].iter().map(cell)).collect()
+    let long = arguments.long_load;
+    let outages = |title: String, target_ms: f64, of: fn(&Results) -> &Samples| {
+        let cell = |(index, results)| {
+            bold_if_missed(of(results).times(), index >= 2 || of(results).is_within(target_ms))
+        };
+        std::iter::once(title).chain(results.iter().enumerate().map(cell)).collect()
     };
-    let late_target_ms = targets.outage_ms.min(ours.early.outages_ms.max());
+    let rates = |seconds: u64, of: fn(&Results) -> &Samples| {
+        let title = format!("transactions/s over {seconds} s");
+        std::iter::once(title).chain(results.iter().map(|results| of(results).counts())).collect()
+    };
+    let late_target_ms = target_ms.min(results[0].early.outages_ms.max());
     let rows = [
-        row(
-            format!("`kill -9` after {SHORT_LOAD_S} s"),
-            ours.early.outages_ms.is_within(targets.outage_ms),
-            |of| of.early.outages_ms.times(),
-        ),
-        row(format!("`kill -9` after {long} s"), ours.late.outages_ms.is_within(late_target_ms), |of| {
-            of.late.outages_ms.times()
-        }),
-        row(
-            format!("transactions/s over {SHORT_LOAD_S} s"),
-            ours.early.rates.median() >= targets.rate,
-            |of| of.early.rates.counts(),
-        ),
-        row(format!("transactions/s over {long} s"), true, |of| of.late.rates.counts()),
+        outages(format!("`kill -9` after {SHORT_LOAD_S} s"), target_ms, |of| &of.early.outages_ms),
+        outages(format!("`kill -9` after {long} s"), late_target_ms, |of| &of.late.outages_ms),
+        rates(SHORT_LOAD_S, |of| &of.early.rates),
+        rates(long, |of| &of.late.rates),
     ];
     let head: Vec<_> = std::iter::once("").chain(systems.iter().map(|system| system.name.as_str())).collect();
     page.table(&head, &rows);

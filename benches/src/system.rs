@@ -63,6 +63,11 @@ impl System {
         system
     }
 
+    pub(crate) fn through_ports(options: &Options) -> System {
+        let options = Options { has_client_ports: true, ..options.clone() };
+        System { name: "Xenon, client port".to_owned(), ..System::of(Kind::Agents, &options) }
+    }
+
     /// Group Replication that expels a member as soon as its fixed detection period of five seconds ends.
     pub(crate) fn fastest_group(options: &Options) -> System {
         let mut system =

@@ -25,3 +25,4 @@ pub use scenario::Scenario;
 pub use schedule::shrink::shrink;
 pub use schedule::{Constraints, Schedule};
 pub use soak::{Failure, Soak};
+pub use world::writers::Writer;

@@ -2,13 +2,13 @@
 
 #![expect(clippy::panic, reason = "what fails here fails the test that asked for it")]
 
-use crate::FenceDevice;
 use crate::log::Log;
 use crate::mysqld::Process;
 use crate::schedule::text::fault;
 use crate::schedule::{Entry, Schedule};
 use crate::world::queue::{Event, MS, Us};
 use crate::world::{Setup, World};
+use crate::{FenceDevice, Writer};
 use std::time::Duration;
 use xenon_api::{NodeStatus, Reply, Request};
 
@@ -119,6 +119,29 @@ impl Scenario {
         if let Some(for_ms) = fault.for_ms() {
             self.world.enqueue(for_ms * MS, Event::FaultEnds(index));
         }
+    }
+
+    /// Starts `count` clients of one kind.
+    pub fn add_writers(&mut self, count: usize, writer: Writer) {
+        for _ in 0..count {
+            self.world.add_writer(writer);
+        }
+    }
+
+    /// Lets the writers of an account stop after their next commit.
+    pub fn stop_writers(&mut self, user: &str) {
+        self.world.writers.stop(user);
+    }
+
+    /// Returns the number of commits of an account's writers.
+    pub fn commits_of(&self, user: &str) -> u64 {
+        self.world.writers.commits_of(user)
+    }
+
+    /// Returns the time that a replica needs for the rows in its relay log.
+    pub fn backlog(&self, node: usize) -> Duration {
+        let relay = self.world.nodes[node - 1].mysqld.relay.iter();
+        Duration::from_micros(relay.map(|tx| self.world.writers.apply_time(tx)).sum())
     }
 
     /// Ends every fault, and waits until one node leads, and all others follow it and have what was acknowledged (I6).

@@ -251,6 +251,15 @@ story('the primary shows the expected failover time and the throttling', async (
   await card(page, ids()[0]).getByText('commits wait 22.0 ms').waitFor();
 });
 
+story('the primary names the paced accounts as text', async (t) => {
+  const scene = healthy();
+  const paced = [{ user: '<b>batch</b>', client: '10.0.0.9' }];
+  scene.cluster.nodes[0].status.flow_control = { enabled: true, delay_us: 100_000, held_percent: 20, paced };
+  const { page } = await shown(t, scene);
+  await card(page, ids()[0]).getByText('<b>batch</b> from 10.0.0.9').waitFor();
+  await card(page, ids()[0]).getByText('commits are held 20 % of the time').waitFor();
+});
+
 story('the last hours are small lines in each card', async (t) => {
   const { page } = await shown(t, healthy());
   const lines = (id) => card(page, id).getByRole('img');

@@ -7,7 +7,7 @@ use crate::system::{Kind, STATEMENT_TIMEOUT, System};
 use anyhow::{Context, Result};
 use std::time::{Duration, Instant};
 use xenon_api::Request;
-use xenon_testkit::{Check, Inserter, InserterOptions, LocalCluster, check, wait_until};
+use xenon_testkit::{Check, Inserter, InserterOptions, LocalCluster, Node, check, wait_until};
 
 pub(crate) const WORKLOAD: Workload =
     Workload { name: "oltp_write_only", threads: 32, options: &["--tables=4", "--table-size=20000"] };
@@ -16,6 +16,8 @@ pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(600);
 pub(crate) struct ProbedCluster {
     probe: Inserter,
     kind: Kind,
+    /// The load is spread over the client ports of all nodes.
+    uses_ports: bool,
     pub(crate) primary: usize,
     pub(crate) cluster: LocalCluster,
 }
@@ -33,11 +35,16 @@ impl ProbedCluster {
             ..InserterOptions::default()
         };
         let probe = Inserter::start_at(&cluster, primary, options).await?;
-        Ok(Self { probe, kind: system.kind, primary, cluster })
+        Ok(Self { probe, kind: system.kind, uses_ports: system.options.has_client_ports, primary, cluster })
     }
 
     pub(super) async fn saturate(&self) -> Result<Load> {
-        Load::start(WORKLOAD, &self.cluster, &[server(&self.cluster, self.primary)?]).await
+        let addresses = if self.uses_ports {
+            self.cluster.nodes().iter().map(Node::clients).collect()
+        } else {
+            vec![server(&self.cluster, self.primary)?]
+        };
+        Load::start(WORKLOAD, &self.cluster, &addresses).await
     }
 
     pub(crate) async fn kill_primary(&self) -> Result<Instant> {

@@ -13,7 +13,7 @@ use std::{num, thread};
 use tokio::runtime;
 use tokio::sync::watch;
 use tokio::time::sleep;
-use xenon_api::EventKind;
+use xenon_api::{EventKind, PortLoad};
 use xenon_channel::AddressBook;
 use xenon_config::{Config, ListenAddress};
 use xenon_election::NodeId;
@@ -143,6 +143,7 @@ async fn serve(address: ListenAddress, port: Port, router: Router, events: Event
 impl ClientPorts {
     /// Updates the routes. The event loop calls this after every iteration.
     pub(crate) fn publish(&self, routes: ClientRoutes) {
+        self.router.set_pacing(routes.pacing);
         self.members.send_replace(routes.members);
         if routes.leader.is_some() {
             self.leader.send_replace(routes.leader);
@@ -169,6 +170,10 @@ impl ClientPorts {
 
     pub(crate) fn router(&self) -> Router {
         self.router.clone()
+    }
+
+    pub(crate) fn load(&self) -> PortLoad {
+        self.router.load()
     }
 
     pub(crate) fn unmovable_accounts(&self) -> Vec<String> {

@@ -202,6 +202,9 @@ impl Driver {
                 .unwrap_or_default(),
             former_endpoint: self.former_endpoint.clone(),
         });
+        if let Some(clients) = &self.clients {
+            self.node.set_port_load(clients.load());
+        }
         // A call may start a rebuild, which a test may want to hold at its first phase.
         let may_rebuild = self.node.is_rebuilding() || matches!(input, xenon_node::Input::Call(..));
         if cfg!(debug_assertions) && may_rebuild {

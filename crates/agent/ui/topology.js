@@ -289,7 +289,9 @@ function facts(node) {
     say('Failover', `election + ${flow.stalled ? 'at least ' : ''}${seconds} s of backlog`);
   }
   if (flow?.error) say('Throttling', `fails: ${flow.error}`);
+  else if (flow?.held_percent) say('Throttling', `commits are held ${flow.held_percent} % of the time`);
   else if (flow?.delay_us) say('Throttling', `commits wait ${(flow.delay_us / 1000).toFixed(1)} ms`);
+  if (flow?.paced?.length) say('Paced', flow.paced.map((account) => `${account.user} from ${account.client}`).join(', '));
   const store = status.backups;
   if (store) {
     const newest = store.windows?.at(-1);

@@ -48,7 +48,7 @@ pub use comparison::{COMPARED_TABLES_MAX, Comparison, ComparisonState, TableEntr
 pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compare_nodes};
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};
 pub use fencing::{Leadership, Leaderships};
-pub use flow::{FlowStatus, SWITCHOVER_CATCH_UP};
+pub use flow::{FlowStatus, PACING_LIST_MAX, PacedAccount, Pacing, PortLoad, SWITCHOVER_CATCH_UP};
 pub use formation::{DataSummary, FormationFacts, FoundingFacts, ServerData};
 pub use history::History;
 pub use job::{
@@ -127,6 +127,12 @@ pub struct Envelope {
     /// With a heartbeat of an open leader: whether the replicas can take more writes. Older agents omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headroom: Option<bool>,
+    /// With a heartbeat, while flow control throttles: the order for the recipient's client port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pacing: Option<Pacing>,
+    /// With a heartbeat reply, while there is anything to report: the writers at the sender's client port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port_load: Option<Box<PortLoad>>,
     /// The sender is about to stop, together with its server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopping: Option<StopNotice>,

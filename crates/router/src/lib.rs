@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `listener`, `sessions`, `routes` | accept clients, list their sessions, choose servers |
 //! | `drain`, `locks`, `readers` | keep a client host's connections together: in a drain, with their locks, on one replica |
+//! | `pacing` | make heavy writers wait while the replicas are behind |
 //! | `peers`, `threads` | ask and tell other agents about sessions |
 //! | `reason`, `closings` | explain and count the sessions that cannot move |
 //! | `login` | relay a client's login, and repeat it on another server |
@@ -27,6 +28,7 @@ mod link;
 mod listener;
 mod locks;
 mod login;
+mod pacing;
 mod peers;
 mod readers;
 mod reason;

@@ -6,6 +6,7 @@ use crate::errors::{before_greeting, error};
 use crate::link::Link;
 use crate::locks::Locks;
 use crate::login::{AgentAccount, Credentials, Key, random};
+use crate::pacing::Writers;
 use crate::peers::Peers;
 use crate::readers::Readers;
 use crate::routes::{Port, Routes, Target};
@@ -105,6 +106,7 @@ pub(crate) struct Shared {
     pub(crate) closings: Closings,
     pub(crate) locks: Locks,
     pub(crate) readers: Readers,
+    pub(crate) writers: Writers,
     pub(crate) pass: watch::Sender<Option<Pass>>,
     pub(crate) stored_objects: StoredObjects,
     pub(crate) variables: VariableCatalog,
@@ -136,6 +138,7 @@ impl Router {
             closings: Closings::default(),
             locks: Locks::default(),
             readers: Readers::default(),
+            writers: Writers::new(),
             pass: watch::Sender::new(None),
             stored_objects: StoredObjects::default(),
             variables: VariableCatalog::default(),

@@ -48,6 +48,7 @@ const STATE_CHANGE: u8 = 2;
 /// An OK or EOF packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OkPacket<'a> {
+    affected_rows: u64,
     pub(crate) status: StatusFlags,
     pub(crate) warnings: u16,
     pub(crate) message: &'a [u8],
@@ -70,16 +71,30 @@ impl<'a> OkPacket<'a> {
         if let [EOF, a, b, c, d] = *content {
             let status = StatusFlags::from_bits_retain(u16::from_le_bytes([c, d]));
             let warnings = u16::from_le_bytes([a, b]);
-            return Some(OkPacket { status, warnings, message: &[], prefix: &content[..3], tracked: None });
+            return Some(OkPacket {
+                affected_rows: 0,
+                status,
+                warnings,
+                message: &[],
+                prefix: &content[..3],
+                tracked: None,
+            });
         }
         let mut rest = ParseBuf(content.get(1..)?);
-        rest.checked_eat_lenenc_int()?;
+        let affected_rows = rest.checked_eat_lenenc_int()?;
         rest.checked_eat_lenenc_int()?;
         let prefix = &content[..content.len() - rest.len()];
         let status = StatusFlags::from_bits_retain(rest.checked_eat_u16_le()?);
         let warnings = rest.checked_eat_u16_le()?;
         let mut optional = || if rest.is_empty() { Some(&[][..]) } else { rest.checked_eat_lenenc_str() };
-        Some(OkPacket { status, warnings, prefix, message: optional()?, tracked: Some(optional()?) })
+        Some(OkPacket {
+            affected_rows,
+            status,
+            warnings,
+            prefix,
+            message: optional()?,
+            tracked: Some(optional()?),
+        })
     }
 
     fn entries(&self) -> impl Iterator<Item = (u8, &'a [u8])> {
@@ -126,6 +141,8 @@ pub(crate) struct Summary {
     pub(crate) failed: bool,
     /// The number of the error, if the reply ends with one.
     pub(crate) error_code: u16,
+    /// The sum over all statements.
+    pub(crate) affected_rows: u64,
     pub(crate) has_warnings: bool,
     pub(crate) reports_change: bool,
     pub(crate) has_several_results: bool,
@@ -256,6 +273,7 @@ impl Reply {
         let ok = OkPacket::parse(content).ok_or_else(|| io::Error::other("a malformed OK packet"))?;
         let status = ok.status;
         self.summary.status = Some(status);
+        self.summary.affected_rows = self.summary.affected_rows.saturating_add(ok.affected_rows);
         self.summary.has_warnings |= ok.warnings > 0;
         self.summary.reports_change |= ok.reports_change();
         self.summary.has_several_results |= status.contains(StatusFlags::SERVER_MORE_RESULTS_EXISTS);

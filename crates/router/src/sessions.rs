@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 /// Connection ids of all client ports: above the servers' usual thread ids, and within a signed 32-bit integer.
 pub(crate) const IDS: Range<u32> = 1 << 30..1 << 31;
@@ -27,16 +28,22 @@ pub struct PinnedSession {
     pub reason: PinReason,
 }
 
-/// Lets other tasks end a session.
+/// The state that a session shares with other tasks without locking the list.
 #[derive(Default)]
 pub(crate) struct Signals {
     /// Asks the session to close at its next opportunity.
     pub(crate) killed: Notify,
     /// The session may depend on a lock that is gone, and must not run another command.
     has_lost_lock: AtomicBool,
+    /// Since when the session's transaction has held row locks while it waits for the client.
+    idle_with_row_locks: Mutex<Option<Instant>>,
 }
 
 impl Signals {
+    pub(crate) fn set_idle_with_row_locks(&self, since: Option<Instant>) {
+        *self.idle_with_row_locks.lock().unwrap_or_else(PoisonError::into_inner) = since;
+    }
+
     pub(crate) fn has_lost_lock(&self) -> bool {
         self.has_lost_lock.load(Ordering::SeqCst)
     }
@@ -150,6 +157,20 @@ impl Sessions {
 
     pub(crate) fn stalled_hosts(&self) -> BTreeSet<IpAddr> {
         self.table().entries.values().filter(|entry| entry.is_stalled).map(Entry::host).collect()
+    }
+
+    /// Returns for each host since when its longest idle transaction with row locks has been waiting.
+    pub(crate) fn idle_with_row_locks(&self) -> HashMap<IpAddr, Instant> {
+        let mut hosts = HashMap::new();
+        for entry in self.table().entries.values() {
+            if let Some(since) =
+                *entry.signals.idle_with_row_locks.lock().unwrap_or_else(PoisonError::into_inner)
+            {
+                let earliest = hosts.entry(entry.host()).or_insert(since);
+                *earliest = since.min(*earliest);
+            }
+        }
+        hosts
     }
 
     pub(crate) fn threads(&self) -> Vec<(Target, u32)> {

@@ -147,6 +147,7 @@ impl World {
         let state_not_saved = self.nodes[at].state_disk.fail.then(|| "its disk cannot be written".to_owned());
         if let Some(agent) = self.nodes[at].agent.as_mut() {
             agent.node.set_agent_warnings(AgentWarnings { state_not_saved, ..AgentWarnings::default() });
+            agent.node.set_port_load(self.writers.port_load(at, self.now));
             agent.node.handle(now, unix_ms, input);
         }
         self.check_throttle(at);

@@ -39,6 +39,7 @@ impl World {
         let term = server.term;
         self.contents += 1;
         let tx = Tx { gtid, content: self.contents, term };
+        self.writers.on_write(client, &tx);
         self.check_open(at);
         self.append(at, tx, Waiter::Client { client, turn });
         Write::UnderWay

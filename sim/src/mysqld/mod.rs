@@ -176,6 +176,8 @@ pub(crate) struct Mysqld {
     pub(crate) group_commit: GroupCommit,
     /// The end of the backup lock with which flow control holds commits on MariaDB.
     pub(crate) commits_held_until: Us,
+    /// The size of the rows that the receiver has read.
+    pub(crate) received_bytes: u64,
     /// The agent has replaced the server's default semi-sync settings.
     pub(crate) source_is_set_up: bool,
     /// How much of the binlog each replica has acknowledged.
@@ -284,6 +286,7 @@ impl Mysqld {
             offline: false,
             group_commit: OPERATORS_GROUP_COMMIT,
             commits_held_until: 0,
+            received_bytes: 0,
             source_is_set_up: false,
             acknowledged: BTreeMap::new(),
             replica_on: false,

@@ -12,6 +12,9 @@ use xenon_plan::observation::{
 /// The replication account of all nodes.
 pub(crate) const ACCOUNT: &str = "repl";
 
+/// The recommended `max_binlog_size`.
+const BINLOG_FILE_BYTES: u64 = 64 << 20;
+
 impl World {
     /// Returns an atomic snapshot of the server.
     pub(crate) fn server_state(&self, at: usize) -> ServerState {
@@ -89,6 +92,7 @@ impl Mysqld {
             applier_error: self.applier_error.to_owned(),
             // T1: this lag is high enough to block a handover.
             lag_us: runs.then_some(if self.applier_slow && !self.relay.is_empty() { 2_000_000 } else { 0 }),
+            read_source_log_pos: self.received_bytes % BINLOG_FILE_BYTES,
             ..Replication::default()
         })
     }

@@ -146,6 +146,7 @@ impl World {
         }
         server.retrieved.insert(tx.gtid);
         server.relay.push_back(tx);
+        server.received_bytes += self.writers.bytes(&tx);
         server.received.1 = self.now;
         self.schedule_apply(at);
     }
@@ -185,7 +186,8 @@ impl World {
         server.applying = true;
         let (slow, process) = (server.applier_slow || server.slow, server.number);
         let longest = if slow { 300 * MS } else { 2 * MS };
-        let delay = self.rng.between(longest / 20, longest);
+        let for_rows = server.relay.front().map_or(0, |tx| self.writers.apply_time(tx));
+        let delay = self.rng.between(longest / 20, longest) + for_rows;
         self.enqueue(delay, Event::Apply { at, process });
     }
 

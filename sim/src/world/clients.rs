@@ -2,8 +2,8 @@
 
 use super::World;
 use super::queue::{Event, MS, SECOND, Us};
+use crate::mysqld::Tx;
 use crate::mysqld::commit::Write;
-use crate::mysqld::{OPERATORS_GROUP_COMMIT, Tx};
 use crate::schedule::Fault;
 
 /// The time after which a client stops waiting and retries. Its commit keeps waiting.
@@ -66,10 +66,16 @@ impl World {
     }
 
     fn next_turn(&mut self, client: usize, pause: Us) {
+        let pause = self.rng.between(pause / 2, pause * 3);
+        self.next_turn_after(client, pause);
+    }
+
+    fn next_turn_after(&mut self, client: usize, pause: Us) {
         let state = &mut self.clients[client];
         state.waiting = false;
+        // The timeout of the finished attempt must not begin the next one early.
+        state.turn += u64::from(self.writers.has(client));
         let turn = state.turn;
-        let pause = self.rng.between(pause / 2, pause * 3);
         self.enqueue(pause, Event::Client { client, turn });
     }
 
@@ -77,11 +83,11 @@ impl World {
     pub(crate) fn acknowledge_to_client(&mut self, at: usize, client: usize, turn: u64, tx: &Tx) {
         self.check_ok(at, tx);
         if self.clients[client].turn == turn && self.clients[client].waiting {
-            // The model charges the delay of flow control to the client after its commit.
-            let server = &self.nodes[at].mysqld;
-            let delay = server.group_commit.delay_us.saturating_sub(OPERATORS_GROUP_COMMIT.delay_us)
-                + server.commits_held_until.saturating_sub(self.now);
-            self.next_turn(client, 60 * MS + delay);
+            match self.on_writer_commit(at, client) {
+                Some(pause) => self.next_turn_after(client, pause),
+                // The model charges the delay of flow control to the client after its commit.
+                None => self.next_turn(client, 60 * MS + self.commit_delay(at)),
+            }
         }
     }
 

@@ -8,6 +8,7 @@ pub(crate) mod operator;
 pub(crate) mod queue;
 mod remedies;
 mod volumes;
+pub(crate) mod writers;
 
 use crate::driver::{Agent, Operation, RebuildFiles, ReplyTo, RewindState};
 use crate::invariants::History;
@@ -25,6 +26,7 @@ use network::Network;
 use queue::{Event, MS, Queue, SECOND, Us};
 use std::collections::BTreeMap;
 use std::time::Instant;
+use writers::Writers;
 use xenon_api::Reply;
 use xenon_election::{NodeId, Record, Rules};
 use xenon_gtid::Uuid;
@@ -149,6 +151,7 @@ pub(crate) struct World {
     pub(crate) messages: u64,
     pub(crate) network: Network,
     pub(crate) clients: Vec<Client>,
+    pub(crate) writers: Writers,
     pub(crate) history: History,
     pub(crate) store: Store,
     pub(crate) log: Log,
@@ -200,6 +203,7 @@ impl World {
             messages: 0,
             network: Network::default(),
             clients,
+            writers: Writers::default(),
             history: History::default(),
             log,
             coverage: None,

@@ -1,29 +1,48 @@
 //! Flow control under a load that the replicas cannot apply at full speed.
 
 use anyhow::Result;
+use std::net::SocketAddr;
 use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval};
 use xenon_api::{FlowStatus, Request};
 use xenon_testkit::{Flavor, LocalCluster, Sql};
-use xenon_tests::{COMES_UP, http, options_of};
+use xenon_tests::{COMES_UP, Story, http, options_of};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// Logged as a statement, this takes 60 ms on replicas and no time on the primary, whatever the speed of the machine.
 const WRITE: &str = "UPDATE app.counter SET n = n + 1 + SLEEP(0.06 * @@global.read_only) WHERE id = 1";
-const WRITE_INTERVAL: Duration = Duration::from_millis(30);
+/// At this rate, holding commits for the permitted share of time is enough.
+const WRITE_INTERVAL: Duration = Duration::from_millis(48);
+/// The same for 500 rows.
+const BATCH: &str =
+    "UPDATE app.counter SET n = n + 1 + IF(id = 2, SLEEP(0.06 * @@global.read_only), 0) WHERE id > 1";
+/// A rate that only a client port can slow down enough.
+const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Starts a client that overloads the replicas until the primary refuses a write.
-async fn start_load(cluster: &LocalCluster, primary: usize) -> Result<tokio::task::JoinHandle<()>> {
+async fn start_load(cluster: &LocalCluster, primary: usize) -> Result<JoinHandle<()>> {
+    let node = cluster.node(primary)?;
+    repeat(cluster, primary, (node.address, node.mysql_port).into(), WRITE, WRITE_INTERVAL).await
+}
+
+async fn repeat(
+    cluster: &LocalCluster,
+    primary: usize,
+    address: SocketAddr,
+    statement: &'static str,
+    every: Duration,
+) -> Result<JoinHandle<()>> {
     // The application's account cannot choose its own format. Its session inherits the global one.
     let mut admin = cluster.admin(primary).await?;
     admin.run("SET GLOBAL binlog_format = STATEMENT", TIMEOUT).await?;
-    let mut sql = Sql::connect(&cluster.node(primary)?, &cluster.accounts().app).await?;
+    let mut sql = Sql::connect_to(address, &cluster.accounts().app).await?;
     admin.run("SET GLOBAL binlog_format = ROW", TIMEOUT).await?;
-    sql.run(WRITE, TIMEOUT).await?;
+    sql.run(statement, TIMEOUT).await?;
     Ok(tokio::spawn(async move {
-        let mut ticks = interval(WRITE_INTERVAL);
+        let mut ticks = interval(every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while sql.run(WRITE, TIMEOUT).await.is_ok() {
+        while sql.run(statement, TIMEOUT).await.is_ok() {
             ticks.tick().await;
         }
     }))
@@ -61,9 +80,10 @@ async fn wait_for_delay(cluster: &LocalCluster, node: usize, condition: &str) ->
     cluster.wait_until(TIMEOUT, &query, check).await.map(drop)
 }
 
-/// Overloads a new cluster, and switches over without a wait. Returns the cluster with its old and new primary.
-async fn throttle_and_switch_over(flavor: Flavor) -> Result<(LocalCluster, usize, usize)> {
+/// Returns a new cluster with the table of the loads, and its primary.
+async fn start_cluster(flavor: Flavor) -> Result<(LocalCluster, usize)> {
     let mut options = options_of(flavor, 3)?;
+    options.has_client_ports = true;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3000.into()));
     if flavor == Flavor::MariaDb {
@@ -74,15 +94,21 @@ async fn throttle_and_switch_over(flavor: Flavor) -> Result<(LocalCluster, usize
     let leader = cluster.serve(COMES_UP).await?;
     let mut admin = cluster.admin(leader).await?;
     admin.run("CREATE TABLE app.counter (id INT PRIMARY KEY, n INT)", TIMEOUT).await?;
-    admin.run("INSERT INTO app.counter VALUES (1, 0)", TIMEOUT).await?;
+    let rows: Vec<_> = (1..=501).map(|id| format!("({id}, 0)")).collect();
+    admin.run(&format!("INSERT INTO app.counter VALUES {}", rows.join(", ")), TIMEOUT).await?;
     wait_for_headroom(&cluster, 200).await?;
+    Ok((cluster, leader))
+}
 
+/// Overloads a new cluster, and switches over without a wait. Returns the cluster with its old and new primary.
+async fn throttle_and_switch_over(flavor: Flavor) -> Result<(LocalCluster, usize, usize)> {
+    let (cluster, leader) = start_cluster(flavor).await?;
     let load = start_load(&cluster, leader).await?;
     let is_above = |flow: &FlowStatus| flow.expected_failover_ms.is_none_or(|ms| ms > flow.target_ms);
     wait_for_flow(&cluster, leader, "commits are delayed", |flow| flow.delay_us > 0).await?;
     wait_for_headroom(&cluster, 503).await?;
     // Unthrottled, these writes would leave a backlog of several seconds.
-    let query = "SELECT n FROM app.counter WHERE n > 150";
+    let query = "SELECT n FROM app.counter WHERE n > 200";
     cluster
         .wait_until(TIMEOUT, "the load continues", async || {
             cluster.admin(leader).await.ok()?.row::<(u64,)>(query, TIMEOUT).await.ok()
@@ -152,4 +178,46 @@ async fn mysql_bounds_the_backlog_and_restores_the_operators_delay() -> Result<(
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_bounds_the_backlog_and_switches_over() -> Result<()> {
     throttle_and_switch_over(Flavor::MariaDb).await?.0.end()
+}
+
+/// The job first uses a replica's port, where it is paced, and then the server, where nothing can hold it back.
+async fn paces_a_job_or_reports_it(flavor: Flavor) -> Result<()> {
+    let (cluster, leader) = start_cluster(flavor).await?;
+    let story = Story::of(cluster).await?;
+    let cluster = &story.cluster;
+    let primary = cluster.node(leader)?;
+    let user = cluster.accounts().app.user;
+    let port = cluster.node((leader + 1) % 3)?.clients().parse()?;
+    let job = repeat(cluster, leader, port, BATCH, BATCH_INTERVAL).await?;
+    story.wait_for_output(leader, &["status"], &format!("Flow control paces {user} from 127.")).await?;
+    let sample = format!("xenon_flow_control_paced{{account=\"{user}\",client=\"127.");
+    let metrics = http::ask(&primary, None, "GET", "/metrics", "", TIMEOUT).await?;
+    assert!(metrics.text.contains(&sample), "{}", metrics.text);
+    let holds_target = |flow: &FlowStatus| {
+        let is_below = flow.expected_failover_ms.is_some_and(|ms| ms <= flow.target_ms);
+        is_below && flow.held_percent == 0 && !flow.paced.is_empty()
+    };
+    wait_for_flow(cluster, leader, "pacing alone holds the target", holds_target).await?;
+    assert!(!job.is_finished(), "a paced write failed");
+    job.abort();
+    wait_for_flow(cluster, leader, "pacing ends", |flow| flow.paced.is_empty()).await?;
+
+    let server = (primary.address, primary.mysql_port).into();
+    let job = repeat(cluster, leader, server, BATCH, BATCH_INTERVAL).await?;
+    story.wait_for_output(leader, &["status"], "applies transactions too slowly").await?;
+    wait_for_flow(cluster, leader, "throttling ends", |flow| flow.misses_target && flow.held_percent == 0)
+        .await?;
+    job.abort();
+    wait_for_flow(cluster, leader, "the finding ends", |flow| !flow.misses_target).await?;
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_paces_a_job_or_reports_it() -> Result<()> {
+    paces_a_job_or_reports_it(Flavor::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_paces_a_job_or_reports_it() -> Result<()> {
+    paces_a_job_or_reports_it(Flavor::MariaDb).await
 }

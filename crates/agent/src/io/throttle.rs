@@ -23,7 +23,7 @@ pub(super) async fn run(context: Arc<Context>, step: ThrottleStep) {
 
 async fn execute(context: &Context, step: ThrottleStep) -> ThrottleOutcome {
     let client = &context.mysql_client;
-    let change = match step {
+    let variables = match step {
         ThrottleStep::Hold(time) => {
             return client
                 .hold_commits(time, time + STATEMENT_TIMEOUT)
@@ -32,14 +32,14 @@ async fn execute(context: &Context, step: ThrottleStep) -> ThrottleOutcome {
                 .map_err(error_text);
         }
         ThrottleStep::Forget => return save(context, None).await.map(|()| None),
-        ThrottleStep::Read => None,
-        ThrottleStep::Restore(change) => Some(change),
-        ThrottleStep::Change(change) => {
+        ThrottleStep::Read => client.group_commit(STATEMENT_TIMEOUT).await,
+        ThrottleStep::Restore(change) => client.change_group_commit(change, None, STATEMENT_TIMEOUT).await,
+        ThrottleStep::Delay(change, time) => {
             save(context, Some(change)).await?;
-            Some(change)
+            client.change_group_commit(change, Some(time), time + STATEMENT_TIMEOUT).await
         }
     };
-    client.group_commit(change, STATEMENT_TIMEOUT).await.map(Some).map_err(error_text)
+    variables.map(Some).map_err(error_text)
 }
 
 async fn save(context: &Context, change: Option<Override>) -> Result<(), String> {

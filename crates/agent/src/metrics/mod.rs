@@ -221,6 +221,10 @@ fn put_positions(page: &mut Page, measured: &AgentMetrics) {
         page.put_known(&names::EXPECTED_FAILOVER, flow.expected_failover_ms.map(|ms| ms as f64 / 1e3));
         page.put(&names::FLOW_TARGET, &[], flow.target_ms as f64 / 1e3);
         page.put(&names::FLOW_DELAY, &[], flow.delay_us as f64 / 1e6);
+        page.put(&names::FLOW_HELD, &[], f64::from(flow.held_percent) / 1e2);
+        for account in &flow.paced {
+            page.put(&names::FLOW_PACED, &[&account.user, &account.client.to_string()], 1);
+        }
     }
 }
 

@@ -65,7 +65,9 @@ families! {
 
     EXPECTED_FAILOVER: Gauge "xenon_expected_failover_seconds" [] "On the primary: the time that a failover would spend applying the backlog. Absent while no replica can take over.";
     FLOW_TARGET: Gauge "xenon_flow_control_target_seconds" [] "On the primary: the configured limit for the expected failover time.";
-    FLOW_DELAY: Gauge "xenon_flow_control_delay_seconds" [] "On the primary: the delay that flow control adds to commits; 0 while it does not throttle.";
+    FLOW_DELAY: Gauge "xenon_flow_control_delay_seconds" [] "On the primary: the longest delay that flow control adds to a commit on the server; 0 while it holds no commits.";
+    FLOW_HELD: Gauge "xenon_flow_control_held_ratio" [] "On the primary: the share of time for which flow control holds all commits.";
+    FLOW_PACED: Gauge "xenon_flow_control_paced" ["account", "client"] "On the primary: 1 for each account and client address whose writes any client port has paced in the last five seconds; at most 20.";
 
     RECEIVER: Gauge "xenon_replication_receiver_running" [] "On a replica: 1 while the receiver thread is connected.";
     APPLIER: Gauge "xenon_replication_applier_running" [] "On a replica: 1 while the applier thread runs.";

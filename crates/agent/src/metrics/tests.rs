@@ -80,6 +80,7 @@ pub(crate) fn full() -> AgentMetrics {
             target_ms: 1000,
             expected_failover_ms: Some(600),
             delay_us: 22_000,
+            paced: vec![xenon_api::PacedAccount { user: "batch".to_owned(), client: [10, 0, 0, 9].into() }],
             ..Default::default()
         }),
         agents_down: vec![AgentDown { node: NodeId::new("10.0.0.2:8801"), replicating: true }],

@@ -14,31 +14,34 @@ const DELAY: &str = "@@global.binlog_group_commit_sync_delay";
 const COUNT: &str = "@@global.binlog_group_commit_sync_no_delay_count";
 
 impl MysqlClient {
-    /// MySQL: executes a change of the group commit variables, if one is given, and returns their values.
+    /// MySQL: returns the values of the group commit variables.
     ///
     /// # Errors
-    /// As [`MysqlClient::observe`]. The change may have been executed all the same.
-    pub async fn group_commit(
+    /// As [`MysqlClient::observe`].
+    pub async fn group_commit(&self, deadline: Duration) -> Result<GroupCommit, SqlError> {
+        // A change that timed out must not take effect after this read.
+        self.kill_abandoned(deadline).await?;
+        self.group_commit_after("", deadline).await
+    }
+
+    /// MySQL: executes a change of the group commit variables, and returns their values. With `undo_after`, the server
+    /// undoes the change after that time, even if the agent hangs.
+    ///
+    /// # Errors
+    /// As [`MysqlClient::observe`]. The change may have been executed all the same, and not undone.
+    pub async fn change_group_commit(
         &self,
-        change: Option<Override>,
+        change: Override,
+        undo_after: Option<Duration>,
         deadline: Duration,
     ) -> Result<GroupCommit, SqlError> {
+        let undo = undo_after
+            .map(|time| format!("DO SLEEP({:.4}); {}", time.as_secs_f64(), assignments(change.undone())));
+        self.group_commit_after(&(assignments(change) + &undo.unwrap_or_default()), deadline).await
+    }
+
+    async fn group_commit_after(&self, set: &str, deadline: Duration) -> Result<GroupCommit, SqlError> {
         let what = "adjusting the group commit delay";
-        let swap = |name: &str, from: u64, to: u64| {
-            format!("{name} = CAST(IF({name} = {from}, {to}, {name}) AS UNSIGNED)")
-        };
-        let set = match change {
-            Some(Override { from, to, .. }) => format!(
-                "SET {}, {}; ",
-                swap(DELAY, from.delay_us, to.delay_us),
-                swap(COUNT, from.count, to.count)
-            ),
-            None => {
-                // A change that timed out must not take effect after this read.
-                self.kill_abandoned(deadline).await?;
-                String::new()
-            }
-        };
         let sets = self.query_in_dialect(what, |_| format!("{set}SELECT {DELAY}, {COUNT}"), deadline).await?;
         let number = |column| text(sets.iter().flatten().next()?, column)?.parse().ok();
         let (delay_us, count) =
@@ -66,4 +69,12 @@ impl MysqlClient {
         link.close();
         outcome
     }
+}
+
+/// Returns the statement that executes a change. A variable that someone else has changed keeps its value.
+fn assignments(Override { from, to, .. }: Override) -> String {
+    let swap = |name: &str, from: u64, to: u64| {
+        format!("{name} = CAST(IF({name} = {from}, {to}, {name}) AS UNSIGNED)")
+    };
+    format!("SET {}, {}; ", swap(DELAY, from.delay_us, to.delay_us), swap(COUNT, from.count, to.count))
 }

@@ -1,13 +1,28 @@
-//! Makes the server delay commits as the controller wants, and removes the delay afterwards.
+//! Makes the server hold commits as the controller wants, and restores its variables afterwards.
 
 use crate::{Action, Out, ThrottleOutcome, ThrottleStep};
 use std::time::{Duration, Instant};
-use xenon_plan::flow::{GroupCommit, Mechanism, Override, hold_cycle};
+use xenon_plan::flow::{GroupCommit, Hold, Override};
 
-/// The shortest time between two changes of the group commit delay.
-const CHANGE_INTERVAL: Duration = Duration::from_millis(150);
 /// The pause after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The means by which a server holds commits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mechanism {
+    /// MySQL: one commit group waits for `binlog_group_commit_sync_delay`, and the others queue behind it.
+    GroupDelay,
+    /// MariaDB: commits wait for a backup lock.
+    BackupLock,
+}
+
+/// A step that has not ended yet.
+struct Running {
+    since: Instant,
+    hold: Option<Hold>,
+    /// The time for which the hold outlasts the step.
+    remainder: Duration,
+}
 
 #[derive(Default)]
 pub(super) struct Throttle {
@@ -15,8 +30,7 @@ pub(super) struct Throttle {
     change: Option<Override>,
     /// The variables after the last step.
     current: Option<GroupCommit>,
-    /// While a step runs: the pause that follows it.
-    running: Option<Duration>,
+    running: Option<Running>,
     paused_until: Option<Instant>,
     error: Option<String>,
 }
@@ -40,43 +54,57 @@ impl Throttle {
         self.change.is_none() || self.error.is_some()
     }
 
-    /// Starts the next step towards `delay`, if one is due.
-    pub(super) fn drive(&mut self, now: Instant, out: &mut Out, mechanism: Mechanism, delay: Duration) {
-        self.paused_until.take_if(|until| *until <= now || delay.is_zero() && self.error.is_none());
+    /// Starts the next step, if one is due.
+    pub(super) fn drive(&mut self, now: Instant, out: &mut Out, mechanism: Mechanism, hold: Option<Hold>) {
+        self.paused_until.take_if(|until| *until <= now || hold.is_none() && self.error.is_none());
         if self.running.is_some() || self.paused_until.is_some() {
             return;
         }
-        let (step, pause) = match (mechanism, self.current.take()) {
-            _ if delay.is_zero() && self.change.is_none() => {
+        let mut running = Running { since: now, hold: None, remainder: Duration::ZERO };
+        let step = match (mechanism, self.current.take(), hold) {
+            (_, _, None) if self.change.is_none() => {
                 self.error = None;
                 return;
             }
-            (Mechanism::Hold, _) if self.change.take().is_some() => (ThrottleStep::Forget, Duration::ZERO),
-            (Mechanism::Hold, _) => {
-                let (hold, open) = hold_cycle(delay);
-                (ThrottleStep::Hold(hold), open)
+            (Mechanism::BackupLock, _, Some(hold)) if self.change.is_none() => {
+                running.hold = Some(hold);
+                ThrottleStep::Hold(hold.length)
             }
-            (Mechanism::GroupDelay, None) => (ThrottleStep::Read, Duration::ZERO),
-            (Mechanism::GroupDelay, Some(current)) => (self.plan_change(current, delay), CHANGE_INTERVAL),
+            (Mechanism::BackupLock, ..) => self.forget(),
+            (Mechanism::GroupDelay, None, _) => ThrottleStep::Read,
+            (Mechanism::GroupDelay, Some(current), Some(hold)) => {
+                // The variable is back before the delayed group ends, so the next group does not wait too.
+                let in_force = hold.length / 2;
+                running.hold = Some(hold);
+                running.remainder = hold.length - in_force;
+                ThrottleStep::Delay(self.plan_change(current, hold.length), in_force)
+            }
+            (Mechanism::GroupDelay, Some(current), None) => match self.plan_change(current, Duration::ZERO) {
+                change if change.own == current => self.forget(),
+                change => ThrottleStep::Restore(change),
+            },
         };
-        self.running = Some(pause);
+        self.running = Some(running);
         out.act(Action::Throttle(step));
     }
 
-    fn plan_change(&mut self, current: GroupCommit, delay: Duration) -> ThrottleStep {
-        let change = *self.change.insert(Override::plan(self.change, current, delay));
-        if !delay.is_zero() {
-            ThrottleStep::Change(change)
-        } else if current != change.own {
-            ThrottleStep::Restore(change)
-        } else {
-            self.change = None;
-            ThrottleStep::Forget
-        }
+    fn plan_change(&mut self, current: GroupCommit, delay: Duration) -> Override {
+        *self.change.insert(Override::plan(self.change, current, delay))
+    }
+
+    fn forget(&mut self) -> ThrottleStep {
+        self.change = None;
+        ThrottleStep::Forget
     }
 
     pub(super) fn on_outcome(&mut self, now: Instant, outcome: ThrottleOutcome) {
-        let pause = self.running.take().filter(|_| outcome.is_ok()).unwrap_or(RETRY_INTERVAL);
+        let pause = match (&outcome, self.running.take()) {
+            (Ok(_), Some(Running { since, hold: Some(hold), remainder })) => {
+                remainder + hold.pause_after(now - since + remainder)
+            }
+            (Ok(_), _) => Duration::ZERO,
+            (Err(_), _) => RETRY_INTERVAL,
+        };
         self.paused_until = Some(now + pause);
         (self.current, self.error) = match outcome {
             Ok(current) => (current, None),

@@ -141,11 +141,12 @@ impl Node {
         let metadata =
             self.reports.metadata_for(&context!(self), &self.out, &message, self.switchover.is_stopping());
         let from = self.core.id().clone();
-        let (backlog, headroom) = self.flow.attachments(&context!(self), &message);
-        let envelope = Envelope {
+        let mut envelope = Envelope {
             version: PROTOCOL_VERSION,
-            backlog,
-            headroom,
+            backlog: None,
+            headroom: None,
+            pacing: None,
+            port_load: None,
             stopping: self.departure.announcement(&context!(self)),
             needed: self.departure.needs(&context!(self), to),
             from,
@@ -154,6 +155,7 @@ impl Node {
             metadata,
             leaderships: self.fencing.leaderships(),
         };
+        self.flow.attach(&context!(self), to, &mut envelope);
         self.out.act(Action::Send { to: to.clone(), envelope: Box::new(envelope) });
         self.peers.forget_non_members(&self.core);
     }

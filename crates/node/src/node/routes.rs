@@ -3,6 +3,7 @@
 use super::Node;
 use crate::context::context;
 use std::time::Duration;
+use xenon_api::{Pacing, PortLoad};
 use xenon_election::{NodeId, Report, Term};
 
 /// A server that clients may use.
@@ -33,9 +34,16 @@ pub struct ClientRoutes {
     pub members: Vec<NodeId>,
     /// The primary's agent.
     pub leader: Option<NodeId>,
+    /// The order of flow control.
+    pub pacing: Pacing,
 }
 
 impl Node {
+    /// Takes the writers at this node's client port. Call this before a turn.
+    pub fn set_port_load(&mut self, load: PortLoad) {
+        self.flow.set_port_load(load);
+    }
+
     /// Returns the current routes. Call this at the end of a turn.
     pub fn client_routes(&self) -> ClientRoutes {
         let term = self.core.record().term;
@@ -59,6 +67,7 @@ impl Node {
             replicas: if self.reads_are_fresh() { vec![own(0, false)] } else { self.fresh_members() },
             primary,
             leader: self.core.leader().cloned(),
+            pacing: self.flow.pacing(&context!(self)),
             draining: self.drain.holds_until().is_some(),
             members: members.clone().cloned().collect(),
             node_index: members.take_while(|id| *id != self.core.id()).count(),

@@ -179,6 +179,7 @@ impl Node {
         all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));
         all.extend(coded(Code::TablesDiffer, self.recovery.comparisons.warning(self.core.id())));
         all.extend(self.unlogged_writes.warning(&cx));
+        all.extend(self.flow.warning());
         all.extend(self.agent_warnings.unmovable_accounts.iter().map(|user| unmovable_account(user)));
         all.extend(coded(Code::HookFailed, self.address.start_command_warning()));
         all.extend(self.fencing.warnings());

@@ -85,8 +85,9 @@ pub enum ScanScope {
 pub enum ThrottleStep {
     /// Reads the group commit variables.
     Read,
-    /// Saves the change as [`StateFile::Throttle`](crate::StateFile::Throttle), executes it, and reads the variables.
-    Change(Override),
+    /// Saves the change as [`StateFile::Throttle`](crate::StateFile::Throttle), executes it, undoes it after the given
+    /// time, and reads the variables.
+    Delay(Override, Duration),
     /// Executes a change back to the operator's values, and reads the variables. This works on a full disk.
     Restore(Override),
     /// Removes the saved change.

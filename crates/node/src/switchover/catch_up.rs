@@ -33,7 +33,7 @@ impl SwitchoverRequest {
         }
         let target = plan.as_ref().map(|plan| &plan.target).or(self.target.as_ref());
         let (target, backlog) = flow.switchover_backlog(cx, target)?;
-        let is_loaded = matches!(backlog.pace, Pace::Applying { .. }) || !flow.delay().is_zero();
+        let is_loaded = matches!(backlog.pace, Pace::Applying { .. }) || flow.is_throttling();
         // Clients keep half of the applier's rate, so the backlog takes twice its own time to go.
         let fits =
             self.until > self.asked || Duration::from_millis(backlog.apply_ms) < SWITCHOVER_CATCH_UP / 2;

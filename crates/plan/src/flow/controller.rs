@@ -1,41 +1,35 @@
-//! Computes the commit delay from a replica's backlog.
+//! Computes the throttle from a replica's backlog.
 //!
-//! The backlog decides which write rate is allowed, as a share of the rate at which the replica applies. The delay then
-//! grows or shrinks by the ratio of the actual rate to the allowed one. Working with ratios makes the same constants
+//! The backlog decides which write rate is allowed, as a share of the rate at which the replica applies. The throttle
+//! then grows or shrinks by the ratio of the actual rate to the allowed one. Working with ratios makes the same constants
 //! fit ten and ten thousand transactions per second. Reacting to the rate, not only to the backlog, damps the loop.
+//!
+//! The wait of heavy writers rises first and falls last. Commits are held only while that wait is at its maximum.
 
-use super::{Backlog, Pace};
+use super::futility::Futility;
+use super::hold::{DRAIN_SHARE_MAX, SHARE_MAX};
+use super::pacing::ROW_WAIT_MAX;
+use super::{Backlog, Hold, Pace};
 use std::time::Duration;
 
-/// The longest delay in seconds, however far the replica is behind.
-const DELAY_MAX: f64 = 0.5;
 /// The share of the target at which the backlog is held. The rest is a margin for fluctuations.
-const SETPOINT: f64 = 0.6;
+const SETPOINT: f64 = 0.5;
 /// The floor: clients may always write this share of what the replica applies.
-const SHARE_MIN: f64 = 0.5;
+const RATE_MIN: f64 = 0.5;
+/// The floor for holds, which slow every client and therefore need not remove a backlog quickly.
+const HELD_RATE_MIN: f64 = 0.8;
+/// The share of a rate's error that is corrected in one measurement window. The effect takes about as long to show.
+const GAIN: f64 = 0.6;
 /// A deviation from the setpoint is corrected over this many measurement windows.
-const HORIZON: f64 = 6.0;
-/// Throttling does not begin on rates from a shorter window, which one hiccup of the applier distorts.
+const HORIZON: f64 = 4.0;
+/// Rates from a shorter window are ignored, because one hiccup of the applier distorts them.
 const EVIDENCE_MS: u64 = 800;
-/// The time for which commits run freely between two holds.
-const OPEN: Duration = Duration::from_millis(50);
-/// Each hold has a fixed cost, so holds become rarer instead of shorter than this.
-const HOLD_MIN: Duration = Duration::from_millis(10);
-
-/// The mechanism that delays commits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mechanism {
-    /// MySQL: each commit group waits for `binlog_group_commit_sync_delay`.
-    GroupDelay,
-    /// MariaDB: a backup lock holds all commits at intervals; see [`hold_cycle`].
-    Hold,
-}
-
-/// Returns how long [`Mechanism::Hold`] holds commits for a delay, and how long it lets them run afterwards.
-pub fn hold_cycle(delay: Duration) -> (Duration, Duration) {
-    let hold = delay.max(HOLD_MIN);
-    (hold, OPEN.mul_f64(hold.div_duration_f64(delay.max(HOLD_MIN / 20))))
-}
+/// While the replica keeps up, the write rate may grow by this share per second. The share grows by the second value for
+/// each second in which the replica is not busy.
+const RELEASE_RATE: f64 = 0.06;
+const RELEASE_GROWTH: f64 = 0.15;
+/// A replica with this backlog is busy, even if it keeps up.
+const BUSY_MS: u64 = 100;
 
 /// The state that the controller works towards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,65 +40,136 @@ pub enum Goal {
     Drain,
 }
 
-/// The feedback loop. The default value delays nothing.
+impl Goal {
+    fn held_max(self) -> f64 {
+        match self {
+            Goal::Below(_) => SHARE_MAX,
+            Goal::Drain => DRAIN_SHARE_MAX,
+        }
+    }
+
+    fn held_rate_min(self) -> f64 {
+        match self {
+            Goal::Below(_) => HELD_RATE_MIN,
+            Goal::Drain => RATE_MIN,
+        }
+    }
+
+    /// Returns the allowed write rate as a share of the replica's.
+    fn allowed_rate(self, apply_ms: u64, window: f64) -> f64 {
+        match self {
+            Goal::Drain => RATE_MIN,
+            Goal::Below(target_ms) => {
+                let excess = seconds(apply_ms) - SETPOINT * seconds(target_ms);
+                (1.0 - excess / (HORIZON * window)).max(RATE_MIN)
+            }
+        }
+    }
+}
+
+/// The feedback loop. The default value throttles nothing.
 #[derive(Debug, Default)]
 pub struct Controller {
-    /// The delay in seconds.
-    delay: f64,
+    /// The wait per row at the client ports, in seconds.
+    row_wait: f64,
+    /// The share of time for which the server holds commits.
+    held: f64,
     /// The time of the last adjustment.
     adjusted_ms: u64,
-    /// The last time at which the replica was behind.
-    behind_ms: u64,
+    /// The last time at which the replica was busy.
+    busy_ms: u64,
+    futility: Futility,
 }
 
 impl Controller {
-    /// Returns the commit delay.
-    pub fn delay(&self) -> Duration {
-        // MySQL before 5.7.24 can hang on a delay that is not a multiple of ten microseconds.
-        Duration::from_micros((self.delay * 1e5) as u64 * 10)
+    /// Returns the wait per written row at the client ports.
+    pub fn row_wait(&self) -> Duration {
+        Duration::from_secs_f64(self.row_wait)
     }
 
-    /// Adjusts the delay to the latest report of the replica.
-    pub fn update(&mut self, now_ms: u64, backlog: Backlog, goal: Goal, mechanism: Mechanism) {
-        let elapsed = seconds(now_ms.saturating_sub(self.adjusted_ms));
+    /// Returns the hold that the server repeats.
+    pub fn hold(&self) -> Option<Hold> {
+        Hold::of_share(self.held)
+    }
+
+    /// Returns whether any client may be slowed.
+    pub fn is_throttling(&self) -> bool {
+        self.row_wait > 0.0
+    }
+
+    /// Returns whether the backlog is above its target although the throttle has been at its limit.
+    pub fn misses_target(&self) -> bool {
+        self.futility.misses_target()
+    }
+
+    /// Adjusts the throttle to the latest report of the replica. `peak_rate` is the number of rows per second of the
+    /// heaviest writer at any client port.
+    pub fn update(&mut self, now_ms: u64, backlog: Backlog, goal: Goal, peak_rate: u64) {
+        let elapsed = seconds(now_ms.saturating_sub(self.adjusted_ms)).min(1.0);
+        self.held = self.held.min(goal.held_max());
+        if matches!(goal, Goal::Below(target_ms) if backlog.apply_ms <= target_ms) {
+            self.futility = Futility::default();
+        }
+        if backlog.apply_ms >= BUSY_MS {
+            self.busy_ms = now_ms;
+        }
         match backlog.pace {
             Pace::Measuring => return,
-            Pace::Stalled => self.delay = 0.0,
+            Pace::Stalled => self.release(),
             Pace::KeepingUp if goal == Goal::Drain => {}
             Pace::KeepingUp => {
-                // The release starts gently, because the replica may keep up only thanks to the delay.
-                let calm = seconds(now_ms.saturating_sub(self.behind_ms));
-                self.delay *= (-0.1 * calm * calm * elapsed.min(1.0)).exp();
+                // The release starts gently, because the replica may keep up only thanks to the throttle.
+                let calm = seconds(now_ms.saturating_sub(self.busy_ms));
+                let factor = (-(RELEASE_RATE + RELEASE_GROWTH * calm) * elapsed).exp();
+                if self.held > 0.0 {
+                    self.adjust_hold(factor, goal);
+                } else {
+                    self.adjust_wait(factor, peak_rate);
+                }
             }
+            Pace::Applying { window_ms, .. } if window_ms < EVIDENCE_MS => {}
             Pace::Applying { window_ms, received, applied } => {
-                self.behind_ms = now_ms;
-                let applied = applied.max(1) as f64;
                 let window = seconds(window_ms).max(1.0);
-                let share = match goal {
-                    Goal::Drain => SHARE_MIN,
-                    Goal::Below(target_ms) => {
-                        let excess = seconds(backlog.apply_ms) - SETPOINT * seconds(target_ms);
-                        (1.0 - excess / (HORIZON * window)).max(SHARE_MIN)
-                    }
-                };
-                // A burst that stays below the setpoint costs nothing.
-                if self.delay > 0.0 || share < 1.0 && window_ms >= EVIDENCE_MS {
-                    let ratio = (received as f64 / applied / share).clamp(0.25, 4.0);
-                    // A client needs some time per transaction even without a delay. This is a low estimate of it.
-                    let cycle = (2.0 * seconds(window_ms) / applied).min(0.05)
-                        + match mechanism {
-                            Mechanism::GroupDelay => 0.001,
-                            Mechanism::Hold => OPEN.as_secs_f64() / 2.0,
-                        };
-                    let factor = ratio.powf((elapsed / window).min(0.5));
-                    self.delay = ((self.delay + cycle) * factor - cycle).clamp(0.0, DELAY_MAX);
+                let load = received as f64 / applied.max(1) as f64;
+                let allowed = goal.allowed_rate(backlog.apply_ms, window);
+                // The error is linear, so that windows with more and with fewer large transactions cancel out.
+                let weight = GAIN * (elapsed / window).min(0.5);
+                let factor_for = |allowed: f64| 1.0 + weight * ((load / allowed).min(4.0) - 1.0);
+                let hold_factor = factor_for(allowed.max(goal.held_rate_min()));
+                let is_at_limit = self.row_wait >= ROW_WAIT_MAX;
+                if self.held > 0.0 || is_at_limit && hold_factor > 1.0 {
+                    self.adjust_hold(hold_factor, goal);
+                } else if self.is_throttling() || allowed < 1.0 {
+                    // A burst that stays below the setpoint costs nothing.
+                    self.adjust_wait(factor_for(allowed), peak_rate);
+                }
+                if goal != Goal::Drain && self.held >= SHARE_MAX {
+                    self.futility.on_at_limit(now_ms, (load - 1.0) * elapsed);
+                } else {
+                    self.futility.on_below_limit();
                 }
             }
         }
-        self.adjusted_ms = now_ms;
-        if self.delay().is_zero() {
-            self.delay = 0.0;
+        if goal != Goal::Drain && self.futility.is_paused(now_ms) {
+            self.release();
         }
+        self.adjusted_ms = now_ms;
+    }
+
+    /// Divides the time in which commits run by `factor`.
+    fn adjust_hold(&mut self, factor: f64, goal: Goal) {
+        self.held = (1.0 - (1.0 - self.held) / factor).clamp(0.0, goal.held_max());
+    }
+
+    /// Multiplies the heaviest writer's time per row by `factor`. Without such a writer, the wait jumps to its limits.
+    fn adjust_wait(&mut self, factor: f64, peak_rate: u64) {
+        let time_per_row = 1.0 / peak_rate.max(1) as f64;
+        self.row_wait = (self.row_wait + (factor - 1.0) * time_per_row).clamp(0.0, ROW_WAIT_MAX);
+    }
+
+    fn release(&mut self) {
+        self.row_wait = 0.0;
+        self.held = 0.0;
     }
 }
 

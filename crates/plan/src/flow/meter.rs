@@ -1,8 +1,10 @@
 //! Measures a replica's backlog as the time that it needs to apply it.
 //!
-//! The meter uses only the replica's monotonic clock and its GTID counts. The server's own lag depends on the clocks of
-//! two hosts, has whole seconds on some versions, and says how old the backlog is rather than how long it will take.
+//! The meter uses only the replica's monotonic clock, its GTID counts and its receiver's offset. The server's own lag
+//! depends on the clocks of two hosts, has whole seconds on some versions, and says how old the backlog is rather than how
+//! long it will take.
 
+use super::work::{Scale, Work};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
@@ -40,9 +42,9 @@ pub enum Pace {
     Applying {
         /// The length of the window.
         window_ms: u64,
-        /// The number of transactions that arrived in it.
+        /// The work that arrived in it. A small transaction counts as one, and a large one as many.
         received: u64,
-        /// The number of transactions that were applied in it.
+        /// The work that was applied in it.
         applied: u64,
     },
     /// The applier is stopped, blocked, delayed or busy with one long statement. Fewer writes would not help.
@@ -54,11 +56,13 @@ struct Sample {
     at_ms: u64,
     received: u64,
     applied: u64,
+    work: Work,
 }
 
 /// Turns a replica's observations into its [`Backlog`].
 #[derive(Debug, Default)]
 pub struct Meter {
+    scale: Scale,
     last: Option<Sample>,
     /// The recent samples that showed progress while the applier was behind.
     window: VecDeque<Sample>,
@@ -73,27 +77,37 @@ impl Meter {
         self.backlog
     }
 
-    /// Returns the time until the next observation, if the regular one would be too late.
-    pub fn next_sample_in_ms(&self) -> Option<u64> {
-        (self.backlog.apply_ms >= NEGLIGIBLE_MS && self.backlog.pace != Pace::Stalled).then_some(SAMPLE_MS)
+    /// Returns the time until the next observation, if the regular one would be too late. While the leader throttles,
+    /// it needs to know at once when the backlog returns.
+    pub fn next_sample_in_ms(&self, is_throttled: bool) -> Option<u64> {
+        let is_useful = is_throttled || self.backlog.apply_ms >= NEGLIGIBLE_MS;
+        (is_useful && self.backlog.pace != Pace::Stalled).then_some(SAMPLE_MS)
     }
 
-    /// Takes the total numbers of received and applied transactions.
-    pub fn observe(&mut self, at_ms: u64, received: u64, applied: u64) {
-        let sample = Sample { at_ms, received, applied };
+    /// Notes that the next offset is in the log of another server.
+    pub fn on_new_source(&mut self) {
+        self.scale.forget_offset();
+    }
+
+    /// Takes the total numbers of received and applied transactions, and the receiver's offset in its source's log file.
+    pub fn observe(&mut self, at_ms: u64, received: u64, applied: u64, offset: u64) {
         let unapplied = received.saturating_sub(applied);
         let continues = |last: &Sample| {
             let grew = |from: u64, to: u64| to.checked_sub(from).is_some_and(|by| by < NUMBER_JUMP);
             grew(last.received, received) && grew(last.applied, applied) && unapplied < NUMBER_JUMP
         };
         let Some(last) = self.last.filter(continues) else {
-            *self = Meter { last: Some(sample), progress_ms: at_ms, ..Meter::default() };
+            *self = Meter { progress_ms: at_ms, ..Meter::default() };
+            let work = self.scale.weigh(received, applied, offset);
+            self.last = Some(Sample { at_ms, received, applied, work });
             return;
         };
         let elapsed_ms = at_ms.saturating_sub(last.at_ms);
         if elapsed_ms < SAMPLE_MS / 2 && unapplied > 0 {
             return;
         }
+        let work = self.scale.weigh(received, applied, offset);
+        let sample = Sample { at_ms, received, applied, work };
         self.last = Some(sample);
         let idle_ms = at_ms.saturating_sub(self.progress_ms);
         if applied >= last.received {
@@ -113,12 +127,12 @@ impl Meter {
             self.progress_ms = at_ms;
             let unmeasured =
                 Backlog { apply_ms: self.backlog.apply_ms.max(SAMPLE_MS), pace: Pace::Measuring };
-            self.backlog = self.measure(sample, unapplied).unwrap_or(unmeasured);
+            self.backlog = self.measure(sample).unwrap_or(unmeasured);
             self.window.push_back(sample);
         }
     }
 
-    fn measure(&mut self, now: Sample, unapplied: u64) -> Option<Backlog> {
+    fn measure(&mut self, now: Sample) -> Option<Backlog> {
         let is_enough = |from: &Sample| {
             now.at_ms - from.at_ms >= WINDOW_MS && now.applied - from.applied >= WINDOW_TRANSACTIONS
         };
@@ -126,10 +140,16 @@ impl Meter {
             self.window.pop_front();
         }
         let from = self.window.front()?;
-        let (window_ms, applied) = (now.at_ms - from.at_ms, now.applied - from.applied);
+        let window_ms = now.at_ms - from.at_ms;
+        let received = now.work.received - from.work.received;
+        let applied = (now.work.applied - from.work.applied).max(1.0);
         Some(Backlog {
-            apply_ms: unapplied.saturating_mul(window_ms) / applied,
-            pace: Pace::Applying { window_ms, received: now.received - from.received, applied },
+            apply_ms: ((now.work.received - now.work.applied) * window_ms as f64 / applied) as u64,
+            pace: Pace::Applying {
+                window_ms,
+                received: received.round() as u64,
+                applied: applied.round() as u64,
+            },
         })
     }
 }

@@ -29,9 +29,9 @@ struct Applier {
 
 struct Cluster {
     random: Random,
-    mechanism: Mechanism,
+    /// MariaDB: a failover needs both appliers.
+    needs_both: bool,
     goal: Goal,
-    clients: f64,
     /// Transactions per second without throttling.
     demand: f64,
     now_ms: u64,
@@ -41,14 +41,15 @@ struct Cluster {
     pacemaker: Pacemaker,
 }
 
-/// The values of each tick: the true backlog that a failover needs in seconds, the write rate, and the delay in seconds.
+/// The values of each tick: the true backlog that a failover needs in seconds, the write rate, and the share of
+/// time for which commits are held.
 #[derive(Default)]
 struct Trace {
     backlog: Vec<f64>,
     /// The backlog of the slower applier.
     slowest: Vec<f64>,
     rate: Vec<f64>,
-    delay: Vec<f64>,
+    held: Vec<f64>,
 }
 
 fn max(values: &[f64]) -> f64 {
@@ -73,14 +74,8 @@ impl Cluster {
         self.appliers.iter_mut().for_each(|applier| applier.capacity = capacity);
     }
 
-    fn write_rate(&self) -> f64 {
-        let delay = self.controller.delay();
-        let one_per_delay = self.clients / (self.clients / self.demand + delay.as_secs_f64());
-        if self.mechanism == Mechanism::GroupDelay || delay.is_zero() {
-            return one_per_delay;
-        }
-        let (hold, open) = hold_cycle(delay);
-        one_per_delay.max(self.demand * open.div_duration_f64(hold + open))
+    fn held(&self) -> f64 {
+        self.controller.hold().map_or(0.0, |hold| f64::from(hold.percent()) / 100.0)
     }
 
     fn run(&mut self, seconds: u64) -> Trace {
@@ -95,31 +90,28 @@ impl Cluster {
                     backlog: self.appliers[id].meter.backlog(),
                     may_lead: true,
                 });
-                let needed = bottleneck(&replicas, self.mechanism == Mechanism::Hold).expect("both may lead");
-                let is_throttling = !self.controller.delay().is_zero();
+                let needed = bottleneck(&replicas, self.needs_both).expect("both may lead");
+                let is_throttling = self.controller.is_throttling();
                 let needed = self.pacemaker.select(self.now_ms, needed, &replicas, is_throttling);
-                self.controller.update(self.now_ms, needed.backlog, self.goal, self.mechanism);
+                self.controller.update(self.now_ms, needed.backlog, self.goal, 0);
             }
-            let rate = self.write_rate();
+            let rate = self.demand * (1.0 - self.held());
             for applier in &mut self.appliers {
                 let work = applier.capacity * tick * self.random.within(0.7..1.4);
                 applier.applied = (applier.applied + work).min(self.written.floor());
             }
             self.written += rate * tick * self.random.within(0.7..1.4);
             for applier in self.appliers.iter_mut().filter(|it| it.observe_at_ms <= self.now_ms) {
-                applier.meter.observe(self.now_ms, self.written as u64, applier.applied as u64);
-                applier.observe_at_ms = self.now_ms + applier.meter.next_sample_in_ms().unwrap_or(1000);
+                applier.meter.observe(self.now_ms, self.written as u64, applier.applied as u64, 0);
+                applier.observe_at_ms = self.now_ms
+                    + applier.meter.next_sample_in_ms(self.controller.is_throttling()).unwrap_or(1000);
             }
             let backlogs =
                 self.appliers.each_ref().map(|it| (self.written.floor() - it.applied) / it.capacity);
-            trace.backlog.push(if self.mechanism == Mechanism::Hold {
-                max(&backlogs)
-            } else {
-                min(&backlogs)
-            });
+            trace.backlog.push(if self.needs_both { max(&backlogs) } else { min(&backlogs) });
             trace.slowest.push(max(&backlogs));
             trace.rate.push(rate);
-            trace.delay.push(self.controller.delay().as_secs_f64());
+            trace.held.push(self.held());
         }
         trace
     }
@@ -131,31 +123,19 @@ fn for_all(load: Range<f64>, property: impl Fn(&mut Cluster, f64)) {
         let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let capacity = random.within(100.0..20_000.0);
         let demand = capacity * random.within(load.clone());
-        let clients = (demand * random.within(0.001..0.06)).ceil();
-        let mechanism = if seed % 2 == 0 { Mechanism::GroupDelay } else { Mechanism::Hold };
-        eprintln!(
-            "seed {seed}: {mechanism:?}, {clients} clients, demand {demand:.0}, capacity {capacity:.0}"
-        );
+        let needs_both = seed % 2 == 1;
+        eprintln!("seed {seed}: needs both: {needs_both}, demand {demand:.0}, capacity {capacity:.0}");
         let (now_ms, written, appliers, controller, pacemaker) = Default::default();
         let goal = Goal::Below(TARGET_MS);
-        let mut cluster = Cluster {
-            random,
-            mechanism,
-            goal,
-            clients,
-            demand,
-            now_ms,
-            written,
-            appliers,
-            controller,
-            pacemaker,
-        };
+        let mut cluster =
+            Cluster { random, needs_both, goal, demand, now_ms, written, appliers, controller, pacemaker };
         cluster.set_capacity(capacity);
         property(&mut cluster, capacity);
     }
 }
 
-const OVERLOAD: Range<f64> = 1.05..3.0;
+/// The loads for which holding commits is enough.
+const OVERLOAD: Range<f64> = 1.05..1.5;
 
 #[test]
 fn backlog_stays_below_the_target_without_idle_appliers() {
@@ -172,7 +152,7 @@ fn backlog_stays_below_the_target_without_idle_appliers() {
 fn write_rate_does_not_oscillate() {
     for_all(OVERLOAD, |cluster, _| {
         // One replica sets the pace throughout, so that all variation comes from the loop itself.
-        cluster.appliers[1].capacity *= if cluster.mechanism == Mechanism::Hold { 10.0 } else { 0.1 };
+        cluster.appliers[1].capacity *= if cluster.needs_both { 10.0 } else { 0.1 };
         cluster.run(40);
         let settled = cluster.run(120);
         assert_below(max(&settled.rate) / min(&settled.rate), 1.5);
@@ -184,19 +164,19 @@ fn write_rate_does_not_oscillate() {
 #[test]
 fn replicas_that_keep_up_cost_nothing() {
     for_all(0.001..0.95, |cluster, capacity| {
-        assert_eq!(max(&cluster.run(60).delay), 0.0);
+        assert_eq!(max(&cluster.run(60).held), 0.0);
         cluster.written += 0.3 * capacity;
-        assert_eq!(max(&cluster.run(60).delay), 0.0, "after a burst");
+        assert_eq!(max(&cluster.run(60).held), 0.0, "after a burst");
     });
 }
 
 #[test]
 fn throttling_ends_with_the_overload() {
     for_all(OVERLOAD, |cluster, capacity| {
-        assert_below(0.0, max(&cluster.run(40).delay));
+        assert_below(0.0, max(&cluster.run(40).held));
         cluster.demand = capacity / 10.0;
-        cluster.run(10);
-        assert_eq!(max(&cluster.run(10).delay), 0.0);
+        cluster.run(4);
+        assert_eq!(max(&cluster.run(10).held), 0.0);
     });
 }
 
@@ -205,9 +185,23 @@ fn clients_keep_the_floor_however_large_the_backlog_is() {
     for_all(OVERLOAD, |cluster, capacity| {
         cluster.written += 3600.0 * capacity;
         cluster.run(20);
-        assert_below(0.45, mean(&cluster.run(60).rate) / capacity);
-        cluster.set_capacity(1.0);
-        assert_eq!(max(&cluster.run(300).delay), 0.5);
+        let draining = cluster.run(60);
+        assert_below(0.45, mean(&draining.rate) / capacity);
+        assert!(max(&draining.held) <= 0.4);
+    });
+}
+
+#[test]
+fn throttling_that_cannot_reach_its_target_ends() {
+    for_all(2.5..100.0, |cluster, capacity| {
+        let start = cluster.run(30);
+        assert!(max(&start.held) <= 0.4 && cluster.controller.misses_target());
+        assert_below(0.85, mean(&start.rate) / cluster.demand);
+        assert_below(0.96, mean(&cluster.run(600).rate) / cluster.demand);
+
+        cluster.set_capacity(1000.0 * capacity);
+        cluster.run(120);
+        assert!(!cluster.controller.misses_target() && !cluster.controller.is_throttling());
     });
 }
 
@@ -217,7 +211,7 @@ fn stopped_appliers_end_the_throttling() {
         cluster.run(40);
         cluster.set_capacity(0.0);
         cluster.run(4);
-        assert_eq!(max(&cluster.run(60).delay), 0.0);
+        assert_eq!(max(&cluster.run(60).held), 0.0);
         assert_below(60_000.0, cluster.appliers[0].meter.backlog().apply_ms as f64);
     });
 }
@@ -228,9 +222,9 @@ fn long_alter_delays_nobody_during_or_after_it() {
         cluster.run(5);
         cluster.set_capacity(0.0);
         let seconds = cluster.random.within(1.0..120.0) as u64;
-        assert_eq!(max(&cluster.run(seconds).delay), 0.0);
+        assert_eq!(max(&cluster.run(seconds).held), 0.0);
         cluster.set_capacity(capacity);
-        assert_eq!(max(&cluster.run(120).delay), 0.0);
+        assert_eq!(max(&cluster.run(120).held), 0.0);
     });
 }
 
@@ -239,7 +233,7 @@ fn few_large_transactions_are_limited_by_their_time() {
     for_all(OVERLOAD, |cluster, _| {
         let capacity = cluster.random.within(4.0..30.0);
         cluster.set_capacity(capacity);
-        (cluster.clients, cluster.demand) = (cluster.random.within(1.0..4.0).round(), 1.6 * capacity);
+        cluster.demand = 1.4 * capacity;
         cluster.run(90);
         let settled = cluster.run(120);
         assert_below(max(&settled.backlog), 1.5);
@@ -249,12 +243,13 @@ fn few_large_transactions_are_limited_by_their_time() {
 
 #[test]
 fn slow_replica_counts_only_where_a_failover_needs_it() {
-    for_all(0.5..0.9, |cluster, capacity| {
-        cluster.appliers[0].capacity = capacity / 3.0;
+    for_all(0.5..0.9, |cluster, _| {
+        cluster.appliers[0].capacity = cluster.demand * 0.75;
         let (start, settled) = (cluster.run(40), cluster.run(60));
-        match cluster.mechanism {
-            Mechanism::GroupDelay => assert_eq!(max(&start.delay) + max(&settled.delay), 0.0),
-            Mechanism::Hold => assert_below(max(&settled.backlog), 1.0),
+        if cluster.needs_both {
+            assert_below(max(&settled.backlog), 1.0);
+        } else {
+            assert_eq!(max(&start.held) + max(&settled.held), 0.0);
         }
     });
 }
@@ -262,7 +257,7 @@ fn slow_replica_counts_only_where_a_failover_needs_it() {
 #[test]
 fn much_slower_replica_does_not_set_the_pace_of_an_overloaded_cluster() {
     for_all(OVERLOAD, |cluster, capacity| {
-        cluster.mechanism = Mechanism::GroupDelay;
+        cluster.needs_both = false;
         cluster.appliers[0].capacity = capacity / 2.0;
         cluster.run(40);
         assert_below(0.97, mean(&cluster.run(60).rate) / capacity);
@@ -291,12 +286,44 @@ fn switchover_drains_the_backlog() {
 }
 
 #[test]
+fn only_heavy_writers_wait_and_never_for_long() {
+    let row_wait = Duration::from_secs_f64(pacing::ROW_WAIT_MAX);
+    for (rows, every_ms, expected_ms) in
+        [(1, 11, 0), (90, 1000, 0), (1, 1, 1), (500, 100, 490), (1_000_000, 100, 3000), (u64::MAX, 0, 3000)]
+    {
+        let mut pacer = Pacer::default();
+        let mut longest = Duration::ZERO;
+        for _ in 0..1000 {
+            let wait = pacer.on_commit(rows, Duration::from_millis(every_ms), row_wait);
+            pacer.on_waited(wait);
+            longest = longest.max(wait);
+        }
+        assert!(longest.as_millis().abs_diff(expected_ms) <= expected_ms / 100, "{rows} rows: {longest:?}");
+        assert_eq!(pacer.is_heavy(), expected_ms > 0, "{rows} rows");
+        assert_eq!(pacer.on_commit(rows, Duration::ZERO, Duration::ZERO), Duration::ZERO);
+    }
+}
+
+#[test]
+fn large_transactions_among_small_ones_count_by_their_size() {
+    let mut meter = Meter::default();
+    // Each second, 100 transactions arrive and 100 are applied. From the fifth on, they are about a hundred times larger.
+    let mut offset = 0;
+    for second in 0..=5 {
+        offset += if second < 5 { 0 } else { 100 * 99 * 4096 };
+        meter.observe(second * 1000, second * 100 + 200, second * 100, offset);
+    }
+    let pace = Pace::Applying { window_ms: 1000, received: 10_000, applied: 100 };
+    assert_eq!(meter.backlog(), Backlog { apply_ms: 101_000, pace });
+}
+
+#[test]
 fn jump_of_mariadb_numbers_is_no_backlog() {
     let mut meter = Meter::default();
     for (second, received, applied) in
         [(0, 10, 5), (1, 1 << 40, 6), (2, 1 << 40, 7), (3, 1 << 40, 8), (4, 3, 3)]
     {
-        meter.observe(second * 1000, received, applied);
+        meter.observe(second * 1000, received, applied, 0);
         assert_eq!(meter.backlog().apply_ms, 0);
     }
 }

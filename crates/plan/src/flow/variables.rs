@@ -45,6 +45,12 @@ impl Override {
         Override { own, from: current, to: if delay.is_zero() { own } else { throttled } }
     }
 
+    /// Returns the change from this one's values back to the operator's.
+    #[must_use]
+    pub fn undone(&self) -> Override {
+        Override { own: self.own, from: self.to, to: self.own }
+    }
+
     /// Returns the values of a server that had `current` when it executed this change.
     pub fn applied_to(&self, current: GroupCommit) -> GroupCommit {
         let set = |value: fn(GroupCommit) -> u64| {

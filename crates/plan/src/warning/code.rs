@@ -135,6 +135,8 @@ codes! {
     ReplicationAccount "replication-account" Warning;
     /// A replica applies transactions late.
     ReplicationLag "replication-lag" Warning;
+    /// Flow control cannot keep a replica's backlog within its target.
+    BacklogAboveTarget "backlog-above-target" Warning;
     /// A replica has not received many transactions.
     ReceiverLag "receiver-lag" Warning;
     /// A member's server is too old to replicate from the primary.

@@ -5,6 +5,7 @@ mod ending;
 mod exchange;
 mod kill;
 mod locks;
+mod pacing;
 mod placement;
 mod start;
 mod unlogged;
@@ -29,6 +30,7 @@ use context::{Context, Retry};
 use ending::End;
 use exchange::Outcome;
 use mysql_common::constants::CapabilityFlags;
+use pacing::Writes;
 use std::future::pending;
 use std::sync::Arc;
 use tokio::net::TcpStream;
@@ -62,6 +64,7 @@ struct Session {
     /// The other sessions of the client's host know that this one may hold a lock.
     is_lock_holder: bool,
     unlogged_writes: UnloggedWrites,
+    writes: Writes,
     account_use: Option<AccountUse>,
 }
 
@@ -88,7 +91,13 @@ pub(crate) async fn serve(
 
 impl Session {
     async fn turn(&mut self) -> Result<(), End> {
+        let replied = self.writes.replied_with_row_locks;
+        self.context.registration.signals.set_idle_with_row_locks(replied);
         let head = self.idle().await?;
+        self.context.registration.signals.set_idle_with_row_locks(None);
+        if !self.state.may_be_in_transaction() {
+            self.writes.began = Instant::now();
+        }
         if self.has_open_work() {
             self.has_stalled |= self.idle_since.elapsed() >= STALL;
         }
@@ -328,6 +337,10 @@ impl Session {
             Box::pin(self.publish_locks()).await?;
         }
         self.publish_pin();
+        let wait = self.count_writes(command, summary);
+        if !wait.is_zero() {
+            Box::pin(self.wait_for_replicas(wait)).await;
+        }
         self.client.flush().await.map_err(|_| End::ClientLeft)
     }
 

@@ -1,6 +1,7 @@
 //! Starts a session: at the first login, and again after COM_CHANGE_USER or COM_RESET_CONNECTION.
 
 use super::context::Context;
+use super::pacing::Writes;
 use super::unlogged::UnloggedWrites;
 use super::{End, Session};
 use crate::command::Command;
@@ -89,6 +90,7 @@ impl Session {
             has_stalled: false,
             is_lock_holder: false,
             unlogged_writes: UnloggedWrites::default(),
+            writes: Writes::new(),
             account_use: None,
         });
         let result = session.authenticate(server).await;

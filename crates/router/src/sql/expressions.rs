@@ -71,6 +71,8 @@ impl Statement {
                     in_targets = token.is("into") || first.is_any(&["get", "load"]);
                     expects_columns = expects_columns && !token.is_any(&["values", "value", "select", "set"]);
                     uses_tables |= previous.is("from") && !token.is("dual");
+                    self.locks_rows |= previous.is("for") && token.is_any(&["update", "share"])
+                        || previous.is("share") && token.is("mode");
                     self.calculates_found_rows |= token.is("sql_calc_found_rows");
                     if token.is("currval") || token.is("value") && previous.is("previous") {
                         self.read(leftover::SEQUENCE);

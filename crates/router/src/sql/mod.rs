@@ -123,6 +123,8 @@ pub(crate) struct Statement {
     pub(crate) may_call_function: bool,
     /// The text may change rows, definitions or accounts.
     pub(crate) changes_data: bool,
+    /// The text has a locking read.
+    pub(crate) locks_rows: bool,
     /// The text may switch `sql_log_bin` off.
     pub(crate) disables_binlog: bool,
     /// The statement adds one to the session's counters of created tables, table locks or flushes.

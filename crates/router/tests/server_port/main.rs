@@ -9,6 +9,7 @@ mod fixture;
 mod groups;
 mod logins;
 mod moves;
+mod pacing;
 mod stored_objects;
 mod transactions;
 mod upgrades;

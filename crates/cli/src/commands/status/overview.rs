@@ -173,13 +173,24 @@ fn describe_flow(flow: &FlowStatus) -> Option<String> {
     let least = if flow.stalled { "at least " } else { "" };
     let replica =
         flow.replica.as_ref().filter(|_| seconds >= 0.1).map(|id| format!(" on {id}")).unwrap_or_default();
-    let throttling = match (&flow.error, flow.delay_us) {
-        (Some(error), _) => format!(" Flow control fails: {error}"),
+    let mut text = format!("Expected failover: election + {least}{seconds:.1} s of backlog{replica}.");
+    if !flow.paced.is_empty() {
+        let accounts: Vec<_> =
+            flow.paced.iter().map(|it| format!("{} from {}", it.user, it.client)).collect();
+        text += &format!(" Flow control paces {}.", accounts.join(", "));
+    }
+    text += &match (&flow.error, flow.held_percent, flow.delay_us) {
+        (Some(error), ..) => format!(" Flow control fails: {error}"),
         _ if !flow.enabled => " Flow control is off.".to_owned(),
-        (None, 0) => String::new(),
-        (None, us) => format!(" Flow control delays commits by {:.1} ms.", us as f64 / 1000.0),
+        (None, _, 0) => String::new(),
+        // An older agent delays every commit.
+        (None, 0, us) => format!(" Flow control delays commits by {:.1} ms.", us as f64 / 1000.0),
+        (None, percent, us) => format!(
+            " Flow control delays commits by {:.1} ms, for {percent} % of the time.",
+            us as f64 / 1000.0
+        ),
     };
-    Some(format!("Expected failover: election + {least}{seconds:.1} s of backlog{replica}.{throttling}"))
+    Some(text)
 }
 
 fn row(status: &NodeStatus, member: Option<&MemberStatus>, leader: Option<&NodeStatus>) -> Row {

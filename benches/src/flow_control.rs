@@ -1,0 +1,173 @@
+//! What flow control costs the clients, against a cluster without it.
+
+mod shared_row;
+
+use crate::Arguments;
+use crate::load::{applied, server};
+use crate::page::{Page, bold_if_missed};
+use crate::samples::{Samples, format_ms};
+use crate::saturation::cluster::WORKLOAD;
+use crate::sysbench::load::{Load, Workload, prepare};
+use crate::system::{self, Kind, System};
+use anyhow::Result;
+use shared_row::{Rates, Route};
+use std::time::Duration;
+use tokio::time::sleep;
+use xenon_testkit::{LocalCluster, Options, Process, Signal};
+
+const STARVED_TIME: Duration = Duration::from_secs(30);
+/// The starved server runs for the first time, and is stopped for the second.
+const STARVED_CYCLE: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(90)];
+const READERS: Workload = Workload { name: "oltp_read_only", threads: 8, ..WORKLOAD };
+const LIGHT_WORKLOAD: Workload = Workload { threads: 2, ..WORKLOAD };
+const LIGHT_TIME: Duration = Duration::from_secs(10);
+const TARGET_MS: f64 = 1_000.0;
+
+/// A cluster with sysbench's tables.
+struct Subject {
+    cluster: LocalCluster,
+    primary: usize,
+}
+
+impl Subject {
+    async fn start(system: &System) -> Result<Subject> {
+        let cluster = system.start().await?;
+        let primary = system.primary(&cluster).await?;
+        prepare(WORKLOAD, &cluster, server(&cluster, primary)?).await?;
+        let subject = Subject { cluster, primary };
+        shared_row::prepare(&subject).await?;
+        applied(&subject.cluster, primary).await?;
+        Ok(subject)
+    }
+
+    /// Returns the transactions per second of a workload on the primary.
+    async fn throughput(&self, workload: Workload, time: Duration) -> Result<f64> {
+        let load = Load::start(workload, &self.cluster, &[server(&self.cluster, self.primary)?]).await?;
+        load.throughput(time).await
+    }
+
+    async fn with_starved_replica(&self) -> Result<f64> {
+        let replica = (self.primary + 1) % self.cluster.nodes().len();
+        let readers = Load::start(READERS, &self.cluster, &[server(&self.cluster, replica)?]).await?;
+        let mysqld = self.cluster.mysqld(replica)?;
+        let rate = tokio::select! {
+            rate = self.throughput(WORKLOAD, STARVED_TIME) => rate,
+            failure = starve(mysqld) => failure,
+        };
+        mysqld.signal(Signal::CONT)?;
+        drop(readers);
+        rate
+    }
+
+    /// Waits until the last load has left nothing behind.
+    async fn settle(&self) -> Result<()> {
+        applied(&self.cluster, self.primary).await?;
+        let is_calm = async || {
+            let flow = self.cluster.status(self.primary).await.ok()?.flow_control?;
+            (flow.delay_us == 0 && !flow.misses_target).then_some(())
+        };
+        self.cluster.wait_until(system::COMES_UP, "flow control is idle", is_calm).await.map(drop)
+    }
+}
+
+/// Returns only when a signal fails.
+async fn starve(mysqld: Process) -> Result<f64> {
+    loop {
+        for (signal, time) in [Signal::CONT, Signal::STOP].into_iter().zip(STARVED_CYCLE) {
+            mysqld.signal(signal)?;
+            sleep(time).await;
+        }
+    }
+}
+
+/// The samples of one cluster.
+#[derive(Default)]
+struct Results {
+    through_port: Rates,
+    direct: Rates,
+    starved: Samples,
+    light: Samples,
+}
+
+/// Returns the results with flow control and without it.
+async fn compare(options: &Options, arguments: &Arguments) -> Result<[Results; 2]> {
+    let options = Options { has_client_ports: true, ..options.clone() };
+    let subjects = [
+        Subject::start(&System::of(Kind::Agents, &options)).await?,
+        Subject::start(&System::without_flow_control(&options)).await?,
+    ];
+    let mut all = [Results::default(), Results::default()];
+    for case in CASES.into_iter().filter(|case| arguments.wants_part("flow-control", case)) {
+        for run in 0..arguments.saturation_runs as usize {
+            for index in [run % 2, (run + 1) % 2] {
+                let (subject, results) = (&subjects[index], &mut all[index]);
+                eprintln!("{case} on {}, flow control {}", options.base.version, ["on", "off"][index]);
+                match case {
+                    "batch-port" => results.through_port.add_run(subject, Route::Port).await?,
+                    "batch-direct" => results.direct.add_run(subject, Route::Direct).await?,
+                    "starved" => results.starved.push(subject.with_starved_replica().await?),
+                    _ => results.light.push(subject.throughput(LIGHT_WORKLOAD, LIGHT_TIME).await?),
+                }
+                subject.settle().await?;
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// The parts of this section, which `--only` accepts too.
+pub(crate) const CASES: [&str; 4] = ["light-load", "batch-port", "batch-direct", "starved"];
+
+pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
+    let mariadb = system::on_mariadb(options)?;
+    let families = [compare(options, arguments).await?, compare(&mariadb, arguments).await?];
+    page.section(
+        "What flow control costs",
+        &format!(
+            "Two clusters, one with flow control and one without, take turns in {} runs of each case. A cell gives the ratio of the\n\
+             medians, and then the rates per second with and without flow control.\n\n\
+             - **Batch job:** {}\n\
+             - **Starved replica:** one replica serves {} readers, and is stopped for {} ms of every {}. `{WORKLOAD}`\n  \
+             runs directly against the primary for {} s.\n\
+             - **Light load:** the same with {} threads for {} s, and no starved replica.",
+            arguments.saturation_runs,
+            shared_row::method(),
+            READERS.threads,
+            STARVED_CYCLE[1].as_millis(),
+            STARVED_CYCLE.iter().sum::<Duration>().as_millis(),
+            STARVED_TIME.as_secs(),
+            LIGHT_WORKLOAD.threads,
+            LIGHT_TIME.as_secs(),
+        ),
+    );
+    let row = |title: &str, target: &str, cell: &dyn Fn(&[Results; 2]) -> String| {
+        [title.to_owned(), target.to_owned()].into_iter().chain(families.iter().map(cell)).collect::<Vec<_>>()
+    };
+    let rates = |title: &str, least: Option<f64>, of: fn(&Results) -> &Samples| {
+        let target = least.map_or("–".to_owned(), |least| format!("{least:.2}"));
+        row(title, &target, &|[on, off]| {
+            let (on, off) = (of(on).median(), of(off).median());
+            bold_if_missed(format!("{:.2} ({on:.1}, {off:.1})", on / off), on / off >= least.unwrap_or(0.0))
+        })
+    };
+    let times = |title: &str, most_ms: Option<f64>, of: fn(&Results) -> &Samples| {
+        row(title, &most_ms.map_or("–".to_owned(), format_ms), &|[on, off]| {
+            let cell = format!("{}; without: {}", format_ms(of(on).median()), format_ms(of(off).median()));
+            bold_if_missed(cell, of(on).is_within(most_ms.unwrap_or(f64::MAX)))
+        })
+    };
+    let rows = [
+        rates("batch job through the port: shared row", Some(1.0), |of| &of.through_port.shared_row),
+        rates("… the job", Some(0.7), |of| &of.through_port.batch),
+        times("… backlog at the end", Some(TARGET_MS), |of| &of.through_port.final_backlog_ms),
+        times("… largest backlog in the status", None, |of| &of.through_port.largest_backlog_ms),
+        rates("batch job, direct: shared row", Some(0.5), |of| &of.direct.shared_row),
+        rates("… the job", None, |of| &of.direct.batch),
+        times("… backlog at the end", None, |of| &of.direct.final_backlog_ms),
+        rates("starved replica", Some(0.8), |of| &of.starved),
+        rates("light load", Some(0.95), |of| &of.light),
+    ];
+    let mysql = format!("MySQL {}", options.base.version);
+    page.table(&["", "target", &mysql, &format!("MariaDB {}", mariadb.base.version)], &rows);
+    Ok(())
+}
