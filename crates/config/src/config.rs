@@ -199,9 +199,9 @@ section! {
 }
 
 section! {
-    /// Throttling of commits while replicas fall behind, which keeps failovers short.
+    /// Throttling of writes while replicas fall behind, which keeps failovers short.
     FlowControl = "flow-control" {
-        /// Delay commits on the primary when its successor cannot apply them fast enough.
+        /// Slow writes down when the primary's successor cannot apply them fast enough.
         "enabled" enabled: bool = true,
         /// The longest time that a successor should need to apply its backlog, milliseconds; at least 500.
         "target" target_ms: u64 = 1000,
@@ -417,7 +417,7 @@ pub struct Config {
     pub bootstrap: Bootstrap,
     /// The account and address that nodes replicate from each other with.
     pub replication: Replication,
-    /// Throttling of commits while replicas fall behind, which keeps failovers short.
+    /// Throttling of writes while replicas fall behind, which keeps failovers short.
     #[schemars(rename = "flow-control")]
     pub flow_control: FlowControl,
     /// Ports for clients, at which the agent leads them to the primary or to a replica.

@@ -17,6 +17,10 @@ const STALL_MS: u64 = 3_000;
 /// Rates are averaged over at least this time and this number of transactions, where the history allows.
 const WINDOW_MS: u64 = 1_000;
 const WINDOW_TRANSACTIONS: u64 = 12;
+/// The applier's rate is averaged further over this time, because every checkpoint of the server halts it for a moment.
+const RATE_MS: u64 = 3_000;
+/// An average of this age says nothing about the present load.
+const RATE_MAX_AGE_MS: u64 = 10_000;
 /// MariaDB's sequence numbers jump by more than this at each term, without any transactions in between.
 const NUMBER_JUMP: u64 = 1 << 32;
 
@@ -44,7 +48,7 @@ pub enum Pace {
         window_ms: u64,
         /// The work that arrived in it. A small transaction counts as one, and a large one as many.
         received: u64,
-        /// The work that was applied in it.
+        /// The work that the applier does in that time, at its average rate.
         applied: u64,
     },
     /// The applier is stopped, blocked, delayed or busy with one long statement. Fewer writes would not help.
@@ -59,6 +63,15 @@ struct Sample {
     work: Work,
 }
 
+/// The average of the applier's rate while it was behind.
+#[derive(Debug, Clone, Copy)]
+struct Rate {
+    work_per_ms: f64,
+    /// The time that the average covers.
+    covered_ms: u64,
+    at_ms: u64,
+}
+
 /// Turns a replica's observations into its [`Backlog`].
 #[derive(Debug, Default)]
 pub struct Meter {
@@ -66,6 +79,7 @@ pub struct Meter {
     last: Option<Sample>,
     /// The recent samples that showed progress while the applier was behind.
     window: VecDeque<Sample>,
+    rate: Option<Rate>,
     /// The last time at which the applier had made progress or had nothing to do.
     progress_ms: u64,
     backlog: Backlog,
@@ -123,6 +137,7 @@ impl Meter {
         } else {
             if idle_ms >= STALL_MS {
                 self.window.clear();
+                self.rate = None;
             }
             self.progress_ms = at_ms;
             let unmeasured =
@@ -139,17 +154,26 @@ impl Meter {
         while self.window.get(1).is_some_and(is_enough) {
             self.window.pop_front();
         }
-        let from = self.window.front()?;
+        let from = *self.window.front()?;
+        let work_per_ms = self.average_rate(*self.window.back()?, now);
         let window_ms = now.at_ms - from.at_ms;
-        let received = now.work.received - from.work.received;
-        let applied = (now.work.applied - from.work.applied).max(1.0);
+        let received = (now.work.received - from.work.received).round() as u64;
+        let applied = (work_per_ms * window_ms as f64).round() as u64;
         Some(Backlog {
-            apply_ms: ((now.work.received - now.work.applied) * window_ms as f64 / applied) as u64,
-            pace: Pace::Applying {
-                window_ms,
-                received: received.round() as u64,
-                applied: applied.round() as u64,
-            },
+            apply_ms: ((now.work.received - now.work.applied) / work_per_ms) as u64,
+            pace: Pace::Applying { window_ms, received, applied },
         })
+    }
+
+    /// Adds the interval between two samples to the average, and returns that.
+    fn average_rate(&mut self, from: Sample, now: Sample) -> f64 {
+        let elapsed_ms = (now.at_ms - from.at_ms).max(1);
+        let earlier = self.rate.filter(|rate| from.at_ms < rate.at_ms + RATE_MAX_AGE_MS);
+        let earlier_ms = earlier.map_or(0, |rate| rate.covered_ms.min(RATE_MS));
+        let earlier_work = earlier.map_or(0.0, |rate| rate.work_per_ms * earlier_ms as f64);
+        let covered_ms = earlier_ms + elapsed_ms;
+        let work_per_ms = (earlier_work + now.work.applied - from.work.applied) / covered_ms as f64;
+        self.rate = Some(Rate { work_per_ms, covered_ms, at_ms: now.at_ms });
+        work_per_ms
     }
 }
