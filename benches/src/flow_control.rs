@@ -20,7 +20,9 @@ const STARVED_TIME: Duration = Duration::from_secs(30);
 const STARVED_CYCLE: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(90)];
 const READERS: Workload = Workload { name: "oltp_read_only", threads: 8, ..WORKLOAD };
 const LIGHT_WORKLOAD: Workload = Workload { threads: 2, ..WORKLOAD };
-const LIGHT_TIME: Duration = Duration::from_secs(10);
+/// The light load runs in more and shorter rounds, because the speed of a shared machine drifts by more than its target.
+const LIGHT_ROUNDS_PER_RUN: usize = 6;
+const LIGHT_TIME: Duration = Duration::from_secs(2);
 const TARGET_MS: f64 = 1_000.0;
 
 /// A cluster with sysbench's tables.
@@ -97,16 +99,22 @@ async fn compare(options: &Options, arguments: &Arguments) -> Result<[Results; 2
         Subject::start(&System::without_flow_control(&options)).await?,
     ];
     let mut all = [Results::default(), Results::default()];
-    for case in CASES.into_iter().filter(|case| arguments.wants_part("flow-control", case)) {
-        for run in 0..arguments.saturation_runs as usize {
+    for case in Case::ALL.into_iter().filter(|case| arguments.wants_part("flow-control", case.name())) {
+        let rounds_per_run = if case == Case::Light { LIGHT_ROUNDS_PER_RUN } else { 1 };
+        for run in 0..arguments.saturation_runs as usize * rounds_per_run {
             for index in [run % 2, (run + 1) % 2] {
                 let (subject, results) = (&subjects[index], &mut all[index]);
-                eprintln!("{case} on {}, flow control {}", options.base.version, ["on", "off"][index]);
+                eprintln!(
+                    "{} on {}, flow control {}",
+                    case.name(),
+                    options.base.version,
+                    ["on", "off"][index]
+                );
                 match case {
-                    "batch-port" => results.through_port.add_run(subject, Route::Port).await?,
-                    "batch-direct" => results.direct.add_run(subject, Route::Direct).await?,
-                    "starved" => results.starved.push(subject.with_starved_replica().await?),
-                    _ => results.light.push(subject.throughput(LIGHT_WORKLOAD, LIGHT_TIME).await?),
+                    Case::BatchThroughPort => results.through_port.add_run(subject, Route::Port).await?,
+                    Case::BatchDirect => results.direct.add_run(subject, Route::Direct).await?,
+                    Case::Starved => results.starved.push(subject.with_starved_replica().await?),
+                    Case::Light => results.light.push(subject.throughput(LIGHT_WORKLOAD, LIGHT_TIME).await?),
                 }
                 subject.settle().await?;
             }
@@ -115,8 +123,27 @@ async fn compare(options: &Options, arguments: &Arguments) -> Result<[Results; 2
     Ok(all)
 }
 
-/// The parts of this section, which `--only` accepts too.
-pub(crate) const CASES: [&str; 4] = ["light-load", "batch-port", "batch-direct", "starved"];
+/// A part of this section, which `--only` accepts too.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Case {
+    Light,
+    BatchThroughPort,
+    BatchDirect,
+    Starved,
+}
+
+impl Case {
+    pub(crate) const ALL: [Case; 4] = [Case::Light, Case::BatchThroughPort, Case::BatchDirect, Case::Starved];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Case::Light => "light-load",
+            Case::BatchThroughPort => "batch-port",
+            Case::BatchDirect => "batch-direct",
+            Case::Starved => "starved",
+        }
+    }
+}
 
 pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
     let mariadb = system::on_mariadb(options)?;
@@ -129,7 +156,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
              - **Batch job:** {}\n\
              - **Starved replica:** one replica serves {} readers, and is stopped for {} ms of every {}. `{WORKLOAD}`\n  \
              runs directly against the primary for {} s.\n\
-             - **Light load:** the same with {} threads for {} s, and no starved replica.",
+             - **Light load:** the same with {} threads and no starved replica, in {LIGHT_ROUNDS_PER_RUN} rounds of {} s for each run.",
             arguments.saturation_runs,
             shared_row::method(),
             READERS.threads,

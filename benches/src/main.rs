@@ -110,7 +110,7 @@ fn section_of(name: &str) -> &str {
         "idle" => "growth",
         "busy" | "slow-disk" | "distance" => "pressure",
         "rewind" => "rejoin",
-        name if flow_control::CASES.contains(&name) => "flow-control",
+        name if flow_control::Case::ALL.iter().any(|case| case.name() == name) => "flow-control",
         name => name,
     }
 }

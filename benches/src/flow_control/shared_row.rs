@@ -18,7 +18,7 @@ const SHARED_ROW_CLIENTS: usize = 8;
 const SHARED_ROW_INTERVAL: Duration = Duration::from_millis(50);
 /// The job runs alone for the first time, and beside the other clients for the second.
 const LEAD: Duration = Duration::from_secs(10);
-const MEASURED: Duration = Duration::from_secs(20);
+const SHARED_ROW_TIME: Duration = Duration::from_secs(20);
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy)]
@@ -46,7 +46,7 @@ pub(super) fn method() -> String {
          The backlog at the end is the time that both replicas need after the last commit.",
         LEAD.as_secs(),
         SHARED_ROW_INTERVAL.as_millis(),
-        MEASURED.as_secs(),
+        SHARED_ROW_TIME.as_secs(),
     )
 }
 
@@ -68,11 +68,11 @@ impl Rates {
             connections.push(connect(cluster, &address).await?);
         }
         let from = Instant::now() + LEAD;
-        let until = from + MEASURED;
+        let until = from + SHARED_ROW_TIME;
         let shared_row: JoinSet<_> =
             connections.split_off(BATCH_CLIENTS).into_iter().map(|it| increment(it, from, until)).collect();
         let batch: JoinSet<_> =
-            connections.into_iter().zip(1..).map(|(it, table)| update(it, table, from, until)).collect();
+            connections.into_iter().zip(1..).map(|(it, table)| update(it, table, until)).collect();
         sleep_until(from).await;
         let mut backlogs_ms = Vec::new();
         while Instant::now() < until {
@@ -81,8 +81,8 @@ impl Rates {
             backlogs_ms.extend(flow.and_then(|flow| flow.expected_failover_ms));
             sleep(STATUS_INTERVAL.min(until - Instant::now())).await;
         }
-        let shared_row = rate(shared_row).await?;
-        let batch = rate(batch).await?;
+        let shared_row = rate(shared_row, SHARED_ROW_TIME).await?;
+        let batch = rate(batch, LEAD + SHARED_ROW_TIME).await?;
         let ended = Instant::now();
         applied(cluster, *primary).await?;
         let final_ms = ended.elapsed().as_secs_f64() * 1e3;
@@ -97,13 +97,13 @@ impl Rates {
     }
 }
 
-async fn rate(clients: JoinSet<Result<u32>>) -> Result<f64> {
+async fn rate(clients: JoinSet<Result<u32>>, time: Duration) -> Result<f64> {
     let commits: u32 = timeout(ANSWER_TIMEOUT, clients.join_all()).await?.into_iter().sum::<Result<_>>()?;
-    Ok(f64::from(commits) / MEASURED.as_secs_f64())
+    Ok(f64::from(commits) / time.as_secs_f64())
 }
 
-/// Returns the number of commits between `from` and `until`.
-async fn update(mut connection: Conn, table: usize, from: Instant, until: Instant) -> Result<u32> {
+/// Returns the number of commits before `until`.
+async fn update(mut connection: Conn, table: usize, until: Instant) -> Result<u32> {
     let mut commits = 0;
     for first in (1..TABLE_ROWS).step_by(BATCH_ROWS).cycle() {
         let last = first + BATCH_ROWS - 1;
@@ -113,7 +113,7 @@ async fn update(mut connection: Conn, table: usize, from: Instant, until: Instan
         if Instant::now() >= until {
             break;
         }
-        commits += u32::from(Instant::now() >= from);
+        commits += 1;
     }
     Ok(commits)
 }

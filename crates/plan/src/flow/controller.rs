@@ -18,15 +18,15 @@ const SETPOINT: f64 = 0.5;
 const RATE_MIN: f64 = 0.5;
 /// The floor for holds, which slow every client and therefore need not remove a backlog quickly.
 const HELD_RATE_MIN: f64 = 0.8;
-/// The share of a rate's error that is corrected in one measurement window. The effect takes about as long to show.
-const GAIN: f64 = 0.6;
+/// A hold also frees processor time and disks for replicas on shared hardware, so its steps are smaller.
+const HOLD_GAIN: f64 = 0.6;
 /// A deviation from the setpoint is corrected over this many measurement windows.
-const HORIZON: f64 = 4.0;
+const HORIZON: f64 = 5.0;
 /// Rates from a shorter window are ignored, because one hiccup of the applier distorts them.
 const EVIDENCE_MS: u64 = 800;
 /// While the replica keeps up, the write rate may grow by this share per second. The share grows by the second value for
 /// each second in which the replica is not busy.
-const RELEASE_RATE: f64 = 0.06;
+const RELEASE_RATE: f64 = 0.12;
 const RELEASE_GROWTH: f64 = 0.15;
 /// A replica with this backlog is busy, even if it keeps up.
 const BUSY_MS: u64 = 100;
@@ -133,15 +133,16 @@ impl Controller {
                 let load = received as f64 / applied.max(1) as f64;
                 let allowed = goal.allowed_rate(backlog.apply_ms, window);
                 // The error is linear, so that windows with more and with fewer large transactions cancel out.
-                let weight = GAIN * (elapsed / window).min(0.5);
-                let factor_for = |allowed: f64| 1.0 + weight * ((load / allowed).min(4.0) - 1.0);
-                let hold_factor = factor_for(allowed.max(goal.held_rate_min()));
+                let weight = (elapsed / window).min(0.5);
+                let factor_for =
+                    |allowed: f64, gain: f64| 1.0 + gain * weight * ((load / allowed).min(4.0) - 1.0);
+                let hold_factor = factor_for(allowed.max(goal.held_rate_min()), HOLD_GAIN);
                 let is_at_limit = self.row_wait >= ROW_WAIT_MAX;
                 if self.held > 0.0 || is_at_limit && hold_factor > 1.0 {
                     self.adjust_hold(hold_factor, goal);
                 } else if self.is_throttling() || allowed < 1.0 {
                     // A burst that stays below the setpoint costs nothing.
-                    self.adjust_wait(factor_for(allowed), peak_rate);
+                    self.adjust_wait(factor_for(allowed, 1.0), peak_rate);
                 }
                 if goal != Goal::Drain && self.held >= SHARE_MAX {
                     self.futility.on_at_limit(now_ms, (load - 1.0) * elapsed);
