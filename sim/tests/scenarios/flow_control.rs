@@ -149,9 +149,7 @@ fn starved_mariadb_replica_is_named_and_does_not_slow_the_cluster() {
         assert!(period.counter > 0.85 * alone && period.holding < 0.3, "{alone} alone, {period:?}");
         let findings = status(cluster, leader).findings;
         let name = status(cluster, starved).id.to_string();
-        assert!(
-            findings.iter().any(|it| it.code == Code::BacklogAboveTarget && it.message.starts_with(&name))
-        );
+        assert!(findings.iter().any(|it| it.code == Code::BacklogAboveTarget && it.message.contains(&name)));
 
         cluster.run_until("the finding ends", 60 * SECOND, |it| !flow(it, leader).misses_target);
         cluster.run_for(4 * SECOND);

@@ -65,7 +65,9 @@ impl MysqlClient {
             time.as_secs_f64()
         );
         let mut link = self.open(Purpose::Reading, until).await?;
-        let outcome = link.run("taking the backup lock", sql, until).await;
+        let what =
+            "taking the backup lock, which a backup, LOCK TABLES or a long non-transactional write can block";
+        let outcome = link.run(what, sql, until).await;
         link.close();
         outcome
     }

@@ -72,7 +72,7 @@ impl Leading {
         let begins =
             |last: &mut Option<Instant>| last.replace(cx.now).is_none_or(|at| cx.now > at + EVENT_INTERVAL);
         let paced = self.ports.paced();
-        if !paced.is_empty() && begins(&mut self.paced_at) {
+        if self.controller.is_throttling() && !paced.is_empty() && begins(&mut self.paced_at) {
             let describe = |it: &PacedAccount| format!("{} from {}", printable(&it.user), it.client);
             let accounts: Vec<_> = paced.iter().map(describe).collect();
             out.log(EventKind::Mysqld, format!("flow control paces {}: {cause}", accounts.join(", ")));
@@ -128,13 +128,19 @@ impl Leading {
 
     pub(super) fn warning(&self) -> Option<Warning> {
         let (replica, _) = self.needed.as_ref()?;
-        self.controller.misses_target().then(|| {
-            Code::BacklogAboveTarget.warning(format!(
-                "{replica} applies transactions too slowly, so a failover would wait for its backlog. Flow control \
-                 cannot reduce that without harming the clients. Give that server more processor time or faster disks, \
-                 take readers off it, or connect batch jobs through a client port"
-            ))
-        })
+        if !self.controller.misses_target() {
+            return None;
+        }
+        let reaction = if self.controller.is_throttling() {
+            "Flow control slows the clients as much as it may"
+        } else {
+            "Flow control does not slow the clients at present"
+        };
+        Some(Code::BacklogAboveTarget.warning(format!(
+            "the replica {replica} applies transactions too slowly, so a failover would wait for its backlog. \
+             {reaction}. If the backlog does not shrink, give that server more processor time or faster disks, take \
+             readers off it, or connect batch jobs through a client port"
+        )))
     }
 }
 
