@@ -254,7 +254,8 @@ story('the primary shows the expected failover time and the throttling', async (
 story('the primary names the paced accounts as text', async (t) => {
   const scene = healthy();
   const paced = [{ user: '<b>batch</b>', client: '10.0.0.9' }];
-  scene.cluster.nodes[0].status.flow_control = { enabled: true, delay_us: 100_000, held_percent: 20, paced };
+  const flow = { enabled: true, target_ms: 1000, stalled: false, delay_us: 100_000, held_percent: 20, paced };
+  scene.cluster.nodes[0].status.flow_control = flow;
   const { page } = await shown(t, scene);
   await card(page, ids()[0]).getByText('<b>batch</b> from 10.0.0.9').waitFor();
   await card(page, ids()[0]).getByText('commits are held 20 % of the time').waitFor();
