@@ -97,7 +97,9 @@ impl Stage {
         let (host, port) = address.rsplit_once(':').context("host and port")?;
         let mut command = Command::new(name);
         command.args(["--defaults-file", "/dev/null", "--host", host, "--port", port]);
-        command.args(["--user", USER, "--password", &self.account().password]).args(arguments);
+        command.args(["--user", USER]).args(arguments);
+        // Other tests search the arguments of all processes for this password.
+        command.env("MYSQL_PWD", self.account().password);
         let output = command.stdin(Stdio::null()).kill_on_drop(true).output();
         Ok(timeout(HEALS, output).await.with_context(|| format!("{name} does not exit"))??)
     }
