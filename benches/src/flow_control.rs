@@ -1,4 +1,4 @@
-//! What flow control costs the clients, against a cluster without it.
+//! Measures the cost of flow control to clients, against a cluster without it.
 
 mod shared_row;
 
