@@ -91,32 +91,43 @@ struct Results {
     light: Samples,
 }
 
+impl Results {
+    async fn add_round(&mut self, subject: &Subject, case: Case) -> Result<()> {
+        match case {
+            Case::BatchThroughPort => self.through_port.add_run(subject, Route::Port).await?,
+            Case::BatchDirect => self.direct.add_run(subject, Route::Direct).await?,
+            Case::Starved => self.starved.push(subject.with_starved_replica().await?),
+            Case::Light => {
+                let rate = subject.throughput(LIGHT_WORKLOAD, LIGHT_TIME).await?;
+                eprintln!("  {rate:.0} transactions/s");
+                self.light.push(rate);
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Returns the results with flow control and without it.
 async fn compare(options: &Options, arguments: &Arguments) -> Result<[Results; 2]> {
     let options = Options { has_client_ports: true, ..options.clone() };
-    let subjects = [
-        Subject::start(&System::of(Kind::Agents, &options)).await?,
-        Subject::start(&System::without_flow_control(&options)).await?,
-    ];
+    let systems = [System::of(Kind::Agents, &options), System::without_flow_control(&options)];
+    let cases = Case::ALL.into_iter().filter(|case| arguments.wants_part("flow-control", case.name()));
+    let cases: Vec<_> = cases.collect();
     let mut all = [Results::default(), Results::default()];
-    for case in Case::ALL.into_iter().filter(|case| arguments.wants_part("flow-control", case.name())) {
-        let rounds_per_run = if case == Case::Light { LIGHT_ROUNDS_PER_RUN } else { 1 };
-        for run in 0..arguments.saturation_runs as usize * rounds_per_run {
-            for index in [run % 2, (run + 1) % 2] {
-                let (subject, results) = (&subjects[index], &mut all[index]);
-                eprintln!(
-                    "{} on {}, flow control {}",
-                    case.name(),
-                    options.base.version,
-                    ["on", "off"][index]
-                );
-                match case {
-                    Case::BatchThroughPort => results.through_port.add_run(subject, Route::Port).await?,
-                    Case::BatchDirect => results.direct.add_run(subject, Route::Direct).await?,
-                    Case::Starved => results.starved.push(subject.with_starved_replica().await?),
-                    Case::Light => results.light.push(subject.throughput(LIGHT_WORKLOAD, LIGHT_TIME).await?),
+    for run in 0..arguments.saturation_runs as usize {
+        // Each run has new clusters, so that an accidental difference between two of them does not affect all runs.
+        let mut subjects = Vec::new();
+        for index in [run % 2, (run + 1) % 2] {
+            subjects.push((index, Subject::start(&systems[index]).await?));
+        }
+        for &case in &cases {
+            let rounds = if case == Case::Light { LIGHT_ROUNDS_PER_RUN } else { 1 };
+            for round in 0..rounds {
+                for (index, subject) in [&subjects[round % 2], &subjects[(round + 1) % 2]] {
+                    eprintln!("{} on {}: {}", case.name(), options.base.version, systems[*index].name);
+                    all[*index].add_round(subject, case).await?;
+                    subject.settle().await?;
                 }
-                subject.settle().await?;
             }
         }
     }
@@ -151,7 +162,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     page.section(
         "What flow control costs",
         &format!(
-            "Two clusters, one with flow control and one without, take turns in {} runs of each case. A cell gives the ratio of the\n\
+            "Two clusters, one with flow control and one without, take turns in each case. Each of {} runs has new clusters. A cell gives the ratio of the\n\
              medians, and then the rates per second with and without flow control.\n\n\
              - **Batch job:** {}\n\
              - **Starved replica:** one replica serves {} readers, and is stopped for {} ms of every {}. `{WORKLOAD}`\n  \

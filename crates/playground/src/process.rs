@@ -11,6 +11,9 @@ use std::time::{Duration, Instant};
 pub use rustix::process::Signal;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// A thread that waits for a stalled disk stops only when that call returns.
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+const STOP_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// A process, identified by PID and start time to guard against PID reuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,7 +68,7 @@ impl Process {
         Stat::read(self.pid).is_some_and(|stat| stat.start_ticks == self.start_ticks && !stat.has_ended())
     }
 
-    /// Sends a signal, unless the PID has been reused.
+    /// Sends a signal, unless the PID has been reused. `SIGSTOP` has taken effect on return.
     ///
     /// # Errors
     /// The process has exited (`NotFound`) or belongs to another user.
@@ -78,7 +81,26 @@ impl Process {
             return Err(gone());
         }
         pidfd_send_signal(&handle, signal)?;
+        if signal == Signal::STOP {
+            self.wait_stopped();
+        }
         Ok(())
+    }
+
+    /// The kernel gives the signal to one thread. Until that thread gets a core, the others continue to serve requests.
+    fn wait_stopped(&self) {
+        let until = Instant::now() + STOP_TIMEOUT;
+        while self.has_running_thread() && Instant::now() < until {
+            std::thread::sleep(STOP_POLL_INTERVAL);
+        }
+    }
+
+    fn has_running_thread(&self) -> bool {
+        let Ok(threads) = std::fs::read_dir(format!("/proc/{}/task", self.pid)) else { return false };
+        threads
+            .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok())
+            .filter_map(|thread| Stat::read_file(&format!("/proc/{}/task/{thread}/stat", self.pid)))
+            .any(|stat| !stat.is_stopped() && !stat.has_ended())
     }
 
     /// Waits up to `timeout`, and returns whether the process has exited.
@@ -106,7 +128,11 @@ pub(crate) struct Stat {
 
 impl Stat {
     pub(crate) fn read(pid: i32) -> Option<Self> {
-        let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        Self::read_file(&format!("/proc/{pid}/stat"))
+    }
+
+    fn read_file(path: &str) -> Option<Self> {
+        let text = std::fs::read_to_string(path).ok()?;
         // The name in parentheses may hold anything, parentheses too.
         let (before, rest) = text.rsplit_once(')')?;
         let name = before.split_once('(')?.1.to_owned();
@@ -116,6 +142,10 @@ impl Stat {
         let group = fields.next()?.parse().ok()?;
         let start_ticks = fields.nth(16)?.parse().ok()?;
         Some(Self { name, state, parent, group, start_ticks })
+    }
+
+    fn is_stopped(&self) -> bool {
+        matches!(self.state, b'T' | b't')
     }
 
     pub(crate) fn has_ended(&self) -> bool {
@@ -142,6 +172,21 @@ fn has_argument(pid: i32, programs: &[&str], argument: &OsStr) -> bool {
 mod tests {
     use super::*;
     use std::process::Command;
+
+    #[test]
+    fn a_process_has_stopped_when_the_signal_returns() {
+        let mut child = Command::new("sleep").arg("86399.5").spawn().expect("sleep runs");
+        let process = Process::of(i32::try_from(child.id()).expect("pid")).expect("process");
+        let stops = |_: &u32| {
+            process.signal(Signal::CONT).expect("continue");
+            process.signal(Signal::STOP).expect("stop");
+            Stat::read(process.pid).expect("stat").is_stopped()
+        };
+        let stopped = (0..500).filter(stops).count();
+        child.kill().expect("kill");
+        child.wait().expect("reaped");
+        assert_eq!(stopped, 500);
+    }
 
     #[test]
     fn finds_and_kills_a_process_by_argument() {
