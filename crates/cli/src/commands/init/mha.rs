@@ -125,10 +125,10 @@ impl Import {
     }
 
     fn password(&mut self, entry: &Entry, text: String) -> Secret {
-        if text.starts_with(['"', '\'']) || text.contains(char::is_whitespace) {
+        if text.ends_with(['"', '\'']) || text.contains(char::is_whitespace) {
             self.warn(
                 entry,
-                "is taken literally, as MHA takes it, including quotes and anything after a space",
+                "is taken literally, including a final quote and anything after a space; check that it is the account's",
             );
         }
         Secret::from(text)

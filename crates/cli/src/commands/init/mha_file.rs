@@ -64,9 +64,9 @@ pub(super) fn read(path: &Path) -> Outcome<Vec<Entry>> {
             .ok_or_else(|| expected("key=value, a [section] or a # comment"))?;
         let section = section.clone().ok_or_else(|| expected("[server default] before the first setting"))?;
         let key = key.trim().to_lowercase();
-        // MHA takes quotes and # literally, and a password may contain them.
+        // MHA removes the quotes around a value, but takes # literally, and a password may contain it.
         let value = match key.ends_with("password") {
-            true => value.trim(),
+            true => unquoted_password(value.trim()),
             false => unquoted(before_comment(value, |rest| rest.starts_with('#')).trim()),
         };
         entries.push(Entry { section, key, value: value.to_owned(), place });
@@ -81,7 +81,27 @@ fn before_comment(text: &str, is_comment: impl Fn(&str) -> bool) -> &str {
     found.map_or(text, |(at, _)| &text[..at])
 }
 
+/// Keeps quotes inside the value, as `parse_server` in MHA's Config.pm does.
+fn unquoted_password(value: &str) -> &str {
+    let inner = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
+    inner('"').or_else(|| inner('\'')).unwrap_or(value)
+}
+
 fn unquoted(value: &str) -> &str {
     let inner = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote).filter(|it| !it.contains(quote));
     inner('"').or_else(|| inner('\'')).unwrap_or(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_loses_only_the_quotes_around_it() {
+        for (value, expected) in
+            [("\"secret\"", "secret"), ("'it's #1'", "it's #1"), ("a\"b", "a\"b"), ("\"", "\"")]
+        {
+            assert_eq!(unquoted_password(value), expected);
+        }
+    }
 }
