@@ -125,6 +125,19 @@ fn a_server_is_restarted_though_nobody_waits_for_it() {
 }
 
 #[test]
+fn a_shutdown_right_after_the_handover_is_clean() {
+    of_three(|cluster, leader| {
+        cluster.run_for(5 * SECOND);
+        ask(cluster, leader, Request::HandOver { target: None });
+        another_serves(cluster, leader, 10 * SECOND);
+        maintain(cluster, leader, 60 * SECOND);
+        ask(cluster, leader, Request::MysqlShutdown);
+        cluster.run_until("mysqld has ended", 20 * SECOND, |it| !status(it, leader).mysqld.running);
+        assert_eq!(cluster.logged(leader, "would acknowledge its waiting commits"), 0);
+    });
+}
+
+#[test]
 fn a_pause_ends_at_its_time_while_a_leader_serves() {
     of_three(|cluster, leader| {
         let paused = |cluster: &Scenario, node| {

@@ -50,6 +50,15 @@ impl Server {
             Reply::done("mysqld does not run; the monitor is off, so it stays down")
         } else if cx.core.state() == State::Leader {
             return Some((Ask::HandOver { target: None }, ReplyTo::Shutdown(caller)));
+        } else if !self.local.sessions_killed
+            && self.observed().is_some()
+            && cx.core.state() != State::Stopped
+        {
+            // A former primary that shuts down before its sessions have ended would be killed (D2).
+            self.local.shutdown_after_handover = true;
+            Reply::done(
+                "the former primary's sessions are ended; then mysqld shuts down and stays down until: xenoncli mysql start",
+            )
         } else {
             self.terminate_mysqld(out)
         };
@@ -98,6 +107,14 @@ impl Server {
         if self.local.sessions_killed && self.local.op.is_none() {
             self.local.restart = Some(Restart::ShutsDown);
             out.act(Action::TerminateMysqld { pid });
+        } else if self.local.access_denied && !self.local.sessions_killed {
+            // D2: the agent cannot end the sessions, and a clean shutdown would acknowledge their waiting commits.
+            self.local.restart = Some(Restart::ShutsDown);
+            out.log(
+                EventKind::Mysqld,
+                "mysqld is killed for the restart: it refuses this agent, and may be open",
+            );
+            out.act(Action::KillMysqld { pid });
         }
     }
 
