@@ -212,6 +212,10 @@ pub(crate) async fn once(
     // Vary the fault's timing relative to inserts, heartbeats and probes.
     tokio::time::sleep(SETTLE_TIME + Duration::from_micros(rand::random_range(0..250_000))).await;
 
+    if matches!(fault, Fault::Hung | Fault::HostLost) {
+        // Timers detect these faults. At a fixed time after the start, each agent would meet the same phase in every run.
+        tokio::time::sleep(Duration::from_secs(1).mul_f64(rand::random())).await;
+    }
     let begun = match system.kind {
         Kind::Group if fault.is_planned() => set_as_primary(cluster, leader, None).await?,
         _ => strike(fault, cluster, leader).await?,
