@@ -1,6 +1,7 @@
 //! Searches a cluster's files and processes for leaked secrets.
 
 use anyhow::{Result, bail, ensure};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use xenon_testkit::{LocalCluster, STATE_FILE};
 
@@ -33,7 +34,10 @@ pub fn check_no_leaks(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> 
     ensure!(secrets.iter().all(|(_, secret)| secret.len() > 15), "a secret that stands everywhere");
     let mut kept: Vec<_> = vec![cluster.dir().join(STATE_FILE)];
     for node in cluster.nodes() {
-        kept.extend([node.config(), node.admin_login(), node.app_login()]);
+        let keyring = node.meta().join("credentials.json");
+        let is_shared = keyring.metadata().is_ok_and(|file| file.mode() & 0o077 != 0);
+        ensure!(!is_shared, "other users may read {}", keyring.display());
+        kept.extend([node.config(), node.admin_login(), node.app_login(), keyring]);
     }
     let mut dirs = vec![cluster.dir().to_owned()];
     let mut looked = 0;

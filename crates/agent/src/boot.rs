@@ -11,14 +11,14 @@ use crate::io::process::{self, Process};
 use crate::io::rebuild::{self, Rebuild};
 use crate::io::{Context, Io, backup, copy, observer};
 use crate::port::{Listener, Port};
-use crate::reload::{self, Reloader};
+use crate::reload::{self, Identities, Reloader};
 use crate::signals::Signals;
 use crate::storage::event_files::EventStore;
 use crate::storage::events::{Events, unix_ms};
 use crate::storage::notes::{self, Notes};
 use crate::storage::record::Store;
 use crate::supervisor::Supervisor;
-use crate::{clients, http, legacy, peers, webhook};
+use crate::{clients, credentials, http, legacy, peers, webhook};
 use anyhow::{anyhow, ensure};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -28,12 +28,13 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use xenon_api::EventKind;
 use xenon_channel::{Client, ClientOptions, Identity};
-use xenon_config::{Config, Endpoint};
+use xenon_config::{Config, Credential, Endpoint, Keyring};
 use xenon_election::{NodeId, Record, Rules};
 use xenon_host::boot_id;
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
 use xenon_mysqld::{Defaults, Mysqld, Rewind};
 use xenon_node::{Node, SavedRebuild, Start, StateFile, is_primary_of};
+use xenon_plan::observation::ChannelPassword;
 
 /// Inputs that may wait for the node.
 const INPUT_QUEUE_CAPACITY: usize = 1024;
@@ -43,14 +44,16 @@ const FIRST_OBSERVATION_TIMEOUT: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Loads the agent's TLS identity, with an optional warning about its secret.
-fn identity(config: &Config) -> anyhow::Result<(Identity, Option<&'static str>)> {
+fn identity(config: &Config, keyring: &Keyring) -> anyhow::Result<(Identity, Option<&'static str>)> {
     let name = config.server.endpoint.to_string();
     let server = &config.server;
     if let (Some(ca), Some(cert), Some(key)) = (&server.tls_ca, &server.tls_cert, &server.tls_key) {
         return Ok((Identity::from_files(ca, cert, key, &name)?, None));
     }
     let secret = config.cluster_secret().map_err(|_| anyhow!("server.secret-file could not be read"))?;
-    Ok((Identity::from_secret(&secret.bytes, &name)?, secret.warning()))
+    let key =
+        keyring.keys.get(&Credential::ClusterSecret).ok_or_else(|| anyhow!("server.secret is missing"))?;
+    Ok((credentials::identity(key, &key.in_use, &name)?, secret.warning()))
 }
 
 /// Validates the inputs of [`run`] without side effects, and returns the warnings.
@@ -58,9 +61,13 @@ fn identity(config: &Config) -> anyhow::Result<(Identity, Option<&'static str>)>
 /// # Errors
 /// Fails if the agent could not start.
 pub(crate) fn check(config: &Config) -> anyhow::Result<Vec<String>> {
-    let (_, warning) = identity(config)?;
+    let keyring = Keyring::new(config);
+    let (_, warning) = identity(config, &keyring)?;
+    let public = keyring.public_secret(config);
+    let public =
+        public.map(|origin| format!("the cluster secret is {origin}, so no new cluster is formed with it"));
     let clients = clients::check(config).err().map(|error| clients::unavailable_warning(&error));
-    let remarks = warning.map(str::to_owned).into_iter().chain(http::check(config)).chain(clients);
+    let remarks = public.or(warning.map(str::to_owned)).into_iter().chain(http::check(config)).chain(clients);
     Ok(remarks.chain(relative_meta_dir(config)).collect())
 }
 
@@ -94,15 +101,18 @@ pub(crate) fn relative_meta_dir(config: &Config) -> Option<String> {
     ))
 }
 
-pub(crate) fn mysql_client(config: &Config) -> MysqlClient {
-    MysqlClient::new(MysqlClientOptions {
+pub(crate) fn mysql_client(config: &Config, keyring: &Keyring) -> MysqlClient {
+    let client = MysqlClient::new(MysqlClientOptions {
         host: config.mysql.host.clone(),
         port: config.mysql.port,
         socket: config.mysql.socket.clone(),
         user: config.mysql.admin.clone(),
         password: config.mysql.passwd.expose().into(),
         connect_deadline: CONNECT_TIMEOUT,
-    })
+    });
+    client.passwords().set_candidates(credentials::passwords(keyring, Credential::AgentPassword));
+    client.passwords().set_channel(ChannelPassword::Unverified);
+    client
 }
 
 /// Runs the agent until a signal ends it.
@@ -110,7 +120,8 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let config = Arc::new(config);
     let dir = &config.raft.meta_datadir;
     let id = NodeId::new(config.server.endpoint.to_string());
-    let (identity, warning) = identity(&config)?;
+    let keyring = credentials::load(&config);
+    let (identity, warning) = identity(&config, &keyring)?;
     for warning in warning.map(str::to_owned).into_iter().chain(relative_meta_dir(&config)) {
         tracing::warn!("{warning}");
     }
@@ -127,7 +138,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let reloader = Reloader::start(events.clone())?;
     webhook::start(&config, inputs.clone(), &events, &reloader);
     let times = config.timers();
-    let mysql_client = mysql_client(&config);
+    let mysql_client = mysql_client(&config, &keyring);
     mysql_client.set_cluster(record.config.as_ref().map(|config| config.cluster));
 
     let signals = Signals::hold()?;
@@ -154,10 +165,11 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let api_client = Client::with_book(identity.clone(), options, client.book().clone());
     let (handler_inputs, book) = (inputs.clone(), client.book().clone());
     let handler = move |incoming| peers::handle(incoming, handler_inputs.clone(), book.clone());
+    let identities = Identities::new(&reloader, &config, identity, [client.clone(), api_client.clone()]);
     let listener = Listener {
         endpoint: config.server.endpoint.clone(),
         bind_address: config.server.bind_address,
-        identity: reload::identity(&reloader, &config, identity, [client.clone(), api_client.clone()]),
+        identity: identities.subscribe(),
         handler: Arc::new(handler),
     };
     let port = Port::open(listener, &id, &record, &events).await?;
@@ -169,12 +181,14 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let context = Arc::new(Context::new(
         Arc::clone(&config),
         path.to_owned(),
+        keyring,
         mysql_client.clone(),
         client,
         events.clone(),
         inputs.clone(),
     ));
     let discovery = Discovery::start(&context, &record);
+    credentials::start(&context, identities, &reloader);
     reload::store_credentials(&reloader, &context);
     reload::server_certificate(&reloader, &context);
     let mut process = Process::default();
@@ -185,7 +199,14 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         observer::spawn(mysql_client, process.subscribe(), times, inputs.clone())?
     };
     let (left, dead, rebuild) = load_previous_state(dir, &events).await;
-    let http = http::start(&config, inputs.clone(), api_client, events.clone(), &reloader);
+    let http = http::start(
+        &config,
+        context.credentials.subscribe(),
+        inputs.clone(),
+        api_client,
+        events.clone(),
+        &reloader,
+    );
     // A bad certificate for the client ports must not stop the agent from managing its server.
     let clients = clients::start(&context, &events, &reloader).unwrap_or_else(|error| {
         events.push(EventKind::Warning, clients::unavailable_warning(&error));

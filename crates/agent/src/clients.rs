@@ -3,7 +3,7 @@
 
 use crate::http::bind;
 use crate::io::Context;
-use crate::io::sessions::{Members, agent_account};
+use crate::io::sessions::Members;
 use crate::reload::Reloader;
 use crate::storage::events::Events;
 use anyhow::Context as _;
@@ -63,7 +63,7 @@ fn options(config: &Config) -> anyhow::Result<Options> {
         tls: Some(tls),
         proxy_protocol: client.proxy_protocol,
         allow_node_accounts: client.allow_node_accounts,
-        agent_account: Some(agent_account(config)),
+        agent_account: None,
         peers: None,
     })
 }
@@ -88,7 +88,9 @@ pub(crate) fn start(
     let (members, ids) = watch::channel(Vec::new());
     let leader = watch::Sender::new(None);
     let peers = Members { context: Arc::clone(context), ids, leader: leader.subscribe() };
-    let router = Router::new(Options { peers: Some(Arc::new(peers)), ..options(config)? }, followed);
+    let agent_account = Some(context.port_account.clone());
+    let router =
+        Router::new(Options { peers: Some(Arc::new(peers)), agent_account, ..options(config)? }, followed);
     if let (Some(certificate), Some(key)) = (client.tls_cert.clone(), client.tls_key.clone()) {
         let router = router.clone();
         reloader.watch("client.tls-cert", [certificate.clone(), key.clone()], move || {

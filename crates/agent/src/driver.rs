@@ -126,6 +126,14 @@ impl Driver {
                     async move { reply.send(sessions::answer(&context, router, &who, question).await) },
                 );
             }
+            Input::Call { call: Call { request: Request::Rotation { digests, reload }, .. }, reply } => {
+                if reload {
+                    self.reloader.reload_all();
+                }
+                let context = &self.io.context;
+                // The caller may have disconnected.
+                let _ = reply.send(context.credentials.answer(&context.config, &digests));
+            }
             Input::Call { call, reply } => {
                 let Some((call, reply)) = self.answer_from_events(call, reply) else { return };
                 let caller = self.callers.on_call(&call, reply, &self.inputs);
@@ -194,6 +202,8 @@ impl Driver {
             events_not_saved: self.events.event_store().not_kept(),
             http: self.http.as_ref().and_then(ApiHandle::warning),
             not_reloaded: self.reloader.warnings(),
+            rotation: self.io.context.credentials.pending(),
+            public_secret: self.io.context.credentials.public_secret(&self.io.context.config),
             peer_port_closed: self.peer_port_closed.borrow().clone(),
             unmovable_accounts: self
                 .clients

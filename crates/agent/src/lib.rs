@@ -5,6 +5,7 @@ mod alarm;
 mod boot;
 mod callers;
 mod clients;
+mod credentials;
 mod discovery;
 mod driver;
 mod http;
@@ -76,11 +77,7 @@ pub fn main() -> ExitCode {
         return process_one::run().unwrap_or_else(|error| not_started(&error));
     }
     let file = arguments.check.as_ref().or(arguments.config.as_ref()).cloned().unwrap_or_default();
-    let environment = xenon_config::Environment {
-        overrides: xenon_host::config_overrides(),
-        local_hosts: xenon_host::local_hosts,
-    };
-    let loaded = match xenon_config::load_in(&file, &environment) {
+    let loaded = match xenon_config::load_in(&file, &environment()) {
         Ok(loaded) => loaded,
         Err(findings) => {
             eprintln!("{findings}");
@@ -116,6 +113,14 @@ pub fn main() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => not_started(&error),
+    }
+}
+
+/// Returns this process's overrides of the configuration, and the means to find this host in a member list.
+fn environment() -> xenon_config::Environment {
+    xenon_config::Environment {
+        overrides: xenon_host::config_overrides(),
+        local_hosts: xenon_host::local_hosts,
     }
 }
 

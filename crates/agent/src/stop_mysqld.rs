@@ -32,7 +32,7 @@ pub(crate) async fn run(config: &Config) -> anyhow::Result<()> {
             "the agent is running and would restart mysqld; stop the agent first, or run: xenoncli mysql shutdown"
         );
     }
-    shut_down(&process::options(config), &mysql_client(config)).await
+    shut_down(&process::options(config), &mysql_client(config, &crate::credentials::load(config))).await
 }
 
 /// Stops the server, and waits for it to exit. The caller must hold the lock on the agent's record.

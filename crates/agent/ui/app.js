@@ -279,7 +279,7 @@ function render() {
         notes: [
           majorityNote(cluster, mayOperate() && noteButton('Go on without them…', forceMajority)),
           rollingNote(state.rolling, mayOperate() && noteButton('Stop it…', stopRolling)),
-          plannedNote(cluster, mayOperate() && noteButton('Call it off…', cancelSwitchover)),
+          plannedNote(cluster, maySwitchOver() && noteButton('Call it off…', cancelSwitchover)),
         ],
         onOpen: openNode,
         histories: state.histories,
@@ -329,8 +329,12 @@ function announceChanges(cluster) {
 
 // ------------------------------------------------------------------------------------------------------------ buttons
 
-function mayOperate() {
+function maySwitchOver() {
   return state.role !== 'read';
+}
+
+function mayOperate() {
+  return maySwitchOver() && state.role !== 'switchover';
 }
 
 /**
@@ -346,16 +350,19 @@ function changeButton(key, label, run, disabled) {
 
 /** @param {Cluster} cluster */
 function clusterButtons(cluster) {
-  if (!mayOperate()) return h('span', { class: 'aside', key: 'role' }, 'read-only login');
+  if (!maySwitchOver()) return h('span', { class: 'aside', key: 'role' }, 'read-only login');
   const off = !isCurrent() || cluster.id === null;
   const paused = isPaused(cluster);
+  const isBlocked = off || !cluster.primary || paused;
+  const switchover = changeButton('switchover', 'Switch over…', () => switchOver(actions), isBlocked);
+  if (!mayOperate()) return [switchover];
   return [
-    changeButton('switchover', 'Switch over…', () => switchOver(actions), off || !cluster.primary || paused),
+    switchover,
     paused
       ? changeButton('resume', 'Resume…', () => resumeCluster(actions), off)
       : changeButton('pause', 'Pause…', () => pauseCluster(actions), off),
-    changeButton('restart', 'Restart servers…', () => restartServers(actions), off || !cluster.primary || paused),
-    changeButton('set', 'Set variables…', () => setVariables(actions), off || !cluster.primary || paused),
+    changeButton('restart', 'Restart servers…', () => restartServers(actions), isBlocked),
+    changeButton('set', 'Set variables…', () => setVariables(actions), isBlocked),
   ];
 }
 
@@ -380,7 +387,7 @@ function noteButton(label, run) {
 
 /** @param {ClusterNode} node */
 function nodeButtons(node) {
-  if (!mayOperate() || !node.answers || node.role === 'witness') return [];
+  if (!maySwitchOver() || !node.answers || node.role === 'witness') return [];
   const { id, role } = node;
   const { job } = node.status;
   const off = !isCurrent();
@@ -388,9 +395,10 @@ function nodeButtons(node) {
   return [
     role === 'replica' &&
       changeButton('switchover', 'Make it the primary…', () => switchOver(actions, id), off || cannot),
-    job?.kind === 'rebuild' && isActive(job)
-      ? changeButton('cancel', 'Stop its rebuild…', () => cancelRebuild(actions, id), off)
-      : role !== 'primary' && changeButton('rebuild', 'Rebuild…', () => rebuild(actions, id), off),
+    mayOperate() &&
+      (job?.kind === 'rebuild' && isActive(job)
+        ? changeButton('cancel', 'Stop its rebuild…', () => cancelRebuild(actions, id), off)
+        : role !== 'primary' && changeButton('rebuild', 'Rebuild…', () => rebuild(actions, id), off)),
     node.maintenance
       ? changeButton('maintenance', 'End maintenance…', () => endMaintenance(actions, node), off)
       : changeButton('maintenance', 'Maintenance…', () => beginMaintenance(actions, node), off),
@@ -453,7 +461,7 @@ async function whoAmI() {
   try {
     const { value } = await ask('/api/v1/session');
     const { role, node } = /** @type {Partial<Session>} */ (value);
-    if (role === 'read' || role === 'operate') state.role = role;
+    if (role === 'read' || role === 'switchover' || role === 'operate') state.role = role;
     if (typeof node === 'string') state.asked = node;
     draw();
   } catch {

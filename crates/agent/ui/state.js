@@ -23,7 +23,7 @@ import { derive } from './model.js';
  * @property {RollingWork | null} rolling         work on all servers in turn, of the asked node
  * @property {Map<string, KeptHistory>} histories  the last hours of each node's server
  * @property {Link} link
- * @property {string | null} role                 of the login, `read` or `operate`; null: not known
+ * @property {string | null} role                 of the login, `read`, `switchover` or `operate`; null: not known
  * @property {string | null} asked                the node that answers this page; null: not known
  * @property {Cluster} cluster                    derived from `known` whenever the page is drawn
  * @property {Entry[]} events                     newest first

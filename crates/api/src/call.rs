@@ -314,6 +314,13 @@ pub enum Request {
         /// Allows the tool to pause a server that clients depend on.
         may_stop: bool,
     },
+    /// Return this node's progress towards some values of its credentials.
+    Rotation {
+        /// The configuration key and the digest of each value.
+        digests: Vec<(String, String)>,
+        /// Read the credentials from the configuration again. The answer does not wait for that.
+        reload: bool,
+    },
     /// Checks of this node, and of its connections to the others.
     Doctor {
         /// Nodes to connect to in addition to the members.
@@ -393,6 +400,7 @@ impl Request {
             Request::SetGlobals { .. } => "mysql sysvar",
             Request::CheckGlobals { .. } => "check variables",
             Request::Stacks { .. } => "perf quickstack",
+            Request::Rotation { .. } => "rotate",
             Request::Doctor { .. } => "doctor",
         }
     }
@@ -492,6 +500,7 @@ impl Request {
                 | Request::UnloggedWrite { .. }
                 | Request::ReplicasEqual { .. }
                 | Request::CheckGlobals { .. }
+                | Request::Rotation { reload: false, .. }
                 | Request::Switchover { dry_run: true, .. }
                 | Request::Rebuild(RebuildOptions { dry_run: true, .. })
         )

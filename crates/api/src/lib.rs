@@ -77,6 +77,7 @@ pub use store::{DrillResult, LastBackup, RestorableWindow, StoreStatus};
 pub use stream::{BinlogTailHead, ChecksumsHead, StreamRequest, TableChecksum, Wanted};
 pub use survivors::Survivors;
 pub use xenon_plan::rebuild::CopyMethod;
+pub use xenon_plan::rotation::Stage as RotationStage;
 pub use xenon_plan::{Code, Command, Severity, Warning};
 
 use serde::{Deserialize, Serialize};

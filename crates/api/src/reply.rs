@@ -84,6 +84,13 @@ pub enum Response {
         /// The progress or result.
         state: ComparisonState,
     },
+    /// To [`Request::Rotation`].
+    Rotation {
+        /// The node's stage for each digest of the request.
+        stages: Vec<crate::RotationStage>,
+        /// The reason why the node's own change is not complete.
+        pending: Option<String>,
+    },
     /// To [`Request::Stacks`].
     Stacks(Box<Stacks>),
     /// To [`Request::Doctor`].

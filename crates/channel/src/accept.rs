@@ -11,6 +11,7 @@ use crate::serve::{Shared, serve_link, serve_requests};
 use crate::server::ServerState;
 use crate::slots::Slots;
 use crate::sockets::{self, TcpListener, TcpStream};
+use rustls::pki_types::CertificateDer;
 use std::collections::VecDeque;
 use std::fmt;
 use std::io;
@@ -31,7 +32,7 @@ const ALERT_GRACE: Duration = Duration::from_millis(500);
 
 /// State shared by the accepting task and its connections.
 pub(crate) struct Acceptor {
-    identity: Mutex<Identity>,
+    identity: watch::Sender<Identity>,
     /// The cancellation signals of the handshakes in progress, oldest first.
     handshakes: Mutex<VecDeque<Weak<Notify>>>,
     slots: Arc<Slots>,
@@ -98,7 +99,7 @@ impl Acceptor {
     pub(crate) fn new(identity: Identity, limits: Limits, handler: Arc<dyn Handler>) -> Self {
         let bodies = limits.max_bodies_bytes.max(limits.max_body_bytes).min(Semaphore::MAX_PERMITS);
         Self {
-            identity: Mutex::new(identity),
+            identity: watch::Sender::new(identity),
             handshakes: Mutex::default(),
             slots: Slots::new(limits.max_connections, limits.max_connections_per_peer),
             shared: Arc::new(Shared {
@@ -113,7 +114,7 @@ impl Acceptor {
     }
 
     pub(crate) fn renew(&self, identity: Identity) {
-        *self.identity.lock().unwrap_or_else(PoisonError::into_inner) = identity;
+        self.identity.send_replace(identity);
     }
 
     pub(crate) fn state(&self) -> ServerState {
@@ -152,6 +153,7 @@ impl Acceptor {
     ) {
         let cancel = self.admit(addr);
         let this = self.clone();
+        let identity = self.identity.subscribe();
         connections.spawn(async move {
             let shaken = tokio::select! {
                 // A fixed polling order keeps the behaviour deterministic.
@@ -170,10 +172,18 @@ impl Acceptor {
                 Ok(slot) => slot,
                 Err(reason) => return this.log_limit_reached(addr, reason),
             };
-            if stream.get_ref().1.alpn_protocol() == Some(messages::ALPN) {
-                serve_link(stream, peer, &this.shared, stopping).await;
-            } else {
-                serve_requests(stream, peer, this.shared.clone(), stopping).await;
+            let revoked = until_revoked(identity, peer.certificate().clone());
+            let served = async {
+                if stream.get_ref().1.alpn_protocol() == Some(messages::ALPN) {
+                    serve_link(stream, peer, &this.shared, stopping).await;
+                } else {
+                    serve_requests(stream, peer, this.shared.clone(), stopping).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = served => {}
+                () = revoked => tracing::debug!(%addr, "closed a connection that was made with a former secret"),
             }
         });
     }
@@ -187,7 +197,7 @@ impl Acceptor {
             tracing::debug!(%addr, %error, "a connection closed before its TLS handshake");
             return None;
         }
-        let identity = self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let identity = self.identity.borrow().clone();
         let naming = identity.naming();
         match TlsAcceptor::from(identity.server_config()).accept(stream).into_fallible().await {
             Ok(stream) => {
@@ -241,6 +251,17 @@ impl Acceptor {
             tracing::warn!(%addr, reason, left_out = suppressed, "closed a connection to stay within the limits");
         }
     }
+}
+
+/// Completes when the certificate's secret is no longer accepted. The holder of a leaked secret must lose its open
+/// connections too.
+async fn until_revoked(mut identity: watch::Receiver<Identity>, certificate: Arc<CertificateDer<'static>>) {
+    while identity.changed().await.is_ok() {
+        if identity.borrow_and_update().has_revoked(&certificate) {
+            return;
+        }
+    }
+    std::future::pending().await
 }
 
 /// Drains the socket briefly. Closing it with unread data sends a reset, which can overtake the TLS alert.

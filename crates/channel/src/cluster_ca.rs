@@ -12,6 +12,7 @@ use sha2::Sha256;
 
 /// The HKDF salt separates this key from any other use of the secret.
 const SALT: &[u8] = b"xenon channel v1";
+const DIGEST_SALT: &[u8] = b"xenon secret digest v1";
 const INFO: &[u8] = b"cluster certificate authority, ed25519 seed";
 
 /// RFC 8410: version 0, algorithm id-Ed25519, and the octet string that holds the octet string of the seed.
@@ -39,6 +40,12 @@ pub(crate) fn issue(secret: &[u8], name: &str) -> Result<Issued, IdentityError> 
         certificate: certificate.der().clone(),
         key: PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der())),
     })
+}
+
+/// Returns a digest with which two nodes compare a secret without sending it.
+pub fn secret_digest(secret: &[u8]) -> String {
+    let (digest, _) = Hkdf::<Sha256>::extract(Some(DIGEST_SALT), secret);
+    digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn ca_key(secret: &[u8]) -> Result<KeyPair, IdentityError> {

@@ -7,6 +7,7 @@ use crate::{cluster_ca, own_ca};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::time_provider::{DefaultTimeProvider, TimeProvider};
@@ -32,6 +33,7 @@ pub struct Identity {
 struct Inner {
     name: String,
     naming: Naming,
+    verifier: Arc<dyn ClientCertVerifier>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
     link: Arc<ClientConfig>,
@@ -48,6 +50,15 @@ impl Identity {
     /// # Errors
     /// An empty secret, or a name that is neither an endpoint nor [`crate::CLI_NAME`].
     pub fn from_secret(secret: &[u8], name: &str) -> Result<Self, IdentityError> {
+        Self::from_secrets(secret, &[], name)
+    }
+
+    /// An identity made from `secret` that also trusts peers with one of the `accepted` secrets, for the time in which
+    /// a cluster changes its secret.
+    ///
+    /// # Errors
+    /// See [`Identity::from_secret`].
+    pub fn from_secrets(secret: &[u8], accepted: &[&[u8]], name: &str) -> Result<Self, IdentityError> {
         check_name(name)?;
         if secret.is_empty() {
             return Err(IdentityError::EmptySecret);
@@ -55,6 +66,9 @@ impl Identity {
         let issued = cluster_ca::issue(secret, name)?;
         let mut roots = RootCertStore::empty();
         roots.add(issued.ca).map_err(crypto)?;
+        for other in accepted.iter().filter(|other| **other != secret) {
+            roots.add(cluster_ca::issue(other, name)?.ca).map_err(crypto)?;
+        }
         Self::assemble(
             name,
             Naming::Endpoint,
@@ -99,7 +113,7 @@ impl Identity {
         let mut server = ServerConfig::builder_with_details(provider.clone(), time.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(crypto)?
-            .with_client_cert_verifier(verifier)
+            .with_client_cert_verifier(Arc::clone(&verifier))
             .with_single_cert(chain.clone(), key.clone_key())
             .map_err(crypto)?;
         if let (Naming::Host, Some((host, _))) = (naming, names::split_endpoint(name)) {
@@ -130,6 +144,7 @@ impl Identity {
             inner: Arc::new(Inner {
                 name: name.to_owned(),
                 naming,
+                verifier,
                 server: Arc::new(server),
                 client: Arc::new(client),
                 link: Arc::new(link),
@@ -145,6 +160,13 @@ impl Identity {
 
     pub(crate) fn naming(&self) -> Naming {
         self.inner.naming
+    }
+
+    /// Returns whether a connected client's certificate comes from a secret that is no longer accepted.
+    pub(crate) fn has_revoked(&self, certificate: &CertificateDer) -> bool {
+        let time = UnixTime::since_unix_epoch(Duration::from_secs(FIXED_TIME_UNIX_S));
+        self.naming() == Naming::Endpoint
+            && self.inner.verifier.verify_client_cert(certificate, &[], time).is_err()
     }
 
     pub(crate) fn server_config(&self) -> Arc<ServerConfig> {

@@ -40,6 +40,7 @@ mod stream_writer;
 
 pub use address_book::{AddressBook, PeerAddresses, has_host_name};
 pub use client::Client;
+pub use cluster_ca::secret_digest;
 pub use error::ChannelError;
 pub use expiry::certificate_expiry;
 pub use frames::StreamDigest;

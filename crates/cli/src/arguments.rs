@@ -33,6 +33,7 @@ use crate::commands::events::EventsArguments;
 use crate::commands::explain::ExplainArguments;
 use crate::commands::failover::FailoverCommand;
 use crate::commands::init::InitArguments;
+use crate::commands::rotate::RotateArguments;
 use crate::commands::setup::SetupArguments;
 use crate::completion;
 use crate::output::Output;
@@ -170,6 +171,8 @@ pub(crate) enum Command {
     Explain(ExplainArguments),
     /// Configure and start a new node; the same command on each host makes a cluster.
     Setup(Box<SetupArguments>),
+    /// Replace the cluster secret and the passwords; run the same command on each host.
+    Rotate(RotateArguments),
     /// Write a configuration for this host's agent.
     Init(Box<InitArguments>),
     /// Check each node's server, settings, host and network connections.

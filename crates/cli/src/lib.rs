@@ -10,6 +10,7 @@ mod failure;
 mod gather;
 mod help;
 mod local_time;
+mod master_secret;
 mod names;
 mod output;
 mod page;
@@ -120,6 +121,7 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
         Command::Xenon { command } => commands::xenon::run(command, access, output).await,
         Command::Failover { command } => commands::failover::run(command, access, output).await,
         Command::Explain(options) => commands::explain::run(options, access, output).await,
+        Command::Rotate(options) => Box::pin(commands::rotate::run(options, access, output)).await,
         Command::Setup(options) => Box::pin(commands::setup::run(*options, access, output)).await,
         Command::Init(options) => commands::init::run(*options, access.config.as_deref(), output),
         Command::Doctor(options) => commands::doctor::run(options, access, output).await,

@@ -37,7 +37,7 @@ impl PasswordSource {
             ));
             Secret::from(argument)
         } else if let Some(path) = &self.file {
-            from_file(path)?
+            from_file(path, Lines::First)?
         } else if self.stdin {
             line(&mut io::stdin().lock(), "standard input")?
         } else if io::stdin().is_terminal() {
@@ -62,7 +62,7 @@ impl PasswordSource {
 /// fails authentication immediately.
 pub(crate) fn cluster_secret(file: Option<&Path>, stdin: bool) -> Outcome<Secret> {
     let secret = match file {
-        Some(path) => from_file(path)?,
+        Some(path) => from_file(path, Lines::First)?.expose().trim().into(),
         None if stdin => line(&mut io::stdin().lock(), "standard input")?,
         None if io::stdin().is_terminal() => {
             HiddenInput::begin()?.ask("Secret of the cluster (server.secret on its nodes)")?
@@ -81,19 +81,51 @@ pub(crate) fn cluster_secret(file: Option<&Path>, stdin: bool) -> Outcome<Secret
     }
 }
 
-/// The first line of a file.
-pub(crate) fn from_file(path: &Path) -> Outcome<Secret> {
+/// The lines that a file may have after its secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lines {
+    /// Further lines are ignored, unless the first could be a comment.
+    First,
+    /// Further lines are refused.
+    One,
+}
+
+/// Reads a password or secret from a file. A comment above it must never become the secret.
+pub(crate) fn from_file(path: &Path, allowed: Lines) -> Outcome<Secret> {
     let name = path.display().to_string();
     let file = File::open(path).map_err(|error| {
         Failure::new(format!("{name}: {error}")).hint("name a file that this user may read")
     })?;
-    let secret = line(&mut io::BufReader::new(file), &name)?;
-    if secret.is_empty() {
+    secret_line(file, &name, allowed)
+}
+
+fn secret_line(source: impl Read, name: &str, allowed: Lines) -> Outcome<Secret> {
+    let mut bytes = Vec::new();
+    source
+        .take(LIMIT_BYTES + 1)
+        .read_to_end(&mut bytes)
+        .map_err(|error| Failure::new(format!("{name}: {error}")))?;
+    if bytes.len() as u64 > LIMIT_BYTES {
         return Err(
-            Failure::new(format!("{name}: its first line is empty")).hint("put the password or secret there")
+            Failure::new(format!("{name}: it has more than {LIMIT_BYTES} bytes")).hint("name the right file")
         );
     }
-    Ok(secret)
+    let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
+    let text = text
+        .ok_or_else(|| Failure::new(format!("{name}: it is not text in UTF-8")).hint("save it as UTF-8"))?;
+    let lines =
+        text.trim_start_matches('\u{feff}').split(['\n', '\r']).filter(|line| !line.trim().is_empty());
+    match *lines.collect::<Vec<_>>() {
+        [line] => Ok(Secret::from(line)),
+        [line, ..] if allowed == Lines::First && !is_comment(line) => Ok(Secret::from(line)),
+        [] => Err(Failure::new(format!("{name}: it is empty")).hint("put the password or secret there")),
+        _ => Err(Failure::new(format!("{name}: it has several lines"))
+            .hint("leave only the password or secret in it, without comments")),
+    }
+}
+
+fn is_comment(line: &str) -> bool {
+    ["#", ";", "//", "--"].iter().any(|sign| line.trim_start().starts_with(sign))
 }
 
 fn line(source: &mut dyn BufRead, name: &str) -> Outcome<Secret> {
@@ -170,6 +202,30 @@ impl Drop for HiddenInput {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_is_used_whole_or_refused() {
+        for (bytes, expected) in [
+            (b"\xef\xbb\xbfpass word\r\n\r\n".as_slice(), Some("pass word")),
+            (b"\n#secret", Some("#secret")),
+            (b"# managed by the deployment tool\nsecret\n", None),
+            (b"secret\rsecond", None),
+            (b" \n", None),
+            (b"\xff\xfes\0e\0", None),
+            (b"s\0e\0", None),
+            (&[b'x'; 4097], None),
+        ] {
+            let read = secret_line(bytes, "the file", Lines::One).ok();
+            assert_eq!(read.as_ref().map(Secret::expose), expected, "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn a_password_may_have_notes_below_it_but_not_above() {
+        let read = |text: &str| secret_line(text.as_bytes(), "the file", Lines::First).ok();
+        assert!(read("password\nuser: app\n") == Some(Secret::from("password")));
+        assert!(read("# the password of app\npassword\n").is_none());
+    }
 
     #[test]
     fn byte_order_mark_and_crlf_are_not_part_of_a_password() {

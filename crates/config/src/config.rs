@@ -28,8 +28,8 @@ section! {
         "enable-apis" enable_apis: bool = false,
         /// Where the HTTP API listens: `host:port`, or `:port` for every address of the host.
         "peer-address" peer_address: ListenAddress = ListenAddress::default(),
-        /// A file with tokens for the HTTP API, one per line: role (`read` or `operate`), token, owner. Readable by the
-        /// agent's user only, or by root and the agent's group. Relative to the directory of xenon.json.
+        /// A file with tokens for the HTTP API, one per line: role (`read`, `switchover` or `operate`), token, owner.
+        /// Readable by the agent's user only, or by root and the agent's group. Relative to the directory of xenon.json.
         "api-tokens-file" api_tokens_file: Option<PathBuf> = None,
         /// PEM file with the HTTP API's certificate; together with `api-tls-key`. Relative to the directory of xenon.json.
         "api-tls-cert" api_tls_cert: Option<PathBuf> = None,

@@ -1,7 +1,9 @@
 //! Reads xenon.json and the secret files that it names, and checks their permissions.
 
+use crate::config::Config;
 use crate::environment::Environment;
 use crate::finding::{Finding, Findings, Place, Severity};
+use crate::keyring::Keyring;
 use crate::parse::{Loaded, TEXT_LIMIT_BYTES, inline_secret, parse_in, too_large};
 use crate::secret::Secret;
 use crate::tokens::{ApiToken, parse_tokens};
@@ -313,6 +315,21 @@ fn read_secret_file(path: &Path, key: &str, if_empty: &str, loaded: &mut Loaded)
 pub fn load_secret(path: &Path) -> Result<Secret, String> {
     let (secret, _) = secret_in(path)?;
     if secret.is_empty() { Err(format!("{}: is empty", path.display())) } else { Ok(secret) }
+}
+
+/// Loads the credentials that this node's agent has stored, and adds the configured ones.
+///
+/// # Errors
+/// The stored credentials are unreadable or damaged. The caller can continue with [`Keyring::new`].
+pub fn load_keyring(config: &Config) -> Result<Keyring, Finding> {
+    let path = Keyring::path(config);
+    if !path.exists() {
+        return Ok(Keyring::new(config));
+    }
+    let (text, _) = read(&path, TOKENS_LIMIT_BYTES)?;
+    // The parser's message could quote a secret.
+    let damaged = || Finding::new(Severity::Error, None, "", "is damaged", "");
+    Keyring::decode(&text, config).ok_or_else(damaged)
 }
 
 /// Strips the newline that editors and `echo` add, so that the secret equals its inline form.

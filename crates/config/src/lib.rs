@@ -12,11 +12,13 @@
 mod address;
 mod check;
 mod config;
+mod edit;
 mod environment;
 mod explain;
 mod field;
 mod file;
 mod finding;
+mod keyring;
 mod keywords;
 mod legacy;
 mod legacy_peers;
@@ -44,10 +46,12 @@ pub use config::{
     Address, Backup, Bootstrap, Client, Config, Failover, FlowControl, Log, Mha, Mysql, Raft, Replication,
     Rpc, Server, Webhook,
 };
+pub use edit::{MissingSection, with_secret};
 pub use environment::{Environment, variable_name};
 pub use explain::{Origin, Setting, explain, schema};
-pub use file::{Exposure, exposure, load, load_in, load_secret, load_tokens, read_text};
+pub use file::{Exposure, exposure, load, load_in, load_keyring, load_secret, load_tokens, read_text};
 pub use finding::{Finding, Findings, Place, Severity};
+pub use keyring::{Credential, Key, Keyring};
 pub use keywords::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
 pub use legacy_peers::{LegacyPeers, LegacyPeersError, legacy_peers};
 pub use local_member::LocalMemberError;

@@ -23,7 +23,7 @@ pub(crate) struct Positions {
 
 /// Scans any text, valid or not, in one pass.
 pub(crate) fn places(text: &str) -> Positions {
-    let mut walk = Scanner { rest: text.chars().peekable(), at: Place::default() };
+    let mut walk = Scanner { rest: text.chars(), at: Place::default() };
     let mut found = Positions::default();
     let mut open = Vec::new();
     let mut pending: Option<Place> = None;
@@ -76,19 +76,35 @@ pub(crate) fn places(text: &str) -> Positions {
 
 /// Returns the position after the last character.
 pub(crate) fn end_position(text: &str) -> Place {
-    let mut walk = Scanner { rest: text.chars().peekable(), at: Place::default() };
+    let mut walk = Scanner { rest: text.chars(), at: Place::default() };
     while walk.next().is_some() {}
     walk.at
 }
 
+/// Returns the text from a position on.
+pub(crate) fn text_from(text: &str, place: Place) -> &str {
+    let mut walk = Scanner { rest: text.chars(), at: Place::default() };
+    while walk.at != place && walk.next().is_some() {}
+    walk.rest.as_str()
+}
+
+/// Returns what follows the quoted string at the start of a text.
+pub(crate) fn string_end(text: &str) -> &str {
+    let mut walk = Scanner { rest: text.chars(), at: Place::default() };
+    if let Some(quote) = walk.peek() {
+        walk.string(quote);
+    }
+    walk.rest.as_str()
+}
+
 struct Scanner<'a> {
-    rest: std::iter::Peekable<std::str::Chars<'a>>,
+    rest: std::str::Chars<'a>,
     at: Place,
 }
 
 impl Scanner<'_> {
-    fn peek(&mut self) -> Option<char> {
-        self.rest.peek().copied()
+    fn peek(&self) -> Option<char> {
+        self.rest.clone().next()
     }
 
     fn next(&mut self) -> Option<char> {

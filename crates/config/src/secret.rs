@@ -18,6 +18,17 @@ impl Secret {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// Returns the origin of a text that was never meant to be a secret.
+    pub fn public_origin(&self) -> Option<&'static str> {
+        if self.0.contains("CHANGE ME") {
+            Some("the placeholder of the sample configuration")
+        } else if self.0.starts_with("# ") && !self.0.contains('\n') {
+            Some("a comment line")
+        } else {
+            None
+        }
+    }
 }
 
 impl From<String> for Secret {
@@ -103,9 +114,19 @@ pub enum ClusterSecretSource {
 #[error("the file named by server.secret-file was not read; load the configuration from its file")]
 pub struct SecretNotRead;
 
+const DERIVED_PREFIX: &str = "xenon replication account\0";
+
+pub(crate) fn is_derived(secret: &Secret) -> bool {
+    secret.expose().starts_with(DERIVED_PREFIX)
+}
+
+pub(crate) fn is_derived_from_default(secret: &Secret) -> bool {
+    is_derived(secret) && secret.expose().ends_with("\0repl")
+}
+
 pub(crate) fn derived(user: &str, password: &Secret) -> ClusterSecret {
     // The separator cannot occur in a user name, so no two accounts give the same bytes.
-    let text = format!("xenon replication account\0{user}\0{}", password.expose());
+    let text = format!("{DERIVED_PREFIX}{user}\0{}", password.expose());
     ClusterSecret { bytes: text.into_bytes(), source: ClusterSecretSource::DerivedFromReplicationAccount }
 }
 

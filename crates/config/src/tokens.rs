@@ -6,14 +6,28 @@ use crate::secret::Secret;
 pub(crate) const TOKEN_MIN_BYTES: usize = 16;
 /// More tokens than this are a mistake.
 pub(crate) const TOKENS_MAX: usize = 256;
+const LINE_HINT: &str = "write ROLE TOKEN NAME, with the role read, switchover or operate";
 
 /// The access level of an HTTP API login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ApiRole {
     /// Read-only access.
     Read,
+    /// Read access, switchovers and maintenance.
+    Switchover,
     /// Access to operations that change the cluster.
     Operate,
+}
+
+impl ApiRole {
+    /// Returns the name in the token file.
+    pub fn name(self) -> &'static str {
+        match self {
+            ApiRole::Read => "read",
+            ApiRole::Switchover => "switchover",
+            ApiRole::Operate => "operate",
+        }
+    }
 }
 
 /// A line of `server.api-tokens-file`.
@@ -40,13 +54,14 @@ pub(crate) fn parse_tokens(text: &str) -> Result<Vec<ApiToken>, (usize, String, 
         let mut words = line.split_whitespace();
         let role = match words.next() {
             Some("read") => ApiRole::Read,
+            Some("switchover") => ApiRole::Switchover,
             Some("operate") => ApiRole::Operate,
             _ => {
-                return wrong("does not begin with a role", "write: read TOKEN NAME, or: operate TOKEN NAME");
+                return wrong("does not begin with a role", LINE_HINT);
             }
         };
         let Some(token) = words.next() else {
-            return wrong("has no token", "write: read TOKEN NAME, or: operate TOKEN NAME");
+            return wrong("has no token", LINE_HINT);
         };
         let name = words.next().unwrap_or("token");
         if words.next().is_some() {

@@ -61,7 +61,7 @@ fn tokens_of_the_api_are_for_their_owner_only() {
     file(dir.path(), "tokens", &format!("operator {token} ann\n"), 0o600);
     let findings = reported(dir.path(), &load());
     assert!(
-        findings.starts_with(&format!("{at}: line 1 does not begin with a role; write: read")),
+        findings.starts_with(&format!("{at}: line 1 does not begin with a role; write ROLE")),
         "{findings}"
     );
     assert!(!findings.contains(token));

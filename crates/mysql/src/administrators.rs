@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use xenon_dialect::Dialect;
 use xenon_plan::SqlError;
 
 use crate::link::text;
@@ -40,6 +41,42 @@ pub enum AdministratorRole {
     Operator,
     /// A definer of stored objects, which cannot log in.
     Locked,
+}
+
+/// Returns an `init_file` that restores the agent's account outside the binary log. The server runs it before it accepts
+/// connections, and `read_only` stays on.
+pub fn reset_script(agent: &Administrator, dialect: &Dialect) -> String {
+    let user = quoted(&agent.user);
+    let password = quoted(agent.password.reveal());
+    let mut statements = vec![
+        "SET NAMES utf8mb4".to_owned(),
+        "SET SESSION sql_log_bin = 0, sql_mode = 'STRICT_TRANS_TABLES', group_concat_max_len = 1000000"
+            .to_owned(),
+    ];
+    let super_read_only =
+        |value: u8| (!dialect.is_mariadb()).then(|| format!("SET GLOBAL super_read_only = {value}"));
+    statements.extend(super_read_only(0));
+    for host in agent.hosts {
+        let account = format!("{user}@{}", quoted(host));
+        statements.extend([
+            format!("CREATE USER IF NOT EXISTS {account} IDENTIFIED BY {password}"),
+            format!("ALTER USER {account} PASSWORD EXPIRE NEVER ACCOUNT UNLOCK"),
+            format!("GRANT ALL ON *.* TO {account} WITH GRANT OPTION"),
+        ]);
+    }
+    // The user's accounts at other hosts get the password too, because a login may match them first.
+    let before = quoted(&format!("{user}@"));
+    let after = quoted(&format!(" IDENTIFIED BY {password}"));
+    statements.extend([
+        format!(
+            "SET @reset = (SELECT CONCAT('ALTER USER ', GROUP_CONCAT({before}, QUOTE(CONVERT(Host USING utf8mb4)), {after})) \
+             FROM mysql.user WHERE User = {user} AND Host <> '')"
+        ),
+        "PREPARE reset_account FROM @reset".to_owned(),
+        "EXECUTE reset_account".to_owned(),
+    ]);
+    statements.extend(super_read_only(1));
+    statements.join(";\n") + ";\n"
 }
 
 impl MysqlClient {

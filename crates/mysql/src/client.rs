@@ -16,7 +16,7 @@ use crate::admin_interface::AdminInterface;
 use crate::control::{KnownPasswords, PausedChannels, PausedScheduler};
 use crate::link::{Link, Login, Purpose, Rows, Transport, until};
 use crate::mariadb::MariaDbCache;
-use crate::{Control, MysqlClientOptions, observe};
+use crate::{Control, MysqlClientOptions, Passwords, Secret, observe};
 
 /// `require_secure_transport` is on.
 const TLS_REQUIRED: u16 = 3159;
@@ -56,6 +56,7 @@ impl WeakClient {
 
 struct Inner {
     options: MysqlClientOptions,
+    passwords: Passwords,
     /// The server wants TLS on TCP; learned from its refusal.
     needs_tls: AtomicBool,
     abandoned: Arc<Abandoned>,
@@ -136,6 +137,7 @@ impl MysqlClient {
         let _ = rustls::crypto::ring::default_provider().install_default();
         Self {
             inner: Arc::new(Inner {
+                passwords: Passwords::new(options.password.clone()),
                 options,
                 needs_tls: AtomicBool::new(false),
                 abandoned: Arc::new(Abandoned::new()),
@@ -168,6 +170,11 @@ impl MysqlClient {
             let idle = std::mem::take(&mut *lane.idle.lock().unwrap_or_else(PoisonError::into_inner));
             drop(idle);
         }
+    }
+
+    /// Returns the current passwords, which replace the one in the options.
+    pub fn passwords(&self) -> &Passwords {
+        &self.inner.passwords
     }
 
     /// Returns the connection options.
@@ -423,15 +430,49 @@ impl MysqlClient {
         link
     }
 
+    /// Tries each password, because the server may be ahead of the agent or behind it during a rotation.
     async fn log_in(
         &self,
         options: &MysqlClientOptions,
         purpose: Purpose,
         until: Instant,
     ) -> Result<Link, SqlError> {
+        let mut denial = None;
+        for password in self.passwords().candidates() {
+            match self.log_in_with(options, &password, purpose, until).await {
+                Ok(link) => {
+                    self.passwords().on_accepted(&password);
+                    return Ok(link);
+                }
+                Err(error @ SqlError::AccessDenied { .. }) => denial = denial.or(Some(error)),
+                Err(error) => return Err(error),
+            }
+        }
+        self.passwords().on_denied();
+        Err(denial.unwrap_or_else(|| SqlError::unsupported("connecting", "no password is known")))
+    }
+
+    /// Checks with a new connection that the server accepts this password for the client's account.
+    pub async fn check_password(&self, password: &Secret, deadline: Duration) -> Result<(), SqlError> {
+        let until = until(deadline);
+        let login = self.log_in_with(&self.inner.options, password, Purpose::Reading, until).await;
+        if matches!(login, Err(SqlError::AccessDenied { .. })) {
+            self.passwords().on_denied();
+        }
+        login?.quit(until).await;
+        Ok(())
+    }
+
+    async fn log_in_with(
+        &self,
+        options: &MysqlClientOptions,
+        password: &Secret,
+        purpose: Purpose,
+        until: Instant,
+    ) -> Result<Link, SqlError> {
         let transport =
             if self.inner.needs_tls.load(Ordering::Relaxed) { Transport::Tls } else { Transport::Plain };
-        let mut login = Login { user: options.user.clone(), password: options.password.clone(), transport };
+        let mut login = Login { user: options.user.clone(), password: password.clone(), transport };
         let mut outcome = Link::open(options, &login, purpose, &self.inner.abandoned, until).await;
         if let Err(error @ SqlError::Unreachable { .. }) = &outcome
             && options.socket.is_some()

@@ -38,6 +38,7 @@ mod mariadb;
 mod mysql57;
 mod observe;
 mod options;
+mod passwords;
 mod peer_login;
 mod peer_tls;
 mod persisted;
@@ -57,7 +58,7 @@ mod space_waiters;
 mod wake;
 
 pub use accounts::{AccountError, AccountRights, AccountRow};
-pub use administrators::{Administrator, AdministratorRole};
+pub use administrators::{Administrator, AdministratorRole, reset_script};
 pub use client::MysqlClient;
 pub use control::{
     Applied, Control, Ended, Frozen, MarkerWritten, ReadOnlyOutcome, RepairProgress, RescueFiles,
@@ -70,6 +71,7 @@ pub use mariadb::copy_position::{mariadb_set_position_sql, written_at};
 pub use mariadb::definers::PrivilegedObject;
 pub use mysql57::mysql57_set_position_sql;
 pub use options::{MysqlClientOptions, Secret};
+pub use passwords::Passwords;
 pub use peer_login::{LoginProbes, is_encrypted_at, log_in, peer_grants, source_at};
 pub use peer_tls::PeerTls;
 pub use set_globals::{AssignedValue, CheckedVariable, GlobalAssignment};

@@ -32,9 +32,18 @@ const SEMI_SYNC_VARIABLES: usize = 2;
 
 /// Reads the state in one round trip. `short` skips the queries that need the binlog lock.
 pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Result<ServerState, SqlError> {
-    if link.dialect().is_mariadb() {
-        return mariadb::observe(link, short, until).await;
+    let mut state = if link.dialect().is_mariadb() {
+        mariadb::observe(link, short, until).await?
+    } else {
+        observe_mysql(link, short, until).await?
+    };
+    if let (Some(replication), Some(client)) = (&mut state.replication, link.client.upgrade()) {
+        replication.password = client.passwords().channel();
     }
+    Ok(state)
+}
+
+async fn observe_mysql(link: &mut Link, short: bool, until: Instant) -> Result<ServerState, SqlError> {
     let (dialect, known) = (link.dialect(), std::mem::take(&mut link.semi_sync_variables));
     let sets = match link.query(WHAT, statements(&dialect, &known, short), until).await {
         // A plugin was unloaded since.
@@ -204,6 +213,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
     let mut replication = Replication {
         source: SourceAddress { host, port: number(row, &["Source_Port", "Master_Port"])? },
         user: get(&["Source_User", "Master_User"]),
+        password: Default::default(),
         auto_position: is_on(&get(&["Auto_Position"])),
         // A server without TLS support shows "Ignored".
         ssl: get(&["Source_SSL_Allowed", "Master_SSL_Allowed"]) == "Yes",

@@ -1,8 +1,9 @@
 //! Plans the steps that make a server a replica without losing received transactions (F1–F4, S3).
 
+use crate::account::is_refusal;
 use crate::fitness::{broken_applier, cannot_apply, is_applier_held};
 use crate::health::Verdict;
-use crate::observation::{ReceiverState, Replication, ServerState, SourceAddress};
+use crate::observation::{ChannelPassword, ReceiverState, Replication, ServerState, SourceAddress};
 use crate::role::{BinlogReset, Seen, Variables};
 use crate::step::{Plan, Step, brief};
 use crate::warning::{Code, Command, Warning};
@@ -149,8 +150,11 @@ const UNKNOWN_HOST: u32 = 2005;
 const TLS_FAILED: u32 = 2026;
 
 /// Returns whether the right source is unreachable in a way that re-pointing may fix: its name does not resolve, its
-/// address has changed, or it has no certificate.
+/// address or the password has changed, or it has no certificate.
 fn needs_reconnect(source: &SourceAddress, replication: &Replication, seen: &Seen) -> bool {
+    if needs_password(replication) {
+        return true;
+    }
     let errno = replication.receiver_errno;
     let is_lost = if replication.source.host == source.host {
         errno == UNKNOWN_HOST
@@ -160,6 +164,15 @@ fn needs_reconnect(source: &SourceAddress, replication: &Replication, seen: &See
     (is_lost && !seen.source_addresses.is_empty() || errno == TLS_FAILED && source_decides_tls(seen))
         && replication.receiver != ReceiverState::Running
         && seen.retry_due
+}
+
+fn needs_password(replication: &Replication) -> bool {
+    let is_refused = replication.receiver != ReceiverState::Running && is_refusal(replication.receiver_errno);
+    match replication.password {
+        ChannelPassword::Current => false,
+        ChannelPassword::Unverified => is_refused,
+        ChannelPassword::Outdated => is_refused || replication.can_renew_password(),
+    }
 }
 
 /// Returns whether to re-point with the relay logs kept. If they are fully applied and both threads are stopped, a full
@@ -237,7 +250,9 @@ fn repoint(
         if replication.receiver != ReceiverState::Stopped {
             plan.push(
                 Step::StopReceiver,
-                if reconnect {
+                if needs_password(replication) {
+                    "its channel may have an old password".to_owned()
+                } else if reconnect {
                     format!("it cannot reach {source}: {}", replication.receiver_error)
                 } else if elsewhere {
                     format!("it follows {}, but {source} is the primary", replication.source)

@@ -44,6 +44,7 @@ mod restart;
 pub mod retry;
 pub mod rewind;
 mod role;
+pub mod rotation;
 mod sql_error;
 mod stall;
 mod start_command;

@@ -194,6 +194,8 @@ pub struct Replication {
     pub source: SourceAddress,
     /// The account it uses there.
     pub user: String,
+    /// What the agent knows about the password that the channel has stored.
+    pub password: ChannelPassword,
     /// GTID auto-position is on.
     pub auto_position: bool,
     /// TLS to the source is on.
@@ -233,6 +235,25 @@ pub struct Replication {
     pub source_log_file: String,
     /// `Read_Source_Log_Pos`, bytes.
     pub read_source_log_pos: u64,
+}
+
+impl Replication {
+    /// Returns whether the channel can get a new password without a long wait for its applier.
+    pub fn can_renew_password(&self) -> bool {
+        self.applier_running && self.delay_s == 0 && !self.has_until
+    }
+}
+
+/// The state of a channel's stored password, which the replica status does not show.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ChannelPassword {
+    /// The agent has stored the password that is in use.
+    #[default]
+    Current,
+    /// The password is replaced if the source refuses it.
+    Unverified,
+    /// The password is replaced now.
+    Outdated,
 }
 
 /// State of a receiver thread.

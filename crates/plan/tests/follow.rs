@@ -416,3 +416,28 @@ fn f4_never_starts_or_repoints_a_held_applier() {
         );
     }
 }
+
+#[test]
+fn a_channel_gets_the_password_when_it_is_refused_or_outdated() {
+    use xenon_plan::observation::ChannelPassword::{Current, Outdated, Unverified};
+    for (password, is_refused, delay_s, repoints) in [
+        (Current, true, 0, false),
+        (Unverified, false, 0, false),
+        (Unverified, true, 0, true),
+        (Outdated, false, 0, true),
+        (Outdated, false, 3_600, false),
+        (Outdated, true, 3_600, true),
+    ] {
+        let mut seen = replica_of("new");
+        let replication = replication_of(&mut seen);
+        replication.password = password;
+        replication.delay_s = delay_s;
+        if is_refused {
+            replication.receiver = ReceiverState::Connecting;
+            replication.receiver_errno = 1045;
+        }
+        let planned = steps(&follow("new"), &seen);
+        let repoint = Step::Repoint { source: address("new") };
+        assert_eq!(planned.contains(&repoint), repoints, "{password:?}, refused: {is_refused}, {planned:?}");
+    }
+}

@@ -22,6 +22,7 @@ mod read_only_watch;
 mod rebuild;
 mod removed;
 mod rewind;
+mod rotation;
 mod start_command;
 mod support;
 mod takeover;

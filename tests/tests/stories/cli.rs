@@ -210,7 +210,8 @@ async fn reports_unreachable_nodes_and_wrong_secret() -> Result<()> {
     let wrong = cluster.dir().join("wrong.json");
     let good = std::fs::read_to_string(&config)?;
     let secret = cluster.accounts().secret;
-    std::fs::write(&wrong, good.replace(&secret, &"x".repeat(secret.len())))?;
+    // Without the agent's state directory, the configured secret is the only one that xenoncli knows.
+    std::fs::write(&wrong, good.replace(&secret, &"x".repeat(secret.len())).replace("/meta\"", "/none\""))?;
     xenon_tests::make_private(&wrong)?;
     let refused = xenoncli(&cluster, &wrong, &["xenon", "ping"]).code(1);
     let said = text(&refused.get_output().stderr);

@@ -104,6 +104,7 @@ mod restarts;
 mod restore;
 mod rewind;
 mod rolling;
+mod rotate;
 mod scheduled_backups;
 mod secret_rotation;
 mod self_forming;

@@ -1,4 +1,4 @@
-//! Rotates every secret under writes, as `docs/secrets.md` describes.
+//! The manual procedures of earlier releases still rotate every secret under writes.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;

@@ -144,14 +144,13 @@ fn protected(config: &Config, what: Change, user: &str, host: &str) -> Option<Re
     if is(&config.replication.user) {
         return Some(Reply::refused(
             format!("{user} is the replication account: the agents maintain it on every node"),
-            "run xenoncli cluster pause, change replication.user and replication.passwd in every xenon.json, and \
-             restart the agents",
+            "change its password with xenoncli rotate",
         ));
     }
     if is(&config.mysql.admin) {
         return Some(Reply::refused(
             format!("{user} is the account that the agents log in with"),
-            "run xenoncli cluster pause, then change the account with SQL and mysql.passwd in every xenon.json",
+            "change its password with xenoncli rotate",
         ));
     }
     None

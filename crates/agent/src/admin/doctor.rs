@@ -186,7 +186,7 @@ impl DoctorRun {
         }
         found.0.extend(store_findings.0);
         hooks::check(&self.context.config, &mut found).await;
-        checks::network_security(&self.context.config, &mut found);
+        checks::network_security(&self.context.config_in_use(), &mut found);
         if let Some(settings) = service_address::settings(&self.context.config) {
             address::check(settings, &mut found).await;
         }

@@ -47,7 +47,7 @@ async fn connection(
         && replication.verified_ca.is_none()
         && settings.dialect().is_mariadb()
     {
-        let (user, password) = (&context.replication_user, &context.replication_password);
+        let (user, password) = (&context.replication_user, &context.replication_password());
         is_encrypted_at(&source.host, source.port, user, password, &context.replication_tls, QUERY_TIMEOUT)
             .await?
     } else {

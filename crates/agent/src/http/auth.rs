@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 use std::net::{IpAddr, Ipv4Addr};
 use subtle::ConstantTimeEq;
 use tokio::sync::watch;
-use xenon_config::{ApiRole, ApiToken, Config};
+use xenon_config::{ApiRole, ApiToken, Config, Secret};
 
 /// The longest header that is read.
 const HEADER_MAX_BYTES: usize = 2048;
@@ -31,21 +31,35 @@ pub(crate) enum LoginError {
 /// Digests of the valid credentials. Comparing digests in constant time leaks neither content nor length.
 pub(crate) struct Logins {
     admin: String,
-    basic: [u8; 32],
+    basic: watch::Sender<BasicLogin>,
+    tokens: watch::Sender<Vec<([u8; 32], Login)>>,
+}
+
+struct BasicLogin {
+    digest: [u8; 32],
     /// The account has no password: then only clients on this host may log in.
     no_password: bool,
-    tokens: watch::Sender<Vec<([u8; 32], Login)>>,
+}
+
+impl BasicLogin {
+    fn new(user: &str, password: &Secret) -> BasicLogin {
+        let text = format!("{user}:{}", password.expose());
+        BasicLogin { digest: digest(text.as_bytes()), no_password: password.is_empty() }
+    }
 }
 
 impl Logins {
     pub(crate) fn new(config: &Config) -> Logins {
-        let (admin, password) = (&config.mysql.admin, config.mysql.passwd.expose());
         Logins {
-            admin: admin.clone(),
-            basic: digest(format!("{admin}:{password}").as_bytes()),
-            no_password: config.mysql.passwd.is_empty(),
+            admin: config.mysql.admin.clone(),
+            basic: watch::Sender::new(BasicLogin::new(&config.mysql.admin, &config.mysql.passwd)),
             tokens: watch::Sender::new(digests(&config.api_tokens)),
         }
+    }
+
+    /// Replaces the password of the agent's account.
+    pub(crate) fn set_password(&self, password: &Secret) {
+        self.basic.send_replace(BasicLogin::new(&self.admin, password));
     }
 
     /// Replaces all tokens.
@@ -79,8 +93,9 @@ impl Logins {
 
     fn basic(&self, credentials: &[u8], from: Option<IpAddr>) -> Option<Login> {
         let given = STANDARD.decode(credentials).ok()?;
-        let fits = bool::from(digest(&given).ct_eq(&self.basic));
-        let allowed = fits && (!self.no_password || from.is_some_and(|from| from.is_loopback()));
+        let basic = self.basic.borrow();
+        let fits = bool::from(digest(&given).ct_eq(&basic.digest));
+        let allowed = fits && (!basic.no_password || from.is_some_and(|from| from.is_loopback()));
         allowed.then(|| Login { name: self.admin.clone(), role: ApiRole::Operate })
     }
 
@@ -110,7 +125,6 @@ fn digest(bytes: &[u8]) -> [u8; 32] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use xenon_config::Secret;
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
     const THERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 7));

@@ -31,8 +31,22 @@ pub(crate) enum Access {
     Open,
     /// A login that may read.
     Read,
-    /// A login that may change something.
+    /// A login that may move the primary.
+    Switchover,
+    /// A login that may change anything.
     Operate,
+}
+
+impl Access {
+    /// Returns the lowest role that has this access, or `None` if it needs no login.
+    pub(super) fn role(self) -> Option<ApiRole> {
+        match self {
+            Access::Probe | Access::Open => None,
+            Access::Read => Some(ApiRole::Read),
+            Access::Switchover => Some(ApiRole::Switchover),
+            Access::Operate => Some(ApiRole::Operate),
+        }
+    }
 }
 
 const HEADERS: [(HeaderName, &str); 6] = [
@@ -80,9 +94,7 @@ pub(super) async fn login(
     mut request: Request,
     next: Next,
 ) -> Response {
-    if matches!(access, Access::Probe | Access::Open) {
-        return next.run(request).await;
-    }
+    let Some(needed) = access.role() else { return next.run(request).await };
     let header = request.headers().get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
     if header.is_some()
         && let Err(wait) = app.inner.limits.may_log_in(peer)
@@ -104,8 +116,12 @@ pub(super) async fn login(
             return login_challenge("this login is not known", &request);
         }
     };
-    if access == Access::Operate && login.role < ApiRole::Operate {
-        return Problem::forbidden("this login may only read", "use one with the role \"operate\"")
+    if login.role < needed {
+        let limit = match login.role {
+            ApiRole::Read => "this login may only read",
+            ApiRole::Switchover | ApiRole::Operate => "this login may only read and move the primary",
+        };
+        return Problem::forbidden(limit, &format!("use one with the role \"{}\"", needed.name()))
             .into_response();
     }
     request.extensions_mut().insert(Who(format!("{} (http {peer})", login.name)));

@@ -52,7 +52,7 @@ use tokio::time::timeout;
 use view::{LastLag, View};
 use xenon_api::EventKind;
 use xenon_channel::Client;
-use xenon_config::Config;
+use xenon_config::{Config, Credential, Keyring};
 use xenon_election::NodeId;
 use xenon_node::Checks;
 
@@ -178,6 +178,7 @@ pub(crate) fn check(config: &Config) -> Option<String> {
 /// Starts the API when the config asks for it.
 pub(crate) fn start(
     config: &Config,
+    keyring: watch::Receiver<Keyring>,
     inputs: mpsc::Sender<Input>,
     client: Client,
     events: Events,
@@ -194,6 +195,7 @@ pub(crate) fn start(
     let operators = events.clone();
     let log = move |text| operators.push(EventKind::Operator, text);
     let app = App::new(config, inputs, client, views, guesses.clone(), log);
+    tokio::spawn(follow_password(app.clone(), keyring));
     if let Some(file) = config.server.api_tokens_file.clone() {
         let app = app.clone();
         reloader.watch("server.api-tokens-file", [file.clone()], move || {
@@ -227,6 +229,15 @@ pub(crate) fn start(
         guesses,
         _thread: thread,
     })
+}
+
+/// The API accepts the configured password, which is the one that scripts on this host can read.
+async fn follow_password(app: App, mut keyring: watch::Receiver<Keyring>) {
+    while keyring.changed().await.is_ok() {
+        if let Some(key) = keyring.borrow_and_update().keys.get(&Credential::AgentPassword) {
+            app.inner.logins.set_password(&key.wanted);
+        }
+    }
 }
 
 /// Spawns the HTTP thread, which exits when the returned sender is dropped.

@@ -375,7 +375,7 @@ fn route_doc(route: &Route, make: &mut SchemaGenerator) -> RouteDoc {
 }
 
 fn needs_login(route: &Route) -> bool {
-    matches!(route.access, Access::Read | Access::Operate)
+    route.access.role().is_some()
 }
 
 /// Returns whether the request may be forwarded to another node.
@@ -395,8 +395,8 @@ fn problems(route: &Route, route_doc: &RouteDoc) -> Vec<(&'static str, &'static 
         list.push(("503", "The agent is stopping, or too busy"));
         list.push(("504", "The agent did not answer in time"));
     }
-    if route.access == Access::Operate {
-        list.push(("403", "The login is read-only, or the request is cross-site"));
+    if matches!(route.access, Access::Switchover | Access::Operate) {
+        list.push(("403", "The login lacks the role, or the request is cross-site"));
         let code = if route.path.starts_with("/v1/") { "500" } else { "409" };
         list.push((code, "Refused: what, why, and what to try"));
         list.push(("502", "The target node does not answer"));
@@ -479,7 +479,7 @@ fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
     }
     if needs_login(route) {
         operation["security"] = json!([{"basic": []}, {"token": []}]);
-        operation["x-role"] = json!(if route.access == Access::Read { "read" } else { "operate" });
+        operation["x-role"] = json!(route.access.role().map(xenon_config::ApiRole::name));
     }
     operation
 }

@@ -11,7 +11,6 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use xenon_api::{History, MemberStatus, NodeStatus, Outage, ReportHead, Request, Response as AgentResponse};
-use xenon_config::ApiRole;
 use xenon_diagnosis::Health;
 use xenon_election::NodeId;
 
@@ -53,7 +52,7 @@ pub(crate) struct Session {
     pub(crate) node: NodeId,
     /// The name of the account or token.
     pub(crate) name: String,
-    /// `read` or `operate`.
+    /// `read`, `switchover` or `operate`.
     pub(crate) role: &'static str,
 }
 
@@ -112,10 +111,7 @@ type Answer = Result<Response, Problem>;
 
 /// Returns the caller's role, so that the dashboard can hide actions that would be refused.
 pub(super) async fn session(app: App, Extension(login): Extension<Login>) -> Answer {
-    let role = match login.role {
-        ApiRole::Read => "read",
-        ApiRole::Operate => "operate",
-    };
+    let role = login.role.name();
     Ok(json(&Session { node: app.inner.agent_client.me().clone(), name: login.name, role }))
 }
 

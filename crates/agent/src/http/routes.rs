@@ -77,8 +77,8 @@ routes! {
     GET "/api/v1/reports/{id}" Read read::report;
     GET "/api/v1/rolling" Read rolling::get;
 
-    POST "/api/v1/switchover" Operate change::switchover;
-    DELETE "/api/v1/switchover" Operate change::cancel_switchover;
+    POST "/api/v1/switchover" Switchover change::switchover;
+    DELETE "/api/v1/switchover" Switchover change::cancel_switchover;
     POST "/api/v1/pause" Operate change::pause;
     POST "/api/v1/resume" Operate change::resume;
     POST "/api/v1/rejoin" Operate change::rejoin;
@@ -88,8 +88,8 @@ routes! {
     POST "/api/v1/rolling/set" Operate rolling::set;
     DELETE "/api/v1/rolling" Operate rolling::stop;
     POST "/api/v1/force-majority" Operate maintenance::force_majority;
-    POST "/api/v1/nodes/{id}/maintenance" Operate maintenance::begin_maintenance;
-    DELETE "/api/v1/nodes/{id}/maintenance" Operate maintenance::end_maintenance;
+    POST "/api/v1/nodes/{id}/maintenance" Switchover maintenance::begin_maintenance;
+    DELETE "/api/v1/nodes/{id}/maintenance" Switchover maintenance::end_maintenance;
     POST "/api/v1/nodes/{id}/priority" Operate change::priority;
     POST "/api/v1/nodes/{id}/rebuild" Operate change::rebuild;
     DELETE "/api/v1/nodes/{id}/rebuild" Operate change::cancel_rebuild;
@@ -115,7 +115,7 @@ routes! {
     POST "/v1/cluster/add" Operate compat::add;
     POST "/v1/cluster/remove" Operate compat::remove;
     GET "/v1/raft/status" Read compat::raft_status;
-    POST "/v1/raft/trytoleader" Operate compat::try_to_leader;
+    POST "/v1/raft/trytoleader" Switchover compat::try_to_leader;
     PUT "/v1/raft/disable" Operate compat::disable;
     PUT "/v1/raft/enablechecksemisync" Operate compat::enable_check_semi_sync;
     PUT "/v1/raft/disablechecksemisync" Operate compat::disable_check_semi_sync;

@@ -31,6 +31,7 @@ use xenon_election::NodeId;
 
 const PASSWORD: &str = "geheim-pass";
 const READER: &str = "reading-token-0123456789";
+const SWITCHER: &str = "switching-token-0123456789";
 const OPERATOR: &str = "operating-token-0123456789";
 /// Generous enough for a busy machine.
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
@@ -55,7 +56,11 @@ async fn api(answer: impl Fn(&Request) -> Option<Reply> + Send + 'static) -> Api
     config.mysql.passwd = Secret::from(PASSWORD);
     let token =
         |role, token: &str, name: &str| ApiToken { role, token: Secret::from(token), name: name.to_owned() };
-    config.api_tokens = vec![token(ApiRole::Read, READER, "dash"), token(ApiRole::Operate, OPERATOR, "ann")];
+    config.api_tokens = vec![
+        token(ApiRole::Read, READER, "dash"),
+        token(ApiRole::Switchover, SWITCHER, "bob"),
+        token(ApiRole::Operate, OPERATOR, "ann"),
+    ];
     let identity = Identity::from_secret(b"0123456789abcdef0123456789abcdef", "127.0.0.1:8080").unwrap();
     let client = Client::new(identity, ClientOptions::default());
     let (inputs, mut inbox) = mpsc::channel(16);
@@ -516,4 +521,25 @@ async fn streams_events() {
         &api.send("GET", "/api/v1/events/stream", &[&bearer(READER), "Last-Event-ID: x"], "").await,
         400,
     );
+}
+
+#[tokio::test]
+async fn the_switchover_role_can_only_move_the_primary() {
+    let mut allowed = Vec::new();
+    for route in routes::ROUTES.iter().filter(|route| route.access.role() > Some(ApiRole::Read)) {
+        // Each request has its own API, because of the rate limit.
+        let api = api(|_| Some(Reply::refused("no", "no"))).await;
+        let path = route.path.replace("{id}", "127.0.0.1:8080").replace(['{', '}'], "");
+        if api.send(route.method, &path, &[JSON, &bearer(SWITCHER)], "{}").await.status != 403 {
+            allowed.push(format!("{} {}", route.method, route.path));
+        }
+    }
+    let expected = [
+        "POST /api/v1/switchover",
+        "DELETE /api/v1/switchover",
+        "POST /api/v1/nodes/{id}/maintenance",
+        "DELETE /api/v1/nodes/{id}/maintenance",
+        "POST /v1/raft/trytoleader",
+    ];
+    assert_eq!(allowed, expected);
 }

@@ -62,7 +62,7 @@ pub(super) async fn list_blockers(
         },
         async {
             let (host, port) = target?;
-            let (user, password) = (&context.replication_user, &context.replication_password);
+            let (user, password) = (&context.replication_user, &context.replication_password());
             peer_grants(&host, port, user, password, &context.replication_tls, STATUS_TIMEOUT).await.err()
         }
     );
@@ -72,10 +72,16 @@ pub(super) async fn list_blockers(
 /// L7: makes a new connection to a member's server, as a replica would.
 pub(super) async fn log_in(context: Arc<Context>, attempt: u64, host: String, port: u16, timeout: Duration) {
     let user = &context.replication_user;
-    let password = &context.replication_password;
     let until = tokio::time::Instant::now() + timeout;
-    let result =
-        context.login_probes.probe(&host, port, user, password, &context.replication_tls, until).await;
+    let mut result = Ok(());
+    // During a rotation, the server may have changed its password before or after this agent.
+    for password in context.credentials.passwords(xenon_config::Credential::ReplicationPassword) {
+        result =
+            context.login_probes.probe(&host, port, user, &password, &context.replication_tls, until).await;
+        if !matches!(result, Err(xenon_plan::SqlError::AccessDenied { .. })) {
+            break;
+        }
+    }
     context.report(Input::LoggedIn { attempt, result }).await;
 }
 
@@ -109,7 +115,7 @@ async fn purged_at(context: &Context, node: &NodeId) -> GtidSet {
 /// Queries the replication source of each server whose agent is down. Omits servers that do not respond.
 pub(super) async fn ask_sources(context: Arc<Context>, own: Uuid, servers: Vec<(NodeId, String, u16)>) {
     let (user, password, tls) =
-        (&context.replication_user, &context.replication_password, &context.replication_tls);
+        (&context.replication_user, &context.replication_password(), &context.replication_tls);
     let answers = futures_util::stream::iter(servers).map(|(node, host, port)| async move {
         let source = source_at(&host, port, user, password, tls, SOURCE_TIMEOUT).await.ok()?;
         Some((node, source))

@@ -3,6 +3,7 @@
 use super::bootstrap::Bootstrap;
 use super::port_threads::PortThreads;
 use super::process;
+use crate::credentials::Credentials;
 use crate::input::Input;
 use crate::storage::events::Events;
 use std::path::{Path, PathBuf};
@@ -13,11 +14,12 @@ use xenon_api::{Call, PATH_CALL, PROTOCOL_VERSION, Reply, Request};
 use xenon_archive::Location;
 use xenon_backup::BackupToolPaths;
 use xenon_channel::{ChannelError, Client};
-use xenon_config::{Config, SysVars};
+use xenon_config::{Config, Keyring, SysVars};
 use xenon_election::NodeId;
 use xenon_mysql::{MysqlClient, PeerTls, Secret};
 use xenon_mysqld::MysqldOptions;
 use xenon_node::Caller;
+use xenon_router::AgentAccount;
 
 /// Limit on concurrent name lookups, which cannot be cancelled if they hang.
 const LOOKUPS_MAX: usize = 4;
@@ -30,13 +32,15 @@ pub(crate) struct Context {
     pub(crate) config_path: PathBuf,
     pub(crate) me: NodeId,
     pub(crate) mysql_client: MysqlClient,
+    /// The agent's account as the client ports use it.
+    pub(crate) port_account: AgentAccount,
+    pub(crate) credentials: Credentials,
     pub(crate) client: Client,
     pub(crate) events: Events,
     pub(crate) bootstrap: Bootstrap,
     pub(super) port_threads: PortThreads,
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) replication_user: String,
-    pub(crate) replication_password: Secret,
     pub(crate) replication_tls: PeerTls,
     pub(crate) login_probes: xenon_mysql::LoginProbes,
     pub(crate) primary_variables: Vec<(String, String)>,
@@ -53,13 +57,17 @@ impl Context {
     pub(crate) fn new(
         config: Arc<Config>,
         config_path: PathBuf,
+        keyring: Keyring,
         mysql_client: MysqlClient,
         client: Client,
         events: Events,
         inputs: mpsc::Sender<Input>,
     ) -> Context {
         let election = Duration::from_millis(config.timers().election_ms);
+        let credentials = Credentials::new(keyring);
         Context {
+            port_account: super::sessions::agent_account(&credentials.apply_to(&config)),
+            credentials,
             config_path,
             me: events.node().clone(),
             mysql_client,
@@ -69,7 +77,6 @@ impl Context {
             port_threads: PortThreads::new(),
             inputs,
             replication_user: config.replication.user.clone(),
-            replication_password: config.replication.passwd.expose().into(),
             login_probes: xenon_mysql::LoginProbes::default(),
             replication_tls: PeerTls::new(
                 config.replication.ssl,
@@ -83,6 +90,15 @@ impl Context {
             names: Arc::new(Semaphore::new(LOOKUPS_MAX)),
             config,
         }
+    }
+
+    /// Returns the configuration with the credentials that are in use now. [`Context::config`] has those of the start.
+    pub(crate) fn config_in_use(&self) -> Config {
+        self.credentials.apply_to(&self.config)
+    }
+
+    pub(crate) fn replication_password(&self) -> Secret {
+        self.credentials.replication_password()
     }
 
     /// Sends an input to the node. This fails only while the agent exits.

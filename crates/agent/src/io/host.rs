@@ -92,8 +92,8 @@ impl Host for RealHost<'_> {
     }
 
     async fn grants_at(&self, donor: &DonorFacts) -> Result<Vec<String>, SqlError> {
-        let Context { replication_user: user, replication_password: password, replication_tls, .. } =
-            self.context;
+        let Context { replication_user: user, replication_tls, .. } = self.context;
+        let password = &self.context.replication_password();
         peer_grants(
             &self.context.server_host(&donor.host),
             donor.port,

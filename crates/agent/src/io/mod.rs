@@ -222,7 +222,7 @@ impl Io {
                 let hook = hooks::Hook { command, environment, up, bound };
                 self.hook = Some(hooks::spawn(
                     hook,
-                    Arc::clone(&context.config),
+                    Arc::new(context.config_in_use()),
                     context.inputs.clone(),
                     self.hook.take(),
                 ));

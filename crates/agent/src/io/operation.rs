@@ -180,7 +180,7 @@ async fn run_step(
             return Ok(StepOutcome::Done(Some(format!("{killed} session(s){refused}"))));
         }
         Step::EnsureAccount { members } => {
-            let (user, password) = (&context.replication_user, &context.replication_password);
+            let (user, password) = (&context.replication_user, &context.replication_password());
             let ensured =
                 control.ensure_replication_account(user, password, members, STATEMENT_TIMEOUT).await;
             // A failure is only a warning, because the marker will show whether replicas can log in.
@@ -210,7 +210,7 @@ async fn run_step(
         Step::ResetSource { source } | Step::Repoint { source } => {
             let full = matches!(step, Step::ResetSource { .. });
             let (user, password, ssl) =
-                (&context.replication_user, &context.replication_password, &context.replication_tls);
+                (&context.replication_user, &context.replication_password(), &context.replication_tls);
             let source = &marker::reachable(source, &around.source, context).await;
             control.point_at(source, user, password, ssl, full, STATEMENT_TIMEOUT).await?;
         }

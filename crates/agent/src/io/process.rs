@@ -92,7 +92,7 @@ pub(crate) fn known(mysqld: &Mysqld) -> xenon_node::Mysqld {
 
 pub(super) async fn start(context: Arc<Context>, data_dir: Option<PathBuf>, agent_purges: bool) {
     let mut options = context.mysqld_options(data_dir);
-    match Box::pin(super::bootstrap::prepare_start(&context, &options)).await {
+    match Box::pin(start_arguments(&context, &options)).await {
         Ok(arguments) => options.extra_args.extend(arguments),
         Err(error) => {
             // The cause already quotes its own source.
@@ -117,6 +117,12 @@ pub(super) async fn start(context: Arc<Context>, data_dir: Option<PathBuf>, agen
         Err(error) => NodeInput::StartFailed(error.to_string()).into(),
     };
     let _ = context.inputs.send(input).await;
+}
+
+async fn start_arguments(context: &Arc<Context>, options: &MysqldOptions) -> anyhow::Result<Vec<String>> {
+    let mut arguments = super::bootstrap::prepare_start(context, options).await?;
+    arguments.extend(crate::credentials::reset::argument(context, options).await?);
+    Ok(arguments)
 }
 
 pub(super) async fn find(context: Arc<Context>, data_dir: Option<PathBuf>) {

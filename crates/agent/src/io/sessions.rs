@@ -143,7 +143,8 @@ pub(crate) async fn answer(
         SessionQuestion::Locate(id) => router.and_then(|router| router.locate(id)).map(|(server, thread)| {
             Response::SessionThread(ServerThread { host: server.host, port: server.port, thread })
         }),
-        SessionQuestion::UserVariables(at) if is_own_server(&at.host, at.port) => agent_account(config)
+        SessionQuestion::UserVariables(at) if is_own_server(&at.host, at.port) => context
+            .port_account
             .user_variables(at.thread)
             .await
             .map(|names| Response::UserVariables { names }),

@@ -16,26 +16,44 @@ const SQL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between attempts to ask a starting mysqld for its certificate files.
 const SERVER_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Keeps the identity of `clients` up to date, and returns the current identity for the agent's port.
-pub(crate) fn identity(
-    reloader: &Reloader,
-    config: &Config,
-    initial: Identity,
+/// The users of the agent's identity: its clients and its port.
+#[derive(Clone)]
+pub(crate) struct Identities {
     clients: [Client; 2],
-) -> watch::Receiver<Identity> {
-    let (server, name) = (&config.server, initial.name().to_owned());
-    let (publisher, current) = watch::channel(initial);
-    if let (Some(ca), Some(cert), Some(key)) =
-        (server.tls_ca.clone(), server.tls_cert.clone(), server.tls_key.clone())
-    {
-        reloader.watch("server.tls-cert", [ca.clone(), cert.clone(), key.clone()], move || {
-            let identity = Identity::from_files(&ca, &cert, &key, &name)?;
-            clients.iter().for_each(|client| client.renew(identity.clone()));
-            publisher.send_replace(identity);
-            Ok(())
-        });
+    port: watch::Sender<Identity>,
+}
+
+impl Identities {
+    /// Keeps an identity from certificate files up to date.
+    pub(crate) fn new(
+        reloader: &Reloader,
+        config: &Config,
+        initial: Identity,
+        clients: [Client; 2],
+    ) -> Identities {
+        let (server, name) = (&config.server, initial.name().to_owned());
+        let identities = Identities { clients, port: watch::Sender::new(initial) };
+        if let (Some(ca), Some(cert), Some(key)) =
+            (server.tls_ca.clone(), server.tls_cert.clone(), server.tls_key.clone())
+        {
+            let identities = identities.clone();
+            reloader.watch("server.tls-cert", [ca.clone(), cert.clone(), key.clone()], move || {
+                identities.renew(Identity::from_files(&ca, &cert, &key, &name)?);
+                Ok(())
+            });
+        }
+        identities
     }
-    current
+
+    pub(crate) fn renew(&self, identity: Identity) {
+        self.clients.iter().for_each(|client| client.renew(identity.clone()));
+        self.port.send_replace(identity);
+    }
+
+    /// Returns the current identity for the agent's port.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Identity> {
+        self.port.subscribe()
+    }
 }
 
 /// Keeps the S3 keys in [`Context::store`] up to date.

@@ -6,7 +6,7 @@
 mod credentials;
 mod watched;
 
-pub(crate) use credentials::{identity, server_certificate, store_credentials};
+pub(crate) use credentials::{Identities, server_certificate, store_credentials};
 
 use crate::storage::events::Events;
 use std::path::PathBuf;
@@ -60,6 +60,11 @@ impl Reloader {
     ) {
         // The thread runs for as long as a sender exists.
         let _ = self.requests.send(Request::Watch(Watched::new(key, files.into(), Box::new(load))));
+    }
+
+    /// Makes the thread load all files now, as SIGUSR1 does.
+    pub(crate) fn reload_all(&self) {
+        let _ = self.requests.send(Request::ReloadAll);
     }
 
     /// Returns the current failures.

@@ -64,7 +64,7 @@ impl BackupSender {
         let dir = work_dir(&request.parent);
         kill_tools_of(&dir).await?;
         let (parent, server) = (request.parent.clone(), request.defaults_file.clone());
-        let password = request.mysql_client.options().password.clone();
+        let password = request.mysql_client.passwords().likeliest();
         let secret_to_redact = password.clone();
         let login = blocking(move || {
             let work = WorkDir::open(&parent, DIR, &parent)?;

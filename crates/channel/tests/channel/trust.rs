@@ -145,3 +145,28 @@ fn a_server_without_a_runtime_is_an_error_not_a_panic() {
     let error = Server::bind(addr, &identity(addr), Limits::default(), Arc::new(echo)).unwrap_err();
     assert_eq!(error, BindError::NoRuntime);
 }
+
+#[tokio::test]
+async fn a_former_secret_is_accepted_until_it_is_dropped() {
+    let addr = free_addr("127.0.102.9");
+    let node = |accepted: &[&[u8]]| Identity::from_secrets(b"new", accepted, &addr.to_string()).unwrap();
+    let server = Server::bind(addr, &node(&[b"old"]), Limits::default(), Arc::new(echo)).unwrap();
+    let [old, new] = [b"old", b"new"].map(|secret| {
+        Client::new(
+            Identity::from_secrets(secret, &[b"old", b"new"], "a:1").unwrap(),
+            ClientOptions::default(),
+        )
+    });
+    let call = async |client: &Client| client.call::<_, u8>(&addr.to_string(), "/", &1, LONG).await;
+    assert_eq!((call(&old).await, call(&new).await), (Ok(1), Ok(1)));
+
+    server.renew(node(&[]));
+    let closed = async {
+        while server.state().connections != 1 {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(LONG, closed).await.expect("the connection with the old secret is closed");
+    assert_eq!(call(&old).await, Err(ChannelError::WrongSecret { peer: addr.to_string() }));
+    assert_eq!(call(&new).await, Ok(1));
+}

@@ -278,7 +278,7 @@ fn options(arguments: InitArguments) -> Outcome<InitOptions> {
         may_be_empty: true,
     };
     let secret = match &arguments.secret_file {
-        Some(path) => password::from_file(path)?,
+        Some(path) => password::from_file(path, password::Lines::One)?.expose().trim().into(),
         None => new_secret()?,
     };
     Ok(InitOptions {

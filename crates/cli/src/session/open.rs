@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use tokio::task::JoinSet;
 use xenon_api::{MEMBERS_FILE, NodeStatus};
 use xenon_channel::{CLI_NAME, Client, ClientOptions, Identity};
-use xenon_config::Config;
+use xenon_config::{Config, Credential, Keyring};
 
 impl Session {
     /// Opens a session for a cluster-wide command.
@@ -74,7 +74,15 @@ impl Session {
                 if let Some(warning) = secret.warning() {
                     output::advise(&format!("xenoncli: warning: {warning}"));
                 }
-                Identity::from_secret(&secret.bytes, CLI_NAME)
+                // During a rotation, the agents still use a secret that the configuration no longer has.
+                let keyring = xenon_config::load_keyring(&config).unwrap_or_else(|_| Keyring::new(&config));
+                let accepted = keyring.accepted(Credential::ClusterSecret);
+                let accepted: Vec<&[u8]> = accepted.iter().map(|value| value.expose().as_bytes()).collect();
+                Identity::from_secrets(
+                    accepted.first().copied().unwrap_or(&secret.bytes),
+                    &accepted,
+                    CLI_NAME,
+                )
             }
         }
         .map_err(|error| Failure::new(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! Reads, creates and repairs the replication account.
+//! Reads, creates and repairs the replication account, and changes the passwords of the cluster's own accounts.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -146,6 +146,45 @@ impl Control {
             self.find_accounts(user, password, until).await?;
         }
         Ok(ensured)
+    }
+
+    /// Gives a user's accounts a new password on this server only, as [`Control::ensure_replication_account`] does.
+    /// With `only_if`, accounts that have none of those passwords are left alone, because somebody else manages them.
+    pub async fn set_password(
+        &mut self,
+        user: &str,
+        password: &Secret,
+        only_if: Option<&[Secret]>,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
+        let what = format!("changing the password of '{user}'");
+        let until = until(deadline);
+        let found = self.find_accounts(user, password, until).await?;
+        let has_one_of = |stored: &StoredPassword, passwords: &[Secret]| {
+            let matches = |it: &Secret| password::password_matches(&stored.plugin, &stored.hash, it.reveal());
+            passwords.iter().any(|it| matches(it) == Some(true))
+        };
+        let user = quoted_line(&what, user)?;
+        let password = quoted_line(&what, password.reveal())?;
+        for (account, stored) in &found.accounts {
+            if account.password_matches || only_if.is_some_and(|passwords| !has_one_of(stored, passwords)) {
+                continue;
+            }
+            let account = format!("{user}@{}", quoted(&account.host));
+            // On MariaDB, ALTER USER would remove the account's other methods, such as unix_socket.
+            let statement = if found.is_mariadb {
+                format!("SET PASSWORD FOR {account} = PASSWORD({password})")
+            } else {
+                format!("ALTER USER {account} IDENTIFIED BY {password}")
+            };
+            let statement = format!("SET SESSION sql_log_bin = 0; {statement}");
+            let written = self.write_account(&what, &statement, found.super_read_only, until).await;
+            if self.link()?.run(&what, "SET SESSION sql_log_bin = 1", until).await.is_err() {
+                self.retire();
+            }
+            written?;
+        }
+        Ok(())
     }
 
     async fn find_accounts(

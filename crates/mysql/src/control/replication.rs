@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::SqlError;
-use xenon_plan::observation::{ReceiverState, Replication, ServerState, SourceAddress};
+use xenon_plan::observation::{ChannelPassword, ReceiverState, Replication, ServerState, SourceAddress};
 
 use super::Control;
 use crate::link::{named, text, until};
@@ -359,7 +359,7 @@ impl Control {
     /// | `full` | sets | wants | relay logs |
     /// |---|---|---|---|
     /// | true | every option | both threads stopped | thrown away: only when all that was received is executed (S3) |
-    /// | false | host and port | receiver stopped, applier **running** | kept |
+    /// | false | host, port and password | receiver stopped, applier **running** | kept |
     ///
     /// The precondition in the third column is checked last, since an applier may stop at any moment; without it
     /// [`SqlError::Unsupported`].
@@ -374,12 +374,27 @@ impl Control {
         full: bool,
         deadline: Duration,
     ) -> Result<(), SqlError> {
-        let what = format!("following {source}");
         // Do not resume external channels later: another primary may have applied their transactions by then.
         self.mysql_client.paused_channels().take();
         if self.dialect()?.is_mariadb() {
-            return self.mariadb_point_at(source, user, password, tls, deadline).await;
+            self.mariadb_point_at(source, user, password, tls, deadline).await?;
+        } else {
+            self.mysql_point_at(source, user, password, tls, full, deadline).await?;
         }
+        self.mysql_client.passwords().set_channel(ChannelPassword::Current);
+        Ok(())
+    }
+
+    async fn mysql_point_at(
+        &mut self,
+        source: &SourceAddress,
+        user: &str,
+        password: &Secret,
+        tls: &PeerTls,
+        full: bool,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
+        let what = format!("following {source}");
         let is_57 = self.dialect()?.is_mysql57();
         let tls = if is_57 { tls.for_57_source(&source.host, source.port).await } else { tls };
         let until = until(deadline);
@@ -400,14 +415,17 @@ impl Control {
         }
         let keywords = link.dialect().keywords();
         let prefix = keywords.source_option;
-        let mut options =
-            format!("{prefix}HOST = {}, {prefix}PORT = {}", quoted_line(&what, &source.host)?, source.port);
+        let mut options = format!(
+            "{prefix}HOST = {}, {prefix}PORT = {}, {prefix}PASSWORD = {}",
+            quoted_line(&what, &source.host)?,
+            source.port,
+            quoted_line(&what, password.reveal())?,
+        );
         if full {
             let (tls_options, asks_for_key) = (tls.source_options(&what, prefix)?, u8::from(!tls.is_on()));
             options.push_str(&format!(
-                ", {prefix}USER = {}, {prefix}PASSWORD = {}, {prefix}AUTO_POSITION = 1, {tls_options}{}",
+                ", {prefix}USER = {}, {prefix}AUTO_POSITION = 1, {tls_options}{}",
                 quoted_line(&what, user)?,
-                quoted_line(&what, password.reveal())?,
                 // Without TLS the password is encrypted with the source's key, which must be asked for.
                 keywords
                     .public_key_option

@@ -144,15 +144,16 @@ async fn ensure_read_only_start(
     Ok(())
 }
 
-/// Returns whether the statements disable `read_only`.
+/// Returns whether the statements disable `read_only`, or leave `super_read_only` disabled. They may lift the latter and
+/// restore it, as the reset of the agent's account does, because no client can connect before they have ended.
 fn disables_read_only(text: &str) -> bool {
     let plain = text.to_ascii_lowercase().replace([':', '\'', '"'], "");
-    let compact_time = plain.split('=').map(str::trim).collect::<Vec<_>>().join("=");
-    let is_off = |word: &str| {
-        let value = word.strip_prefix("super_").unwrap_or(word).strip_prefix("read_only=");
-        matches!(value, Some("0" | "off" | "false"))
-    };
-    compact_time.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '=')).any(is_off)
+    let compact = plain.split('=').map(str::trim).collect::<Vec<_>>().join("=");
+    let words = || compact.split(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '=');
+    let is_off = |value: &str| matches!(value, "0" | "off" | "false");
+    let mut super_values = words().filter_map(|word| word.strip_prefix("super_read_only="));
+    words().filter_map(|word| word.strip_prefix("read_only=")).any(is_off)
+        || super_values.next_back().is_some_and(is_off)
 }
 
 /// Checks for the system tables, without which the server exits with a misleading error. Returns true if the directory
@@ -231,6 +232,9 @@ mod tests {
             ("set @@global.read_only:=0", true),
             ("SET GLOBAL read_only='OFF';", true),
             ("SET GLOBAL super_read_only = 1;\nSET GLOBAL max_connections = 0;", false),
+            ("SET GLOBAL super_read_only = 0;\nDO 1;\nSET GLOBAL super_read_only = 1;", false),
+            ("SET GLOBAL super_read_only = 1;\nSET GLOBAL super_read_only = 0;", true),
+            ("SET GLOBAL read_only = 0;\nSET GLOBAL super_read_only = 1;", true),
             ("SET GLOBAL transaction_read_only = 0;", false),
             ("", false),
         ] {

@@ -38,6 +38,12 @@ impl Node {
                 "this node has no cluster yet, and forms or joins one by itself (raft.members)",
                 "run xenoncli status here to see what it waits for",
             ),
+            Request::ClusterAdd { .. } | Request::FormAround { .. }
+                if cx.core.config().is_none()
+                    && let Some(origin) = self.agent_warnings.public_secret =>
+            {
+                Reply::Refused(super::public_secret_refusal(origin))
+            }
             Request::ClusterAdd { nodes, idle } => match cannot_add(cx, &nodes, idle) {
                 Some(answer) => answer,
                 None => return inspect_newcomers(cx, out, Newcomers { nodes, idle, keep: None, reply }),
@@ -172,8 +178,9 @@ impl Node {
             Request::MysqlRestart => self.server.mysql_restart(server_cx, out),
             Request::MysqlKill => self.server.mysql_kill(out),
             Request::Monitor { on } => self.server.set_monitor(server_cx, on),
-            // The agent keeps events, reports and client sessions, and answers these requests itself.
+            // The agent keeps events, reports, credentials and client sessions, and answers these requests itself.
             Request::Session { .. }
+            | Request::Rotation { .. }
             | Request::Events { .. }
             | Request::FindEvents(_)
             | Request::Reports

@@ -59,12 +59,27 @@ pub struct AgentWarnings {
     pub http: Option<String>,
     /// The configuration keys whose changed files cannot be loaded, each with its message.
     pub not_reloaded: Vec<(&'static str, String)>,
+    /// The reason why a change of credentials is not complete.
+    pub rotation: Option<String>,
+    /// The origin of the cluster secret, if anybody can guess it.
+    pub public_secret: Option<&'static str>,
     /// The reason why peers cannot connect.
     pub peer_port_closed: Option<String>,
     /// The user names whose logins the client port cannot repeat.
     pub unmovable_accounts: Vec<String>,
     /// This node's endpoint in the record at startup, if the configured one differs.
     pub former_endpoint: Option<xenon_election::NodeId>,
+}
+
+/// Refuses to form a cluster that anybody could control. An existing cluster continues, and accepts new nodes.
+fn public_secret_refusal(origin: &str) -> xenon_api::Refusal {
+    xenon_api::Refusal {
+        what: format!("no cluster is formed, because the cluster secret is {origin}"),
+        hint: "set server.secret on every node to the same output of `openssl rand -hex 32`, and restart the agents"
+            .to_owned(),
+        ask: None,
+        transient: false,
+    }
 }
 
 /// One node of a cluster. Only this module accesses all components; each component sees only its context.
@@ -420,6 +435,11 @@ impl Node {
                 self.ask_core_if(request);
             }
             Input::Surveyed(outcome) => {
+                let founds = matches!(outcome, SurveyOutcome::Claim | SurveyOutcome::Found { .. });
+                let outcome = match self.agent_warnings.public_secret {
+                    Some(origin) if founds => SurveyOutcome::Refused(public_secret_refusal(origin)),
+                    _ => outcome,
+                };
                 if matches!(outcome, SurveyOutcome::Found { is_in_use: true, .. }) {
                     self.server.on_taken_over(out);
                 }

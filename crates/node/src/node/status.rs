@@ -162,6 +162,12 @@ impl Node {
         all.extend(coded(Code::PeerPortClosed, self.agent_warnings.peer_port_closed.clone()));
         let not_reloaded = self.agent_warnings.not_reloaded.iter();
         all.extend(not_reloaded.map(|(key, text)| Code::ReloadFailed.warning(text).about(*key)));
+        all.extend(coded(Code::RotationPending, self.agent_warnings.rotation.clone()));
+        all.extend(self.agent_warnings.public_secret.map(|origin| {
+            Code::PublicSecret.warning(format!(
+                "the cluster secret is {origin}, so whoever reaches an agent's port can control the cluster. Replace it: xenoncli rotate"
+            ))
+        }));
         all.extend(coded(Code::FormationRefused, self.formation.warning().cloned()));
         all.extend(self.self_forming.warning().cloned());
         all.extend(coded(Code::Degraded, degraded));

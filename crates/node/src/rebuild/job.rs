@@ -21,6 +21,10 @@ const SPEED_WINDOW: Duration = Duration::from_secs(10);
 pub(crate) enum Attempt {
     NotYet,
     Begun(Instant),
+    /// This process refuses the agent, and is stopped for a start that resets the agent's account.
+    Denied {
+        pid: i32,
+    },
     Failed(String),
 }
 
@@ -83,6 +87,8 @@ pub(crate) struct Job {
     pub(super) pause_logged: bool,
     /// S3: the core knows that the data is about to be replaced.
     pub(super) replacement_reported: bool,
+    /// The server on the copy has refused the agent once.
+    pub(super) was_denied: bool,
     /// S3: the core knows that the copy is verified.
     pub(super) verification_reported: bool,
     /// The time since which replication has been healthy.
@@ -122,6 +128,7 @@ impl Job {
             reported_at: None,
             pause_logged: false,
             replacement_reported: false,
+            was_denied: false,
             verification_reported: false,
             healthy_since: None,
             refused_since: None,

@@ -320,6 +320,14 @@ impl Rebuild {
                 let why = format!("mysqld does not start on the copy: {why}");
                 self.enter_rollback(cx, out, &why);
             }
+            Attempt::Denied { .. } if cx.server.is_in_transit() => {}
+            Attempt::Denied { pid } if cx.server.mysqld().is_some_and(|mysqld| mysqld.pid == pid) => {
+                return self.end_mysqld_for_rebuild(cx, out);
+            }
+            Attempt::Denied { .. } => {
+                job.attempt = Attempt::NotYet;
+                return self.start_for_rebuild(cx, out);
+            }
             Attempt::Begun(at) => {
                 if cx.server.is_serving() {
                     self.work(cx, out, RebuildWork::VerifyServer);
@@ -340,6 +348,15 @@ impl Rebuild {
                 if let Some(error) = cx.server.access_denied()
                     && cx.now - at > DENIED_TIMEOUT
                 {
+                    // A backup may be older than the agent's password. The agent resets its account at the next start.
+                    if let Some(mysqld) = cx.server.mysqld()
+                        && job.journal.backup.is_some()
+                        && !cx.config.mysql.monitor_disabled
+                        && !std::mem::replace(&mut job.was_denied, true)
+                    {
+                        job.attempt = Attempt::Denied { pid: mysqld.pid };
+                        return self.end_mysqld_for_rebuild(cx, out);
+                    }
                     let why = format!(
                         "the copy has the donor's accounts, and this agent's account is not among them: {error}"
                     );

@@ -219,6 +219,10 @@ codes! {
     LoginCannotMove "login-cannot-move" Warning;
     /// A changed certificate or secret file cannot be loaded.
     ReloadFailed "reload-failed" Warning;
+    /// The members have yet to complete the change of a credential.
+    RotationPending "rotation-pending" Warning;
+    /// The cluster secret is a sample, a default or a comment.
+    PublicSecret "public-secret" Warning;
     /// The agent cannot serve the HTTP API.
     HttpUnavailable "http-unavailable" Warning;
     /// The agent cannot write its event log.

@@ -113,6 +113,7 @@ pub(crate) fn replication(host: &str) -> Replication {
         left_out: String::new(),
         delay_s: 0,
         has_until: false,
+        password: Default::default(),
         source_log_file: String::new(),
         read_source_log_pos: 0,
     }

@@ -15,26 +15,33 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::net::UnixStream;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 /// The longest delay of a login by the agent's own server, which may hang while the primary works.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The agent's account on its own server.
+/// The agent's account on its own server. Clones share the password.
 #[derive(Clone)]
 pub struct AgentAccount {
     target: Target,
     socket: Option<PathBuf>,
     user: String,
-    secret: Secret,
+    secret: watch::Sender<Secret>,
 }
 
 impl AgentAccount {
     /// Describes an account that may read `mysql.user`. A socket takes precedence over host and port.
     pub fn new(host: &str, port: u16, socket: Option<PathBuf>, user: &str, password: &str) -> AgentAccount {
         let target = Target::new(host.to_owned(), port);
-        AgentAccount { target, socket, user: user.to_owned(), secret: Secret::password(password.as_bytes()) }
+        let secret = watch::Sender::new(Secret::password(password.as_bytes()));
+        AgentAccount { target, socket, user: user.to_owned(), secret }
+    }
+
+    /// Changes the password of later logins.
+    pub fn set_password(&self, password: &str) {
+        self.secret.send_replace(Secret::password(password.as_bytes()));
     }
 
     /// Lists the user variables of a thread on the agent's own MySQL server. Returns `None` if it cannot.
@@ -73,7 +80,8 @@ impl AgentAccount {
             }
             None => connect(&self.target, Source::default()).await?,
         };
-        prove(server, handshake, &self.secret).await
+        let secret = self.secret.borrow().clone();
+        prove(server, handshake, &secret).await
     }
 }
 

@@ -46,6 +46,7 @@ const NOT_RUN: &[(&str, &str)] = &[
         "xenoncli doctor --verbose",
         "shows TLS findings there, which tests/tests/stories/verified_tls.rs checks",
     ),
+    ("xenoncli rotate", "tests/tests/stories/rotate.rs runs it"),
     ("xenoncli cluster compare", "tests/tests/stories/comparison.rs runs it"),
     ("xenoncli cluster resize", "tests/tests/stories/resize.rs runs it"),
     ("xenon --check", "crates/xenon/tests/commands/agent/check.rs runs it"),

@@ -177,7 +177,11 @@ fn cluster_secret(config: &Config, found: &mut Findings) {
         .cluster_secret()
         .is_ok_and(|secret| secret.source == ClusterSecretSource::DerivedFromReplicationAccount);
     let is_default = config.replication.passwd == Config::default().replication.passwd;
+    let is_public = xenon_config::Keyring::new(config).public_secret(config).is_some();
     let (level, text) = match (is_derived, is_default) {
+        (false, _) | (_, false) if is_public => {
+            (Level::Error, "the agents' secret is a placeholder or a comment line")
+        }
         (false, _) => (Level::Ok, "the agents use a dedicated cluster secret"),
         (true, false) => (
             Level::Warn,
@@ -189,8 +193,7 @@ fn cluster_secret(config: &Config, found: &mut Findings) {
              this port controls the cluster",
         ),
     };
-    let hint =
-        "server.secret: the same random text on every node (openssl rand -hex 16); see docs/secrets.md";
+    let hint = "give server.secret a random text: run xenoncli rotate on every host; see docs/secrets.md";
     found.is("cluster-secret", level == Level::Ok, level, text.to_owned(), hint);
 }
 

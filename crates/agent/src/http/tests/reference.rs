@@ -40,7 +40,7 @@ fn first_cells() -> impl Iterator<Item = &'static str> {
 #[test]
 fn the_page_has_every_request_and_no_other() {
     let told: BTreeSet<String> = first_cells().flat_map(requests).collect();
-    let with_login = ROUTES.iter().filter(|route| matches!(route.access, Access::Read | Access::Operate));
+    let with_login = ROUTES.iter().filter(|route| route.access.role().is_some());
     let served: BTreeSet<String> =
         with_login.map(|route| format!("{} {}", route.method, route.path)).collect();
     let (missing, gone): (Vec<_>, Vec<_>) =

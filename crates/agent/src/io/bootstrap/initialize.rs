@@ -48,7 +48,7 @@ async fn is_new(context: &Context, options: &MysqldOptions, data: &Path) -> Resu
 }
 
 async fn initialize(context: &Context, options: &MysqldOptions) -> Result<()> {
-    let accounts = accounts::for_new_data(&context.config);
+    let accounts = accounts::for_new_data(&context.config_in_use());
     let new = tokio::select! {
         new = Box::pin(NewData::create(options, &accounts)) => new?,
         () = context.bootstrap.stopped() => bail!("the agent is stopping"),

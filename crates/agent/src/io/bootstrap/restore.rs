@@ -110,7 +110,10 @@ async fn build_backup(
     for note in &server.notes {
         context.events.push(EventKind::Warning, note.clone());
     }
-    server.client().set_administrators(&accounts::configured(config), REQUEST_TIMEOUT).await?;
+    server
+        .client()
+        .set_administrators(&accounts::configured(&context.config_in_use()), REQUEST_TIMEOUT)
+        .await?;
     for (names, what) in [
         (server.prepared_xa().await?, "prepared XA transactions; commit or roll them back on the primary"),
         (

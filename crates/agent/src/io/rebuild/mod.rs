@@ -132,7 +132,7 @@ fn copy_request(context: &Context, order: &PhaseRequest, places: CopyPaths) -> c
         host: donor.map(|donor| context.server_host(&donor.host)).unwrap_or_default(),
         port: donor.map(|donor| donor.port).unwrap_or_default(),
         user: context.replication_user.clone(),
-        password: context.replication_password.clone(),
+        password: context.replication_password(),
         tls: context.replication_tls.clone(),
         throttle_mib_s: journal.throttle_mib_s.unwrap_or(config.backup.throttle_mib_s),
         places,

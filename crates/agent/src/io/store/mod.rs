@@ -83,7 +83,7 @@ pub(super) async fn demand(
     }
 }
 
-pub(super) async fn status_of(context: &Context, node: &NodeId) -> Result<Box<NodeStatus>> {
+pub(crate) async fn status_of(context: &Context, node: &NodeId) -> Result<Box<NodeStatus>> {
     match demand(context, node, Request::Status, STATUS_TIMEOUT).await? {
         Response::Status(status) => Ok(status),
         _ => bail!("{node} did not answer with its status"),

@@ -5,14 +5,14 @@ use super::system::Owner;
 use super::{STATE_DIR, SetupArguments, members};
 use crate::commands::init;
 use crate::failure::{Failure, Outcome};
+use crate::master_secret::derive;
 use crate::output::note;
 use anyhow::Context;
-use ring::hmac;
 use serde_json::json;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use xenon_config::{DEFAULT_PATH, Endpoint, InitOptions, ListenAddress, Secret};
+use xenon_config::{Credential, DEFAULT_PATH, Endpoint, InitOptions, ListenAddress, Secret};
 
 /// The packaged AppArmor profiles let mysqld read /etc/mysql, but not /etc/xenon.
 const OPTION_FILE: &str = "/etc/mysql/xenon.cnf";
@@ -37,7 +37,7 @@ impl Files {
                 .hint("rename your file")
                 .usage());
         }
-        let password = derive_password(&secret, "administrator");
+        let password = derive(&secret, Credential::AdminPassword);
         let config = xenon_config::template(&InitOptions {
             address: own.host().to_owned(),
             port: own.port(),
@@ -47,8 +47,8 @@ impl Files {
             cluster_name: arguments.cluster_name.clone(),
             vip: arguments.vip,
             admin: "xenon".to_owned(),
-            admin_password: derive_password(&secret, "agent"),
-            repl_password: derive_password(&secret, "replication"),
+            admin_password: derive(&secret, Credential::AgentPassword),
+            repl_password: derive(&secret, Credential::ReplicationPassword),
             secret,
             socket: Some(server.socket.clone()),
             mysql_port: server.port,
@@ -103,23 +103,4 @@ fn install(path: &Path, text: &str, owner: Owner, mode: u32) -> anyhow::Result<(
     file.as_file().sync_all()?;
     file.persist(path)?;
     Ok(xenon_host::sync_dir(dir)?)
-}
-
-/// Returns 32 characters, the limit of replication. The prefix satisfies password policies.
-fn derive_password(secret: &Secret, account: &str) -> Secret {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes());
-    let tag = hmac::sign(&key, format!("xenon setup password: {account}").as_bytes());
-    let digits: String = tag.as_ref().iter().take(14).map(|byte| format!("{byte:02x}")).collect();
-    format!("Xe1-{digits}").into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A host that joins later, with a newer version, must derive the same passwords.
-    #[test]
-    fn derivation_is_stable() {
-        assert_eq!(derive_password(&"secret".into(), "agent").expose(), "Xe1-2da13a3ad2973d02d914c1244d23");
-    }
 }

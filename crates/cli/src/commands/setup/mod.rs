@@ -13,7 +13,7 @@ mod system;
 use crate::access::{self, Access};
 use crate::failure::{Failure, Outcome};
 use crate::output::{Output, note};
-use crate::{password, session};
+use crate::{master_secret, session};
 use files::Files;
 use server::Server;
 use std::collections::BTreeSet;
@@ -22,8 +22,6 @@ use std::time::Duration;
 use system::{Owner, Unit};
 use xenon_config::{DEFAULT_PATH, Endpoint, Name, Secret, Vip};
 
-/// The passwords are derived from the secret, so a weak one is refused.
-const SECRET_BYTES_MIN: usize = 32;
 const STATE_DIR: &str = "/var/lib/xenon";
 const MANUAL_INSTALLATION: &str =
     "to keep it, follow install-existing.md in the manual, which uses xenoncli init";
@@ -78,7 +76,7 @@ pub(crate) async fn run(arguments: SetupArguments, access: &Access, output: Outp
         .usage());
     }
     access::refuse_overrides("xenon.service would not see it")?;
-    let secret = read_secret(&arguments.secret_file)?;
+    let secret = master_secret::read(&arguments.secret_file)?;
     if !rustix::process::geteuid().is_root() {
         return Err(Failure::new("setup changes system files and services").hint("run it as root"));
     }
@@ -98,16 +96,6 @@ pub(crate) async fn run(arguments: SetupArguments, access: &Access, output: Outp
     progress::wait_and_report(&config, Duration::from_secs(arguments.wait.into()), output).await
 }
 
-fn read_secret(file: &Path) -> Outcome<Secret> {
-    let hint = "create it once with `openssl rand -hex 32`, and copy it to every host";
-    let secret = password::from_file(file).map_err(|failure| failure.hint(hint))?;
-    if secret.expose().len() < SECRET_BYTES_MIN {
-        let what = format!("the secret in {} has fewer than {SECRET_BYTES_MIN} characters", file.display());
-        return Err(Failure::new(what).hint(hint).usage());
-    }
-    Ok(secret)
-}
-
 fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Outcome {
     let config = session::configuration(Path::new(DEFAULT_PATH))?;
     let name = arguments.cluster_name.as_ref().map(Name::as_str);
@@ -116,7 +104,10 @@ fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Outcome 
             "raft.members",
             BTreeSet::from_iter(&config.raft.members) != BTreeSet::from_iter(&arguments.members),
         ),
-        ("server.secret", !config.cluster_secret().is_ok_and(|own| own.bytes == secret.expose().as_bytes())),
+        (
+            "server.secret",
+            !config.cluster_secret().is_ok_and(|own| own.bytes.trim_ascii() == secret.expose().as_bytes()),
+        ),
         ("server.cluster-name", name.is_some() && name != config.server.cluster_name.as_deref()),
         (
             "address.service-address",

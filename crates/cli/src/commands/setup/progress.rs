@@ -9,6 +9,8 @@ use crate::views::Object;
 use crate::warnings;
 use serde_json::json;
 use std::time::{Duration, Instant};
+use xenon_api::Request;
+use xenon_channel::ChannelError;
 use xenon_config::{Config, DEFAULT_PATH};
 use xenon_diagnosis::State;
 
@@ -21,6 +23,7 @@ pub(super) async fn wait_and_report(config: &Config, limit: Duration, output: Ou
     let (deadline, mut announced) = (Instant::now() + limit, "");
     loop {
         let answers = session.ask_each(&members, REQUEST_TIMEOUT).await;
+        require_same_secret(&session, &answers).await?;
         let Some(awaited) = awaited(&session, &answers) else {
             return report(config, &session, &answers, output);
         };
@@ -34,6 +37,22 @@ pub(super) async fn wait_and_report(config: &Config, limit: Duration, output: Ou
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Fails if a member runs with another secret, because waiting cannot form that cluster.
+async fn require_same_secret(session: &Session, answers: &[Answer]) -> Outcome {
+    let answered = |answer: &&Answer| answer.status.as_ref().is_err_and(|failure| !failure.is_unreachable());
+    for answer in answers.iter().filter(answered) {
+        if let Err(ChannelError::WrongSecret { peer }) =
+            session.call(&answer.id, Request::Ping, REQUEST_TIMEOUT).await
+        {
+            return Err(Failure::new(format!("{peer} has another cluster secret than this host")).hint(
+                "compare the secret files; install.md in the manual explains how to start over on the host with the \
+                 wrong one",
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn awaited(session: &Session, answers: &[Answer]) -> Option<&'static str> {

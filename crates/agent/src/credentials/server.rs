@@ -1,0 +1,96 @@
+//! Gives this node's server the new passwords. Each agent changes its own server, outside the binary log.
+
+use super::obstacles::Obstacles;
+use crate::io::Context;
+use std::time::{Duration, Instant};
+use xenon_config::{Credential, Key};
+use xenon_mysql::{Control, Secret};
+use xenon_plan::SqlError;
+use xenon_plan::observation::{ChannelPassword, ReceiverState};
+
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A receiver that has not reconnected by then gets the password when its source refuses the old one.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+/// MariaDB receives nothing until it has applied its backlog, so it reconnects only with a short one.
+const LAG_MAX_S: u64 = 2;
+
+/// Returns the control connection, if the credential is a password and the server answers.
+pub(super) async fn control(context: &Context, credential: Credential) -> Option<Control> {
+    if credential == Credential::ClusterSecret {
+        return None;
+    }
+    context.mysql_client.control(STATEMENT_TIMEOUT).await.ok()
+}
+
+/// Gives the credential's accounts the wanted password. An account is never left without a password.
+pub(super) async fn set_password(
+    context: &Context,
+    control: &mut Control,
+    credential: Credential,
+    key: &Key,
+) -> Result<(), SqlError> {
+    if key.wanted.is_empty() {
+        return Ok(());
+    }
+    let known = context.credentials.passwords(credential);
+    // The user may be one that the operator has made, such as root, with other passwords for other hosts.
+    let only_if = (!context.config.bootstrap.initialize).then_some(known.as_slice());
+    control.set_password(&key.user, &key.wanted.expose().into(), only_if, STATEMENT_TIMEOUT).await
+}
+
+/// Makes sure that the server has the value in use, and describes the obstacle otherwise.
+pub(super) async fn apply(context: &Context, credential: Credential, key: &Key) -> Result<(), String> {
+    if credential == Credential::ClusterSecret {
+        return Ok(());
+    }
+    let client = &context.mysql_client;
+    let describe_login = |error| match error {
+        SqlError::AccessDenied { .. } => {
+            "mysqld refuses the agent's passwords; to reset its account, run here: xenoncli mysql restart"
+                .to_owned()
+        }
+        other => other.to_string(),
+    };
+    let mut control = client.control(STATEMENT_TIMEOUT).await.map_err(describe_login)?;
+    set_password(context, &mut control, credential, key).await.map_err(|error| error.to_string())?;
+    drop(control);
+    if credential == Credential::AgentPassword {
+        let password = Secret::from(key.wanted.expose());
+        client.check_password(&password, STATEMENT_TIMEOUT).await.map_err(describe_login)?;
+    }
+    Ok(())
+}
+
+/// The replacement of the password that the replication channel has stored. The node's plan reconnects the receiver.
+#[derive(Debug, Default)]
+pub(super) struct Channel {
+    requested: Option<Instant>,
+}
+
+impl Channel {
+    /// Returns whether the receiver has yet to reconnect.
+    pub(super) async fn is_due(&self, context: &Context) -> bool {
+        let state = context.mysql_client.observe(STATEMENT_TIMEOUT).await;
+        let Some(replication) = state.ok().and_then(|state| state.replication) else { return false };
+        let is_current = replication.password == ChannelPassword::Current;
+        let is_running = replication.receiver == ReceiverState::Running;
+        match self.requested {
+            Some(at) => !(is_current && is_running) && at.elapsed() < RECONNECT_TIMEOUT,
+            None => !is_current && is_running && replication.can_renew_password(),
+        }
+    }
+
+    pub(super) async fn renew(&mut self, context: &Context, obstacles: &mut Obstacles) {
+        if self.requested.is_some() {
+            return;
+        }
+        let Ok(state) = context.mysql_client.observe(STATEMENT_TIMEOUT).await else { return };
+        let lag_s = state.replication.as_ref().and_then(|replication| replication.seconds_behind);
+        if state.repoint_drops_relay_logs && lag_s > Some(LAG_MAX_S) {
+            return obstacles
+                .add_own("this replica reconnects with the new password when it has caught up".to_owned());
+        }
+        self.requested = Some(Instant::now());
+        context.mysql_client.passwords().set_channel(ChannelPassword::Outdated);
+    }
+}
