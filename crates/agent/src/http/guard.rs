@@ -121,7 +121,7 @@ pub(super) async fn login(
             ApiRole::Read => "this login may only read",
             ApiRole::Switchover | ApiRole::Operate => "this login may only read and move the primary",
         };
-        return Problem::forbidden(limit, &format!("use one with the role \"{}\"", needed.name()))
+        return Problem::forbidden(limit, format!("use one with the role \"{}\"", needed.name()))
             .into_response();
     }
     request.extensions_mut().insert(Who(format!("{} (http {peer})", login.name)));
