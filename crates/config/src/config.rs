@@ -179,7 +179,7 @@ section! {
     Replication = "replication" {
         /// Account that replicas connect with. The agent creates it if it is missing.
         "user" user: String = "repl".to_owned(),
-        /// Password of `user`.
+        /// Password of `user`; at most 32 bytes, or 96 on MariaDB.
         "passwd" passwd: Secret = Secret::from("repl"),
         /// A file that holds the password instead of `passwd`. A relative path starts at the directory of xenon.json.
         "passwd-file" passwd_file: Option<PathBuf> = None,

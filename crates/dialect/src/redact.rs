@@ -10,6 +10,8 @@ const LEFT_OUT: &str = "(the rest is left out, because it may hold credentials)"
 
 /// `ER_PARSE_ERROR` quotes a statement from the point of the error, which may follow the keyword.
 const SYNTAX_ERROR: u16 = 1064;
+/// `ER_WRONG_STRING_LENGTH` quotes a value before it names the option (seen on MariaDB 10.11).
+const VALUE_TOO_LONG: u16 = 1470;
 
 /// Returns the message of a server's error without credentials. The text before the first quote is the server's own, as
 /// in "Your password does not satisfy the current policy requirements".
@@ -17,6 +19,12 @@ pub fn error_without_credentials(code: u16, message: &str) -> String {
     let Some((own, quoted)) = message.split_once('\'') else { return message.to_owned() };
     if code == SYNTAX_ERROR {
         return format!("{own}{LEFT_OUT}");
+    }
+    if code == VALUE_TOO_LONG
+        && let Some((_, reason)) = quoted.rsplit_once('\'')
+        && KEYWORDS.iter().any(|keyword| reason.contains(keyword))
+    {
+        return format!("{own}'***'{reason}");
     }
     format!("{own}'{}", without_credentials(quoted))
 }
@@ -110,5 +118,11 @@ mod tests {
     fn other_errors_stay_whole() {
         let error = "Could not execute Write_rows event on table app.password_resets; Duplicate entry '1'";
         assert_eq!(without_credentials(error), error);
+    }
+
+    #[test]
+    fn hides_a_password_that_is_too_long() {
+        let message = |value: &str| format!("String '{value}' is too long for MASTER_PASSWORD");
+        assert_eq!(error_without_credentials(VALUE_TOO_LONG, &message("it's secret")), message("***"));
     }
 }

@@ -107,6 +107,11 @@ impl Dialect {
         self.flavor == Flavor::MariaDb
     }
 
+    /// Returns the length of the longest password with which a replica can log in to its source.
+    pub fn source_password_bytes_max(&self) -> usize {
+        if self.is_mariadb() { 96 } else { 32 }
+    }
+
     /// Returns whether code specific to MySQL 5.7 applies.
     pub fn is_mysql57(&self) -> bool {
         self.flavor == Flavor::MySql && self.version.series() == (5, 7)

@@ -54,7 +54,7 @@ pub fn reset_script(agent: &Administrator, dialect: &Dialect) -> String {
             .to_owned(),
     ];
     let super_read_only =
-        |value: u8| (!dialect.is_mariadb()).then(|| format!("SET GLOBAL super_read_only = {value}"));
+        |value: u8| dialect.has_super_read_only().then(|| format!("SET GLOBAL super_read_only = {value}"));
     statements.extend(super_read_only(0));
     for host in agent.hosts {
         let account = format!("{user}@{}", quoted(host));

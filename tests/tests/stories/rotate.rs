@@ -231,3 +231,24 @@ async fn the_sample_secret_forms_no_cluster_and_stops_none() -> Result<()> {
     story.wait_for_output(0, &["primary"], &format!("{}:{}", node.address, node.mysql_port)).await?;
     story.cluster.end()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unusable_replication_password_changes_nothing() -> Result<()> {
+    let (story, _) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 2)?)?).await?;
+    let old = configured_accounts(&story.cluster)?;
+    for (password, problem) in
+        [("x".repeat(97), "longer than the 96 bytes"), ("a\nb".to_owned(), "line break")]
+    {
+        for node in story.cluster.nodes() {
+            let mut config = read_config(&node.config())?;
+            config["replication"]["passwd"] = password.as_str().into();
+            write_config(&node.config(), &config)?;
+            node.agent().context("the agent")?.signal(Signal::USR1)?;
+        }
+        for node in 0..2 {
+            story.warning(node, problem, Instant::now(), HEALS).await?;
+        }
+        expect_logins(&story.cluster, &old, &[]).await?;
+    }
+    story.cluster.end()
+}

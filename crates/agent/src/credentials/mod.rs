@@ -7,6 +7,7 @@ mod obstacles;
 pub(crate) mod reset;
 mod rotation;
 mod server;
+pub(crate) mod source;
 
 pub(crate) use rotation::start;
 

@@ -6,7 +6,9 @@ use super::{digest_of, identity};
 use crate::io::Context;
 use crate::io::store::status_of;
 use crate::reload::{Identities, Reloader};
+use anyhow::{anyhow, bail};
 use futures_util::future::join_all;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -29,17 +31,23 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Starts the task, and reloads the credentials when their files change and on SIGUSR1.
 pub(crate) fn start(context: &Arc<Context>, identities: Identities, reloader: &Reloader) {
     let (publisher, configs) = watch::channel(Arc::clone(&context.config));
-    let files =
-        Credential::ALL.into_iter().filter_map(|credential| credential.file(&context.config).cloned());
     let path = context.config_path.clone();
-    reloader.watch("the configured credentials", files.collect::<Vec<_>>(), move || {
+    let watched = files_of(&context.config);
+    reloader.watch("the configured credentials", watched.clone(), move || {
         let loaded = xenon_config::load_in(&path, &crate::environment());
-        let config = loaded.map_err(|findings| anyhow::anyhow!("{findings}"))?.config;
+        let config = loaded.map_err(|findings| anyhow!("{findings}"))?.config;
+        if let Some(new) = files_of(&config).iter().find(|file| !watched.contains(file)) {
+            bail!("restart the agent, so that it reads the new file {}", new.display());
+        }
         publisher.send_replace(Arc::new(config));
         Ok(())
     });
     let rotation = Rotation { context: Arc::clone(context), identities, channel: Channel::default() };
     tokio::spawn(rotation.run(configs));
+}
+
+fn files_of(config: &Config) -> Vec<PathBuf> {
+    Credential::ALL.into_iter().filter_map(|credential| credential.file(config).cloned()).collect()
 }
 
 struct Rotation {
@@ -184,9 +192,10 @@ impl Rotation {
         let context = Arc::clone(&self.context);
         // The control connection keeps the periodic repair of the replication account from undoing the change.
         let mut control = server::control(&context, credential).await;
+        server::check_length(control.as_ref(), credential, key)?;
         if let Some(control) = &mut control
             && let Err(error) = server::set_password(&context, control, credential, key).await
-            && error.code().is_some()
+            && !matches!(error, SqlError::Lost { .. } | SqlError::Timeout { .. })
         {
             return Err(error);
         }

@@ -4,6 +4,7 @@ use super::obstacles::Obstacles;
 use crate::io::Context;
 use std::time::{Duration, Instant};
 use xenon_config::{Credential, Key};
+use xenon_dialect::Dialect;
 use xenon_mysql::{Control, Secret};
 use xenon_plan::SqlError;
 use xenon_plan::observation::{ChannelPassword, ReceiverState};
@@ -20,6 +21,21 @@ pub(super) async fn control(context: &Context, credential: Credential) -> Option
         return None;
     }
     context.mysql_client.control(STATEMENT_TIMEOUT).await.ok()
+}
+
+/// Fails if a replica could not store this password. The accounts would accept it, and all receivers would be refused.
+pub(super) fn check_length(
+    control: Option<&Control>,
+    credential: Credential,
+    key: &Key,
+) -> Result<(), SqlError> {
+    let dialect = control.and_then(|control| control.dialect().ok());
+    let most = dialect.unwrap_or(Dialect::OLDEST).source_password_bytes_max();
+    if credential == Credential::ReplicationPassword && key.wanted.expose().len() > most {
+        let why = format!("it is longer than the {most} bytes that a replica can use; choose another");
+        return Err(SqlError::unsupported(credential.key(), why));
+    }
+    Ok(())
 }
 
 /// Gives the credential's accounts the wanted password. An account is never left without a password.

@@ -71,17 +71,7 @@ pub(super) async fn list_blockers(
 
 /// L7: makes a new connection to a member's server, as a replica would.
 pub(super) async fn log_in(context: Arc<Context>, attempt: u64, host: String, port: u16, timeout: Duration) {
-    let user = &context.replication_user;
-    let until = tokio::time::Instant::now() + timeout;
-    let mut result = Ok(());
-    // During a rotation, the server may have changed its password before or after this agent.
-    for password in context.credentials.passwords(xenon_config::Credential::ReplicationPassword) {
-        result =
-            context.login_probes.probe(&host, port, user, &password, &context.replication_tls, until).await;
-        if !matches!(result, Err(xenon_plan::SqlError::AccessDenied { .. })) {
-            break;
-        }
-    }
+    let result = crate::credentials::source::log_in(&context, &host, port, timeout).await.map(drop);
     context.report(Input::LoggedIn { attempt, result }).await;
 }
 

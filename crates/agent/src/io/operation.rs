@@ -209,10 +209,8 @@ async fn run_step(
         }
         Step::ResetSource { source } | Step::Repoint { source } => {
             let full = matches!(step, Step::ResetSource { .. });
-            let (user, password, ssl) =
-                (&context.replication_user, &context.replication_password(), &context.replication_tls);
             let source = &marker::reachable(source, &around.source, context).await;
-            control.point_at(source, user, password, ssl, full, STATEMENT_TIMEOUT).await?;
+            crate::credentials::source::point_at(context, control, source, full, STATEMENT_TIMEOUT).await?;
         }
         Step::AwaitReplicas { count } => {
             let connected = control.await_semi_sync_replicas(*count, REPLICAS_CONNECT_TIMEOUT).await?;

@@ -9,7 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use xenon_config::{Credential, Keyring, Secret};
 
-/// The administrator's login, which setup writes beside xenon.json.
+/// The administrator's login, which setup and the playground write beside xenon.json.
 const LOGIN_FILE: &str = "admin.cnf";
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
@@ -54,7 +54,7 @@ pub(super) fn prepare(path: &Path, secret: &Secret) -> Outcome<Vec<Change>> {
             continue;
         }
         let value = derive(secret, credential);
-        if credential == Credential::AdminPassword {
+        if matches!(credential, Credential::AdminPassword | Credential::AgentPassword) {
             changes.extend(login(&path.with_file_name(LOGIN_FILE), &key.user, &value)?);
         }
         match credential.file(&config) {
