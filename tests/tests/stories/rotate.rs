@@ -252,3 +252,48 @@ async fn an_unusable_replication_password_changes_nothing() -> Result<()> {
     }
     story.cluster.end()
 }
+
+/// Kubernetes updates a mounted Secret by swapping a link, and sends no signal.
+#[tokio::test(flavor = "multi_thread")]
+async fn follows_files_that_are_swapped() -> Result<()> {
+    const KEYS: [(&str, &str); 3] = [("server", "secret"), ("mysql", "passwd"), ("replication", "passwd")];
+    let (story, _) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
+    let cluster = &story.cluster;
+    let volume = tempfile::tempdir()?;
+    let publish = |name: &str, secret: &str, [agent, replication]: &[Account; 2]| {
+        std::fs::create_dir(volume.path().join(name))?;
+        for ((section, _), value) in KEYS.into_iter().zip([secret, &agent.password, &replication.password]) {
+            let file = volume.path().join(name).join(section);
+            std::fs::write(&file, value)?;
+            make_private(&file)?;
+        }
+        std::os::unix::fs::symlink(name, volume.path().join("next"))?;
+        anyhow::Ok(std::fs::rename(volume.path().join("next"), volume.path().join("current"))?)
+    };
+    let old = configured_accounts(cluster)?;
+    publish("old", &cluster.accounts().secret, &old)?;
+    for (index, node) in cluster.nodes().iter().enumerate() {
+        let mut config = read_config(&node.config())?;
+        for (section, key) in KEYS {
+            let keys = config[section].as_object_mut().context("a section")?;
+            keys.remove(key);
+            keys.insert(format!("{key}-file"), volume.path().join("current").join(section).to_str().into());
+        }
+        write_config(&node.config(), &config)?;
+        cluster.stop_agent(index, HEALS)?;
+        cluster.start_agent(index)?;
+        cluster.wait_all_following(2, HEALS).await?;
+    }
+
+    let new =
+        old.clone().map(|account| Account { password: format!("new '{}' #é", account.user), ..account });
+    publish("new", SECRET, &new)?;
+    let has_changed = async || expect_logins(cluster, &new, &old).await.ok();
+    cluster.wait_until(HEALS, "all servers have the new passwords", has_changed).await?;
+    for node in 0..3 {
+        let is_refused = async || cluster.status(node).await.err();
+        cluster.wait_until(HEALS, "the old secret is refused", is_refused).await?;
+    }
+    story.wait_for_output(0, &["status"], "HEALTHY").await?;
+    cluster.end()
+}
