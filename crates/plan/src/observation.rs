@@ -194,7 +194,7 @@ pub struct Replication {
     pub source: SourceAddress,
     /// The account it uses there.
     pub user: String,
-    /// What the agent knows about the password that the channel has stored.
+    /// The state of the password that the channel has stored.
     pub password: ChannelPassword,
     /// GTID auto-position is on.
     pub auto_position: bool,
