@@ -90,7 +90,8 @@ test-kubernetes: ## Test the Helm chart in a temporary, contained Kubernetes (as
 	@scripts/kubernetes/run --check
 	@server=$$(scripts/$(if $(filter mariadb,$(XENON_SERVER)),mariadb,mysql) basedir) && minio=$$(scripts/minio) && \
 	cargo build --profile $(PROFILE) --workspace --bin xenon --bin xenoncli --bin kubernetes && \
-	SERVER_BASEDIR=$$server exec scripts/kubernetes/run '$(BIN_DIR)/kubernetes' --minio "$$minio" $(ARGS)
+	previous=$$(scripts/released previous) && \
+	XENON_PREVIOUS_BIN_DIR=$$previous SERVER_BASEDIR=$$server exec scripts/kubernetes/run '$(BIN_DIR)/kubernetes' --minio "$$minio" $(ARGS)
 
 servers: ## Repeat the main end-to-end tests on two MariaDB series and MySQL 8.0 and 8.4, then run `make guides` (SERVERS=…)
 	@$(call setup,nightly) && \

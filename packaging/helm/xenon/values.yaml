@@ -1,5 +1,7 @@
 # The number of nodes. Change it only with `helm upgrade`, which also changes the cluster's membership. Prefer an odd number.
 replicas: 3
+# Stops all pods, and keeps their volumes and the membership.
+suspend: false
 
 # The prefix of all object names; RELEASE-xenon by default. It and clusterDomain identify the nodes, so neither can change later.
 fullnameOverride: ""
@@ -23,7 +25,8 @@ server:
     pullPolicy: IfNotPresent
   # The server's installation directory in that image.
   basedir: /usr
-  # Options for [mysqld], such as `innodb_buffer_pool_size: 4G`. A list repeats its option. The agent adds the replication options.
+  # Options for [mysqld], such as `innodb_buffer_pool_size: 4G`. A list repeats its option, and a flag needs `true`.
+  # The agent adds the replication options.
   options: {}
 
 # Additional sections and keys for xenon.json, such as `raft: {election-timeout: 2000}`. Anyone who can read pods can read them,
@@ -31,7 +34,7 @@ server:
 config: {}
 
 # A Secret with the keys cluster-secret, agent-password, replication-password and admin-password. Without it, the chart generates one.
-# Tools that use `helm template`, such as Argo CD, must set it: they would generate new passwords at every sync.
+# `helm template`, and tools that use it such as Argo CD, fail without it: they would generate new passwords every time.
 existingSecret: ""
 # A Secret whose key `tokens` holds the tokens of the HTTP API.
 apiTokensSecret: ""

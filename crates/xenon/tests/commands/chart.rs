@@ -97,7 +97,6 @@ impl Release {
             let (dir, key) = path.rsplit_once('/').unwrap();
             let mount = items(&container["volumeMounts"]).find(|mount| mount["mountPath"] == dir);
             assert!(mount.is_some_and(|mount| mount["subPath"].is_null()), "{path}: {mount:?}");
-            assert!(self.all("Secret").all(|generated| generated["data"][key].is_string()), "{key}");
             let secret = "q7Lw2Xn9Rb4Tk1Zc8Vm5Hd3Jf6Gs0PyA";
             let content = if key == "tokens" { format!("read {secret} ann") } else { secret.to_owned() };
             write(&root.path().join(&path[1..]), &content);
@@ -177,6 +176,59 @@ fn a_new_configuration_restarts_the_pods_and_scaling_does_not() {
     assert_eq!(pod(json!({"replicas": 5})), original);
     assert_ne!(pod(json!({"config": {"log": {"level": "DEBUG"}}})), original);
     assert_ne!(pod(json!({"server": {"options": {"max_connections": 500}}})), original);
+}
+
+#[test]
+fn a_rendering_without_a_cluster_generates_no_password() {
+    let helm = Helm::find();
+    let error = helm.render_yaml("minimal", &json!({"existingSecret": ""})).unwrap_err();
+    assert!(error.contains("set existingSecret"), "{error}");
+    for base in ["minimal", "full"] {
+        let first = helm.render_yaml(base, &json!({})).unwrap();
+        assert_eq!(helm.render_yaml(base, &json!({})).unwrap(), first);
+    }
+}
+
+#[test]
+fn a_rendered_job_never_changes_under_its_name() {
+    let helm = Helm::find();
+    let job_name = |values| helm.render("minimal", &values).get("Job")["metadata"]["name"].clone();
+    assert_ne!(job_name(json!({"image": {"tag": "next"}})), job_name(json!({})));
+}
+
+#[test]
+fn a_suspension_stops_the_pods_and_keeps_the_members() {
+    let helm = Helm::find();
+    let running = helm.render("minimal", &json!({}));
+    let suspended = helm.render("minimal", &json!({"suspend": true}));
+    assert_eq!(running.get("StatefulSet")["spec"]["replicas"], 3);
+    assert_eq!(suspended.get("StatefulSet")["spec"]["replicas"], 0);
+    assert_eq!(suspended.get("ConfigMap"), running.get("ConfigMap"));
+    assert_eq!(suspended.pod("Job"), running.pod("Job"));
+}
+
+#[test]
+fn spellings_of_a_volume_size_are_compared_in_bytes() {
+    let helm = Helm::find();
+    let probe = tempfile::tempdir().unwrap();
+    let helpers = fs::read_to_string(chart().join("templates/_deployed.tpl")).unwrap();
+    write(&probe.path().join("Chart.yaml"), "{apiVersion: v2, name: probe, version: 1.0.0}");
+    write(&probe.path().join("templates/_deployed.tpl"), &helpers);
+    write(&probe.path().join("templates/size.yaml"), r#"bytes: {{ include "xenon.bytes" .Values.size }}"#);
+    // The second spelling is the one that Kubernetes stores.
+    for (spellings, bytes) in [
+        (["20480Mi", "20Gi"], 21_474_836_480_u64),
+        (["1.5Gi", "1536Mi"], 1_610_612_736),
+        (["1.1Gi", "1181116006400m"], 1_181_116_007),
+        (["0.5Mi", "512Ki"], 524_288),
+        (["2000G", "2T"], 2_000_000_000_000),
+        (["1.5M", "1500k"], 1_500_000),
+    ] {
+        for size in spellings {
+            let yaml = helm.template(probe.path(), &[], &json!({"size": size})).unwrap();
+            assert_eq!(yaml.trim_end().lines().last(), Some(format!("bytes: {bytes}").as_str()), "{size}");
+        }
+    }
 }
 
 #[test]

@@ -4,7 +4,12 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
+  {{- if include "xenon.canLookUp" . }}
   name: {{ $name }}-resize
+  {{- else }}
+  # `kubectl apply` neither deletes the previous Job nor may change it, so other values get another name.
+  name: {{ $name }}-resize-{{ list .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
+  {{- end }}
   namespace: {{ quote .Release.Namespace }}
   labels: {{- include "xenon.labels" . | nindent 4 }}
   annotations:

@@ -1,5 +1,8 @@
 {{- $name := include "xenon.name" . }}
 {{- if not (or .Values.existingSecret (lookup "v1" "Secret" .Release.Namespace $name)) }}
+{{- if not (include "xenon.canLookUp" .) }}
+{{- fail (printf "Helm cannot read the cluster, so every rendering would replace the passwords: set existingSecret (to %s if the release is deployed), or use --dry-run=server" $name) }}
+{{- end }}
 {{- range $index := until (int .Values.replicas) }}
 {{- $claim := printf "data-%s-%d" $name $index }}
 {{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}

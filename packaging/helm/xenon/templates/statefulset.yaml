@@ -1,3 +1,5 @@
+{{- include "xenon.requireSameEndpoints" . }}
+{{- include "xenon.requireSameVolumes" . }}
 {{- $name := include "xenon.name" . }}
 {{- $secrets := include "xenon.secrets" . | fromYaml }}
 {{- $claims := include "xenon.storeClaims" . | fromYaml }}
@@ -9,7 +11,7 @@ metadata:
   namespace: {{ quote .Release.Namespace }}
   labels: {{- include "xenon.labels" . | nindent 4 }}
 spec:
-  replicas: {{ int .Values.replicas }}
+  replicas: {{ if .Values.suspend }}0{{ else }}{{ int .Values.replicas }}{{ end }}
   serviceName: {{ $name }}-nodes
   # No pod becomes ready without a quorum, so the pods must start together. Updates still replace one pod at a time.
   podManagementPolicy: Parallel

@@ -22,8 +22,8 @@ pub(crate) async fn run(line: &str) -> Result<String> {
 }
 
 /// Runs a command line whose last argument is a temporary file with `document`.
-pub(crate) async fn run_with_file(line: &str, document: &Value) -> Result<()> {
+pub(crate) async fn run_with_file(line: &str, document: &Value) -> Result<String> {
     let file = tempfile::NamedTempFile::new()?;
     serde_json::to_writer(&file, document)?;
-    run(&format!("{line} {}", file.path().display())).await.map(drop)
+    run(&format!("{line} {}", file.path().display())).await
 }

@@ -3,12 +3,15 @@
 //! The clients connect through the write Service. After each scenario, the data of every pod must match their journal.
 
 mod command;
+mod guards;
+mod pools;
+mod previous;
 mod release;
 mod scenarios;
 
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
-use release::{Release, SETTLES};
+use release::{CHART, Release, SETTLES};
 use scenarios::{Scenario, Test};
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -49,11 +52,11 @@ async fn main() -> Result<()> {
     let values = create_values(&minio).await?;
 
     let begun = Instant::now();
-    let release = Release::install("shop", &values).await?;
+    let release = Release::install("shop", CHART, &values).await?;
     release.wait_until_healthy().await?;
     println!("helm install: HEALTHY after {} s", begun.elapsed().as_secs());
     let workload = Workload::start(&release, seed).await?;
-    let mut test = Test { release, workload, values };
+    let mut test = Test { release, workload, values, seed };
     for scenario in scenarios {
         run_and_check(&mut test, scenario).await.with_context(|| format!("{scenario:?} failed"))?;
     }

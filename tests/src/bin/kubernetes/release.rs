@@ -13,11 +13,11 @@ use xenon_tests::workload::Deployment;
 
 /// The bound for pods to start and catch up.
 pub(crate) const SETTLES: Duration = Duration::from_secs(240);
-const CHART: &str = "packaging/helm/xenon";
+pub(crate) const CHART: &str = "packaging/helm/xenon";
 const MYSQL_PORT: u16 = 3306;
 
 pub(crate) struct Release {
-    name: &'static str,
+    pub(crate) name: &'static str,
     replicas: usize,
     pub(crate) administrator: Account,
     pub(crate) write_service: SocketAddr,
@@ -26,15 +26,12 @@ pub(crate) struct Release {
 
 impl Release {
     /// Runs `helm install`, and waits until the three pods are ready.
-    pub(crate) async fn install(name: &'static str, values: &Value) -> Result<Self> {
-        run_with_file(&format!("helm install {name} {CHART} --values"), values).await?;
-        // Tabs keep the template in one word.
-        let template = "{{index\t.data\t`admin-password`|base64decode}}";
-        let password = run(&format!("kubectl get secret {name}-xenon --template={template}")).await?;
+    pub(crate) async fn install(name: &'static str, chart: &str, values: &Value) -> Result<Self> {
+        run_with_file(&format!("helm install {name} {chart} --values"), values).await?;
         let release = Self {
             name,
             replicas: 3,
-            administrator: Account { user: "admin".to_owned(), password },
+            administrator: administrator(name).await?,
             write_service: address(&format!("service/{name}-xenon"), "spec.clusterIP").await?,
             read_service: address(&format!("service/{name}-xenon-read"), "spec.clusterIP").await?,
         };
@@ -43,9 +40,24 @@ impl Release {
         Ok(release)
     }
 
-    /// Changes one value with `helm upgrade`, and waits until the release is healthy again.
-    pub(crate) async fn upgrade(&self, assignment: &str) -> Result<()> {
-        run(&format!("helm upgrade {} {CHART} --reuse-values --set {assignment}", self.name)).await?;
+    /// Changes values with `helm upgrade`, and returns the notes without waiting for the pods.
+    pub(crate) async fn set(&self, assignments: &str) -> Result<String> {
+        run(&format!("helm upgrade {} {CHART} --reuse-values --set {assignments}", self.name)).await
+    }
+
+    /// Changes values, and waits until the release is healthy again.
+    pub(crate) async fn upgrade(&self, assignments: &str) -> Result<()> {
+        self.set(assignments).await?;
+        self.wait_for_rollout().await
+    }
+
+    /// Replaces every pod without changing a value.
+    pub(crate) async fn restart(&self) -> Result<()> {
+        run(&format!("kubectl rollout restart statefulset/{}-xenon", self.name)).await?;
+        self.wait_for_rollout().await
+    }
+
+    async fn wait_for_rollout(&self) -> Result<()> {
         run(&format!("kubectl rollout status statefulset/{}-xenon --timeout=6m", self.name)).await?;
         self.wait_until_healthy().await
     }
@@ -102,6 +114,11 @@ impl Release {
         Ok(())
     }
 
+    /// Returns the name of the volume that a node's claim is bound to.
+    pub(crate) async fn volume(&self, node: usize) -> Result<String> {
+        run(&format!("kubectl get pvc data-{} --output=jsonpath={{.spec.volumeName}}", self.pod(node))).await
+    }
+
     /// Returns the processes of a pod's container.
     pub(crate) fn processes(&self, node: usize) -> Result<Vec<Process>> {
         let entries = fs::read_dir("/proc")?.flatten();
@@ -153,6 +170,14 @@ impl Deployment for Release {
         }
         text
     }
+}
+
+/// Returns the administrator's login from the Secret of a release.
+pub(crate) async fn administrator(release: &str) -> Result<Account> {
+    // Tabs keep the template in one word.
+    let template = "{{index\t.data\t`admin-password`|base64decode}}";
+    let password = run(&format!("kubectl get secret {release}-xenon --template={template}")).await?;
+    Ok(Account { user: "admin".to_owned(), password })
 }
 
 /// Returns the MySQL port at the IP address in a field of a Kubernetes object.

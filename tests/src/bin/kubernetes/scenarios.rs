@@ -1,13 +1,14 @@
 //! The operations and faults that the chart must survive.
 
-use crate::command::run;
-use crate::release::{Release, SETTLES};
-use anyhow::{Result, ensure};
+use crate::command::{run, run_with_file};
+use crate::release::{CHART, Release, SETTLES};
+use crate::{guards, pools, previous};
+use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
-use xenon_testkit::{Process, Signal, Sql};
+use xenon_testkit::{Process, Signal, Sql, random_text};
 use xenon_tests::STATEMENT_TIMEOUT;
 use xenon_tests::archive::Catalog;
 use xenon_tests::workload::{Deployment, Workload};
@@ -17,15 +18,21 @@ const OBSERVATION: Duration = Duration::from_secs(40);
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum Scenario {
+    RefusedUpgrades,
     RollingUpgrade,
+    PooledRollout,
+    Rotation,
+    Suspension,
     PrimaryDeleted,
     AllDeleted,
     AllKilled,
     VolumeLost,
+    HostLost,
     Rebuild,
     Scaling,
     ApiServerDown,
     SecondRelease,
+    PreviousChart,
     TwoVolumesLost,
 }
 
@@ -33,6 +40,7 @@ pub(crate) struct Test {
     pub(crate) release: Release,
     pub(crate) workload: Workload,
     pub(crate) values: Value,
+    pub(crate) seed: u64,
 }
 
 impl Test {
@@ -42,17 +50,23 @@ impl Test {
             release.eventually(SETTLES, "there is a primary", async || release.primary().await).await?;
         let replica = (primary + 1) % release.size();
         match scenario {
+            Scenario::RefusedUpgrades => guards::refuse_destructive_upgrades(release, &self.values).await,
             Scenario::RollingUpgrade => self.upgrade().await,
+            Scenario::PooledRollout => pools::roll_out_without_errors(release).await,
+            Scenario::Rotation => self.rotate().await,
+            Scenario::Suspension => self.suspend().await,
             Scenario::PrimaryDeleted => release.delete_pods(&[primary]).await,
             Scenario::AllDeleted => release.delete_pods(&[0, 1, 2]).await,
             Scenario::AllKilled => signal(&self.processes(&[0, 1, 2])?, Signal::KILL),
             Scenario::VolumeLost => self.lose_volumes(&[primary]).await,
+            Scenario::HostLost => self.lose_host(primary).await,
             Scenario::Rebuild => {
                 release.xenoncli::<Value>(replica, "mysql rebuildme --force").await.map(drop)
             }
             Scenario::Scaling => self.scale().await,
             Scenario::ApiServerDown => self.fail_over_without_api_server(primary).await,
             Scenario::SecondRelease => self.restore_second_release().await,
+            Scenario::PreviousChart => previous::upgrade(&self.values, self.seed).await,
             Scenario::TwoVolumesLost => self.lose_two_volumes([primary, replica]).await,
         }
     }
@@ -85,6 +99,66 @@ impl Test {
             Ok(())
         };
         release.eventually(SETTLES, "the read Service leads to a replica", reads_from_replica).await
+    }
+
+    /// Changes all four keys of the Secret, and rolls out at once.
+    async fn rotate(&mut self) -> Result<()> {
+        let password = random_text(32);
+        let keys = json!({
+            "cluster-secret": random_text(32),
+            "agent-password": random_text(32),
+            "replication-password": random_text(32),
+            "admin-password": password,
+        });
+        let patch = format!("kubectl patch secret {}-xenon --patch-file", self.release.name);
+        run_with_file(&patch, &json!({"stringData": keys})).await?;
+        self.release.restart().await?;
+        let former = self.release.administrator.clone();
+        self.release.administrator.password = password;
+        let release = &self.release;
+        for node in 0..release.size() {
+            release.eventually(SETTLES, "the new password works", async || release.admin(node).await).await?;
+        }
+        let refusal = Sql::connect_to(release.write_service, &former).await.err();
+        ensure!(refusal.is_some(), "the former password still works");
+        Ok(())
+    }
+
+    async fn suspend(&self) -> Result<()> {
+        let release = &self.release;
+        release.set("suspend=true").await?;
+        let has_stopped = async || {
+            let pods =
+                run("kubectl get pods --selector=app.kubernetes.io/component=database --output=name").await?;
+            ensure!(pods.is_empty(), "{pods}");
+            Ok(())
+        };
+        release.eventually(SETTLES, "no pod is left", has_stopped).await?;
+        release.upgrade("suspend=false").await
+    }
+
+    /// Follows the manual after the primary's host has fallen silent with a local volume. The only Kubernetes node cannot
+    /// be lost, so the pod loses its network link instead.
+    async fn lose_host(&self, lost: usize) -> Result<()> {
+        let release = &self.release;
+        let processes = self.processes(&[lost])?;
+        let pid = processes.first().context("the pod has no process")?.pid;
+        run(&format!("nsenter --target={pid} --net ip link set eth0 down")).await?;
+        let has_moved = async || {
+            ensure!(release.primary().await? != lost, "the old primary still answers");
+            Ok(())
+        };
+        release.eventually(SETTLES, "another node takes over", has_moved).await?;
+        self.workload.wait_for_progress(release, SETTLES).await?;
+        let old_volume = release.volume(lost).await?;
+        release.delete_claims(&[lost]).await?;
+        run(&format!("kubectl delete pod {} --force", release.pod(lost))).await?;
+        signal(&processes, Signal::KILL)?;
+        let is_replaced = async || {
+            ensure!(release.volume(lost).await? != old_volume, "the pod still has its old volume");
+            release.admin(lost).await
+        };
+        release.eventually(SETTLES, "the server runs on a new volume", is_replaced).await.map(drop)
     }
 
     /// Scales from three nodes to five and back, with the primary among the removed nodes.
@@ -142,7 +216,7 @@ impl Test {
         let mut values = self.values.clone();
         values["restore"] = json!({"from": values["backup"]["to"].take(), "until": time.to_string()});
         values["backup"]["to"] = json!("");
-        let copy = Release::install("copy", &values).await?;
+        let copy = Release::install("copy", CHART, &values).await?;
         self.stop_and_check().await?;
         for node in 0..copy.size() {
             let summary = self.workload.check_restored(&mut copy.admin(node).await?, time.into()).await?;
@@ -188,13 +262,9 @@ impl Test {
     async fn lose_volumes(&self, nodes: &[usize]) -> Result<()> {
         let release = &self.release;
         let processes = self.processes(nodes)?;
-        let volume = async |node| {
-            run(&format!("kubectl get pvc data-{} --output=jsonpath={{.spec.volumeName}}", release.pod(node)))
-                .await
-        };
         let mut old_volumes = Vec::new();
         for &node in nodes {
-            old_volumes.push(volume(node).await?);
+            old_volumes.push(release.volume(node).await?);
         }
         release.delete_claims(nodes).await?;
         signal(&processes, Signal::STOP)?;
@@ -205,7 +275,10 @@ impl Test {
         signal(&processes, Signal::KILL)?;
         for &node in nodes {
             let is_replaced = async || {
-                ensure!(!old_volumes.contains(&volume(node).await?), "the pod still has its old volume");
+                ensure!(
+                    !old_volumes.contains(&release.volume(node).await?),
+                    "the pod still has its old volume"
+                );
                 release.admin(node).await
             };
             release.eventually(SETTLES, "the server runs on a new volume", is_replaced).await?;

@@ -1,0 +1,49 @@
+{{/* Compares the values with the deployed release. Helm renders before it runs a hook, so a failure here has changed nothing. */}}
+
+{{/* Not empty if Helm can read the cluster. Otherwise, as in `helm template`, a lookup does not even return an empty list. */}}
+{{- define "xenon.canLookUp" -}}
+{{- if lookup "v1" "ConfigMap" .Release.Namespace "" }}true{{ end -}}
+{{- end -}}
+
+{{/* A quantity in bytes. Kubernetes stores another spelling of some, such as 1536Mi for 1.5Gi. */}}
+{{- define "xenon.bytes" -}}
+{{- $number := regexFind "^[0-9.]+" . -}}
+{{- $unit := trimPrefix $number . -}}
+{{- $base := hasSuffix "i" $unit | ternary 1024 1000 -}}
+{{- $exponents := dict "K" 1 "k" 1 "M" 2 "G" 3 "T" 4 "P" 5 "E" 6 -}}
+{{- $bytes := eq $unit "m" | ternary (divf $number 1000) (float64 $number) -}}
+{{- range until (get $exponents (trimSuffix "i" $unit) | default 0) -}}
+  {{- $bytes = mulf $bytes $base -}}
+{{- end -}}
+{{- ceil $bytes | int64 -}}
+{{- end -}}
+
+{{/* Other endpoints would be other nodes: Helm would delete the running pods, or they would no longer find each other. */}}
+{{- define "xenon.requireSameEndpoints" -}}
+{{- $suffix := include "xenon.endpointSuffix" . -}}
+{{- range (lookup "v1" "ConfigMap" .Release.Namespace "").items -}}
+  {{- $labels := dig "metadata" "labels" dict . -}}
+  {{- $isOwn := and (eq (get $labels "app.kubernetes.io/name") "xenon") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) -}}
+  {{- $members := dig "data" "members" "" . -}}
+  {{- if and $isOwn $members (not (hasSuffix $suffix $members)) -}}
+    {{- $name := trimSuffix "-members" .metadata.name -}}
+    {{- $domain := splitList "," $members | first | trimPrefix (printf "%s-0.%s-nodes.%s.svc." $name $name $.Release.Namespace) | trimSuffix ":8801" -}}
+    {{- fail (printf "the nodes of this release cannot be renamed: set fullnameOverride to %s and clusterDomain to %s. To move the data, restore a backup into a new release" $name $domain) -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Kubernetes would refuse the StatefulSet only after the resize Job has changed the membership. */}}
+{{- define "xenon.requireSameVolumes" -}}
+{{- $name := include "xenon.name" . -}}
+{{- range dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) -}}
+  {{- $size := toString .spec.resources.requests.storage -}}
+  {{- if ne (include "xenon.bytes" $size) (include "xenon.bytes" $.Values.persistence.size) -}}
+    {{- fail (printf "persistence.size must stay %s while the StatefulSet %s exists: see \"Enlarge the volumes\" in the manual" $size $name) -}}
+  {{- end -}}
+  {{- $class := hasKey .spec "storageClassName" | ternary (.spec.storageClassName | default "-") "" -}}
+  {{- if ne $class $.Values.persistence.storageClass -}}
+    {{- fail (printf "persistence.storageClass must stay %q while the StatefulSet %s exists" $class $name) -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
