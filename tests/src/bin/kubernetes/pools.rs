@@ -15,7 +15,7 @@ const LIFETIME: Duration = Duration::from_secs(5);
 /// Kubernetes needs a few seconds to stop sending new connections, which then live for `LIFETIME`.
 const STOP_DELAY: Duration = Duration::from_secs(12);
 
-/// What a pool does before it lends a connection.
+/// The policy that a pool applies before it lends a connection.
 #[derive(Debug, Clone, Copy)]
 enum Pool {
     Keeps,
