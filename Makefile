@@ -29,7 +29,7 @@ export PATH := $(PATH):$(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(CACHE)/tools/bin
 export RUST_BACKTRACE := 0
 
 # The tests find xenon and xenoncli there.
-check test test-kubernetes servers guides nightly-tests nightly-packages chaos api-fuzz bench: export XENON_BIN_DIR = $(BIN_DIR)
+check test test-hosts test-kubernetes servers guides nightly-tests nightly-packages chaos api-fuzz bench: export XENON_BIN_DIR = $(BIN_DIR)
 
 # $(call setup,TARGET) settles the prerequisites in scripts/prerequisites, and exports their paths for the rest of the recipe.
 setup = exports=$$(scripts/setup --exports $(1)) && eval "$$exports"
@@ -41,7 +41,7 @@ released = { ! scripts/setup --find $(1)-release || scripts/released $(1); } >/d
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: help build install play check test test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play check test test-hosts test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -85,6 +85,13 @@ test: ## Run the main test suite, real servers included (`make nightly` runs the
 	TMPDIR=$$(scripts/scratch) scripts/run-tests $(NEXTEST_PROFILE) --cargo-profile $(PROFILE) \
 		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}"
 
+test-hosts: ## Take three hosts with systemd through setup, upgrades and removal, on each server family (as root)
+	@$(call setup,hosts) && \
+	cargo build --profile $(PROFILE) --workspace --bins && \
+	for server in $(or $(XENON_SERVER),mariadb mysql); do \
+		XENON_BIN_DIR='$(BIN_DIR)' scripts/hosts/run '$(BIN_DIR)/hosts' --server $$server $(ARGS) || exit; \
+	done
+
 test-kubernetes: ## Test the Helm chart in a temporary, contained Kubernetes (as root; XENON_SERVER=mariadb)
 	@scripts/setup kubernetes
 	@scripts/kubernetes/run --check
@@ -116,9 +123,9 @@ guides: ## Run the setups and fault drills of the Go tool's guides on MySQL 5.7.
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	MYSQL_BASEDIR=$$MYSQL_8020_BASEDIR scripts/run-tests guides --cargo-profile $(PROFILE) $(ARGS)
 
-nightly: ## Run nightly-packages, nightly-bare, nightly-tests, servers and 50 minutes of chaos (MINUTES=…), continuing after a failure
+nightly: ## Run nightly-packages, test-hosts, nightly-bare, nightly-tests, servers and 50 minutes of chaos (MINUTES=…), continuing after a failure
 	@failed= ; \
-	for part in nightly-packages nightly-bare nightly-tests servers; do \
+	for part in nightly-packages test-hosts nightly-bare nightly-tests servers; do \
 		$(MAKE) --no-print-directory $$part ARGS= || failed="$$failed $$part"; \
 	done; \
 	$(MAKE) --no-print-directory chaos MINUTES=$(if $(filter file,$(origin MINUTES)),50,$(MINUTES)) || failed="$$failed chaos"; \
@@ -134,7 +141,7 @@ nightly-tests: ## Run the tests named nightly_…, in four shards of at most 55 
 			--partition hash:$$shard/4 $(ARGS) || failed=1; \
 	done && exit $$failed
 
-nightly-packages: ## Test the Debian package, its systemd unit, a setup of three hosts, and `cargo install`
+nightly-packages: ## Test the Debian package, its systemd unit, and `cargo install`
 	@$(call setup,packages) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	packaging/test && packaging/test-systemd && packaging/test-cargo-install
@@ -158,7 +165,7 @@ api-fuzz: ## Send generated requests to a real agent's HTTP API, and validate th
 lint: ## Lint the Rust code, scripts, Helm chart, dashboard and driver tests, and check that the pure crates do no IO
 	@scripts/setup lint
 	cargo fmt --all --check
-	shellcheck scripts/prerequisites $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/bare/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
+	shellcheck scripts/prerequisites $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/bare/* scripts/hosts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
 	scripts/check-purity --self-test
 	scripts/check-purity
 	scripts/weblint

@@ -193,6 +193,8 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     reload::server_certificate(&reloader, &context);
     let mut process = Process::default();
     let mysqld = found.map(|mysqld| process.watch(mysqld, &context));
+    tokio::spawn(crate::io::installation::watch_processes(Arc::clone(&context), process.subscribe()));
+    let server_log = crate::server_log::start(&config)?;
     let observe = if witness {
         Arc::default()
     } else {
@@ -249,6 +251,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     signals.report(inputs);
     // The future holds all of the agent's state, so it is boxed.
     Box::pin(driver.run(inbox, Alarm::new()?)).await;
+    drop(server_log);
     port.close().await;
     events.event_store().flush();
     tracing::info!("the agent has stopped");

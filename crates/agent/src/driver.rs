@@ -204,6 +204,7 @@ impl Driver {
             not_reloaded: self.reloader.warnings(),
             rotation: self.io.context.credentials.pending(),
             public_secret: self.io.context.credentials.public_secret(&self.io.context.config),
+            installation: self.io.context.installation.warnings(),
             peer_port_closed: self.peer_port_closed.borrow().clone(),
             unmovable_accounts: self
                 .clients
@@ -255,8 +256,8 @@ impl Driver {
                     let answer = stream.map(|stream| self.io.serve(stream));
                     self.callers.answer_stream(caller, answer);
                 }
-                Action::Log { kind, code, text, since_start_ms } => {
-                    self.events.log(kind, code, text, since_start_ms)
+                Action::Log { kind, code, topic, text, since_start_ms } => {
+                    self.events.log_about(kind, code, topic, text, since_start_ms)
                 }
                 Action::Warn(text) => tracing::warn!("{text}"),
                 Action::BeginTrace { began_unix_ms } => self.events.trace_begins(began_unix_ms),

@@ -20,6 +20,7 @@ mod process_one;
 #[cfg(test)]
 mod reference;
 mod reload;
+mod server_log;
 mod signals;
 mod stop_mysqld;
 mod storage;

@@ -307,6 +307,8 @@ pub enum Request {
         /// The variables and their values.
         assignments: Vec<Assignment>,
     },
+    /// Compare the running server with the installed version.
+    UpgradeFacts,
     /// Dump the stacks of mysqld's threads.
     Stacks {
         /// The tool that reads them.
@@ -399,6 +401,7 @@ impl Request {
             Request::ChangePassword { .. } => "mysql changepassword",
             Request::SetGlobals { .. } => "mysql sysvar",
             Request::CheckGlobals { .. } => "check variables",
+            Request::UpgradeFacts => "upgrade facts",
             Request::Stacks { .. } => "perf quickstack",
             Request::Rotation { .. } => "rotate",
             Request::Doctor { .. } => "doctor",
@@ -500,6 +503,7 @@ impl Request {
                 | Request::UnloggedWrite { .. }
                 | Request::ReplicasEqual { .. }
                 | Request::CheckGlobals { .. }
+                | Request::UpgradeFacts
                 | Request::Rotation { reload: false, .. }
                 | Request::Switchover { dry_run: true, .. }
                 | Request::Rebuild(RebuildOptions { dry_run: true, .. })

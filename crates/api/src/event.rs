@@ -21,6 +21,9 @@ pub struct Event {
     /// A stable code, for the events that programs react to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<EventCode>,
+    /// The name of a lasting warning, which is the same when it begins and when it ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic: Option<String>,
     /// The message, whose wording may change.
     pub text: String,
     /// Milliseconds since the failover or handover that it belongs to began on this node.
@@ -146,6 +149,7 @@ mod tests {
             kind: EventKind::Step,
             text: text.to_owned(),
             since_start_ms: None,
+            topic: None,
             code: None,
         }
     }

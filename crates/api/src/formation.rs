@@ -26,6 +26,12 @@ pub struct FormationFacts {
     /// A permanent reason why the server cannot be a replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_follows: Option<String>,
+    /// The server does not answer, and its data directory has no database.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_empty_on_disk: bool,
+    /// The reason why the server has only a part of a new cluster's first data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incomplete: Option<String>,
     /// The node's part in a cluster that forms itself; empty from an older agent.
     #[serde(default)]
     pub founding: FoundingFacts,

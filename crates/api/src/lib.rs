@@ -35,6 +35,7 @@ mod stream;
 mod survivors;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 
 pub use account::{Account, NewAccount, Password, Rights};
 pub use archive::{ArchiveCause, ArchiveProblem, ArchiveStatus};
@@ -76,6 +77,7 @@ pub use status::{
 pub use store::{DrillResult, LastBackup, RestorableWindow, StoreStatus};
 pub use stream::{BinlogTailHead, ChecksumsHead, StreamRequest, TableChecksum, Wanted};
 pub use survivors::Survivors;
+pub use upgrade::{SystemTables, UpgradeFacts};
 pub use xenon_plan::rebuild::CopyMethod;
 pub use xenon_plan::rotation::Stage as RotationStage;
 pub use xenon_plan::{Code, Command, Severity, Warning};

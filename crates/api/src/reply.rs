@@ -74,6 +74,8 @@ pub enum Response {
         /// In the order in which they were asked about.
         variables: Vec<CheckedGlobal>,
     },
+    /// To [`Request::UpgradeFacts`].
+    Upgrade(Box<crate::UpgradeFacts>),
     /// To [`Request::Tables`].
     Tables {
         /// The tables, in no particular order.

@@ -36,6 +36,12 @@ pub enum CopyError {
     /// The disk is too small.
     #[error("{what}: not enough space ({cause}); free some, or copy to a larger disk")]
     NoSpace { what: String, cause: String },
+    /// A temporary server would endanger the live one.
+    #[error(
+        "{what}: not enough memory: it needs {needed_mib} MiB beside the running server, and {available_mib} MiB are \
+         available; raise the memory limit, or lower innodb_buffer_pool_size"
+    )]
+    NoMemory { what: String, needed_mib: u64, available_mib: u64 },
     /// The copy stalled or exceeded its timeout.
     #[error(
         "{what}: {state} after {after_ms} ms; is the disk or the network slow, or does a statement block it?"

@@ -18,6 +18,7 @@ mod data_dir;
 mod donor;
 mod error;
 mod logical;
+mod memory;
 mod new_data;
 mod old_data;
 pub mod rebuild_dir;

@@ -53,7 +53,7 @@ impl NewData {
         .await
     }
 
-    /// Creates the system tables and these accounts, which must include root. Dropping the future cancels the work.
+    /// Creates the system tables, the time zones and these accounts, which must include root. Dropping the future cancels the work.
     ///
     /// # Errors
     /// One of the server's directories is not empty, or the server fails.
@@ -64,6 +64,7 @@ impl NewData {
         let data = new.work.path().join(DATA);
         let options = ScratchOptions::new(options.clone(), new.work.clone(), BUFFER_POOL_MIB);
         let scratch = Scratch::start_new(&options, &data, STEP_TIMEOUT).await?;
+        Box::pin(scratch.mysql_client().load_time_zones(STEP_TIMEOUT)).await?;
         scratch.mysql_client().set_administrators(accounts, STEP_TIMEOUT).await?;
         scratch.stop(STEP_TIMEOUT).await?;
         blocking(move || {

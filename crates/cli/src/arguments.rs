@@ -35,6 +35,7 @@ use crate::commands::failover::FailoverCommand;
 use crate::commands::init::InitArguments;
 use crate::commands::rotate::RotateArguments;
 use crate::commands::setup::SetupArguments;
+use crate::commands::setup::uninstall::UninstallArguments;
 use crate::completion;
 use crate::output::Output;
 use crate::playground::PlaygroundArguments;
@@ -122,7 +123,7 @@ pub(crate) enum Command {
         xenoncli rebuild 192.168.0.13:8801\n\n\
         The old data stays until the copy is verified and the node replicates. More: xenoncli mysql rebuildme --help")]
     Rebuild(Confirmed<RebuildNodeArguments>),
-    /// Restart all servers, or set a variable on all, node by node.
+    /// Restart or upgrade all servers, or set a variable on all, node by node.
     Rolling {
         #[command(subcommand)]
         command: RollingCommand,
@@ -171,6 +172,12 @@ pub(crate) enum Command {
     Explain(ExplainArguments),
     /// Configure and start a new node; the same command on each host makes a cluster.
     Setup(Box<SetupArguments>),
+    /// Undo setup: leave the cluster, and hand the server back to its own service.
+    #[command(after_help = "Example:\n  \
+        xenoncli uninstall\n\n\
+        Run it as root on the host. A primary switches over first. The server keeps its data, and is read-only unless it \
+        was the last member. It is safe to repeat.")]
+    Uninstall(Confirmed<UninstallArguments>),
     /// Replace the cluster secret and the passwords; run the same command on each host.
     Rotate(RotateArguments),
     /// Write a configuration for this host's agent.

@@ -8,7 +8,7 @@ use clap::{Command, CommandFactory, FromArgMatches};
 const GROUPS: [(&str, &[&str]); 4] = [
     ("Look", &["status", "primary", "events", "failover", "explain", "top", "doctor"]),
     ("Act", &["switchover", "rolling", "maintenance", "rebuild", "backup", "restore"]),
-    ("Set up", &["playground", "setup", "init", "rotate", "cluster", "context"]),
+    ("Set up", &["playground", "setup", "init", "rotate", "cluster", "context", "uninstall"]),
     ("More", &["mysql", "raft", "xenon", "perf", "completions", "man", "version"]),
 ];
 /// Columns of the page.

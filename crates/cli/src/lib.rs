@@ -123,6 +123,9 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
         Command::Explain(options) => commands::explain::run(options, access, output).await,
         Command::Rotate(options) => Box::pin(commands::rotate::run(options, access, output)).await,
         Command::Setup(options) => Box::pin(commands::setup::run(*options, access, output)).await,
+        Command::Uninstall(options) => {
+            Box::pin(commands::setup::uninstall::run(options, access, output)).await
+        }
         Command::Init(options) => commands::init::run(*options, access.config.as_deref(), output),
         Command::Doctor(options) => commands::doctor::run(options, access, output).await,
         Command::Top(options) => commands::top::run(options, access, output).await,

@@ -162,6 +162,14 @@ section! {
         "admin-passwd" admin_passwd: Option<Secret> = None,
         /// A file that holds the password instead of `admin-passwd`. Relative to the directory of xenon.json.
         "admin-passwd-file" admin_passwd_file: Option<PathBuf> = None,
+        /// A database to create in a new cluster, before it accepts clients.
+        "database" database: Option<String> = None,
+        /// An account to create in a new cluster, at host `%`, with all privileges on `database`.
+        "user" user: Option<String> = None,
+        /// A file that holds the password of `user`. Relative to the directory of xenon.json.
+        "passwd-file" passwd_file: Option<PathBuf> = None,
+        /// An SQL file, or a directory of them, to run once in a new cluster. Relative to the directory of xenon.json.
+        "init-sql" init_sql: Option<PathBuf> = None,
         /// The store from which a new cluster takes its data: a location as in `backup.to`, with the
         /// credentials of the `backup` section. It is ignored once the cluster exists.
         "restore-from" restore_from: Option<String> = None,
@@ -225,6 +233,9 @@ section! {
         /// How long a stopping agent reports that it is not ready but still accepts clients, so that load balancers
         /// notice, milliseconds, at most 60000.
         "stop-delay" stop_delay_ms: u64 = 0,
+        /// While this node knows no leader, its read port uses the local server and `/ready` keeps passing. A node that is
+        /// cut off from a working cluster then serves ever older data.
+        "read-without-primary" read_without_primary: bool = false,
         /// Maximum number of connections, for both ports together.
         "max-connections" max_connections: u32 = 2000,
         /// PEM file with the certificate for clients; together with `tls-key`. By default the agent generates one at

@@ -71,7 +71,7 @@ impl Cluster<'_> {
             Silence::HostUnreachable(reason) if self.in_containers => Code::NodeDown
                 .warning(format!("unreachable ({reason}); check that its container exists and runs")),
             Silence::HostUnreachable(reason) => Code::NodeDown
-                .warning(format!("host unreachable ({reason}); check its power, network and firewall")),
+                .warning(format!("host unreachable ({reason}); check its power, network and firewall. If it is lost, replace it (xenoncli setup --replace) or remove it (xenoncli cluster remove)")),
             Silence::Unreachable(reason) => self.with_start_advice(
                 Code::NodeDown.warning(format!("no answer ({reason})")),
                 Command::StartAgent,

@@ -156,7 +156,7 @@ fn advises_starting_an_agent_only_on_a_reachable_host() {
     let statuses = cluster(3);
     for (silence, advice) in [
         (Silence::Unreachable("refused".to_owned()), "systemctl start xenon"),
-        (Silence::HostUnreachable("timed out".to_owned()), "network and firewall"),
+        (Silence::HostUnreachable("timed out".to_owned()), "(xenoncli cluster remove)"),
     ] {
         let mut nodes: Vec<_> =
             statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect();

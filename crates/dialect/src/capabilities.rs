@@ -74,6 +74,18 @@ capabilities! {
     applies_in_parallel_by_default: mysql since(8, 0, 27), mariadb NEVER;
     /// `binlog_transaction_dependency_tracking` exists. Later versions always use write sets.
     has_dependency_tracking_option: mysql ServerVersion::new(5, 7, 22)..ServerVersion::new(8, 4, 0), mariadb NEVER;
+    /// The server creates a TLS certificate if it is given none.
+    generates_certificate: mysql ALWAYS, mariadb since(11, 4, 0);
+    /// `innodb_redo_log_capacity` replaces `innodb_log_file_size`.
+    has_redo_log_capacity: mysql since(8, 0, 30), mariadb NEVER;
+    /// `mysqld --validate-config` checks the options, and exits.
+    has_validate_config: mysql since(8, 0, 16), mariadb NEVER;
+    /// `mysql_native_password` is loaded without an option.
+    has_native_password_by_default: mysql before(8, 4, 0), mariadb ALWAYS;
+    /// `mysql_native_password` exists, at least as an option.
+    has_native_password: mysql before(9, 0, 0), mariadb ALWAYS;
+    /// `SUPER` lets an account write on a server with `read_only`.
+    lets_super_write: mysql ALWAYS, mariadb before(10, 11, 0);
     /// Community builds use yaSSL, which lacks TLS 1.2.
     may_use_yassl: mysql before(5, 7, 28), mariadb NEVER;
 }

@@ -7,6 +7,7 @@ mod capabilities;
 mod keywords;
 pub mod lexer;
 mod redact;
+pub mod script;
 mod series;
 mod support;
 #[cfg(test)]

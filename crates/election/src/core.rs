@@ -151,11 +151,15 @@ impl Out {
     }
 
     pub(crate) fn warning(&mut self, what: impl Into<String>) {
-        self.note(Note::Warning { what: what.into() });
+        self.note(Note::Warning { what: what.into(), topic: None });
     }
 
-    pub(crate) fn over(&mut self, what: impl Into<String>) {
-        self.note(Note::Over { what: what.into() });
+    pub(crate) fn lasting_warning(&mut self, topic: &'static str, what: String) {
+        self.note(Note::Warning { what, topic: Some(topic) });
+    }
+
+    pub(crate) fn over(&mut self, topic: &'static str, what: impl Into<String>) {
+        self.note(Note::Over { what: what.into(), topic });
     }
 
     pub(crate) fn arm(&mut self, timer: Timer, delay: Delay) {

@@ -308,11 +308,15 @@ pub enum Note {
     Warning {
         /// A description of the problem.
         what: String,
+        /// The name of a lasting problem, which its [`Note::Over`] repeats.
+        topic: Option<&'static str>,
     },
     /// An earlier warning is resolved.
     Over {
         /// A description of the resolved problem.
         what: String,
+        /// The name of the problem.
+        topic: &'static str,
     },
 }
 

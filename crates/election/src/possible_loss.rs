@@ -256,7 +256,7 @@ impl Election {
             return;
         }
         let until = if possible_loss.rows { "it is rebuilt" } else { "it has caught up with a leader" };
-        out.warning(format!(
+        out.lasting_warning("possible-loss", format!(
             "{reason}: this node may lack transactions that it has acknowledged, so its vote counts only if all \
              voters vote, until {until}"
         ));
@@ -270,7 +270,10 @@ impl Election {
         if self.record.possible_loss.take().is_some() {
             self.recovery = None;
             self.dirty = true;
-            out.over(format!("this node may lack transactions that it has acknowledged: {why}"));
+            out.over(
+                "possible-loss",
+                format!("this node may lack transactions that it has acknowledged: {why}"),
+            );
         }
     }
 

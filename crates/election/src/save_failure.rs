@@ -8,9 +8,12 @@ impl Election {
     pub(crate) fn on_save_failed(&mut self, reason: String, out: &mut Out) {
         // S1: memory may be ahead of the disk, so no message may be sent. The term and vote stay in memory, because the
         // failed write may still reach the disk.
-        out.warning(format!(
-            "cannot save the agent's record: {reason}; this node takes no part in elections until it can"
-        ));
+        out.lasting_warning(
+            "record-not-saved",
+            format!(
+                "cannot save the agent's record: {reason}; this node takes no part in elections until it can"
+            ),
+        );
         self.step_down("its record cannot be saved", out);
         out.disarm(Timer::Election);
         // The effects behind the save were dropped and results are now ignored, so stop waiting for them.
@@ -37,7 +40,7 @@ impl Election {
             Event::Saved => {
                 self.unsaved = None;
                 self.promised = (self.record.term, self.record.vote.clone());
-                out.over("the agent's record could not be saved");
+                out.over("record-not-saved", "the agent's record could not be saved");
                 if self.just_started {
                     // The timer may have fired and been ignored, and a restarted voter needs it to grant pre-votes
                     // again.

@@ -125,10 +125,13 @@ impl Election {
             return;
         }
         match &now {
-            Some(why) => out.warning(format!(
-                "DEGRADED: {why}; commits do not wait for it. New commits exist only on this node's disk"
-            )),
-            None => out.over("DEGRADED: commits wait for a replica again"),
+            Some(why) => out.lasting_warning(
+                "degraded",
+                format!(
+                    "DEGRADED: {why}; commits do not wait for it. New commits exist only on this node's disk"
+                ),
+            ),
+            None => out.over("degraded", "DEGRADED: commits wait for a replica again"),
         }
         leader.degraded = now;
     }

@@ -89,6 +89,12 @@ fn parent(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
+/// Returns the size of the file system that holds `path`, or that would hold it.
+pub fn disk_bytes(path: &Path) -> Option<u64> {
+    let stat = path.ancestors().find_map(|dir| rustix::fs::statvfs(dir).ok())?;
+    Some(stat.f_blocks.saturating_mul(stat.f_frsize))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

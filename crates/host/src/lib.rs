@@ -2,12 +2,14 @@
 
 mod environment;
 mod file;
+mod memory;
 mod network;
 mod proc;
 mod stat;
 
 pub use environment::{config_overrides, hide_config_overrides};
-pub use file::{AtomicWrite, remove_if_exists, replace_file, set_owner, sync_dir};
+pub use file::{AtomicWrite, disk_bytes, remove_if_exists, replace_file, set_owner, sync_dir};
+pub use memory::{Memory, memory, prefer_for_oom_kill};
 pub use network::{local_hosts, resolve_all};
 pub use proc::{boot_id, hostname, in_container, processes};
 pub use stat::{Stat, StatFile, Threads, read_stat, threads_of};

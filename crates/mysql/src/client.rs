@@ -66,6 +66,8 @@ struct Inner {
     /// No session of an earlier agent is left.
     predecessors_killed: AtomicBool,
     known_passwords: KnownPasswords,
+    /// Held while the agent lifts `super_read_only` to change an account.
+    account_write: tokio::sync::Mutex<()>,
     paused_channels: PausedChannels,
     paused_scheduler: PausedScheduler,
     mariadb_cache: Arc<MariaDbCache>,
@@ -145,6 +147,7 @@ impl MysqlClient {
                 short_observations: AtomicU32::new(0),
                 predecessors_killed: AtomicBool::new(false),
                 known_passwords: KnownPasswords::default(),
+                account_write: tokio::sync::Mutex::default(),
                 paused_channels: PausedChannels::default(),
                 paused_scheduler: PausedScheduler::default(),
                 mariadb_cache: Arc::default(),
@@ -202,7 +205,13 @@ impl MysqlClient {
         let short = short_observations
             .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
             .is_ok();
-        let outcome = self.observe_once(short, until).await;
+        let mut outcome = self.observe_once(short, until).await;
+        // The node would take the agent's own change of an account for somebody who has opened the server (F3).
+        if outcome.as_ref().is_ok_and(|state| state.read_only && !state.super_read_only)
+            && let Ok(_no_write) = timeout_at(until, self.inner.account_write.lock()).await
+        {
+            outcome = Box::pin(self.observe_once(short, until)).await;
+        }
         if matches!(outcome, Err(SqlError::Timeout { .. })) {
             short_observations.store(SHORT_OBSERVATIONS, Ordering::Relaxed);
         }
@@ -508,6 +517,10 @@ impl MysqlClient {
 
     pub(crate) fn known_passwords(&self) -> &KnownPasswords {
         &self.inner.known_passwords
+    }
+
+    pub(crate) fn account_write(&self) -> &tokio::sync::Mutex<()> {
+        &self.inner.account_write
     }
 
     pub(crate) fn abandoned(&self) -> &Abandoned {

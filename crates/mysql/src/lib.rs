@@ -55,6 +55,9 @@ mod set_globals;
 mod settings;
 mod snapshot;
 mod space_waiters;
+mod standalone;
+mod time_zones;
+mod upgrade;
 mod wake;
 
 pub use accounts::{AccountError, AccountRights, AccountRow};

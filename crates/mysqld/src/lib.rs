@@ -8,6 +8,7 @@
 //! | Remove transactions that only a crashed primary has | [`binlog_tail_outside`], [`quarantine_tail`], [`Rewind`] |
 
 mod changed_tables;
+mod installation;
 mod logs;
 mod mount_record;
 mod options;
@@ -16,6 +17,7 @@ mod quarantine;
 mod rewind;
 
 pub use changed_tables::{Table, tables_changed_by, tables_created_in};
+pub use installation::{has_old_system_tables, replaced_files, upgrade_system_tables};
 pub use logs::DiskLimits;
 pub use logs::classify::classify_transactions;
 pub use logs::continuity::{is_applied, last_in_domain};
@@ -35,14 +37,17 @@ pub use options::Defaults;
 pub use options::mysqld_safe::{SafeSection, ignored_mysqld_safe_options};
 pub use options::persisted::{persist_read_only, persisted_settings};
 pub use options::safe_start::missing_safe_start_options;
+pub use options::validate::rejected_option;
 pub use process::arguments::has_memory_for_appliers;
 pub use process::data_dir::dir_of;
 pub use process::error::StartError;
 pub use process::exit::{ExitRecord, shutdown_had_begun};
 pub use process::find::{find_all_below, find_in_data_dir, pid_in_data_dir};
 pub use process::mysql57::renew_server_id;
+pub use process::output::ServerOutput;
+pub use process::own_directories::own_directories;
 pub use process::program::{NOT_INHERITED, path_option, program_dialect, spawn};
-pub use process::start::{holds_data, run_as_user};
+pub use process::start::{holds_data, holds_databases, run_as_user};
 pub use process::watch::{DetectedBy, DetectedExit, Mysqld};
 pub use process::{MysqldOptions, find_mysqld};
 pub use quarantine::summary::{Dropped, DroppedTransaction, QuarantineSummary, describe_kind};

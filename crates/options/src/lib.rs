@@ -7,7 +7,9 @@
 mod file;
 mod setting;
 mod settings;
+mod sizes;
 
 pub use file::{deviations, option_file, option_name};
 pub use setting::{Condition, Setting, Severity, Template};
 pub use settings::{SETTINGS, error_for};
+pub use sizes::{DEFAULT_BUFFER_POOL, buffer_pool_bytes, sizes};

@@ -80,6 +80,20 @@ impl NonMembers {
         self.extra > 0 || !self.suspects.is_empty() || clients != self.clients || clients > 0 && is_old
     }
 
+    /// Returns whether the members have changed since the last list.
+    pub fn has_other_members(&self, members: &Acknowledgers) -> bool {
+        self.members != *members
+    }
+
+    /// Removes the servers that were members at the last list, and returns their sessions to kill. The connection of a lost host
+    /// lingers, and counting it would make commits wait for that host. A server that reconnects is counted from the next list.
+    pub fn take_former_members(&self, list: &mut AcknowledgingList, members: &Acknowledgers) -> Vec<u64> {
+        let is_former = |replica: &mut AcknowledgingReplica| {
+            self.members.known.contains(&replica.server_uuid) && !members.known.contains(&replica.server_uuid)
+        };
+        list.replicas.extract_if(.., is_former).map(|replica| replica.session).collect()
+    }
+
     /// Processes a replica list and returns the sessions to kill. `held` has the transactions that enough voters have.
     pub fn on_list(
         &mut self,

@@ -152,3 +152,17 @@ fn the_dead_connection_of_a_rebuilt_member_is_reported_only_if_it_lasts() {
     non_members.on_list(&list(100_000, &[1, 2, 3], ""), &rebuilt, &all(), 3);
     assert!(non_members.warning().is_some());
 }
+
+#[test]
+fn a_removed_host_is_disconnected_once_and_counted_if_it_returns() {
+    let mut non_members = NonMembers::default();
+    let with_third = Acknowledgers { known: [1, 2, 3].map(server).into(), unknown: 0 };
+    non_members.on_list(&list(0, &[1, 2, 3], ""), &with_third, &all(), 3);
+    assert!(non_members.has_other_members(&voters()));
+    for (ended, extra) in [(vec![3], 0), (vec![], 1)] {
+        let mut list = list(1, &[1, 2, 3], "");
+        assert_eq!(non_members.take_former_members(&mut list, &voters()), ended);
+        non_members.on_list(&list, &voters(), &all(), 3);
+        assert_eq!(non_members.extra(), extra);
+    }
+}

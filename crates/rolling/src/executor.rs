@@ -2,10 +2,11 @@
 
 use super::blocker::{self, Settling, Unfit};
 use super::order::Step;
-use super::{Agents, Answer, Failed, Outcome, SwitchedOver, request_change, status, switch_over};
+use super::upgrade::{self, Server};
+use super::{Agents, Answer, Failed, Outcome, SwitchedOver, leader, request_change, status, switch_over};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{Instant, sleep};
-use xenon_api::{Assignment, Code, NodeStatus, Request};
+use xenon_api::{Assignment, Code, NodeStatus, Request, SystemTables};
 use xenon_gtid::GtidSet;
 
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(300);
@@ -17,6 +18,11 @@ const STATUS_AGE_MAX: Duration = Duration::from_millis(1_200);
 const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(3);
 /// The number of failed starts after which the operation aborts.
 const STARTS_MAX: u64 = 3;
+/// The length of a node's maintenance, which the operation renews. That of a killed command ends by itself.
+const MAINTENANCE: Duration = Duration::from_secs(20);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(8);
+/// The wait for a primary while a switchover of an interrupted operation completes.
+const SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The progress of a rolling operation.
 pub(super) struct Executor<'a, A> {
@@ -27,13 +33,22 @@ pub(super) struct Executor<'a, A> {
     unfit: Unfit,
     /// Nodes that are done.
     pub(super) done: Vec<String>,
-    /// The node that is in maintenance for its restart.
-    maintained: Option<String>,
+    /// The node that is in maintenance for its restart, and the time of the last renewal.
+    maintained: Option<(String, Instant)>,
+    is_upgrade: bool,
 }
 
 impl<'a, A: Agents> Executor<'a, A> {
     pub(super) fn new(agents: &'a A, wait: Duration, leader: &str, unfit: Unfit) -> Self {
-        Self { agents, wait, leader: leader.to_owned(), unfit, done: Vec::new(), maintained: None }
+        Self {
+            agents,
+            wait,
+            leader: leader.to_owned(),
+            unfit,
+            done: Vec::new(),
+            maintained: None,
+            is_upgrade: false,
+        }
     }
 
     pub(super) async fn restart_all(&mut self, steps: &[Step]) -> Outcome {
@@ -44,6 +59,37 @@ impl<'a, A: Agents> Executor<'a, A> {
             }
         }
         Ok(())
+    }
+
+    /// Restarts the servers, and returns the closing message. The checks run again before each step, because clients may
+    /// create accounts meanwhile.
+    pub(super) async fn upgrade_all(&mut self, nodes: &[String], steps: &[Step]) -> Outcome<String> {
+        self.is_upgrade = true;
+        for node in nodes {
+            self.wait_for_system_tables(node).await?;
+        }
+        for step in steps {
+            upgrade::survey(self.agents, nodes).await?;
+            self.restart_all(std::slice::from_ref(step)).await?;
+        }
+        upgrade::conclusion(&upgrade::survey(self.agents, nodes).await?)
+    }
+
+    /// Returns the state in which the agent's upgrade has left the system tables.
+    async fn wait_for_system_tables(&mut self, node: &str) -> Outcome<SystemTables> {
+        let begun = Instant::now();
+        let mut is_announced = false;
+        loop {
+            let tables = Server::of(self.agents, node).await?.facts.system_tables;
+            if tables != SystemTables::Upgrading {
+                return Ok(tables);
+            }
+            if !std::mem::replace(&mut is_announced, true) {
+                self.agents.note(&format!("{node}: its system tables are being upgraded"));
+            }
+            self.check_timeout(begun, || format!("{node} is still upgrading its system tables"))?;
+            self.pause().await;
+        }
     }
 
     async fn restart(&mut self, node: &str) -> Outcome {
@@ -57,7 +103,7 @@ impl<'a, A: Agents> Executor<'a, A> {
         self.begin_maintenance(node).await?;
         request_change(self.agents, node, Request::MysqlRestart).await?;
         loop {
-            sleep(OBSERVE_INTERVAL).await;
+            self.pause().await;
             // The agent normally keeps running. If it restarts now, wait for it too.
             let Ok(status) = status(self.agents, node).await else {
                 self.check_timeout(begun, || format!("{node} does not answer"))?;
@@ -71,6 +117,11 @@ impl<'a, A: Agents> Executor<'a, A> {
                 return Err(Failed::new(format!("mysqld of {node} does not come up: {error}")));
             }
             self.check_timeout(begun, || format!("mysqld of {node} does not answer yet: {error}"))?;
+        }
+        if self.is_upgrade
+            && let SystemTables::Failed(error) = self.wait_for_system_tables(node).await?
+        {
+            return Err(Failed::new(format!("mariadb-upgrade has failed on {node}: {error}")));
         }
         self.settle(Settling::Node(node)).await?;
         self.end_maintenance().await?;
@@ -105,12 +156,15 @@ impl<'a, A: Agents> Executor<'a, A> {
     }
 
     /// Waits until no blocker remains and the replicas have caught up.
-    async fn settle(&self, settling: Settling<'_>) -> Outcome {
+    async fn settle(&mut self, settling: Settling<'_>) -> Outcome {
         let begun = Instant::now();
         // The primary's executed GTID set, and when it was sampled.
         let mut goal: Option<(Instant, GtidSet)> = None;
         loop {
-            let answers = self.poll_cluster().await;
+            let mut answers = self.poll_cluster().await;
+            if self.is_upgrade {
+                answers = upgrade::without_outdated(answers);
+            }
             if let Some(blocker) = blocker::first(&answers, &self.leader, settling, &self.unfit) {
                 if !blocker.transient {
                     return Err(Failed::new(blocker.text));
@@ -133,7 +187,18 @@ impl<'a, A: Agents> Executor<'a, A> {
                     None => goal = Some((Instant::now(), executed)),
                 }
             }
-            sleep(OBSERVE_INTERVAL).await;
+            self.pause().await;
+        }
+    }
+
+    /// Waits for the next observation, and renews the maintenance.
+    async fn pause(&mut self) {
+        sleep(OBSERVE_INTERVAL).await;
+        if let Some((node, renewed)) = self.maintained.clone()
+            && renewed.elapsed() >= RENEWAL_INTERVAL
+        {
+            // The next observation shows an agent that does not answer.
+            let _ = self.begin_maintenance(&node).await;
         }
     }
 
@@ -147,7 +212,8 @@ impl<'a, A: Agents> Executor<'a, A> {
             sleep(OBSERVE_INTERVAL).await;
             answers = self.agents.cluster().await;
         }
-        let maintained = answers.iter_mut().filter(|answer| self.maintained.as_ref() == Some(&answer.id));
+        let node = self.maintained.as_ref().map(|(node, _)| node);
+        let maintained = answers.iter_mut().filter(|answer| node == Some(&answer.id));
         for status in maintained.filter_map(|answer| answer.status.as_deref_mut().ok()) {
             if status.unfit_cause() == Some(Code::Maintenance) {
                 status.unfit = None;
@@ -164,25 +230,55 @@ impl<'a, A: Agents> Executor<'a, A> {
         Err(Failed::new(format!("{}; timed out after {} s (--wait)", why(), self.wait.as_secs())))
     }
 
-    /// Keeps the node from being chosen as primary, and silences its warnings. The maintenance expires by itself if
-    /// this command is interrupted.
+    /// Keeps the node from being chosen as primary, and silences its warnings.
     async fn begin_maintenance(&mut self, node: &str) -> Outcome {
-        let wait_ms = u64::try_from(self.wait.as_millis()).unwrap_or(u64::MAX);
-        let until_unix_ms = Some(now_ms().saturating_add(wait_ms));
-        self.maintained = Some(node.to_owned());
+        let until_unix_ms = Some(maintenance_end_ms());
+        self.maintained = Some((node.to_owned(), Instant::now()));
         request_change(self.agents, node, Request::Maintenance { until_unix_ms }).await
     }
 
     /// Ends the maintenance of the restarted node. Also called after an abort.
     pub(super) async fn end_maintenance(&mut self) -> Outcome {
-        let Some(node) = self.maintained.take() else { return Ok(()) };
+        let Some((node, _)) = self.maintained.take() else { return Ok(()) };
         request_change(self.agents, &node, Request::Maintenance { until_unix_ms: None }).await
     }
 }
 
-fn now_ms() -> u64 {
+/// Gives the last step of an interrupted upgrade up to `wait` to finish. The plan reports whatever still blocks afterwards.
+pub async fn wait_for_interrupted_step(agents: &impl Agents, wait: Duration) {
+    let begun = Instant::now();
+    let mut announced = String::new();
+    while begun.elapsed() < wait {
+        let answers = upgrade::without_outdated(agents.cluster().await);
+        let Some(what) = unfinished_step(&answers, begun.elapsed()) else { return };
+        if what != announced {
+            agents.note(&format!("waiting: {what}"));
+            announced = what;
+        }
+        sleep(OBSERVE_INTERVAL).await;
+    }
+}
+
+fn unfinished_step(answers: &[Answer], waited: Duration) -> Option<String> {
+    let Some(primary) = leader(answers) else {
+        let has_answers = answers.iter().any(|answer| answer.status.is_ok());
+        return (has_answers && waited < SWITCHOVER_TIMEOUT).then(|| "there is no primary".to_owned());
+    };
+    let mut windows = answers.iter().filter_map(|answer| answer.status()?.own_maintenance());
+    if let Some(window) = windows.find(|window| window.until_unix_ms <= maintenance_end_ms()) {
+        return Some(format!("{} is in the maintenance of another rolling operation", window.node));
+    }
+    let is_starting = |status: &NodeStatus| status.mysqld.running && !status.mysql.alive;
+    let is_patient = waited < MAINTENANCE || answers.iter().filter_map(Answer::status).any(is_starting);
+    let blocker =
+        blocker::first(answers, primary.id.as_str(), Settling::Everybody, &blocker::unfit(answers))?;
+    (blocker.transient && is_patient).then_some(blocker.text)
+}
+
+/// Returns the end of a maintenance that begins now.
+fn maintenance_end_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    u64::try_from((since + MAINTENANCE).as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Whether the node has executed `set`. A node without a server, such as a witness, always passes.

@@ -1,4 +1,4 @@
-//! Cluster operations that need many requests: switchovers, resizes, rolling restarts and rolling changes of settings.
+//! Cluster operations that need many requests: switchovers, resizes, and rolling restarts, upgrades and settings.
 //! `xenoncli` and the HTTP API share this code, and each supplies its transport through [`Agents`].
 //!
 //! The caller may be interrupted at any time: the agents finish each step themselves, and every server keeps running.
@@ -12,8 +12,10 @@ mod resize;
 mod switchover;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 mod versions;
 
+pub use executor::wait_for_interrupted_step;
 pub use handover::{WRITABLE_TIMEOUT, last_event, serves, wait_for_primary};
 pub use plan::{DryRun, Ended, Plan, Work};
 pub use resize::{Resize, ResizeStep, voters_max};

@@ -3,6 +3,7 @@
 use super::blocker::{self, Settling, Unfit};
 use super::executor::Executor;
 use super::order::{self, Step};
+use super::upgrade::{self, Server};
 use super::{Agents, CHANGE_TIMEOUT, Failed, Kind, Outcome, ask, leader, plan_switchover, versions};
 use std::time::Duration;
 use xenon_api::{Assignment, CheckedGlobal, NodeStatus, Request, Response};
@@ -15,6 +16,8 @@ pub enum Work {
     Restart(Vec<NodeId>),
     /// Persist global variables, and restart the servers if a variable takes effect only at startup.
     Set(Vec<Assignment>),
+    /// Restart the servers that do not run the installed version, or that have old system tables.
+    Upgrade,
 }
 
 /// A rolling operation that has not started.
@@ -27,6 +30,8 @@ pub struct Plan {
     nodes: Vec<String>,
     settings: Vec<Setting>,
     steps: Vec<Step>,
+    /// All servers, if the operation is an upgrade.
+    upgrade: Option<Vec<Server>>,
 }
 
 /// The preview of a rolling operation.
@@ -68,10 +73,13 @@ impl Plan {
     /// Reads the cluster's status and has every server validate the values. Changes nothing.
     ///
     /// # Errors
-    /// There is no leader, a node has no server, an agent is too old, no replica could take over, or a server rejects a
-    /// value.
+    /// There is no leader, a node has no server, an agent is too old, no replica could take over, a server rejects a
+    /// value, or an upgrade would fail.
     pub async fn of(agents: &impl Agents, work: Work) -> Outcome<Plan> {
-        let answers = agents.cluster().await;
+        let mut answers = agents.cluster().await;
+        if matches!(work, Work::Upgrade) {
+            answers = upgrade::without_outdated(answers);
+        }
         let Some(leader) = leader(&answers).cloned() else {
             let failed = Failed::new("no primary is seen from here").hint("see xenoncli status");
             return Err(failed.of_kind(Kind::NoPrimary));
@@ -79,7 +87,17 @@ impl Plan {
         let unfit = blocker::unfit(&answers);
         let blocker =
             blocker::first(&answers, leader.id.as_str(), Settling::Nobody, &unfit).map(|it| it.text);
+        let with_data = leader.members.iter().filter(|member| !member.witness);
+        let with_data: Vec<String> = with_data.map(|member| member.id.to_string()).collect();
+        let mut upgrade = None;
         let (nodes, settings, steps) = match work {
+            Work::Upgrade => {
+                let servers = upgrade.insert(upgrade::survey(agents, &with_data).await?);
+                let pending = servers.iter().filter(|server| server.needs_restart());
+                let pending: Vec<NodeId> = pending.map(|server| NodeId::new(server.node.clone())).collect();
+                let steps = if pending.is_empty() { Vec::new() } else { order::restarts(&leader, &pending)? };
+                (restarted(&steps), Vec::new(), steps)
+            }
             Work::Restart(only) => {
                 let steps = order::restarts(&leader, &only)?;
                 let nodes = restarted(&steps);
@@ -87,8 +105,7 @@ impl Plan {
                 (nodes, Vec::new(), steps)
             }
             Work::Set(settings) => {
-                let with_data = leader.members.iter().filter(|member| !member.witness);
-                let nodes: Vec<String> = with_data.map(|member| member.id.to_string()).collect();
+                let nodes = with_data;
                 versions::check(&answers, &nodes)?;
                 let settings = check(agents, &nodes, settings, leader.id.as_str()).await?;
                 let restarts = settings.iter().any(|one| one.assignment.at_start);
@@ -96,7 +113,7 @@ impl Plan {
                 (nodes, settings, steps)
             }
         };
-        Ok(Plan { leader, unfit, blocker, nodes, settings, steps })
+        Ok(Plan { leader, unfit, blocker, nodes, settings, steps, upgrade })
     }
 
     /// The leader's status when the plan was made.
@@ -138,7 +155,7 @@ impl Plan {
     /// Lists the steps and their blockers.
     pub async fn dry_run(&self, agents: &impl Agents) -> DryRun {
         let mut blockers: Vec<String> = self.blocker.iter().cloned().collect();
-        let mut notes = Vec::new();
+        let mut notes: Vec<String> = self.upgrade.iter().flatten().map(Server::change).collect();
         if self.steps.iter().any(|step| matches!(step, Step::SwitchOver(_))) {
             match plan_switchover(agents, self.leader.id.as_str(), None).await {
                 Ok(plan) => {
@@ -172,8 +189,9 @@ impl Plan {
         let _ = work.end_maintenance().await;
         let done = work.done;
         let left: Vec<String> = self.nodes.iter().filter(|node| !done.contains(node)).cloned().collect();
-        let Err(failed) = ended else {
-            return Ended { ok: true, message: self.message(), hint: String::new(), done, left };
+        let failed = match ended {
+            Ok(message) => return Ended { ok: true, message, hint: String::new(), done, left },
+            Err(failed) => failed,
         };
         let list = |nodes: &[String]| if nodes.is_empty() { "none".to_owned() } else { nodes.join(", ") };
         let message = format!("{}. Done: {}. Not done: {}", failed.what, list(&done), list(&left));
@@ -185,7 +203,12 @@ impl Plan {
         Ended { ok: false, message, hint, done, left }
     }
 
-    async fn all_steps<A: Agents>(&self, agents: &A, work: &mut Executor<'_, A>) -> Outcome {
+    /// Returns the closing message.
+    async fn all_steps<A: Agents>(&self, agents: &A, work: &mut Executor<'_, A>) -> Outcome<String> {
+        if let Some(servers) = &self.upgrade {
+            let nodes: Vec<String> = servers.iter().map(|server| server.node.clone()).collect();
+            return Box::pin(work.upgrade_all(&nodes, &self.steps)).await;
+        }
         let leader = self.leader.id.as_str();
         let (primary, replicas): (Vec<String>, Vec<String>) =
             self.nodes.iter().cloned().partition(|node| node == leader);
@@ -202,7 +225,8 @@ impl Plan {
         if !self.steps.is_empty() {
             work.done.clear();
         }
-        work.restart_all(&self.steps).await
+        work.restart_all(&self.steps).await?;
+        Ok(self.message())
     }
 
     fn group(&self, is_in: fn(&Setting) -> bool) -> Vec<Assignment> {
@@ -221,6 +245,9 @@ impl Plan {
     }
 
     fn resume_hint(&self, left: &[String]) -> String {
+        if self.upgrade.is_some() {
+            return "repeat the command".to_owned();
+        }
         if self.settings.is_empty() {
             return format!("xenoncli rolling restart {}", left.join(" "));
         }

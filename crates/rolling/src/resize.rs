@@ -66,6 +66,29 @@ impl Resize {
         }
     }
 
+    /// Returns why a rollout would cost a working cluster its quorum. A StatefulSet replaces its pods from the last one down,
+    /// and does not look at the earlier ones.
+    pub fn rollout_obstacle(&self, statuses: &[&NodeStatus]) -> Option<String> {
+        let leader = statuses.iter().find(|status| status.leads() && status.takes_writes())?;
+        let voters = leader.members.iter().filter(|member| member.standing == Standing::Voter);
+        let voters: Vec<&NodeId> = voters.map(|member| &member.id).collect();
+        let spare = voters.len().saturating_sub(1) / 2;
+        let is_down = |id: &&NodeId| {
+            let status = statuses.iter().find(|status| status.id == **id);
+            !status.is_some_and(|status| acknowledges(status))
+        };
+        let listed: Vec<&NodeId> = self.members.iter().filter(|id| voters.contains(id)).collect();
+        let (last, earlier) = listed.split_last()?;
+        let down: Vec<&str> = earlier.iter().copied().filter(is_down).map(NodeId::as_str).collect();
+        // A cluster of one or two nodes has no spare vote in any rollout.
+        (spare > 0 && down.len() >= spare).then(|| {
+            format!(
+                "the rollout would stop {last} while {} cannot take part, which leaves no quorum",
+                down.join(" and ")
+            )
+        })
+    }
+
     fn surplus<'a>(&self, status: &'a NodeStatus) -> impl Iterator<Item = &'a MemberStatus> {
         status.members.iter().filter(|member| !self.members.contains(&member.id))
     }
@@ -124,6 +147,12 @@ pub fn voters_max(leader: &NodeStatus) -> usize {
         Some(dialect) if !dialect.has_semi_sync_wait_count() => MARIADB_VOTERS_MAX,
         _ => usize::MAX,
     }
+}
+
+/// Returns whether the node is the primary, or confirms its commits.
+fn acknowledges(status: &NodeStatus) -> bool {
+    let receives = status.mysql.replication.as_ref().is_some_and(|replication| replication.io_running);
+    status.state != NodeState::Stopped && status.mysql.alive && (status.leads() || receives)
 }
 
 fn has_member(status: &NodeStatus, node: &NodeId) -> bool {

@@ -223,3 +223,21 @@ fn harmless_resizes_need_no_healthy_cluster() {
     let growing = cluster(0, |it| it.members[2].standing = Standing::Joining);
     assert_eq!(resize_step(&growing[..1], &[FIRST, SECOND], false), Ok(ResizeStep::Remove(THIRD.into())));
 }
+
+#[test]
+fn a_rollout_waits_unless_it_begins_with_the_broken_node() {
+    let goal = Resize { members: [FIRST, SECOND, THIRD].map(NodeId::from).into(), remove_only: false };
+    let obstacle = |answers: &[Answer]| {
+        goal.rollout_obstacle(&answers.iter().filter_map(Answer::status).collect::<Vec<_>>())
+    };
+    let stop_server = |status: &mut NodeStatus| status.mysql.alive = false;
+    assert_eq!(obstacle(&cluster(0, |_| ())), None);
+    assert_eq!(obstacle(&cluster(2, stop_server)), None, "the rollout may repair the last node");
+    assert_eq!(
+        obstacle(&cluster(0, stop_server)),
+        None,
+        "the rollout may repair a cluster without a primary"
+    );
+    assert!(obstacle(&cluster(1, stop_server)).is_some_and(|text| text.contains(SECOND)));
+    assert!(obstacle(&[there(leader()), there(replica(THIRD))]).is_some());
+}

@@ -26,8 +26,20 @@ server:
   # The server's installation directory in that image.
   basedir: /usr
   # Options for [mysqld], such as `innodb_buffer_pool_size: 4G`. A list repeats its option, and a flag needs `true`.
-  # The agent adds the replication options.
+  # The agent adds the replication options, and sizes the buffer pool and the redo log from resources.limits.memory.
   options: {}
+
+# The first data of a new cluster, created once before any pod is ready. A restored cluster ignores these values.
+application:
+  database: ""
+  # An account at host % with all privileges on that database.
+  user: ""
+  # A Secret whose key `password` is that of the account. Without it, the chart generates RELEASE-xenon-application.
+  existingSecret: ""
+  # Statements that run as admin, in that database. Anyone who can read ConfigMaps can read them.
+  initSql: ""
+  # Instead of initSql: a ConfigMap whose keys end in .sql, and run in the order of their names.
+  initSqlConfigMap: ""
 
 # Additional sections and keys for xenon.json, such as `raft: {election-timeout: 2000}`. Anyone who can read pods can read them,
 # so pass secrets through extraEnv or extraVolumes.
@@ -140,8 +152,10 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# The Job that changes the membership before an upgrade or a rollback.
+# The Job that checks the cluster and changes the membership before an upgrade or a rollback.
 resize:
+  # Replaces the pods even if that costs the quorum because another pod is down.
+  force: false
   # The Job gets another minute to start. Keep the sum below Helm's --timeout, which is 300 s by default.
   timeoutSeconds: 180
   podAnnotations: {}

@@ -133,6 +133,8 @@
 1$ xenoncli rolling restart
   = rolling.md
 1$ xenoncli rolling restart 192.168.0.13:8801
+1$ xenoncli rolling upgrade --dry-run
+1$ xenoncli rolling upgrade
 1$ xenoncli rolling set max_connections=500 --dry-run
 1$ xenoncli rolling set max_connections=500 innodb_io_capacity=2000
   = rolling.md

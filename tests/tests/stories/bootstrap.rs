@@ -1,6 +1,7 @@
 //! Nodes that initialize their own data, and clusters that start from a backup store. If the tests run as root, the agents
 //! run as in a container: as a user without a passwd entry or a home, on data directories that belong to root.
 
+mod application;
 mod initialize;
 mod restore;
 

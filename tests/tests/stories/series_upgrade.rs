@@ -1,8 +1,7 @@
-//! Upgrades the servers to the next release series as docs/upgrade-server.md describes: replicas first, the primary
-//! last.
+//! Upgrades the servers to the next release series by hand, to test a cluster of two series. `make test-hosts` tests
+//! `rolling upgrade`.
 
-use anyhow::{Context, Result, bail, ensure};
-use assert_cmd::Command;
+use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_election::Series;
 use xenon_testkit::{Executables, Flavor, Installation, Options, wait_until};
@@ -47,11 +46,9 @@ struct Upgrade {
 }
 
 impl Upgrade {
-    /// What an operator does on a node's host.
-    async fn upgrade(&mut self, node: usize) -> Result<()> {
+    /// Stops a node's server, and gives its agent another one.
+    async fn install(&mut self, node: usize, server: &Installation) -> Result<()> {
         let cluster = &self.story.cluster;
-        let begun = Instant::now();
-        xenoncli(cluster, node, &["maintenance", "--for", "1h"])?;
         xenoncli(cluster, node, &["mysql", "shutdown"])?;
         let has_ended = async || {
             let status = cluster.status(node).await.ok()?;
@@ -60,9 +57,9 @@ impl Upgrade {
         cluster.wait_until(HEALS, "its server has ended", has_ended).await?;
 
         let at = cluster.node(node)?;
-        let old = std::mem::replace(&mut self.servers[node], self.newer.clone());
+        let old = std::mem::replace(&mut self.servers[node], server.clone());
         configure(cluster, "mysql.basedir", |index, _| self.servers[index].dir.display().to_string().into())?;
-        let (old, new) = (old.dir.display().to_string(), self.newer.dir.display().to_string());
+        let (old, new) = (old.dir.display().to_string(), server.dir.display().to_string());
         let lines = std::fs::read_to_string(at.defaults_file())?;
         std::fs::write(
             at.defaults_file(),
@@ -71,7 +68,24 @@ impl Upgrade {
         cluster.kill_agent(node)?;
         cluster.start_agent(node)?;
         let answers = async || cluster.status(node).await.ok();
-        cluster.wait_until(HEALS, "its agent answers", answers).await?;
+        cluster.wait_until(HEALS, "its agent answers", answers).await.map(drop)
+    }
+
+    /// The only node of its series has no donor. Its refusal says how to get one.
+    async fn rebuild_only_node_of_its_series(&mut self, node: usize, others: &Installation) -> Result<()> {
+        let refusal =
+            xenoncli(&self.story.cluster, node, &["mysql", "rebuildme"]).err().context("it has a donor")?;
+        ensure!(refusal.to_string().contains("A copy needs the same series"), "{refusal}");
+        self.install(node, others).await?;
+        xenoncli(&self.story.cluster, node, &["mysql", "rebuildme"])?;
+        self.story.cluster.wait_all_following(2, HEALS).await.map(drop)
+    }
+
+    async fn upgrade(&mut self, node: usize) -> Result<()> {
+        let begun = Instant::now();
+        xenoncli(&self.story.cluster, node, &["maintenance", "--for", "1h"])?;
+        self.install(node, &self.newer.clone()).await?;
+        let cluster = &self.story.cluster;
         xenoncli(cluster, node, &["mysql", "start"])?;
 
         let wanted = series(&self.newer)?;
@@ -81,16 +95,11 @@ impl Upgrade {
         };
         cluster.wait_until(HEALS, "the newer server runs", runs).await?;
         cluster.wait_all_following(2, HEALS).await?;
-        let program = self.newer.client("mysqlupgrade");
-        // MySQL brings its own tables up to date.
+        // MySQL upgrades its system tables itself.
         if self.newer.flavor == Flavor::MariaDb {
-            let login = format!("--defaults-file={}", at.admin_login().display());
-            let output = Command::new(program).args([&login, "--skip-ssl"]).timeout(UPGRADED).output()?;
-            if !output.status.success() {
-                let said = String::from_utf8_lossy(&output.stderr);
-                let said: Vec<_> = said.lines().take(3).collect();
-                bail!("mariadb-upgrade: {}\n{}", said.join("; "), cluster.diagnostics().await);
-            }
+            let query = "SELECT Show_create_routine_priv FROM mysql.db";
+            let is_upgraded = async || cluster.admin(node).await.ok()?.run(query, SHORT).await.ok();
+            cluster.wait_until(UPGRADED, "its agent upgrades the system tables", is_upgraded).await?;
         }
         xenoncli(cluster, node, &["maintenance", "--end"])?;
         cluster.wait_all_following(2, HEALS).await?;
@@ -132,8 +141,10 @@ async fn upgrade_cluster(story: Story, old: Installation, newer: Installation) -
     let begun = Instant::now();
     let (second, third) = ((first + 1) % 3, (first + 2) % 3);
     let target = story.cluster.node(second)?.endpoint;
-    let mut cluster = Upgrade { story, servers: vec![old; 3], newer };
+    let mut cluster = Upgrade { story, servers: vec![old.clone(); 3], newer };
 
+    cluster.upgrade(second).await?;
+    cluster.rebuild_only_node_of_its_series(second, &old).await?;
     cluster.upgrade(second).await?;
     let why = format!("runs {from} and could not replicate from {}", to.numbers());
     let plan = xenoncli(&cluster.story.cluster, first, &["switchover", &target, "--dry-run"])?;

@@ -8,6 +8,7 @@ pub(super) mod mariadb;
 pub(super) mod mysql57;
 pub(super) mod node_status;
 pub(super) mod passwords;
+pub(super) mod production;
 pub(super) mod rights;
 mod series;
 pub(super) mod slow_replicas;

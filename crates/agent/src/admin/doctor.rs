@@ -182,6 +182,14 @@ impl DoctorRun {
             found.0.extend(Box::pin(replication_tls::check(&self.context, settings)).await.0);
             let accounts = self.context.mysql_client.accounts_without_password(SERVER_TIMEOUT).await;
             checks::passwords::check(accounts, &mut found);
+            if let Some(memory) = xenon_host::memory() {
+                checks::production::buffer_pool(settings, memory.total, &mut found);
+            }
+            // MySQL 5.7 has no other plugin to change to.
+            if settings.dialect().has_dynamic_privileges() {
+                let accounts = self.context.mysql_client.native_password_accounts(SERVER_TIMEOUT).await;
+                checks::production::native_passwords(accounts, &mut found);
+            }
             reverse_dns::check(settings, &self.addresses, &mut found).await;
         }
         found.0.extend(store_findings.0);

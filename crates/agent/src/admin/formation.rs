@@ -1,7 +1,7 @@
 //! Collects the facts for cluster formation: this node's data, and any reason why it cannot lead or follow.
 
 use super::{checks, doctor};
-use crate::io::Context;
+use crate::io::{Context, bootstrap};
 use std::time::Duration;
 use xenon_api::{DataSummary, FormationFacts, Reply, Response, ServerData};
 use xenon_node::{Snapshot, wish};
@@ -29,6 +29,10 @@ pub(super) async fn facts(context: &Context, known: Snapshot) -> Reply {
             Ok(Ok(())) => facts.never_follows,
             _ => denied,
         };
+        // The server is read first, so that no facts of an unfinished script are reported as complete.
+        facts.incomplete = bootstrap::unfinished_application(context).await;
+        let has_failed = facts.server.is_none() && !known.status.mysqld.running;
+        facts.is_empty_on_disk = has_failed && bootstrap::is_empty_on_disk(context).await;
     }
     Reply::Ok(Response::Formation(Box::new(facts)))
 }

@@ -24,7 +24,7 @@ use crate::io::Context;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use xenon_api::{Reply, Request};
+use xenon_api::{Reply, Request, Response};
 use xenon_node::{Caller, Snapshot};
 
 /// Shorter than the caller's timeout.
@@ -86,6 +86,15 @@ impl Admin {
                     stacks::dump_stacks(&context, &stacks, &known, tool, may_stop).await
                 }
                 Request::Doctor { peers } => doctor::check_up(context, &check_ups, host, peers, known).await,
+                Request::UpgradeFacts => {
+                    let pid = known.status.mysqld.pid.and_then(|pid| i32::try_from(pid).ok());
+                    match Box::pin(crate::io::installation::facts(&context, pid)).await {
+                        Ok(facts) => Reply::Ok(Response::Upgrade(Box::new(facts))),
+                        Err(error) => {
+                            Reply::refused(format!("{error:#}"), "see xenoncli status and xenoncli doctor")
+                        }
+                    }
+                }
                 Request::FormationFacts => formation::facts(&context, known).await,
                 other => {
                     let what = format!("{} is not an administrative request", other.name());

@@ -23,10 +23,10 @@ pub(super) async fn check(settings: &ServerSettings, hosts: &[IpAddr], found: &m
         return found.ok(check, "mysqld resolves no host names (skip_name_resolve is ON)");
     }
     let hosts: Vec<IpAddr> = hosts.iter().take(LOOKUPS_MAX).copied().collect();
-    let lookups = hosts.into_iter().map(async |host| is_slow(host).await.then_some(host));
+    let lookups = hosts.into_iter().map(|host| async move { is_slow(host).await.then_some(host) });
     let slow: Vec<IpAddr> = futures_util::stream::iter(lookups)
         .buffered(LOOKUPS_MAX)
-        .filter_map(async |slow| slow)
+        .filter_map(std::future::ready)
         .collect()
         .await;
     let Some(first) = slow.first() else {

@@ -476,6 +476,7 @@ async fn streams_events() {
         kind: EventKind::Agent,
         text: "line\nbreak".to_owned(),
         since_start_ms: None,
+        topic: None,
         code: None,
     };
     let api = api(move |request| {

@@ -1,6 +1,7 @@
 //! State shared by all IO tasks: the config, clients for mysqld and other agents, and the channel to the node.
 
 use super::bootstrap::Bootstrap;
+use super::installation::Installation;
 use super::port_threads::PortThreads;
 use super::process;
 use crate::credentials::Credentials;
@@ -38,6 +39,7 @@ pub(crate) struct Context {
     pub(crate) client: Client,
     pub(crate) events: Events,
     pub(crate) bootstrap: Bootstrap,
+    pub(crate) installation: Installation,
     pub(super) port_threads: PortThreads,
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) replication_user: String,
@@ -74,6 +76,7 @@ impl Context {
             client,
             events,
             bootstrap: Bootstrap::default(),
+            installation: Installation::default(),
             port_threads: PortThreads::new(),
             inputs,
             replication_user: config.replication.user.clone(),

@@ -14,6 +14,7 @@ mod disks;
 pub(crate) mod drain;
 mod duties;
 pub(crate) mod host;
+pub(crate) mod installation;
 mod marker;
 pub(crate) mod observer;
 mod operation;

@@ -45,6 +45,7 @@ impl Process {
     /// Starts monitoring a process, and returns its description for the node.
     pub(crate) fn watch(&mut self, mysqld: Mysqld, context: &Arc<Context>) -> xenon_node::Mysqld {
         let known = known(&mysqld);
+        context.installation.on_process(known.is_child);
         let mysqld = Arc::new(mysqld);
         tokio::spawn(report_end(Arc::clone(&mysqld), Arc::clone(context)));
         self.mysqld = Some(mysqld);

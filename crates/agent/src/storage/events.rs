@@ -88,6 +88,18 @@ impl Events {
         text: String,
         since_start_ms: Option<f64>,
     ) {
+        self.log_about(kind, code, None, text, since_start_ms);
+    }
+
+    /// Logs an event that may begin or end a lasting warning.
+    pub(crate) fn log_about(
+        &self,
+        kind: EventKind,
+        code: Option<EventCode>,
+        topic: Option<String>,
+        text: String,
+        since_start_ms: Option<f64>,
+    ) {
         let text = shortened(text);
         let event = {
             let mut list = self.list();
@@ -99,6 +111,7 @@ impl Events {
                 node: self.inner.node.clone(),
                 kind,
                 code,
+                topic,
                 text,
                 since_start_ms,
             };

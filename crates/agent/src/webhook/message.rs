@@ -7,6 +7,9 @@ use xenon_api::{Event, EventCode, EventKind};
 use xenon_config::{WebhookBody, WebhookEvent, WebhookService};
 use xenon_gtid::Uuid;
 
+/// PagerDuty's limit for `dedup_key`.
+const INCIDENT_KEY_BYTES_MAX: usize = 255;
+
 /// An event, with the cluster that it happened in.
 #[derive(Serialize)]
 struct Message<'a> {
@@ -37,10 +40,21 @@ pub(super) fn write(
     service: WebhookService,
 ) -> String {
     let message = serde_json::to_value(Message { cluster, event }).unwrap_or_default();
-    match (body, &message) {
-        (Some(body), Value::Object(fields)) => rendered(&body.0, fields, service).to_string(),
-        _ => message.to_string(),
+    match (body, message) {
+        (Some(body), Value::Object(mut fields)) => {
+            fields.extend(incident(event));
+            rendered(&body.0, &fields, service).to_string()
+        }
+        (_, message) => message.to_string(),
     }
+}
+
+/// Returns the placeholders by which a pager closes the incident of a warning that has ended.
+fn incident(event: &Event) -> [(String, Value); 2] {
+    let action = if event.code == Some(EventCode::WarningCleared) { "resolve" } else { "trigger" };
+    let mut key = format!("{}/{}", event.node, event.topic.clone().unwrap_or_else(|| event.seq.to_string()));
+    key.truncate(key.floor_char_boundary(INCIDENT_KEY_BYTES_MAX));
+    [("action".to_owned(), action.into()), ("key".to_owned(), key.into())]
 }
 
 fn rendered(body: &Value, fields: &Map<String, Value>, service: WebhookService) -> Value {
@@ -102,6 +116,7 @@ mod tests {
             kind,
             text: text.to_owned(),
             since_start_ms: None,
+            topic: None,
             code: None,
         }
     }
@@ -155,6 +170,18 @@ mod tests {
                 .expect("JSON");
         let text = format!("trouble 7 {}", event.text);
         assert_eq!(sent, serde_json::json!({"a": [{"{text}": text}], "b": 1, "c": "{ {nothing} null{"}));
+    }
+
+    #[test]
+    fn the_end_of_a_warning_resolves_its_incident() {
+        let form = WebhookBody(serde_json::json!(["{action} {key}"]));
+        let sent = |event: &Event| write(event, None, Some(&form), WebhookService::PagerDuty);
+        let once = event(EventKind::Warning, "mysqld was not started");
+        let begun = Event { topic: Some("disk-full".to_owned()), ..once.clone() };
+        let ended = Event { seq: 9, code: Some(EventCode::WarningCleared), ..begun.clone() };
+        assert_eq!(sent(&once), r#"["trigger 10.0.0.2:8801/7"]"#);
+        assert_eq!(sent(&begun), r#"["trigger 10.0.0.2:8801/disk-full"]"#);
+        assert_eq!(sent(&ended), r#"["resolve 10.0.0.2:8801/disk-full"]"#);
     }
 
     #[test]

@@ -112,6 +112,7 @@ pub async fn take_backup(
     progress: &watch::Sender<BackupProgress>,
     cancel: watch::Receiver<bool>,
 ) -> Result<Manifest, CopyError> {
+    crate::memory::require("starting the backup", VERIFY_BUFFER_POOL_MIB)?;
     let destination = check_backup_target(request).await?;
     let meta = &request.mysqld.meta_dir;
     abandon_backup(&destination.to, meta).await?;

@@ -98,6 +98,11 @@ pub(super) async fn prepare(
             "--loose-persisted-globals-load=OFF",
             "--event-scheduler=OFF",
             "--max-connections=20",
+            // With the defaults, MySQL zeroes 200 MB more memory at its start.
+            "--innodb-log-buffer-size=8M",
+            "--loose-performance-schema-digests-size=100",
+            "--loose-performance-schema-events-statements-history-long-size=0",
+            "--loose-performance-schema-error-size=0",
             // The source's default may be the engine of a plugin, which only a replay loads.
             "--default-storage-engine=InnoDB",
             // Generated keys would otherwise end up in the copy.

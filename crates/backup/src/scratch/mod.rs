@@ -18,12 +18,12 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use xenon_mysql::{MysqlClient, MysqlClientOptions, Secret, ServerFacts};
-use xenon_mysqld::{Mysqld, MysqldOptions, SafeSection, find_all_below, spawn};
+use xenon_mysqld::{ExitRecord, Mysqld, MysqldOptions, SafeSection, find_all_below, spawn};
 
 use crate::scratch::arguments::{Invocation, prepare, socket};
 use crate::task::blocking;
 use crate::work_dir::sync_dir;
-use crate::{CopyError, Keyring, ServerRecord, StallWatch, WorkDir};
+use crate::{CopyError, Keyring, ServerRecord, StallWatch, WorkDir, memory};
 
 /// Disables durability for disposable data. CLONE still syncs its copy.
 pub(crate) const NO_DURABILITY_OPTIONS: [&str; 2] =
@@ -124,7 +124,7 @@ impl Scratch {
                 record.last_lines.retain(|line| line.contains("ERROR"));
                 record.log_file = Some(path);
             }
-            return Err(CopyError::Scratch { what: what.to_owned(), output: record.to_string() });
+            return Err(ended(what, &record));
         }
         Ok(())
     }
@@ -197,8 +197,7 @@ impl Scratch {
             }
             if !scratch.mysqld.is_alive() {
                 let _ = scratch.mysqld.gone(EXIT_TIMEOUT).await;
-                let output = scratch.mysqld.exit_record().await.to_string();
-                return Err(CopyError::Scratch { what: what.to_owned(), output });
+                return Err(ended(what, &scratch.mysqld.exit_record().await));
             }
             if watch.is_stalled() {
                 scratch.kill().await?;
@@ -236,7 +235,7 @@ impl Scratch {
         let record = self.mysqld.exit_record().await;
         match record.code {
             Some(0) => Ok(()),
-            _ => Err(CopyError::Scratch { what: what.to_owned(), output: record.to_string() }),
+            _ => Err(ended(what, &record)),
         }
     }
 
@@ -275,6 +274,7 @@ async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
 }
 
 fn run(options: &ScratchOptions, Invocation { arguments, zone }: Invocation) -> Result<Mysqld, CopyError> {
+    memory::require("starting a temporary mysqld", options.buffer_pool_mib)?;
     let work = options.work.path();
     let path = work.join(OUTPUT_FILE);
     let open = || OpenOptions::new().create(true).append(true).open(&path);
@@ -284,7 +284,16 @@ fn run(options: &ScratchOptions, Invocation { arguments, zone }: Invocation) -> 
     let log = work.join("scratch.err");
     let length = std::fs::metadata(&log).map_or(0, |meta| meta.len());
     let environment = zone.map(SafeSection::with_time_zone).unwrap_or_default();
-    Ok(spawn(&options.mysqld.mysqld, &arguments, out, err, (log, length), &environment)?)
+    let mysqld = spawn(&options.mysqld.mysqld, &arguments, out, err, (log, length), &environment)?;
+    memory::guard(&mysqld);
+    Ok(mysqld)
+}
+
+/// Returns the error for a server that has ended by itself.
+fn ended(what: &str, record: &ExitRecord) -> CopyError {
+    let is_killed = record.signal == Some(rustix::process::Signal::KILL.as_raw());
+    let cause = if is_killed { "it was killed, probably for lack of memory: " } else { "" };
+    CopyError::Scratch { what: what.to_owned(), output: format!("{cause}{record}") }
 }
 
 fn too_slow(what: &str, after: Duration) -> CopyError {

@@ -87,6 +87,9 @@ impl ToolProcess {
         let run = |source| StreamError::Run { program: program.to_owned(), source };
         let mut child = command.spawn().map_err(run)?;
         let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
+        if let Some(pid) = group {
+            crate::memory::make_expendable(pid.as_raw_pid());
+        }
         let output = Arc::new(Mutex::new(CapturedOutput {
             bytes: VecDeque::new(),
             first_error: None,

@@ -27,7 +27,7 @@ pub async fn prepare_copy(
             // The tools read the copy's backup-my.cnf instead of the host's option files. --no-defaults would skip it.
             "--prepare".into(),
             option("target-dir", dir),
-            option("use-memory", memory_bytes.to_string()),
+            option("use-memory", crate::memory::fitted(memory_bytes).to_string()),
         ],
         stdin: Stdio::null(),
         stdout: Stdio::null(),

@@ -251,4 +251,8 @@ pub(crate) struct ResizeArguments {
     /// the timeout is at most 10 s, and a failure is only a warning.
     #[arg(long, value_name = "FILE")]
     pub(crate) deployed: Option<PathBuf>,
+    /// For the Helm chart: a file that describes the rollout that follows. The command fails if that would change a fixed
+    /// value, or cost a working cluster its quorum.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) rollout: Option<PathBuf>,
 }

@@ -28,6 +28,14 @@ pub(crate) enum RollingCommand {
         all nodes, followed by a rolling restart. Variables that the agents manage (read_only, semi-sync, \
         server_id) are refused.")]
     Set(Confirmed<RollingSetArguments>),
+    /// Move all servers to the version that is installed on their hosts, with the primary last.
+    #[command(after_help = "Examples:\n  \
+        xenoncli rolling upgrade --dry-run\n  \
+        xenoncli rolling upgrade\n\n\
+        Install the packages on every host first. The command refuses a downgrade, a skipped series, options that the new \
+        version rejects, and accounts that it would lock out. It restarts only the servers that need it, and waits for \
+        the upgrade of their system tables. It is safe to repeat. The output is that of rolling restart.")]
+    Upgrade(Confirmed<RollingOptions>),
 }
 
 #[derive(Debug, Args)]

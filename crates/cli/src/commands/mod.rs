@@ -21,6 +21,7 @@ pub(crate) mod raft;
 pub(crate) mod rebuild;
 pub(crate) mod resize;
 pub(crate) mod rolling;
+mod rollout;
 pub(crate) mod rotate;
 pub(crate) mod setup;
 pub(crate) mod shell;

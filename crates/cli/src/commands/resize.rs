@@ -1,5 +1,6 @@
 //! `cluster resize`: adds and removes members until the membership equals a list. It needs no local agent.
 
+use super::rollout::Rollout;
 use crate::access::Access;
 use crate::arguments::{Confirmed, ResizeArguments};
 use crate::failure::{Failure, Outcome};
@@ -21,13 +22,15 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 const UNCHANGED_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The final membership as a message, and the node that confirmed it.
-struct Resized {
+pub(super) struct Resized {
     by: NodeId,
     message: String,
 }
 
 pub(crate) async fn run(arguments: Confirmed<ResizeArguments>, access: &Access, output: Output) -> Outcome {
     let options = &arguments.command;
+    let rollout = options.rollout.as_deref().map(Rollout::read).transpose()?;
+    rollout.iter().try_for_each(Rollout::require_same_fixed_values)?;
     let must_succeed = match &options.deployed {
         Some(path) => differs_from_file(&options.nodes, path)?,
         None => true,
@@ -36,14 +39,55 @@ pub(crate) async fn run(arguments: Confirmed<ResizeArguments>, access: &Access, 
         prompt::confirm(&format!("Remove every member except {}?", options.nodes.join(",")))?;
     }
     let timeout = Duration::from_secs(options.wait);
+    let deadline = Instant::now() + timeout;
+    let opened = open(options, access).await;
+    if let Ok((session, goal)) = &opened
+        && rollout.as_ref().is_some_and(Rollout::needs_spare_vote)
+    {
+        wait_for_spare_vote(session, goal, deadline).await?;
+    }
     let timeout = if must_succeed { timeout } else { timeout.min(UNCHANGED_TIMEOUT) };
-    match resize(options, access, timeout).await {
+    let resized = match &opened {
+        Ok((session, goal)) => resize(session, goal, timeout).await,
+        Err(failure) => Err(failure.clone()),
+    };
+    match resized {
         Ok(Resized { by, message }) => output::done(output, by.as_str(), &message),
         Err(failure) if must_succeed => Err(failure),
         Err(failure) => {
             output::note(&format!("xenoncli: warning: {}", failure.what()));
             output::done(output, "", "the membership is not confirmed, but the deployment does not change it")
         }
+    }
+}
+
+async fn open(options: &ResizeArguments, access: &Access) -> Outcome<(Session, Resize)> {
+    let session = Session::open(access).await?;
+    let members = session.nodes(&options.nodes).await?;
+    Ok((session, Resize { members, remove_only: options.remove_only }))
+}
+
+/// Fails if the rollout would still cost the quorum at the deadline. A cluster that does not answer has none to lose.
+async fn wait_for_spare_vote(session: &Session, goal: &Resize, deadline: Instant) -> Outcome {
+    let endpoints: Vec<String> = goal.members.iter().map(NodeId::to_string).collect();
+    let mut reported = String::new();
+    loop {
+        let answers = match survey(session, &goal.members).await {
+            Ok(answers) => answers,
+            Err(_) => session.ask_each(&endpoints, REQUEST_TIMEOUT).await,
+        };
+        let statuses: Vec<&NodeStatus> = answers.iter().filter_map(Answer::status).collect();
+        let Some(obstacle) = goal.rollout_obstacle(&statuses) else { return Ok(()) };
+        if Instant::now() >= deadline {
+            return Err(Failure::new(format!("{obstacle}; nothing was changed")).hint(
+                "repair that node first. To accept an outage, upgrade with resize.force=true, or roll back with --no-hooks",
+            ));
+        }
+        if obstacle != reported {
+            output::note(&format!("waiting: {obstacle}"));
+            reported = obstacle;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -61,14 +105,11 @@ fn differs_from_file(nodes: &[String], path: &Path) -> Outcome<bool> {
 
 /// Repeats steps until the timeout. A refused step is planned again, because elections and nodes that join by
 /// themselves change the cluster meanwhile.
-async fn resize(options: &ResizeArguments, access: &Access, timeout: Duration) -> Outcome<Resized> {
-    let session = Session::open(access).await?;
-    let members = session.nodes(&options.nodes).await?;
-    let goal = Resize { members, remove_only: options.remove_only };
+pub(super) async fn resize(session: &Session, goal: &Resize, timeout: Duration) -> Outcome<Resized> {
     let until = Instant::now() + timeout;
     let (mut reported, mut reported_at) = (String::new(), Instant::now());
     loop {
-        let obstacle = match take_step(&session, &goal, until).await {
+        let obstacle = match take_step(session, goal, until).await {
             Ok(Some(resized)) => return Ok(resized),
             Ok(None) => None,
             Err(failure) => Some(failure),

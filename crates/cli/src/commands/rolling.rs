@@ -1,4 +1,4 @@
-//! `rolling restart` and `rolling set`: work on all nodes, one after the other, with a switchover in the right place.
+//! `rolling restart`, `set` and `upgrade`: work on all nodes, one after the other, with a switchover in the right place.
 
 use crate::access::Access;
 use crate::arguments::{RollingCommand, RollingOptions, RollingRestartArguments, RollingSetArguments};
@@ -25,8 +25,12 @@ pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output
             let RollingSetArguments { settings, pace } = options.command;
             (Work::Set(settings), asks, pace)
         }
+        RollingCommand::Upgrade(options) => (Work::Upgrade, options.asks(), options.command),
     };
     let RollingOptions { dry_run, wait } = pace;
+    if matches!(work, Work::Upgrade) && !dry_run {
+        xenon_rolling::wait_for_interrupted_step(&session, Duration::from_secs(wait)).await;
+    }
     let plan = match Plan::of(&session, work).await {
         Err(failed) if failed.kind == Kind::NoPrimary => {
             let why = warnings::no_primary(session.local(), &session.cluster().await);

@@ -32,6 +32,7 @@ impl Check<'_> {
 
     pub(super) fn bootstrap(&mut self, config: &mut Config) {
         self.restore(config);
+        self.application(config);
         let Config { bootstrap, mysql, replication, raft, .. } = config;
         let password_key = match (&bootstrap.admin_passwd, &bootstrap.admin_passwd_file) {
             (Some(_), _) => Some("bootstrap.admin-passwd"),
@@ -68,6 +69,43 @@ impl Check<'_> {
                     );
                 }
             }
+        }
+    }
+
+    fn application(&mut self, config: &Config) {
+        const USER: &str = "bootstrap.user";
+        let bootstrap = &config.bootstrap;
+        let given = [
+            ("bootstrap.database", bootstrap.database.is_some()),
+            ("bootstrap.init-sql", bootstrap.init_sql.is_some()),
+        ];
+        for (key, is_given) in given {
+            if is_given && (!bootstrap.initialize || config.raft.members.is_empty()) {
+                self.error(
+                    key,
+                    "applies only to a cluster that forms itself",
+                    "set bootstrap.initialize and raft.members",
+                );
+            }
+        }
+        let Some(user) = &bootstrap.user else {
+            if bootstrap.passwd_file.is_some() {
+                self.error("bootstrap.passwd-file", "belongs to no account", format!("set {USER}"));
+            }
+            return;
+        };
+        self.account(USER, user);
+        if bootstrap.database.is_none() || bootstrap.passwd_file.is_none() {
+            self.error(
+                USER,
+                "needs a database and a password",
+                "set bootstrap.database and bootstrap.passwd-file",
+            );
+        }
+        if [&config.mysql.admin, &config.replication.user, &bootstrap.admin_user].contains(&user)
+            || user == "root"
+        {
+            self.error(USER, "is one of the cluster's own accounts", "choose another name");
         }
     }
 

@@ -135,8 +135,8 @@ fn note(note: &Note) -> Option<String> {
         Note::Errant { errant } => format!("errant: {}", set(errant)),
         Note::Config { what } => what.clone(),
         Note::HandOver { what, .. } => what.clone(),
-        Note::Warning { what } => format!("WARNING {what}"),
-        Note::Over { what } => format!("over: {what}"),
+        Note::Warning { what, .. } => format!("WARNING {what}"),
+        Note::Over { what, .. } => format!("over: {what}"),
         // The messages already show this.
         _ => return None,
     })

@@ -264,11 +264,13 @@ impl Control {
         super_read_only: bool,
         until: Instant,
     ) -> Result<(), SqlError> {
+        let client = self.mysql_client.clone();
         let link = self.link()?;
         let outcome = link.run(what, statement, until).await;
         if !super_read_only || !matches!(&outcome, Err(error) if error.is_code(READ_ONLY)) {
             return outcome;
         }
+        let _writing = client.account_write().lock().await;
         let open = format!("SET GLOBAL super_read_only = 0; {statement}; SET GLOBAL super_read_only = 1");
         let outcome = link.run(what, open, until).await;
         if outcome.is_err() && link.is_usable() {

@@ -17,7 +17,7 @@ const PRIVILEGED_OBJECTS: &str = "SELECT kind, CONCAT(db, '.', name), definer FR
          WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys') AND SECURITY_TYPE = 'DEFINER') objects \
      WHERE db NOT IN ('mysql', 'sys') AND BINARY definer NOT IN ( \
        SELECT BINARY REPLACE(GRANTEE, CHAR(39 USING utf8), '') FROM information_schema.USER_PRIVILEGES GROUP BY 1 \
-       HAVING SUM(PRIVILEGE_TYPE IN ('READ_ONLY ADMIN', 'SUPER')) = 0) \
+       HAVING SUM(PRIVILEGE_TYPE IN ({privileges})) = 0) \
      ORDER BY kind IN ('trigger', 'view'), db, name LIMIT 10000";
 
 /// A routine, trigger, view or event whose definer may write on a read-only server.
@@ -37,9 +37,12 @@ impl MysqlClient {
     /// # Errors
     /// As [`MysqlClient::observe`]. The server reads every table definition, so very many tables cause a timeout.
     pub async fn privileged_objects(&self, deadline: Duration) -> Result<Vec<PrivilegedObject>, SqlError> {
-        let sets = self
-            .query_once("listing the definers of stored objects", |_| PRIVILEGED_OBJECTS.to_owned(), deadline)
-            .await?;
+        let query = |dialect: &xenon_dialect::Dialect| {
+            let privileges =
+                if dialect.lets_super_write() { "'READ_ONLY ADMIN', 'SUPER'" } else { "'READ_ONLY ADMIN'" };
+            PRIVILEGED_OBJECTS.replace("{privileges}", privileges)
+        };
+        let sets = self.query_once("listing the definers of stored objects", query, deadline).await?;
         let object =
             |row| Some(PrivilegedObject { kind: text(row, 0)?, name: text(row, 1)?, definer: text(row, 2)? });
         Ok(sets.iter().flatten().filter_map(object).collect())

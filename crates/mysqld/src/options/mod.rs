@@ -4,6 +4,7 @@ pub(crate) mod mysqld_safe;
 pub(crate) mod persisted;
 pub(crate) mod print_defaults;
 pub(crate) mod safe_start;
+pub(crate) mod validate;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;

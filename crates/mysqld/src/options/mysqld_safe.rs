@@ -10,7 +10,9 @@ use crate::{Defaults, MysqldOptions};
 /// The options that the agent implements.
 const IMPLEMENTED: [&str; 4] = ["malloc_lib", "open_files_limit", "nice", "timezone"];
 /// Options that can be ignored: the agent has equivalents, and mysqld sets its own core size limit (`core-file`).
-const IGNORED: [&str; 5] = ["user", "basedir", "skip_kill_mysqld", "skip_syslog", "core_file_size"];
+/// Debian's unchanged files have the last two, which its systemd unit ignores as well.
+const IGNORED: [&str; 7] =
+    ["user", "basedir", "skip_kill_mysqld", "skip_syslog", "core_file_size", "syslog", "skip_log_error"];
 
 /// The options of `[mysqld_safe]`; empty by default.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -15,13 +15,7 @@ const PARALLEL_APPLY_MIN_MEMORY: u64 = 7 << 30;
 
 /// Returns whether the host or container has enough memory for additional applier workers.
 pub fn has_memory_for_appliers() -> bool {
-    let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-    let host = read("/proc/meminfo");
-    let kib = host.strip_prefix("MemTotal:").and_then(|rest| rest.split_ascii_whitespace().next());
-    let host: u64 = kib.and_then(|kib| kib.parse().ok()).unwrap_or(0);
-    // "max" where there is no limit, and no file outside of a container.
-    let limit: u64 = read("/sys/fs/cgroup/memory.max").trim().parse().unwrap_or(u64::MAX);
-    host.saturating_mul(1024).min(limit) >= PARALLEL_APPLY_MIN_MEMORY
+    xenon_host::memory().is_some_and(|memory| memory.total >= PARALLEL_APPLY_MIN_MEMORY)
 }
 
 /// Raises the number of applier workers, unless the operator has set it. A persisted value still takes precedence.

@@ -14,7 +14,7 @@ const EARLIER_ERRORS: usize = 8;
 const ERROR: &str = "[ERROR]";
 const STARTING: &str = " as process ";
 /// The amount of log to search for a shutdown, which logs every session that it closes.
-const RUN_BYTES: u64 = 4 * 1024 * 1024;
+pub(super) const RUN_BYTES: u64 = 4 * 1024 * 1024;
 /// Each run of a server begins with this message.
 const START_MESSAGE_ID: &str = "010116";
 /// The IDs of "Received SHUTDOWN", which is always logged, and of semi-sync's "Forced shutdown" for older servers.

@@ -10,6 +10,8 @@ mod log_names;
 mod mariadb;
 pub(crate) mod mysql57;
 pub(crate) mod not_running;
+pub(crate) mod output;
+pub(crate) mod own_directories;
 pub(crate) mod program;
 mod record;
 mod socket_lock;

@@ -105,7 +105,11 @@ pub(crate) async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartEr
 /// Runs the program and returns its standard output. Empty output is an error.
 async fn program_output(program: &Path, arguments: &[&str]) -> Result<String, StartError> {
     let program_error = |source| StartError::Program { program: program.to_owned(), source };
-    let asked = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
+    let mut command = Command::new(program);
+    for name in NOT_INHERITED {
+        command.env_remove(name);
+    }
+    let asked = command.args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
     let output = match tokio::time::timeout(PROGRAM_TIMEOUT, asked).await {
         Ok(output) => output.map_err(program_error)?,
         Err(_) => {

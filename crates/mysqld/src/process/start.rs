@@ -11,6 +11,8 @@ use xenon_dialect::{Dialect, Flavor};
 use super::arguments::{applier_workers, dependency_tracking, forced_arguments, same_server_id_argument};
 use super::error::StartError;
 use super::log_names::log_name_arguments;
+use super::output::OUT_BYTES;
+use super::own_directories::own_directories;
 use super::program::{built_in_data_dir, path_option, program_dialect, spawn};
 use super::record::ProcessRecord;
 use super::{mariadb, mysql57};
@@ -18,9 +20,6 @@ use crate::mount_record::{missing_mount_over_foreign_data, recorded_data_dir};
 use crate::options::mysqld_safe::SafeSection;
 use crate::options::persisted;
 use crate::{Defaults, Mysqld, MysqldOptions, RewindError, start_options};
-
-/// A larger `mysqld.out` is rotated at the next start.
-const OUT_BYTES: u64 = 16 * 1024 * 1024;
 
 /// The options and open files that a start needs.
 struct Prepared {
@@ -90,6 +89,10 @@ impl Mysqld {
         if let Some(data_dir) = &data_dir {
             arguments
                 .extend(log_name_arguments(&prepared.defaults, data_dir).into_iter().map(OsString::from));
+            if dialect.is_mariadb() {
+                let hidden = own_directories(data_dir).into_iter();
+                arguments.extend(hidden.map(|name| format!("--ignore-db-dirs={name}").into()));
+            }
         }
         let persisted = data_dir.and_then(|dir| persisted::value(&dir, "gtid_mode"));
         arguments.extend(
@@ -161,6 +164,18 @@ fn disables_read_only(text: &str) -> bool {
 pub fn holds_data(data_dir: &Path) -> bool {
     let is_there = |name: &str| data_dir.join(name).try_exists().unwrap_or(true);
     is_there("mysql.ibd") || is_there("mysql")
+}
+
+/// Returns whether a data directory has a database besides the server's own, or cannot be read. Blocking.
+pub fn holds_databases(data_dir: &Path) -> bool {
+    let is_database = |entry: io::Result<std::fs::DirEntry>| {
+        let Ok(entry) = entry else { return true };
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let is_own = name.starts_with(['#', '.'])
+            || ["mysql", "performance_schema", "sys", "lost+found"].contains(&&*name);
+        entry.path().is_dir() && !is_own
+    };
+    std::fs::read_dir(data_dir).map_or(true, |mut entries| entries.any(is_database))
 }
 
 async fn prepare(options: &MysqldOptions) -> Result<Prepared, StartError> {

@@ -95,6 +95,11 @@ impl Mysqld {
         })
     }
 
+    /// Opens a second handle, which can watch and signal the process.
+    pub fn another_handle(&self) -> io::Result<Self> {
+        Self::attach(self.pid)
+    }
+
     /// Returns whether this agent started the server, which guarantees a read-only start (L5).
     pub fn is_child(&self) -> bool {
         self.reaped.is_some()

@@ -56,7 +56,9 @@ pub(super) async fn join(
         return Ok(SurveyOutcome::Waiting("waiting for this node's server to answer".to_owned()));
     };
     own.check_settings(false)?;
-    if let Some(what) = own.unready() {
+    if let Some(what) = own.unready()
+        && !own.cannot_start_empty()
+    {
         return Ok(SurveyOutcome::Waiting(what));
     }
     check_own_data(own, &leading)?;

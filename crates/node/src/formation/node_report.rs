@@ -6,6 +6,8 @@ use xenon_plan::formation::Server;
 /// The findings of [`compare_nodes`] that prevent replication, and therefore membership.
 const BLOCKING_CHECKS: [&str; 4] = ["server-ids", "server-uuids", "server-families", "table-names"];
 
+const FAILED_STARTS: u64 = 2;
+
 pub(super) struct NodeReport {
     pub(super) status: NodeStatus,
     /// `None` for an older agent.
@@ -39,12 +41,21 @@ impl NodeReport {
         if let Some(job) = job.as_ref().filter(|job| job.is_active()) {
             return Some(format!("waiting for {id}, which is {}", job.sentence()));
         }
+        if let Some(why) = self.facts.as_ref().and_then(|facts| facts.incomplete.as_ref()) {
+            return Some(format!("waiting for {id}, because {why}"));
+        }
         if self.is_known() && self.data().is_none_or(|data| data.holds.is_some()) {
             return None;
         }
         let error = [&mysqld.last_error, &mysql.last_error].into_iter().find(|error| !error.is_empty());
         let detail = error.map(|error| format!(" ({error})")).unwrap_or_default();
         Some(format!("waiting for the server of {id} to answer{detail}"))
+    }
+
+    /// Returns whether the server has no data, and keeps failing to start. Its options may need a cluster's data.
+    pub(super) fn cannot_start_empty(&self) -> bool {
+        let is_empty = self.facts.as_ref().is_some_and(|facts| facts.is_empty_on_disk);
+        is_empty && self.status.mysqld.starts > FAILED_STARTS
     }
 
     /// Checks that the server's settings allow it to replicate and, unless it is idle, to lead.

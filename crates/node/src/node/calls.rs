@@ -168,6 +168,7 @@ impl Node {
             | Request::SetGlobals { .. }
             | Request::CheckGlobals { .. }
             | Request::Stacks { .. }
+            | Request::UpgradeFacts
             | Request::FormationFacts
             | Request::Doctor { .. }) => return self.on_admin_call(request, reply),
             Request::MysqlStart => self.server.mysql_start(server_cx, out),

@@ -63,6 +63,8 @@ pub struct AgentWarnings {
     pub rotation: Option<String>,
     /// The origin of the cluster secret, if anybody can guess it.
     pub public_secret: Option<&'static str>,
+    /// The differences between the running server and its installation.
+    pub installation: Vec<xenon_api::Warning>,
     /// The reason why peers cannot connect.
     pub peer_port_closed: Option<String>,
     /// The user names whose logins the client port cannot repeat.
@@ -485,7 +487,8 @@ impl Node {
             Input::Purged(result) => self.purge.on_purged(cx.now_ms(), out, *result),
             Input::StartupPersisted(result) => self.server.on_startup_persisted(out, result),
             Input::SemiSyncReplicas { began, result } => {
-                if self.server.on_acknowledging(server_cx, out, began, result) {
+                let has_unmanaged = !self.members.absent.agents_down().is_empty();
+                if self.server.on_acknowledging(server_cx, out, began, result, has_unmanaged) {
                     // The next plan changes the required acknowledgement count.
                     self.publish_view();
                 }

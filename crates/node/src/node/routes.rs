@@ -64,7 +64,11 @@ impl Node {
         };
         let members = self.core.record().config.iter().flat_map(|config| config.members.keys());
         ClientRoutes {
-            replicas: if self.reads_are_fresh() { vec![own(0, false)] } else { self.fresh_members() },
+            replicas: if self.reads_are_fresh() || self.reads_without_primary() {
+                vec![own(0, false)]
+            } else {
+                self.fresh_members()
+            },
             primary,
             leader: self.core.leader().cloned(),
             pacing: self.flow.pacing(&context!(self)),

@@ -195,6 +195,9 @@ impl Node {
         if !repaired || self.rebuild.phase() == Some(Phase::Follow) {
             all.extend_from_slice(self.server.warnings());
         }
+        if self.server.observed().is_some() {
+            all.extend_from_slice(&self.agent_warnings.installation);
+        }
         all.extend(self.tasks.warnings(cx.now_ms()));
         all.extend(self.purge.warnings());
         all.extend(coded(Code::ServiceAddress, self.address.warnings()));

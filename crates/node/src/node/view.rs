@@ -215,9 +215,19 @@ impl Node {
         }
     }
 
+    /// Returns whether `client.read-without-primary` applies: the node was ready, and has applied what it has received.
+    pub(super) fn reads_without_primary(&self) -> bool {
+        let is_readable = |server: &ServerState| !server.offline_mode && server.unapplied().is_empty();
+        self.config.client.read_without_primary
+            && self.core.leader().is_none()
+            && self.readiness.verdict().is_ok()
+            && self.server.observed().is_some_and(is_readable)
+    }
+
     /// Checks that the node works as the primary, a replica or a witness.
     fn role_check(&self) -> Check {
         match self.core.leader() {
+            None if self.reads_without_primary() => Ok(()),
             None => Err("no leader is known here"),
             Some(_) if self.config.raft.witness => Ok(()),
             Some(leader) if leader == self.core.id() => self.primary_check(),

@@ -57,6 +57,17 @@ impl Out {
     }
 
     pub(crate) fn log_coded(&mut self, kind: EventKind, code: Option<EventCode>, text: impl Into<String>) {
+        self.log_about(kind, code, None, text);
+    }
+
+    /// `topic` connects the beginning of a lasting warning with its end.
+    pub(crate) fn log_about(
+        &mut self,
+        kind: EventKind,
+        code: Option<EventCode>,
+        topic: Option<String>,
+        text: impl Into<String>,
+    ) {
         let (kind, text) = match kind {
             EventKind::Warning if self.in_maintenance => {
                 (EventKind::Mysqld, format!("in maintenance: {}", text.into()))
@@ -67,7 +78,7 @@ impl Out {
             self.expired_trace = self.trace.take();
         }
         let since_start_ms = self.trace.as_mut().map(|trace| trace.on_event(self.now));
-        self.act(Action::Log { kind, code, text, since_start_ms });
+        self.act(Action::Log { kind, code, topic, text, since_start_ms });
     }
 
     pub(crate) fn log_warning(&mut self, text: impl Into<String>) {

@@ -54,6 +54,8 @@ pub enum Action {
         kind: EventKind,
         /// The code, if programs react to the event.
         code: Option<EventCode>,
+        /// The lasting warning that begins or ends.
+        topic: Option<String>,
         /// The event's message.
         text: String,
         /// Milliseconds since the failover or handover under way began.

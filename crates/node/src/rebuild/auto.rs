@@ -6,13 +6,15 @@ use crate::rebuild::follow::replicates_cleanly;
 use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance};
-use xenon_election::{Rejoin, State};
+use xenon_election::{Rejoin, Standing, State};
 use xenon_plan::rebuild::{Ended, Phase, RebuildReason};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after the cluster has refused a rebuild.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
+/// `ER_DUP_ENTRY`.
+const DUPLICATE_KEY: u32 = 1062;
 const HELD: &str = "an operator holds its applier with UNTIL; save the data that you need, then run: xenoncli mysql rebuildme";
 
 /// Tracks whether this node needs a rebuild.
@@ -128,7 +130,9 @@ impl Rebuild {
             .then_some("InnoDB finds its files corrupt, and mysqld does not start"));
         let need =
             RebuildReason::of(&cx.server.faults().dir, cx.server.observed(), &record.errant, lost_rows);
-        need.or_else(|| self.missing_data.need()).or_else(|| self.missing_data.unlogged.need())
+        need.or_else(|| unusable_new_data(cx))
+            .or_else(|| self.missing_data.need())
+            .or_else(|| self.missing_data.unlogged.need())
     }
 
     /// Once replication is healthy, a cancelled or failed rebuild no longer blocks automatic ones.
@@ -142,6 +146,23 @@ impl Rebuild {
             self.save_journal(cx, out);
         }
     }
+}
+
+/// Returns why a node cannot continue from the data that its agent has initialized.
+fn unusable_new_data(cx: &Context) -> Option<RebuildReason> {
+    if !cx.config.bootstrap.initialize {
+        return None;
+    }
+    if cx.server.has_never_started() {
+        let why = "mysqld does not start on new data, and its options may need the cluster's".to_owned();
+        return Some(RebuildReason::DataLost { why });
+    }
+    // New data has time zones, which an older cluster's binary log may insert again.
+    let is_joining = cx.core.config()?.standing(cx.core.id()) == Some(Standing::Joining);
+    let replication = cx.server.observed()?.replication.as_ref()?;
+    let has_collided = !replication.applier_running && replication.applier_errno == DUPLICATE_KEY;
+    (is_joining && has_collided)
+        .then(|| RebuildReason::CannotFollow { error: replication.applier_error.clone() })
 }
 
 /// Returns why an operator must start the rebuild. A permanently failed rebuild is never restarted automatically,

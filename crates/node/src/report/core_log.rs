@@ -29,6 +29,11 @@ impl Reports {
             Note::Over { .. } => Some(EventCode::WarningCleared),
             _ => None,
         };
+        let topic = match note {
+            Note::Warning { topic, .. } => topic,
+            Note::Over { topic, .. } => Some(topic),
+            _ => None,
+        };
         let (kind, text) = match note {
             Note::AskingPreVotes { term, why } => {
                 let leader = cx.core.leader().or(self.primary()).filter(|leader| *leader != cx.core.id());
@@ -103,8 +108,8 @@ impl Reports {
                 out.begin_trace(CauseCode::Handover, None, &what);
                 (Kind::Handover, what)
             }
-            Note::Warning { what } => (Kind::Warning, what),
-            Note::Over { what } => (Kind::Election, format!("over: {what}")),
+            Note::Warning { what, .. } => (Kind::Warning, what),
+            Note::Over { what, .. } => (Kind::Election, format!("over: {what}")),
         };
         if is_repeated && cx.core.leader().is_none() {
             if self.logged_without_leader.contains(&text) {
@@ -115,6 +120,6 @@ impl Reports {
             }
             self.logged_without_leader.insert(text.clone());
         }
-        out.log_coded(kind, code, text);
+        out.log_about(kind, code, topic.map(str::to_owned), text);
     }
 }

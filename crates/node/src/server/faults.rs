@@ -359,13 +359,12 @@ impl Server {
         }
         for update in self.watch.warnings.update(cx.now, &self.local.warnings) {
             match update {
-                WarningChange::Begins(text) => out.log_warning(text),
-                WarningChange::Over(text) => {
-                    out.log_coded(
-                        EventKind::Mysqld,
-                        Some(EventCode::WarningCleared),
-                        format!("over: {text}"),
-                    );
+                WarningChange::Begins { topic, text } => {
+                    out.log_about(EventKind::Warning, None, Some(topic), text)
+                }
+                WarningChange::Over { topic, text } => {
+                    let code = Some(EventCode::WarningCleared);
+                    out.log_about(EventKind::Mysqld, code, Some(topic), format!("over: {text}"));
                 }
             }
         }

@@ -71,6 +71,8 @@ pub(crate) struct Local {
     pub(super) crash_loop: Option<(usize, u64)>,
     /// The number of consecutive starts that InnoDB aborted because its files are corrupt.
     pub(super) corrupt_starts: u32,
+    /// The number of consecutive runs that ended before the server answered.
+    pub(super) failed_starts: u32,
     pub(super) op: Option<Running>,
     pub(super) last_op: u64,
     pub(super) account: AccountWatch,
@@ -228,6 +230,7 @@ impl Local {
             mysqld_error: String::new(),
             crash_loop: None,
             corrupt_starts: 0,
+            failed_starts: 0,
             op: None,
             last_op: 0,
             account: AccountWatch::default(),

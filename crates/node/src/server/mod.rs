@@ -144,8 +144,9 @@ impl Server {
         out: &mut Out,
         began: Instant,
         result: Result<AcknowledgingList, SqlError>,
+        has_unmanaged: bool,
     ) -> bool {
-        self.non_members.on_list(cx, &self.local, out, began, result)
+        self.non_members.on_list(cx, &self.local, out, began, result, has_unmanaged)
     }
 }
 

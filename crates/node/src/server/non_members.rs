@@ -3,7 +3,7 @@
 use super::local::Local;
 use crate::{Action, Out, Query, ServerContext};
 use std::time::Instant;
-use xenon_api::{Code, Warning};
+use xenon_api::{Code, EventKind, Warning};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, DesiredRole, NonMembers, SqlError};
 
@@ -48,14 +48,16 @@ impl NonMemberWatch {
             return;
         }
         self.waits_for_one = state.waits_for_one;
-        if self.query_pending || !self.watch.wants_list(cx.now_ms(), state) {
+        let is_due =
+            self.watch.wants_list(cx.now_ms(), state) || self.watch.has_other_members(&acknowledgers(cx));
+        if self.query_pending || !is_due {
             return;
         }
         self.query_pending = true;
         out.act(Action::Query(Query::SemiSyncReplicas));
     }
 
-    /// Returns whether the required acknowledgement count has changed.
+    /// Returns whether the required acknowledgement count has changed. `has_unmanaged`: a member's server runs without its agent.
     pub(super) fn on_list(
         &mut self,
         cx: &ServerContext,
@@ -63,6 +65,7 @@ impl NonMemberWatch {
         out: &mut Out,
         began: Instant,
         result: Result<AcknowledgingList, SqlError>,
+        has_unmanaged: bool,
     ) -> bool {
         self.query_pending = false;
         let Ok(mut list) = result else { return false };
@@ -70,20 +73,30 @@ impl NonMemberWatch {
             return false;
         }
         list.now_ms = cx.now_ms();
-        let (known, unknown) = cx.core.acknowledgers();
+        let members = acknowledgers(cx);
         let clients = local.server().and_then(|server| server.semi_sync_source);
         let clients = clients.map_or(0, |source| source.clients);
         if self.waits_for_one {
             // MariaDB lists all replicas but only counts the semi-sync ones. Members are assumed to be among those.
-            let is_member = |replica: &AcknowledgingReplica| known.contains(&replica.server_uuid);
-            let members = list.replicas.iter().filter(|replica| is_member(replica)).count();
-            if usize::try_from(clients).unwrap_or(usize::MAX) <= members {
+            let is_member = |replica: &AcknowledgingReplica| members.known.contains(&replica.server_uuid);
+            let connected = list.replicas.iter().filter(|replica| is_member(replica)).count();
+            if usize::try_from(clients).unwrap_or(usize::MAX) <= connected {
                 list.replicas.retain(is_member);
             }
         }
+        // A server without an agent would reconnect and acknowledge before the next list, so it must be counted.
+        let former =
+            if has_unmanaged { Vec::new() } else { self.watch.take_former_members(&mut list, &members) };
+        if !former.is_empty() {
+            out.log(
+                EventKind::Config,
+                "ending the connection of a server that no longer acknowledges as a member",
+            );
+            out.act(Action::KillSessions { sessions: former, for_promotion: false });
+        }
         let held = cx.core.held_by_enough();
         let before = self.extra();
-        let ended = self.watch.on_list(&list, &Acknowledgers { known, unknown }, &held, clients);
+        let ended = self.watch.on_list(&list, &members, &held, clients);
         if !ended.is_empty() {
             out.log_warning("commits wait for a replica that is not a voter and does not acknowledge: its connection is ended",
             );
@@ -91,4 +104,9 @@ impl NonMemberWatch {
         }
         self.extra() != before
     }
+}
+
+fn acknowledgers(cx: &ServerContext) -> Acknowledgers {
+    let (known, unknown) = cx.core.acknowledgers();
+    Acknowledgers { known, unknown }
 }

@@ -31,6 +31,8 @@ const NEEDED_START_DELAY: Duration = Duration::from_secs(5);
 const INNODB_CORRUPTION: &str = "with error Data structure corruption";
 /// The data counts as corrupt after this many such starts in a row.
 const CORRUPT_STARTS: u32 = 2;
+/// New data counts as unusable after this many failed starts in a row.
+const FAILED_STARTS: u32 = 3;
 
 impl Server {
     pub(crate) fn start_mysqld(&mut self, cx: &ServerContext, out: &mut Out) {
@@ -158,6 +160,8 @@ impl Server {
             let what = format!("mysqld of {} had ended: {text}", cx.core.id());
             out.queue_follow_up(FollowUp { what, ..FollowUp::default() });
         }
+        self.local.failed_starts =
+            if self.local.has_answered { 0 } else { self.local.failed_starts.saturating_add(1) };
         let is_corrupt = !self.local.has_answered && text.contains(INNODB_CORRUPTION);
         self.local.corrupt_starts = if is_corrupt { self.local.corrupt_starts.saturating_add(1) } else { 0 };
         if self.local.corrupt_starts == 1 {
@@ -172,6 +176,13 @@ impl Server {
     /// Returns whether mysqld cannot start because InnoDB finds its files corrupt.
     pub(crate) fn is_data_corrupt(&self) -> bool {
         self.local.corrupt_starts >= CORRUPT_STARTS
+    }
+
+    /// Returns whether mysqld keeps failing to start, and has never answered as a member.
+    pub(crate) fn has_never_started(&self) -> bool {
+        self.local.failed_starts >= FAILED_STARTS
+            && !self.local.has_answered
+            && self.recorded_position().is_none()
     }
 
     /// Returns how often mysqld has recently failed as the primary.

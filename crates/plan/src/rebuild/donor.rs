@@ -66,6 +66,8 @@ pub struct Recipient {
 pub struct NoDonor {
     /// Each member, with the reason.
     pub reasons: Vec<(String, String)>,
+    /// The server of a member that is ruled out only by its series.
+    pub other_series: Option<String>,
 }
 
 impl fmt::Display for NoDonor {
@@ -74,7 +76,13 @@ impl fmt::Display for NoDonor {
             return f.write_str("there is no other member to copy from");
         }
         let list: Vec<_> = self.reasons.iter().map(|(id, why)| format!("{id} {why}")).collect();
-        write!(f, "no member can be copied from: {}", list.join("; "))
+        write!(f, "no member can be copied from: {}", list.join("; "))?;
+        let Some(server) = &self.other_series else { return Ok(()) };
+        write!(
+            f,
+            ". A copy needs the same series on both hosts: run xenoncli mysql shutdown here, install {server}, and then \
+             run xenoncli mysql rebuildme"
+        )
     }
 }
 
@@ -155,7 +163,10 @@ pub fn choose<'a>(
     from: Option<&str>,
 ) -> Result<&'a Candidate, NoDonor> {
     if from == Some(recipient.id.as_str()) {
-        return Err(NoDonor { reasons: vec![(recipient.id.clone(), "is this node itself".to_owned())] });
+        return Err(NoDonor {
+            reasons: vec![(recipient.id.clone(), "is this node itself".to_owned())],
+            other_series: None,
+        });
     }
     let asked = candidates.iter().filter(|candidate| from.is_none_or(|from| candidate.id == from));
     let mut reasons = Vec::new();
@@ -173,7 +184,13 @@ pub fn choose<'a>(
     if let (Some(from), None, true) = (from, best, reasons.is_empty()) {
         reasons.push((from.to_owned(), "is not a member of this cluster, or has no data".to_owned()));
     }
-    best.ok_or(NoDonor { reasons })
+    best.ok_or_else(|| {
+        let of_any_series = Recipient { version: String::new(), ..recipient.clone() };
+        let is_fit = |candidate: &&Candidate| objection(candidate, &of_any_series).is_none();
+        let has_other_series = |candidate: &&Candidate| objection(candidate, recipient).is_some();
+        let other = candidates.iter().filter(is_fit).find(has_other_series);
+        NoDonor { reasons, other_series: other.map(|candidate| server_name(&candidate.version)) }
+    })
 }
 
 /// Lower is better. A donor that CLONE does not support would need a backup tool on both hosts.

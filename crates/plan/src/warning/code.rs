@@ -212,6 +212,12 @@ codes! {
     /// The node waits to form or join the cluster of `raft.members`.
     FormationWaiting "formation-waiting" Warning;
 
+    // The installation
+    /// mysqld runs from files that have been replaced since it started.
+    RestartPending "restart-pending" Warning;
+    /// MariaDB has the system tables of an older series.
+    SystemTablesOld "system-tables-old" Warning;
+
     // The agent
     /// The agent cannot listen for its peers.
     PeerPortClosed "peer-port-closed" Warning;

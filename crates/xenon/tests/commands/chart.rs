@@ -79,6 +79,11 @@ impl Release {
         self.all(kind).next().unwrap_or_else(|| panic!("the release has no {kind}"))
     }
 
+    /// Returns the value of a key in any ConfigMap.
+    fn data(&self, key: &str) -> &str {
+        self.all("ConfigMap").find_map(|map| map["data"][key].as_str()).unwrap()
+    }
+
     fn pod(&self, kind: &'static str) -> &Value {
         &self.get(kind)["spec"]["template"]
     }
@@ -111,7 +116,7 @@ impl Release {
                 match (source["fieldRef"]["fieldPath"].as_str(), source["configMapKeyRef"]["key"].as_str()) {
                     (Some("metadata.name"), _) => POD,
                     (Some("status.podIP"), _) => "10.244.0.7",
-                    (_, Some(key)) => text(&self.get("ConfigMap")["data"][key]),
+                    (_, Some(key)) => self.data(key),
                     _ => text(&variable["value"]),
                 };
             (text(&variable["name"]).into(), value.replace("$(XENON_SERVER__NAME)", POD).into())
@@ -137,6 +142,8 @@ fn the_agent_accepts_the_rendered_configuration() {
     assert_eq!(full.raft.members.len(), 5);
     assert_eq!(full.client.stop_delay_ms, 0);
     assert_eq!(full.bootstrap.restore_from.as_deref(), Some("/restore/shop"));
+    assert_eq!(full.bootstrap.user.as_deref(), Some("app"));
+    assert!(full.bootstrap.init_sql.is_some() && minimal.bootstrap.init_sql.is_none());
 }
 
 #[test]
@@ -263,6 +270,7 @@ fn the_resize_job_of_a_broken_release_fails_only_when_scaling() {
     let dir = tempfile::tempdir().unwrap();
     let relocate = |text: &str| text.replace("/etc/xenon", dir.path().to_str().unwrap());
     write(&dir.path().join("xenon.json"), &relocate(release.file("Job", "xenon.json")));
+    write(&dir.path().join("rollout.json"), release.file("Job", "rollout.json"));
     let run_job = || {
         let words = items(&release.pod("Job")["spec"]["containers"][0]["command"]).skip(1);
         let mut command = Command::new(env!("CARGO_BIN_EXE_xenoncli"));
@@ -273,8 +281,33 @@ fn the_resize_job_of_a_broken_release_fails_only_when_scaling() {
     assert_eq!(run_job(), Some(0), "nothing is deployed");
     for (replicas, code) in [(3, 0), (5, 1), (1, 1)] {
         let deployed = helm.render("minimal", &json!({"replicas": replicas}));
-        write(&dir.path().join("members"), text(&deployed.get("ConfigMap")["data"]["members"]));
+        write(&dir.path().join("members"), deployed.data("members"));
         assert_eq!(run_job(), Some(code), "{replicas} replicas are deployed");
+    }
+}
+
+/// A rollback and Argo CD run the Job without the templates' own checks.
+#[test]
+fn the_resize_job_refuses_another_fixed_value() {
+    let helm = Helm::find();
+    let dir = tempfile::tempdir().unwrap();
+    write(&dir.path().join("deployed.json"), helm.render("minimal", &json!({})).data("deployed.json"));
+    for (values, refusal) in [
+        (json!({"persistence": {"size": "10Gi"}}), "persistence.size must stay"),
+        (json!({"persistence": {"storageClass": "-"}}), "persistence.storageClass must stay"),
+        (json!({"fullnameOverride": "other"}), "fullnameOverride must stay \"shop-xenon\""),
+        (json!({"clusterDomain": "example.test"}), "clusterDomain must stay"),
+    ] {
+        let release = helm.render("minimal", &values);
+        write(&dir.path().join("rollout.json"), release.file("Job", "rollout.json"));
+        let words = items(&release.pod("Job")["spec"]["containers"][0]["command"]).skip(1);
+        let words = words.map(|word| text(word).replace("/etc/xenon", dir.path().to_str().unwrap()));
+        let output =
+            Command::new(env!("CARGO_BIN_EXE_xenoncli")).args(words).timeout(TIMEOUT).output().unwrap();
+        assert!(
+            output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains(refusal),
+            "{output:?}"
+        );
     }
 }
 
@@ -292,6 +325,9 @@ fn bad_values_are_refused() {
         (json!({"config": {"rafts": {}}}), "rafts"),
         (json!({"config": {"raft": {"meta-datadir": "/tmp"}}}), "manages raft.meta-datadir"),
         (json!({"config": {"mysql": {"passwd": "x"}}}), "manages mysql.passwd-file"),
+        (json!({"application": {"user": "app", "existingSecret": "app"}}), "needs application.database"),
+        (json!({"application": {"database": "shop", "user": "app"}}), "set application.existingSecret"),
+        (json!({"application": {"initSql": "DO 1", "initSqlConfigMap": "sql"}}), "only one of"),
         (json!({"antiAffinity": "hard"}), "antiAffinity"),
         (json!({"persistence": {"size": "10GB"}}), "size"),
         (json!({"backup": {"to": "/var/lib/mysql/backups"}}), "^(s3://"),

@@ -82,7 +82,16 @@ impl Agent {
 fn push_event(state: &mut State, kind: EventKind, text: &str) {
     let seq = state.events.len() as u64 + 1;
     let (node, text) = (state.status.id.clone(), text.to_owned());
-    state.events.push(Event { seq, unix_ms: 0, node, kind, text, since_start_ms: None, code: None });
+    state.events.push(Event {
+        seq,
+        unix_ms: 0,
+        node,
+        kind,
+        text,
+        since_start_ms: None,
+        topic: None,
+        code: None,
+    });
 }
 
 fn answer(state: &mut State, request: &Request) -> Reply {

@@ -51,7 +51,16 @@ fn handover_abort_during_wait_is_not_a_failure() {
         .zip(texts)
         .map(|(seq, text)| {
             let (node, text) = (stage.ids()[0].clone(), text.to_owned());
-            Event { seq, unix_ms: 0, node, kind: EventKind::Handover, text, since_start_ms: None, code: None }
+            Event {
+                seq,
+                unix_ms: 0,
+                node,
+                kind: EventKind::Handover,
+                text,
+                since_start_ms: None,
+                topic: None,
+                code: None,
+            }
         })
         .collect();
     let (change_target, mut has_begun) = (stage.agents[1].setter(), false);

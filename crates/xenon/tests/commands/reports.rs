@@ -62,6 +62,7 @@ fn report() -> Report {
         kind,
         text: text.to_owned(),
         since_start_ms: None,
+        topic: None,
         code: None,
     };
     Report {

@@ -9,6 +9,7 @@ config:
   raft: {purge-binlog-wait: 172800000}
   client: {stop-delay: 0}
 existingSecret: passwords
+application: {database: shop, user: app, existingSecret: app-password, initSql: "CREATE TABLE t (id INT PRIMARY KEY);"}
 apiTokensSecret: tokens
 tls: {clientSecret: client-tls, apiSecret: api-tls, serverSecret: server-tls}
 persistence: {size: 100Gi, storageClass: fast}

@@ -7,6 +7,11 @@ cluster:
     agent-password: mysql.passwd-file
     replication-password: replication.passwd-file
     admin-password: bootstrap.admin-passwd-file
+{{- if (.Values.application).user }}
+application:
+  name: {{ include "xenon.applicationSecretName" . | quote }}
+  files: {password: bootstrap.passwd-file}
+{{- end }}
 {{- with .Values.apiTokensSecret }}
 api-tokens:
   name: {{ quote . }}
@@ -63,6 +68,9 @@ mysql.stop-with-agent: true
 client.listen: ":6446"
 client.read-listen: ":6447"
 bootstrap.initialize: true
+bootstrap.database: {{ (.Values.application).database | default "" | toJson }}
+bootstrap.user: {{ (.Values.application).user | default "" | toJson }}
+bootstrap.init-sql: {{ empty (include "xenon.initSqlName" .) | ternary "" "/etc/xenon-init-sql" | toJson }}
 backup.backupdir: /var/lib/mysql/data
 {{- with .Values.restore }}
 bootstrap.restore-from: {{ toJson .from }}
@@ -95,6 +103,8 @@ mysql:
 client:
   # kube-proxy needs this time to stop sending new connections to a terminating pod.
   stop-delay: 3000
+  # Both Services depend on the same readiness probe, so pods that failed it without a primary would also stop reads.
+  read-without-primary: true
 {{- end -}}
 
 {{/* xenon.json. It must not depend on `replicas`, or scaling would restart all pods. */}}

@@ -47,3 +47,28 @@
   {{- end -}}
 {{- end -}}
 {{- end -}}
+
+{{/* Describes this revision for the resize Job, which compares it with the deployed one even where Helm cannot. */}}
+{{- define "xenon.revision" -}}
+{{- $statefulSet := include (print .Template.BasePath "/statefulset.yaml") . | fromYaml -}}
+{{- $fixed := dict "fullnameOverride" (include "xenon.name" .) "clusterDomain" .Values.clusterDomain -}}
+{{- $_ := set $fixed "persistence.size" (include "xenon.bytes" .Values.persistence.size) -}}
+{{- $_ = set $fixed "persistence.storageClass" .Values.persistence.storageClass -}}
+{{- dict "fixed" $fixed "pods" (toJson $statefulSet.spec.template | sha256sum) | toJson -}}
+{{- end -}}
+
+{{/* The name does not depend on fullnameOverride, so that a renamed revision still finds the deployed one. */}}
+{{- define "xenon.revisionName" -}}
+{{ .Release.Name }}-xenon-revision
+{{- end -}}
+
+{{/* Adds what only the Job needs. The fixed values may change after the operator has deleted the StatefulSet. */}}
+{{- define "xenon.rollout" -}}
+{{- $rollout := include "xenon.revision" . | fromJson -}}
+{{- $_ := set $rollout "force" (.Values.resize.force | default false) -}}
+{{- $deployed := lookup "v1" "ConfigMap" .Release.Namespace (include "xenon.revisionName" .) -}}
+{{- if and $deployed (not (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "xenon.name" .))) -}}
+  {{- $_ = set $rollout "replaces" (get $deployed.data "deployed.json" | fromJson).fixed -}}
+{{- end -}}
+{{- toJson $rollout -}}
+{{- end -}}

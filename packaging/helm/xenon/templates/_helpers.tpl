@@ -11,6 +11,20 @@
 {{- .Values.existingSecret | default (include "xenon.name" .) -}}
 {{- end -}}
 
+{{/* `helm upgrade --reuse-values` from an older chart has no `application`. */}}
+{{- define "xenon.applicationSecretName" -}}
+{{- (.Values.application).existingSecret | default (printf "%s-application" (include "xenon.name" .)) -}}
+{{- end -}}
+
+{{/* The ConfigMap with the SQL of a new cluster; empty if there is none. */}}
+{{- define "xenon.initSqlName" -}}
+{{- if (.Values.application).initSql -}}
+{{ include "xenon.name" . }}-init-sql
+{{- else -}}
+{{ (.Values.application).initSqlConfigMap | default "" }}
+{{- end -}}
+{{- end -}}
+
 {{- define "xenon.image" -}}
 {{- $repository := required "set image.repository to an image that you have built with packaging/image/Dockerfile" .Values.image.repository -}}
 {{- printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVersion) -}}

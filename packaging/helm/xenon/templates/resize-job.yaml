@@ -1,4 +1,5 @@
 {{- $name := include "xenon.name" . -}}
+# Refuses a rollout that would cost the quorum, and a change of a fixed value.
 # Changes the membership before Helm changes the number of pods. Members are also added now, as learners: a pod that returns with
 # its old volume is unready until it is a member again, and `helm --wait` runs post-upgrade hooks only when all pods are ready.
 apiVersion: batch/v1
@@ -29,6 +30,7 @@ spec:
         # The Job has its own configuration, because the deployed one may be what the upgrade repairs.
         xenon.json: |
           {"server": {"secret-file": "/etc/xenon/cluster-secret"}}
+        rollout.json: {{ include "xenon.rollout" . | quote }}
         {{- with .Values.resize.podAnnotations }}
         {{- include "xenon.stringMap" . | nindent 8 }}
         {{- end }}
@@ -53,6 +55,7 @@ spec:
             - --wait={{ int .Values.resize.timeoutSeconds }}
             # The ConfigMap still has the old list. If the lists are equal, a broken cluster does not fail the Job.
             - --deployed=/etc/xenon/members
+            - --rollout=/etc/xenon/rollout.json
           env:
             - {name: USER, value: helm}
           terminationMessagePolicy: FallbackToLogsOnError
@@ -68,7 +71,9 @@ spec:
               - downwardAPI:
                   items:
                     - {path: xenon.json, fieldRef: {fieldPath: "metadata.annotations['xenon.json']"}}
-              # These two objects may be missing after a failed installation.
+                    - {path: rollout.json, fieldRef: {fieldPath: "metadata.annotations['rollout.json']"}}
+              # These objects may be missing after a failed installation.
+              - configMap: {name: {{ include "xenon.revisionName" . }}, optional: true}
               - configMap: {name: {{ $name }}-members, optional: true}
               - secret:
                   name: {{ include "xenon.secretName" . | quote }}

@@ -134,6 +134,9 @@ spec:
             {{- range $directory, $_ := $claims }}
             - {name: {{ $directory }}, mountPath: /{{ $directory }}}
             {{- end }}
+            {{- if include "xenon.initSqlName" . }}
+            - {name: init-sql, mountPath: /etc/xenon-init-sql, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -153,6 +156,10 @@ spec:
         {{- range $directory, $claim := $claims }}
         - name: {{ $directory }}
           persistentVolumeClaim: {claimName: {{ quote $claim }}}
+        {{- end }}
+        {{- with include "xenon.initSqlName" . }}
+        - name: init-sql
+          configMap: {name: {{ quote . }}}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}

@@ -1,9 +1,10 @@
 //! Upgrades that the chart must refuse before it has changed anything.
 
 use crate::command::{run, run_with_file};
-use crate::release::{CHART, Release};
+use crate::release::{CHART, Release, SETTLES};
 use anyhow::{Result, bail, ensure};
 use serde_json::Value;
+use xenon_tests::workload::Deployment;
 
 /// Each upgrade also scales down, so that a resize Job that ran would remove members.
 const REFUSED: [(&str, &str); 5] = [
@@ -32,6 +33,48 @@ pub(crate) async fn refuse_destructive_upgrades(release: &Release, values: &Valu
         let install = format!("helm install other {CHART} --namespace={namespace} --create-namespace");
         run_with_file(&format!("{install} --dry-run=server --hide-secret --values"), values).await?;
     }
+    Ok(())
+}
+
+/// While the middle pod is down, neither an upgrade nor a rollback may stop the last one.
+pub(crate) async fn keep_the_quorum(release: &Release) -> Result<()> {
+    release.set("resize.timeoutSeconds=10").await?;
+    release.upgrade("podLabels.revision=second").await?;
+    let pod = release.pod(1);
+    release.xenoncli::<Value>(1, "mysql shutdown").await?;
+    let has_stopped = async || {
+        ensure!(release.admin(1).await.is_err(), "its server still answers");
+        Ok(())
+    };
+    release.eventually(SETTLES, &format!("the server of {pod} stops"), has_stopped).await?;
+    let pods = async || {
+        run("kubectl get statefulsets,pods --selector=app.kubernetes.io/name=xenon,app.kubernetes.io/component!=resize --output=jsonpath={..uid}{..generation}").await
+    };
+    let before = pods().await?;
+    for command in [
+        format!("rollback {}", release.name),
+        format!("upgrade {} {CHART} --reuse-values --set podLabels.revision=third", release.name),
+    ] {
+        require_refusal(&command, "which leaves no quorum").await?;
+    }
+    ensure!(pods().await? == before, "a refused rollout has changed a pod");
+    release.upgrade("resize.force=true,podLabels.revision=third").await?;
+    release.set("resize.force=false,resize.timeoutSeconds=180").await.map(drop)
+}
+
+/// Enlarges the volumes as the manual says, except that local volumes have no size. A rollback must not scale down first.
+pub(crate) async fn refuse_rollback_to_smaller_volumes(release: &Release) -> Result<()> {
+    run(&format!("kubectl delete statefulset {}-xenon --cascade=orphan", release.name)).await?;
+    release.upgrade("persistence.size=30Gi").await?;
+    require_refusal(&format!("rollback {}", release.name), "persistence.size must stay").await?;
+    run(&format!("kubectl delete statefulset {}-xenon --cascade=orphan", release.name)).await?;
+    release.upgrade("persistence.size=20Gi").await
+}
+
+async fn require_refusal(helm_command: &str, reason: &str) -> Result<()> {
+    ensure!(run(&format!("helm {helm_command}")).await.is_err(), "helm {helm_command} was accepted");
+    let log = run("kubectl logs job/shop-xenon-resize").await?;
+    ensure!(log.contains(reason), "{log}");
     Ok(())
 }
 

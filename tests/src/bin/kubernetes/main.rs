@@ -4,10 +4,12 @@
 
 mod command;
 mod guards;
+mod memory;
 mod pools;
 mod previous;
 mod release;
 mod scenarios;
+mod services;
 
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
@@ -87,6 +89,7 @@ async fn create_values(minio: &Minio) -> Result<Value> {
     Ok(json!({
         "image": image("xenon"),
         "server": {"image": image("server"), "basedir": std::env::var("SERVER_BASEDIR")?},
+        "application": {"database": "shop", "user": "app", "initSql": services::INIT_SQL},
         "antiAffinity": "preferred",
         "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}},
         "backup": {

@@ -174,10 +174,13 @@ impl Deployment for Release {
 
 /// Returns the administrator's login from the Secret of a release.
 pub(crate) async fn administrator(release: &str) -> Result<Account> {
-    // Tabs keep the template in one word.
-    let template = "{{index\t.data\t`admin-password`|base64decode}}";
-    let password = run(&format!("kubectl get secret {release}-xenon --template={template}")).await?;
+    let password = secret_value(&format!("{release}-xenon"), "admin-password").await?;
     Ok(Account { user: "admin".to_owned(), password })
+}
+
+pub(crate) async fn secret_value(secret: &str, key: &str) -> Result<String> {
+    // Tabs keep the template in one word.
+    run(&format!("kubectl get secret {secret} --template={{{{index\t.data\t`{key}`|base64decode}}}}")).await
 }
 
 /// Returns the MySQL port at the IP address in a field of a Kubernetes object.

@@ -2,7 +2,7 @@
 
 use crate::command::{run, run_with_file};
 use crate::release::{CHART, Release, SETTLES};
-use crate::{guards, pools, previous};
+use crate::{guards, memory, pools, previous, services};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use jiff::Timestamp;
@@ -18,7 +18,12 @@ const OBSERVATION: Duration = Duration::from_secs(40);
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum Scenario {
+    Application,
     RefusedUpgrades,
+    QuorumGuard,
+    RefusedRollback,
+    ReadsWithoutPrimary,
+    MemoryLimit,
     RollingUpgrade,
     PooledRollout,
     Rotation,
@@ -51,6 +56,11 @@ impl Test {
         let replica = (primary + 1) % release.size();
         match scenario {
             Scenario::RefusedUpgrades => guards::refuse_destructive_upgrades(release, &self.values).await,
+            Scenario::Application => services::has_application_and_log(release).await,
+            Scenario::QuorumGuard => guards::keep_the_quorum(release).await,
+            Scenario::RefusedRollback => guards::refuse_rollback_to_smaller_volumes(release).await,
+            Scenario::ReadsWithoutPrimary => self.read_without_primary().await,
+            Scenario::MemoryLimit => memory::backs_up_within_the_limit(release).await,
             Scenario::RollingUpgrade => self.upgrade().await,
             Scenario::PooledRollout => pools::roll_out_without_errors(release).await,
             Scenario::Rotation => self.rotate().await,
@@ -120,7 +130,20 @@ impl Test {
             release.eventually(SETTLES, "the new password works", async || release.admin(node).await).await?;
         }
         let refusal = Sql::connect_to(release.write_service, &former).await.err();
-        ensure!(refusal.is_some(), "the former password still works");
+        let refusal = format!("{:#}", refusal.context("the former password still works")?);
+        ensure!(refusal.contains("1045"), "{refusal}");
+        Ok(())
+    }
+
+    /// The survivor is first a replica, and then the primary.
+    async fn read_without_primary(&self) -> Result<()> {
+        let release = &self.release;
+        for distance in [1, 0] {
+            let survivor = (release.primary().await? + distance) % release.size();
+            services::reads_without_primary(release, survivor).await?;
+            release.wait_until_healthy().await?;
+            self.workload.wait_for_progress(release, SETTLES).await?;
+        }
         Ok(())
     }
 

@@ -38,7 +38,7 @@ pub(in crate::admin) fn check(objects: Result<Vec<PrivilegedObject>, SqlError>, 
             "these objects run as a definer that may pass read_only, and a write on a replica makes it INVALID: {}",
             names.join(", ")
         ),
-        "on the primary, recreate them with a DEFINER account that has neither READ_ONLY ADMIN nor SUPER, or give \
+        "on the primary, recreate them with a DEFINER account without READ_ONLY ADMIN (or SUPER, before 10.11), or give \
          routines and views SQL SECURITY INVOKER",
     );
 }

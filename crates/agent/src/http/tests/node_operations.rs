@@ -212,6 +212,7 @@ async fn paging_falls_back_to_disk() {
             kind: EventKind::Agent,
             text: String::new(),
             since_start_ms: None,
+            topic: None,
             code: None,
         };
         // Memory has 10 and 11, the disk all from 3 on.

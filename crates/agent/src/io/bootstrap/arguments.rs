@@ -15,7 +15,7 @@ const SERVER_ID_FILE: &str = "mysqld.default-server-id";
 /// Operators choose lower IDs, and restores and rebuilds choose higher ones.
 const SERVER_IDS: Range<u32> = 1 << 20..1 << 31;
 
-/// Returns the recommended options and the node's identity, except for what the user has set. Blocking.
+/// Returns the recommended options, the node's identity and the sizes for its container, except for what the user has set. Blocking.
 pub(super) fn missing(config: &Config, dialect: &Dialect, defaults: &Defaults) -> Result<Vec<String>> {
     let is_set = |name: &str| {
         ["", "skip_", "disable_", "enable_"].iter().any(|prefix| defaults.has(&format!("{prefix}{name}")))
@@ -36,6 +36,11 @@ pub(super) fn missing(config: &Config, dialect: &Dialect, defaults: &Defaults) -
         Template::MySql57 => options.push(("ignore_db_dir", "lost+found".to_owned())),
         Template::MariaDb => options.push(("ignore_db_dirs", "lost+found".to_owned())),
         Template::MySql => {}
+    }
+    // Without a limit, the memory of the host may belong to other containers.
+    if let Some(memory) = xenon_host::memory().filter(|memory| memory.is_limited) {
+        let disk_bytes = defaults.data_dir().and_then(|dir| xenon_host::disk_bytes(&dir)).unwrap_or(0);
+        options.extend(xenon_options::sizes(dialect, memory.total, disk_bytes, is_set));
     }
     options.retain(|(name, _)| !is_set(name));
     Ok(options.iter().map(|(name, value)| format!("--{}={value}", name.replace('_', "-"))).collect())

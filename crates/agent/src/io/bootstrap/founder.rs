@@ -1,6 +1,6 @@
 //! Checks the backup stores before empty nodes form a cluster. Nodes that have all lost their volumes look like new ones.
 
-use super::restore;
+use super::{application, restore};
 use crate::io::Context;
 use crate::io::store::{isolated, status_of};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -13,7 +13,7 @@ use xenon_plan::store::{Founding, OwnStore};
 const STORE_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Returns whether this node may found a cluster of new, empty members, and starts the restore of
-/// `bootstrap.restore-from` if that is due. The error says what the node is waiting for.
+/// `bootstrap.restore-from` or creates the application's database if that is due. The error says what the node is waiting for.
 pub(crate) async fn prepare_founder(context: &Arc<Context>) -> Result<(), String> {
     prepare(context).await.map_err(|error| error.to_string())
 }
@@ -25,7 +25,7 @@ async fn prepare(context: &Arc<Context>) -> Result<()> {
     }
     let url = context.config.backup.to.as_deref().unwrap_or_default();
     match Founding::decide(own_store(context).await, from.is_some()) {
-        Founding::Empty => Ok(()),
+        Founding::Empty => Box::pin(application::create(context)).await,
         Founding::Restore => bail!(restore::advance(context, from.unwrap_or_default())),
         Founding::StoreIsUsed => bail!(
             "all members are empty, but backup.to holds the data of an earlier cluster. To restore it, set \

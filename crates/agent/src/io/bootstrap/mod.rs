@@ -1,12 +1,15 @@
 //! The `bootstrap` section: initializes a new node's data, and prepares the data of a cluster that forms itself.
 
 mod accounts;
+mod application;
 mod arguments;
 mod founder;
 mod initialize;
 mod restore;
 
+pub(crate) use application::unfinished_application;
 pub(crate) use founder::prepare_founder;
+pub(crate) use initialize::is_empty_on_disk;
 pub(super) use initialize::prepare_start;
 pub(super) use restore::remove_leftovers;
 
@@ -17,6 +20,7 @@ use tokio::sync::watch;
 pub(crate) struct Bootstrap {
     is_stopping: watch::Sender<bool>,
     restore: watch::Sender<restore::State>,
+    runs_scripts: watch::Sender<bool>,
 }
 
 impl Bootstrap {

@@ -8,7 +8,16 @@ use xenon_election::NodeId;
 
 fn event(seq: u64) -> Event {
     let (node, text) = (NodeId::new("127.0.0.1:1"), format!("number {seq}"));
-    Event { seq, unix_ms: seq * 10, node, kind: EventKind::Step, text, since_start_ms: None, code: None }
+    Event {
+        seq,
+        unix_ms: seq * 10,
+        node,
+        kind: EventKind::Step,
+        text,
+        since_start_ms: None,
+        topic: None,
+        code: None,
+    }
 }
 
 fn seqs(events: &[Event]) -> Vec<u64> {

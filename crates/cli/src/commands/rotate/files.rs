@@ -1,5 +1,7 @@
 //! Puts new credentials into this host's files. Everything else in them stays as it is.
 
+use crate::commands::setup::files::OPTION_FILE;
+use crate::commands::setup::local_login::LOCAL_LOGIN;
 use crate::failure::{Failure, Outcome};
 use crate::master_secret::derive;
 use crate::output::note;
@@ -56,6 +58,9 @@ pub(super) fn prepare(path: &Path, secret: &Secret) -> Outcome<Vec<Change>> {
         let value = derive(secret, credential);
         if matches!(credential, Credential::AdminPassword | Credential::AgentPassword) {
             changes.extend(login(&path.with_file_name(LOGIN_FILE), &key.user, &value)?);
+            if config.mysql.defaults_file == Path::new(OPTION_FILE) {
+                changes.extend(login(Path::new(LOCAL_LOGIN), &key.user, &value)?);
+            }
         }
         match credential.file(&config) {
             Some(file) => changes.push(Change::new(file, format!("{}\n", value.expose()))?),

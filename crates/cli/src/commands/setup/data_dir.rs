@@ -50,14 +50,14 @@ fn is_database(dir: &Path, name: &OsStr) -> bool {
 /// Empties the data directory of a stopped server, and returns the new place of its files. The directory itself stays,
 /// because it may be a mount point or have a security label.
 pub(super) fn set_aside(dir: &Path) -> Outcome<Option<PathBuf>> {
-    let Some(inside) = move_to_subdirectory(dir)? else { return Ok(None) };
-    // MariaDB lists a subdirectory as a database. The rename fails across file systems, and if the name is in use.
+    let Some(inside) = move_to_subdirectory(dir, "before-setup")? else { return Ok(None) };
+    // The rename fails across file systems, and if the name is in use.
     let beside = dir.with_extension("before-xenon");
     Ok(Some(if std::fs::rename(&inside, &beside).is_ok() { beside } else { inside }))
 }
 
-/// Continues an interrupted move.
-fn move_to_subdirectory(dir: &Path) -> Outcome<Option<PathBuf>> {
+/// Moves the entries into a subdirectory that the agent ignores, or continues an interrupted move.
+pub(super) fn move_to_subdirectory(dir: &Path, label: &str) -> Outcome<Option<PathBuf>> {
     let mut names = entries(dir)?;
     if names.is_empty() {
         return Ok(None);
@@ -65,7 +65,7 @@ fn move_to_subdirectory(dir: &Path) -> Outcome<Option<PathBuf>> {
     // The system schema goes last, because `require_unused` recognizes a data directory by it.
     names.sort_by_key(|name| name == "mysql");
     let kept = (1..u32::MAX)
-        .map(|number| dir.join(format!("{AGENT_PREFIX}before-setup-{number}")))
+        .map(|number| dir.join(format!("{AGENT_PREFIX}{label}-{number}")))
         .find(|kept| names.iter().all(|name| kept.join(name).symlink_metadata().is_err()))
         .context("no directory name is free")?;
     let move_all = || {
@@ -76,7 +76,7 @@ fn move_to_subdirectory(dir: &Path) -> Outcome<Option<PathBuf>> {
         names.iter().try_for_each(|name| std::fs::rename(dir.join(name), kept.join(name)))?;
         xenon_host::sync_dir(&kept).and_then(|()| xenon_host::sync_dir(dir))
     };
-    move_all().with_context(|| format!("cannot move the server's files to {}", kept.display()))?;
+    move_all().with_context(|| format!("cannot move the files to {}", kept.display()))?;
     Ok(Some(kept))
 }
 
@@ -111,7 +111,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let [first, rest, second] = ["ibdata1", "mysql/a", "ibdata1 mysql/a"].map(|files| {
             create(dir.path(), files);
-            move_to_subdirectory(dir.path()).unwrap().unwrap()
+            move_to_subdirectory(dir.path(), "before-setup").unwrap().unwrap()
         });
         assert!(first == rest && first != second);
         assert_eq!(std::fs::read_to_string(first.join("ibdata1")).unwrap(), "ibdata1");

@@ -1,4 +1,4 @@
-//! The files of a new node: xenon.json, the server's option file, and the administrator's login.
+//! The files of a new node: xenon.json, the server's option file and certificate, and the administrator's login.
 
 use super::server::Server;
 use super::system::Owner;
@@ -15,7 +15,9 @@ use std::path::Path;
 use xenon_config::{Credential, DEFAULT_PATH, Endpoint, InitOptions, ListenAddress, Secret};
 
 /// The packaged AppArmor profiles let mysqld read /etc/mysql, but not /etc/xenon.
-const OPTION_FILE: &str = "/etc/mysql/xenon.cnf";
+pub(crate) const OPTION_FILE: &str = "/etc/mysql/xenon.cnf";
+/// The certificate and its key.
+pub(super) const CERTIFICATE_FILE: &str = "/etc/mysql/xenon-server.pem";
 pub(super) const LOGIN_FILE: &str = "/etc/xenon/admin.cnf";
 
 /// The validated contents.
@@ -23,6 +25,7 @@ pub(super) struct Files {
     config: String,
     options: String,
     login: String,
+    certificate: Option<String>,
 }
 
 impl Files {
@@ -69,7 +72,8 @@ impl Files {
             password.expose(),
             loaded.config.client.listen.as_ref().map_or(server.port, ListenAddress::port),
         );
-        Ok(Self { config, options: server.option_file(), login })
+        let certificate = server.needs_certificate().then(|| self_signed(own.host())).transpose()?;
+        Ok(Self { config, options: server.option_file(), login, certificate })
     }
 
     pub(super) fn write(&self, owner: Owner) -> Outcome {
@@ -78,20 +82,30 @@ impl Files {
             std::fs::rename(OPTION_FILE, &kept).with_context(|| format!("cannot create {kept}"))?;
             note(&format!("kept the previous option file as {kept}"));
         }
-        for (path, text, owner, mode) in [
-            (OPTION_FILE, &self.options, Owner::ROOT, 0o644),
-            (LOGIN_FILE, &self.login, Owner::ROOT, 0o600),
-            (DEFAULT_PATH, &self.config, owner, 0o600),
-        ] {
-            install(Path::new(path), text, owner, mode).with_context(|| format!("cannot write {path}"))?;
-            note(&format!("wrote {path}"));
+        if let Some(certificate) = &self.certificate {
+            install(CERTIFICATE_FILE, certificate, owner, 0o600)?;
         }
-        Ok(())
+        install(OPTION_FILE, &self.options, Owner::ROOT, 0o644)?;
+        install(LOGIN_FILE, &self.login, Owner::ROOT, 0o600)?;
+        install(DEFAULT_PATH, &self.config, owner, 0o600)
     }
 }
 
+fn self_signed(host: &str) -> anyhow::Result<String> {
+    let made =
+        rcgen::generate_simple_self_signed([host.to_owned()]).context("cannot create a certificate")?;
+    Ok(made.cert.pem() + &made.signing_key.serialize_pem())
+}
+
+/// Writes a file, and reports that.
+pub(super) fn install(path: &str, text: &str, owner: Owner, mode: u32) -> Outcome {
+    write(Path::new(path), text, owner, mode).with_context(|| format!("cannot write {path}"))?;
+    note(&format!("wrote {path}"));
+    Ok(())
+}
+
 /// The file appears complete, with its final owner and with a mode that does not depend on root's umask.
-fn install(path: &Path, text: &str, owner: Owner, mode: u32) -> anyhow::Result<()> {
+pub(super) fn write(path: &Path, text: &str, owner: Owner, mode: u32) -> anyhow::Result<()> {
     let dir = path.parent().context("it has no directory")?;
     if !dir.exists() {
         Owner::ROOT.take_dir(dir, 0o755)?;

@@ -4,21 +4,24 @@
 //! that has the file never has its data directory touched.
 
 mod data_dir;
-mod files;
+pub(super) mod files;
+pub(super) mod local_login;
 mod members;
 mod progress;
 mod server;
+mod standalone;
 mod system;
+pub(crate) mod uninstall;
 
 use crate::access::{self, Access};
 use crate::failure::{Failure, Outcome};
 use crate::output::{Output, note};
+use crate::session::Session;
 use crate::{master_secret, session};
 use files::Files;
 use server::Server;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use system::{Owner, Unit};
 use xenon_config::{DEFAULT_PATH, Endpoint, Name, Secret, Vip};
 
@@ -28,8 +31,9 @@ const MANUAL_INSTALLATION: &str =
 
 /// Arguments of `xenoncli setup`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  \
-        xenoncli setup --members db1,db2,db3 --secret-file cluster.secret\n\n\
+#[command(after_help = "Examples:\n  \
+        xenoncli setup --members db1,db2,db3 --secret-file cluster.secret\n  \
+        xenoncli setup --members db1,db2,db4 --secret-file cluster.secret --replace db3\n\n\
         Run the same command as root on every host, in any order. It replaces the server's systemd unit with xenon.service, \
         and refuses a server that has databases. It is safe to repeat.\n\
         With --output json: {\"ok\":true,\"message\":\u{2026},\"login\":\u{2026},\"waiting_for\":[\u{2026}]}")]
@@ -40,6 +44,9 @@ pub(crate) struct SetupArguments {
     /// File with the cluster secret, the same on every host. The account passwords are derived from it.
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
+    /// The member whose place this host takes. It is removed as soon as this host has the cluster's data.
+    #[arg(long, value_name = "HOST", value_parser = members::parse)]
+    replace: Option<Endpoint>,
     /// This host's entry in --members. By default it is recognized by the host's name or addresses.
     #[arg(long, value_name = "HOST", value_parser = members::parse)]
     address: Option<Endpoint>,
@@ -65,45 +72,68 @@ pub(crate) struct SetupArguments {
 
 pub(crate) async fn run(arguments: SetupArguments, access: &Access, output: Output) -> Outcome {
     let path = Path::new(DEFAULT_PATH);
-    if access.config.as_deref().is_some_and(|other| other != path)
-        || access.on.is_some()
-        || access.context.is_some()
-    {
-        return Err(Failure::new(format!(
-            "setup configures this host's xenon.service, which reads {DEFAULT_PATH}"
-        ))
-        .hint("leave out -c, --context and --on; xenoncli init can write another file")
-        .usage());
-    }
-    access::refuse_overrides("xenon.service would not see it")?;
+    require_this_host(access)?;
     let secret = master_secret::read(&arguments.secret_file)?;
-    if !rustix::process::geteuid().is_root() {
-        return Err(Failure::new("setup changes system files and services").hint("run it as root"));
+    if let Some(old) = arguments.replace.as_ref().filter(|old| arguments.members.contains(old)) {
+        return Err(Failure::new(format!("{old} is both replaced and listed in --members"))
+            .hint("a host that keeps the old one's name needs no --replace")
+            .usage());
     }
+    require_root()?;
     system::require_agent_unit().await?;
     if path.symlink_metadata().is_ok() {
-        require_same_cluster(&arguments, &secret)?;
+        require_same_cluster(&arguments, &secret).await?;
         note(&format!("{DEFAULT_PATH} exists and is not changed"));
     } else {
         install(&arguments, secret).await?;
     }
     let config = session::configuration(path)?;
+    local_login::install(&config)?;
     if arguments.open_firewall {
         let ports = [config.server.endpoint.port(), config.mysql.port];
         system::open_firewall(&members::addresses(&arguments.members)?.concat(), ports).await?;
     }
     system::start_agent().await?;
-    progress::wait_and_report(&config, Duration::from_secs(arguments.wait.into()), output).await
+    progress::wait_and_report(&config, &arguments, output).await
 }
 
-fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Outcome {
+fn require_this_host(access: &Access) -> Outcome {
+    if access.config.as_deref().is_some_and(|other| other != Path::new(DEFAULT_PATH))
+        || access.on.is_some()
+        || access.context.is_some()
+    {
+        return Err(Failure::new(format!(
+            "this command is about this host's xenon.service, which reads {DEFAULT_PATH}"
+        ))
+        .hint("leave out -c, --context and --on; xenoncli init can write another file")
+        .usage());
+    }
+    access::refuse_overrides("xenon.service would not see it")
+}
+
+fn require_root() -> Outcome {
+    if rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    Err(Failure::new("this command changes system files and services").hint("run it as root"))
+}
+
+/// Returns whether the running cluster has exactly these members, as after the replacement of another host.
+async fn has_members(members: &[Endpoint]) -> bool {
+    let Ok(session) = Session::from_config(DEFAULT_PATH.into()) else { return false };
+    let Ok(status) = session.status(session.local()).await else { return false };
+    let actual: BTreeSet<String> = status.members.iter().map(|member| member.id.to_string()).collect();
+    actual == members.iter().map(ToString::to_string).collect()
+}
+
+async fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Outcome {
     let config = session::configuration(Path::new(DEFAULT_PATH))?;
+    let has_same_members = BTreeSet::from_iter(&config.raft.members)
+        == BTreeSet::from_iter(&arguments.members)
+        || has_members(&arguments.members).await;
     let name = arguments.cluster_name.as_ref().map(Name::as_str);
     let differences = [
-        (
-            "raft.members",
-            BTreeSet::from_iter(&config.raft.members) != BTreeSet::from_iter(&arguments.members),
-        ),
+        ("raft.members", !has_same_members),
         (
             "server.secret",
             !config.cluster_secret().is_ok_and(|own| own.bytes.trim_ascii() == secret.expose().as_bytes()),
@@ -130,6 +160,8 @@ async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
     let owner = Owner::of_server().await?;
     let units = Unit::of_server().await?;
     require_unused(&server, &units)?;
+    standalone::require_no_read_only_options()?;
+    system::require_writable_for_agent(&server.data_dir).await?;
     note(&format!("setting up {own} with the server in {}", server.basedir.display()));
 
     for unit in &units {

@@ -1,6 +1,8 @@
 //! Waits for the new node, and reports the outcome.
 
+use super::SetupArguments;
 use super::files::LOGIN_FILE;
+use crate::commands::resize::resize;
 use crate::commands::status;
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
@@ -8,25 +10,49 @@ use crate::session::{Answer, REQUEST_TIMEOUT, Session};
 use crate::views::Object;
 use crate::warnings;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use xenon_api::Request;
+use xenon_api::{NodeStatus, Request};
 use xenon_channel::ChannelError;
 use xenon_config::{Config, DEFAULT_PATH};
 use xenon_diagnosis::State;
+use xenon_election::{NodeId, Standing};
+use xenon_rolling::{Resize, voters_max};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Does not wait for absent members, so that a loop can set up one host after the other.
-pub(super) async fn wait_and_report(config: &Config, limit: Duration, output: Output) -> Outcome {
+pub(super) async fn wait_and_report(config: &Config, arguments: &SetupArguments, output: Output) -> Outcome {
     let session = Session::from_config(DEFAULT_PATH.into())?;
-    let members: Vec<String> = config.raft.members.iter().map(ToString::to_string).collect();
-    let (deadline, mut announced) = (Instant::now() + limit, "");
+    let members: Vec<String> = arguments.members.iter().map(ToString::to_string).collect();
+    let limit = Duration::from_secs(arguments.wait.into());
+    let deadline = Instant::now() + limit;
+    let mut announced = "";
     loop {
         let answers = session.ask_each(&members, REQUEST_TIMEOUT).await;
         require_same_secret(&session, &answers).await?;
-        let Some(awaited) = awaited(&session, &answers) else {
-            return report(config, &session, &answers, output);
-        };
+        let leader = answers.iter().filter_map(Answer::status).find(|status| status.leads());
+        let replaced = arguments.replace.as_ref().map(|old| NodeId::new(old.to_string()));
+        if let Some(leader) = leader {
+            require_no_lost_voter(&session, leader, &members, replaced.as_ref()).await?;
+        }
+        let mut awaited = awaited(&session, &answers);
+        match (leader, &replaced) {
+            (None, Some(_)) => awaited = Some("the primary of the existing cluster"),
+            (Some(leader), Some(old)) if leader.members.iter().any(|member| member.id == *old) => {
+                let staying = leader.members.iter().map(|member| member.id.clone()).filter(|id| id != old);
+                let members = staying.chain([NodeId::new(session.local())]).collect::<BTreeSet<_>>();
+                if leader.members.iter().any(|member| member.id.as_str() == session.local()) {
+                    note(&format!("{old} is removed when this host has the cluster's data"));
+                    let goal = Resize { members: Vec::from_iter(members), remove_only: true };
+                    resize(&session, &goal, deadline.saturating_duration_since(Instant::now())).await?;
+                    continue;
+                }
+                awaited = Some("this host to join the cluster");
+            }
+            _ => {}
+        }
+        let Some(awaited) = awaited else { return report(config, &session, &answers, output) };
         if std::mem::replace(&mut announced, awaited) != awaited {
             note(&format!("waiting for {awaited}"));
         }
@@ -37,6 +63,24 @@ pub(super) async fn wait_and_report(config: &Config, limit: Duration, output: Ou
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Fails if a voter that the command does not name is silent. Its vote would leave the cluster without a failover.
+async fn require_no_lost_voter(
+    session: &Session,
+    leader: &NodeStatus,
+    listed: &[String],
+    replaced: Option<&NodeId>,
+) -> Outcome {
+    let voters = leader.members.iter().filter(|member| member.standing == Standing::Voter);
+    let others = voters.filter(|member| Some(&member.id) != replaced).map(|member| member.id.to_string());
+    let unlisted: Vec<String> = others.filter(|id| !listed.contains(id)).collect();
+    let answers = session.ask_each(&unlisted, REQUEST_TIMEOUT).await;
+    let Some(Answer { id, .. }) = answers.iter().find(|answer| answer.status.is_err()) else { return Ok(()) };
+    Err(Failure::new(format!("{id} is missing from --members and does not answer, but it still has a vote"))
+        .hint(format!(
+            "if this host takes its place, repeat the command with --replace {id}; otherwise start it"
+        )))
 }
 
 /// Fails if a member runs with another secret, because waiting cannot form that cluster.
@@ -59,9 +103,15 @@ fn awaited(session: &Session, answers: &[Answer]) -> Option<&'static str> {
     let own = answers.iter().find(|answer| answer.id == session.local()).and_then(Answer::status);
     let Some(own) = own.filter(|own| own.mysql.alive) else { return Some("this host's server to start") };
     let all_answer = answers.iter().all(|answer| answer.status.is_ok());
+    let voters = own.members.iter().filter(|member| member.standing == Standing::Voter).count();
     let has_joined = |answer: &Answer| {
-        own.members.iter().any(|member| {
-            member.id.as_str() == answer.id && member.standing == xenon_election::Standing::Voter
+        let member = own.members.iter().find(|member| member.id.as_str() == answer.id);
+        let replicates = answer
+            .status()
+            .and_then(|status| status.mysql.replication.as_ref())
+            .is_some_and(|it| it.io_running && it.sql_running);
+        member.is_some_and(|member| {
+            member.standing == Standing::Voter || replicates && voters >= voters_max(own)
         })
     };
     let is_ready = answers.iter().all(has_joined)

@@ -1,11 +1,13 @@
 //! Finds the installed server, and extends its option file.
 
+use super::files::CERTIFICATE_FILE;
 use super::{MANUAL_INSTALLATION, data_dir};
 use crate::commands::init;
 use crate::failure::{Failure, Outcome};
 use anyhow::Context;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
+use xenon_dialect::Dialect;
 use xenon_mysqld::{Defaults, find_mysqld, program_dialect};
 use xenon_options::Template;
 
@@ -19,7 +21,7 @@ pub(super) struct Server {
     pub(super) port: u16,
     defaults_file: Option<PathBuf>,
     defaults: Defaults,
-    template: Template,
+    dialect: Dialect,
 }
 
 impl Server {
@@ -52,7 +54,7 @@ impl Server {
             basedir,
             socket: path("socket", Path::new("/run/mysqld/mysqld.sock"))?,
             port: defaults.value("port").and_then(|port| port.parse().ok()).unwrap_or(3306),
-            template: Template::of(&dialect),
+            dialect,
             defaults_file,
             defaults,
         })
@@ -78,7 +80,14 @@ impl Server {
             .hint(MANUAL_INSTALLATION))
     }
 
-    /// Returns an option file that includes the distribution's, and overrides what a cluster cannot work with.
+    /// Returns whether the server would run without TLS although its options do not switch it off.
+    pub(super) fn needs_certificate(&self) -> bool {
+        let is_decided = ["ssl_cert", "skip_ssl", "disable_ssl"].iter().any(|name| self.defaults.has(name));
+        !self.dialect.generates_certificate() && !is_decided
+    }
+
+    /// Returns an option file that includes the distribution's, overrides what a cluster cannot work with, and adds sizes for
+    /// this host.
     pub(super) fn option_file(&self) -> String {
         let quoted = |path: &Path| format!("\"{}\"", path.display());
         let mut options = vec![
@@ -93,7 +102,7 @@ impl Server {
         if self.defaults.has("server_id") {
             options.push(("server_id", (RandomState::new().hash_one(()) % (1 << 30) + 1).to_string()));
         }
-        for setting in xenon_options::option_file(self.template) {
+        for setting in xenon_options::option_file(Template::of(&self.dialect)) {
             let conflicts = |name: &str| {
                 ["skip_", "disable_"].iter().any(|prefix| self.defaults.has(&format!("{prefix}{name}")))
                     || self.defaults.value(name).is_some_and(|value| !setting.accepts(value))
@@ -101,6 +110,15 @@ impl Server {
             if setting.names().any(conflicts) {
                 options.push((setting.name, setting.value.to_owned()));
             }
+        }
+        if self.needs_certificate() {
+            options.extend(["ssl_cert", "ssl_key"].map(|name| (name, CERTIFICATE_FILE.to_owned())));
+        }
+        if let Some(memory) = xenon_host::memory() {
+            let disk_bytes = xenon_host::disk_bytes(&self.data_dir).unwrap_or(0);
+            options.extend(xenon_options::sizes(&self.dialect, memory.total, disk_bytes, |name| {
+                self.defaults.has(name)
+            }));
         }
         let include = self
             .defaults_file

@@ -11,9 +11,11 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-/// The slowest command stops a server without databases.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(180);
+/// The slowest command stops a server, for which its unit allows 900 s.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(960);
 const AGENT_UNIT: &str = "xenon.service";
+/// Stopping this unit stops the agent, and then shuts mysqld down.
+const SHUTDOWN_UNIT: &str = "xenon-mysqld.service";
 /// Sockets come first, because they would start the service again.
 const SERVER_UNITS: [&str; 5] =
     ["mariadb.socket", "mariadb-extra.socket", "mariadb.service", "mysql.service", "mysqld.service"];
@@ -102,6 +104,50 @@ impl Unit {
         }
         Ok(())
     }
+}
+
+/// Unmasks the units of the server's package, and starts its service. Returns the name of that service, if there is one.
+pub(super) async fn reinstate_server() -> Result<Option<String>> {
+    for name in SERVER_UNITS {
+        run("systemctl", &["unmask", name]).await?;
+    }
+    let units = Unit::of_server().await?;
+    let Some(service) = units.into_iter().find(|unit| unit.name.ends_with(".service")) else {
+        return Ok(None);
+    };
+    run("systemctl", &["enable", "--now", &service.name]).await?;
+    Ok(Some(service.name))
+}
+
+/// Stops the agent, and leaves mysqld running.
+pub(super) async fn stop_agent() -> Result<()> {
+    run("systemctl", &["stop", AGENT_UNIT]).await.map(drop)
+}
+
+/// Shuts mysqld down cleanly, and keeps the agent from starting at boot.
+pub(super) async fn retire_agent() -> Result<()> {
+    run("systemctl", &["stop", SHUTDOWN_UNIT]).await?;
+    run("systemctl", &["disable", AGENT_UNIT]).await.map(drop)
+}
+
+/// Fails if the sandbox of xenon.service forbids writing to the directory. mysqld would only log that it aborts.
+pub(super) async fn require_writable_for_agent(dir: &Path) -> Outcome {
+    let text = run("systemctl", &["show", "--property=ProtectHome,ProtectSystem,ReadWritePaths", AGENT_UNIT])
+        .await?;
+    let property = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default();
+    let real = dir.ancestors().find_map(|dir| dir.canonicalize().ok()).unwrap_or_else(|| dir.to_owned());
+    let is_below =
+        |tops: &[&str]| tops.iter().any(|top| real.starts_with(top.trim_start_matches(['-', '+'])));
+    let is_allowed = is_below(&property("ReadWritePaths=").split_whitespace().collect::<Vec<_>>());
+    let setting = if property("ProtectHome=") == "yes" && is_below(&["/home", "/root", "/run/user"]) {
+        "ProtectHome=no".to_owned()
+    } else if property("ProtectSystem=") == "full" && is_below(&["/usr", "/etc", "/boot"]) && !is_allowed {
+        format!("ReadWritePaths={}", real.display())
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(format!("{AGENT_UNIT} does not let mysqld write to {}", dir.display()))
+        .hint(format!("set another datadir, or add {setting} below [Service] with: systemctl edit xenon")))
 }
 
 pub(super) async fn require_agent_unit() -> Outcome {

@@ -1,0 +1,246 @@
+//! Notices when a package upgrade has replaced the running server's files, and upgrades MariaDB's system tables.
+//!
+//! The agent takes these duties over from the server's own service. Like that service, it upgrades tables only after it has
+//! started the server itself.
+
+use super::Context;
+use anyhow::{Context as _, Result};
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use xenon_api::{Code, EventKind, Severity, SystemTables, UpgradeFacts, Warning};
+use xenon_dialect::{Dialect, server_name};
+use xenon_mysql::link::text;
+use xenon_mysqld::{Defaults, MysqldOptions, has_old_system_tables, program_dialect, rejected_option};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const STARTUP_INTERVAL: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// An election ends the session of the upgrade.
+const UPGRADE_ATTEMPTS: u32 = 3;
+
+/// The results of the checks.
+#[derive(Default)]
+pub(crate) struct Installation {
+    warnings: watch::Sender<Vec<Warning>>,
+    /// The state of the running server's system tables, if they are old. `None` stands for [`SystemTables::Outdated`].
+    upgrade: watch::Sender<Option<SystemTables>>,
+    /// The identity and the version of the program that was last asked for its version.
+    program: watch::Sender<Option<(FileIdentity, Dialect)>>,
+}
+
+/// A file's device, inode and time of change.
+type FileIdentity = (u64, u64, i64);
+
+/// The facts about a server that do not change while it runs.
+struct Running {
+    pid: Option<i32>,
+    version: String,
+    dialect: Dialect,
+    data_dir: PathBuf,
+    socket: PathBuf,
+}
+
+/// A running server, compared with the files on its host.
+struct Comparison {
+    installed: Dialect,
+    replaced: Vec<PathBuf>,
+    system_tables: SystemTables,
+}
+
+impl Installation {
+    pub(crate) fn warnings(&self) -> Vec<Warning> {
+        self.warnings.borrow().clone()
+    }
+
+    /// Forgets the previous process. `is_child` is set if this agent has started the new one.
+    pub(super) fn on_process(&self, is_child: bool) {
+        self.warnings.send_replace(Vec::new());
+        self.upgrade.send_replace(is_child.then_some(SystemTables::Upgrading));
+    }
+}
+
+/// Watches each server process in turn.
+pub(crate) async fn watch_processes(context: Arc<Context>, mut pid: watch::Receiver<Option<i32>>) {
+    loop {
+        let current = *pid.borrow_and_update();
+        tokio::select! {
+            () = Box::pin(watch_process(&context, current)) => {}
+            changed = pid.changed() => if changed.is_err() { return },
+        }
+    }
+}
+
+async fn watch_process(context: &Context, pid: Option<i32>) {
+    if pid.is_none() {
+        return std::future::pending().await;
+    }
+    let server = loop {
+        tokio::time::sleep(STARTUP_INTERVAL).await;
+        if let Ok(server) = running(context, pid).await {
+            break server;
+        }
+    };
+    loop {
+        match compare(context, &server).await {
+            Ok(comparison) if comparison.system_tables == SystemTables::Upgrading => {
+                Box::pin(upgrade_tables(context, &server)).await;
+                continue;
+            }
+            Ok(comparison) => {
+                context.installation.warnings.send_replace(warnings(context, &server, &comparison));
+            }
+            // A package manager removes the program for a moment, and doctor reports a lasting problem.
+            Err(error) => tracing::debug!("cannot compare mysqld with its installation: {error:#}"),
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+async fn running(context: &Context, pid: Option<i32>) -> Result<Running> {
+    let query = "SELECT @@version, @@datadir, @@socket";
+    let rows = context.mysql_client.query("asking for the server's version", query, QUERY_TIMEOUT).await?;
+    let column = |index| rows.first().and_then(|row| text(row, index)).unwrap_or_default();
+    let version = column(0);
+    let data_dir = PathBuf::from(column(1));
+    let socket = data_dir.join(column(2));
+    Ok(Running { pid, dialect: Dialect::of(&version)?, version, data_dir, socket })
+}
+
+async fn compare(context: &Context, server: &Running) -> Result<Comparison> {
+    let config = Arc::clone(&context.config);
+    let Running { pid, dialect, .. } = *server;
+    let data_dir = server.data_dir.clone();
+    let read = move || {
+        let options = super::process::options(&config);
+        let file = options.mysqld.metadata().map(|file| (file.dev(), file.ino(), file.ctime()));
+        let replaced = pid.map(xenon_mysqld::replaced_files).unwrap_or_default();
+        (file, replaced, has_old_system_tables(&options, &data_dir, &dialect), options.mysqld)
+    };
+    let (file, replaced, has_old_tables, program) = spawn_blocking(read).await?;
+    let file = file.with_context(|| format!("cannot find {}", program.display()))?;
+    let known = *context.installation.program.borrow();
+    let installed = match known {
+        Some((identity, dialect)) if identity == file => dialect,
+        _ => program_dialect(&program).await?,
+    };
+    context.installation.program.send_replace(Some((file, installed)));
+    let system_tables = if has_old_tables {
+        context.installation.upgrade.borrow().clone().unwrap_or(SystemTables::Outdated)
+    } else {
+        SystemTables::Current
+    };
+    Ok(Comparison { installed, replaced, system_tables })
+}
+
+async fn upgrade_tables(context: &Context, server: &Running) {
+    let name = server_name(&server.version);
+    context.events.push(EventKind::Mysqld, format!("upgrading the system tables to {name}"));
+    let note = Code::SystemTablesOld.warning(format!("its system tables are being upgraded to {name}"));
+    context.installation.warnings.send_replace(vec![note]);
+    let options = context.mysqld_options(None);
+    let mut outcome = Ok(());
+    for _ in 0..UPGRADE_ATTEMPTS {
+        let account = context.config_in_use().mysql;
+        outcome = xenon_mysqld::upgrade_system_tables(
+            &options,
+            &server.socket,
+            &account.admin,
+            account.passwd.expose(),
+        )
+        .await;
+        if outcome.is_ok() {
+            break;
+        }
+    }
+    match &outcome {
+        Ok(()) => context.events.push(EventKind::Mysqld, "the system tables are upgraded"),
+        Err(error) => context.events.push(EventKind::Warning, format!("mariadb-upgrade has failed: {error}")),
+    }
+    context
+        .installation
+        .upgrade
+        .send_replace(outcome.err().map(|error| SystemTables::Failed(error.to_string())));
+}
+
+fn warnings(context: &Context, server: &Running, comparison: &Comparison) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    let is_external = context.config.mysql.monitor_disabled;
+    let remedy =
+        if is_external { "restart it through its service manager" } else { "run: xenoncli rolling upgrade" };
+    let running = server_name(&server.version);
+    let is_library =
+        |file: &PathBuf| file.file_name().is_some_and(|name| name.to_string_lossy().contains(".so"));
+    if comparison.installed != server.dialect && !is_external {
+        let installed = server_name(&version_text(&comparison.installed));
+        warnings.push(
+            Code::RestartPending
+                .warning(format!("mysqld runs {running}, but {installed} is installed; {remedy}")),
+        );
+    } else if let Some(file) = comparison.replaced.iter().min_by_key(|file| is_library(file)) {
+        let text = format!("mysqld runs from {}, which has been replaced; {remedy}", file.display());
+        let warning = Code::RestartPending.warning(text);
+        // Unattended updates replace some library every few weeks, which must not page anybody.
+        warnings.push(if is_library(file) {
+            Warning { severity: Severity::Note, ..warning }
+        } else {
+            warning
+        });
+    }
+    let failure = match &comparison.system_tables {
+        SystemTables::Current | SystemTables::Upgrading => return warnings,
+        SystemTables::Outdated => String::new(),
+        SystemTables::Failed(error) => format!(", and mariadb-upgrade has failed ({error})"),
+    };
+    let remedy = if is_external { "run mariadb-upgrade --force as the agent's account" } else { remedy };
+    warnings.push(
+        Code::SystemTablesOld
+            .warning(format!("its system tables are older than {running}{failure}; {remedy}")),
+    );
+    warnings
+}
+
+fn version_text(dialect: &Dialect) -> String {
+    format!("{}{}", dialect.version, if dialect.is_mariadb() { "-MariaDB" } else { "" })
+}
+
+/// Answers [`xenon_api::Request::UpgradeFacts`] about the process `pid`.
+pub(crate) async fn facts(context: &Context, pid: Option<i32>) -> Result<UpgradeFacts> {
+    let server = running(context, pid).await?;
+    let Comparison { installed, replaced, system_tables } = compare(context, &server).await?;
+    let mut facts = UpgradeFacts {
+        installed: version_text(&installed),
+        is_replaced: installed != server.dialect || !replaced.is_empty(),
+        running: server.version,
+        system_tables,
+        ..UpgradeFacts::default()
+    };
+    if !facts.is_replaced {
+        return Ok(facts);
+    }
+    let options = context.mysqld_options(None);
+    let plugins = context.mysql_client.loaded_plugins(QUERY_TIMEOUT).await?;
+    facts.rejected_option =
+        rejected_option(&options, &installed, plugins).await.context("cannot check the options")?;
+    let is_new_series = installed.version.series() != server.dialect.version.series();
+    if is_new_series && !spawn_blocking(move || accepts_native_passwords(&options, &installed)).await?? {
+        facts.locked_out = context.mysql_client.native_password_accounts(QUERY_TIMEOUT).await?;
+    }
+    Ok(facts)
+}
+
+/// Returns whether this server would load `mysql_native_password` with the node's options. Blocking.
+fn accepts_native_passwords(options: &MysqldOptions, server: &Dialect) -> std::io::Result<bool> {
+    const OPTION: &str = "mysql_native_password";
+    if server.has_native_password_by_default() {
+        return Ok(true);
+    }
+    let defaults = Defaults::of(options)?;
+    let is_off = defaults
+        .value(OPTION)
+        .is_some_and(|value| ["off", "0", "false"].contains(&&*value.to_ascii_lowercase()));
+    Ok(server.has_native_password() && defaults.has(OPTION) && !is_off)
+}

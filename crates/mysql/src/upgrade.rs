@@ -1,0 +1,30 @@
+//! Reads what decides whether a server can move to another version.
+
+use std::time::Duration;
+
+use xenon_plan::SqlError;
+
+use crate::MysqlClient;
+use crate::link::text;
+use crate::literal::quoted;
+
+const NATIVE_ACCOUNTS: &str = "SELECT User, Host FROM mysql.user \
+     WHERE plugin = 'mysql_native_password' AND account_locked = 'N' ORDER BY 1, 2 LIMIT 1000";
+const PLUGINS: &str =
+    "SELECT LOWER(PLUGIN_NAME) FROM information_schema.PLUGINS WHERE PLUGIN_LIBRARY IS NOT NULL";
+
+impl MysqlClient {
+    /// Lists MySQL's unlocked accounts with `mysql_native_password`, as `'user'@'host'`.
+    pub async fn native_password_accounts(&self, deadline: Duration) -> Result<Vec<String>, SqlError> {
+        let what = "listing accounts with mysql_native_password";
+        let sets = self.query_once(what, |_| NATIVE_ACCOUNTS.to_owned(), deadline).await?;
+        let account = |row| [0, 1].map(|column| quoted(&text(row, column).unwrap_or_default())).join("@");
+        Ok(sets.iter().flatten().map(account).collect())
+    }
+
+    /// Lists the plugins that are not built in. Their names are the prefixes of their options.
+    pub async fn loaded_plugins(&self, deadline: Duration) -> Result<Vec<String>, SqlError> {
+        let sets = self.query_once("listing the plugins", |_| PLUGINS.to_owned(), deadline).await?;
+        Ok(sets.iter().flatten().filter_map(|row| text(row, 0)).collect())
+    }
+}

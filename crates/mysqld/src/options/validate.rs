@@ -1,0 +1,99 @@
+//! Asks an installed server program whether it would start with the node's options.
+
+use std::ffi::OsString;
+use std::io;
+use std::process::Stdio;
+
+use xenon_dialect::{Dialect, without_credentials};
+
+use super::{name_and_value, print_defaults};
+use crate::MysqldOptions;
+use crate::process::program::{PROGRAM_TIMEOUT, path_option};
+
+/// These options would let the check touch the running server's files.
+const LEFT_OUT: [&str; 7] =
+    ["datadir", "log_error", "log_bin", "aria_log_dir_path", "plugin_load", "early_plugin_load", "user"];
+
+/// Returns the program's complaint, if it has one. The check loads neither `plugins` nor components, so it leaves their
+/// options out.
+pub async fn rejected_option(
+    options: &MysqldOptions,
+    dialect: &Dialect,
+    plugins: Vec<String>,
+) -> io::Result<Option<String>> {
+    let check: &[&str] = match dialect {
+        _ if dialect.has_validate_config() => &["--validate-config"],
+        _ if dialect.is_mariadb() => &["--help", "--verbose"],
+        _ => return Ok(None),
+    };
+    let owned = options.clone();
+    let dir = tokio::task::spawn_blocking(move || write_options(&owned, &plugins)).await??;
+    let files: [OsString; 2] =
+        [path_option("--defaults-file=", &dir.path().join("my.cnf")), path_option("--datadir=", dir.path())];
+    let mut command = tokio::process::Command::new(&options.mysqld);
+    command.args(files).args(check).stdin(Stdio::null()).env_remove("NOTIFY_SOCKET").kill_on_drop(true);
+    let output = tokio::time::timeout(PROGRAM_TIMEOUT, command.output()).await??;
+    if output.status.success() {
+        return Ok(None);
+    }
+    let log = String::from_utf8_lossy(&output.stderr);
+    let error = log.lines().find_map(|line| Some(line.split_once("[ERROR] ")?.1));
+    Ok(Some(error.map_or_else(|| output.status.to_string(), without_credentials)))
+}
+
+/// The options go into a private file, because arguments would expose passwords. Blocking.
+fn write_options(options: &MysqldOptions, plugins: &[String]) -> io::Result<tempfile::TempDir> {
+    let (selectors, arguments): (Vec<_>, Vec<_>) =
+        options.extra_args.iter().map(String::as_str).partition(|it| it.starts_with("--defaults-"));
+    let mut all = print_defaults::run(&options.mysqld, &options.defaults_file, &selectors)?;
+    all.extend(arguments.iter().filter_map(|it| Some(it.strip_prefix("--")?.as_bytes().to_vec())));
+    let mut text = "[mysqld]\n".to_owned();
+    for option in all {
+        let (name, _) = name_and_value(&option);
+        let mut prefixes = LEFT_OUT.iter().copied().chain(plugins.iter().map(String::as_str));
+        if name.contains('.') || prefixes.any(|prefix| name.starts_with(prefix)) {
+            continue;
+        }
+        let option = String::from_utf8_lossy(&option);
+        text += &match option.split_once('=') {
+            Some((name, value)) => format!("{name}=\"{}\"\n", escaped(value)),
+            None => format!("{option}\n"),
+        };
+    }
+    let dir = tempfile::Builder::new().prefix(".xenon.").tempdir_in(&options.meta_dir)?;
+    xenon_host::replace_file(&dir.path().join("my.cnf"), text.as_bytes(), None)?;
+    Ok(dir)
+}
+
+fn escaped(value: &str) -> String {
+    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn names_an_unknown_option_but_not_those_of_plugins() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = MysqldOptions {
+            mysqld: crate::process::test_mysqld(),
+            defaults_file: dir.path().join("my.cnf"),
+            extra_args: Vec::new(),
+            data_dir: None,
+            user: None,
+            meta_dir: dir.path().to_owned(),
+        };
+        let dialect = crate::program_dialect(&options.mysqld).await.unwrap();
+        if !dialect.has_validate_config() && !dialect.is_mariadb() {
+            return xenon_skip::unsupported("this server cannot check its options");
+        }
+        let accepted =
+            "[mysqld]\nloose-gone=1\naudit_log_file=a\ninit_connect='DO \"#\"'\nskip-name-resolve\n";
+        for (more, expected) in [("", None), ("gone_too = 3\n", Some(true))] {
+            std::fs::write(&options.defaults_file, format!("{accepted}{more}")).unwrap();
+            let complaint = rejected_option(&options, &dialect, vec!["audit_log".to_owned()]).await.unwrap();
+            assert_eq!(complaint.as_ref().map(|text| text.contains("gone_too")), expected, "{complaint:?}");
+        }
+    }
+}

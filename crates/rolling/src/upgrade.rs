@@ -1,0 +1,184 @@
+//! Checks that the servers can move to their installed versions.
+
+use super::{Agents, Answer, Failed, Kind, Outcome, ask, leader};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use xenon_api::{Request, Response, SystemTables, UpgradeFacts};
+use xenon_dialect::{Dialect, Series, server_name};
+
+/// The agent runs the installed program several times.
+const FACTS_TIMEOUT: Duration = Duration::from_secs(30);
+const ACCOUNTS_SHOWN: usize = 20;
+
+/// A node with the facts about its server.
+#[derive(Debug, Clone)]
+pub(super) struct Server {
+    pub(super) node: String,
+    pub(super) facts: UpgradeFacts,
+}
+
+impl Server {
+    pub(super) async fn of(agents: &impl Agents, node: &str) -> Outcome<Server> {
+        match ask(agents, node, Request::UpgradeFacts, FACTS_TIMEOUT).await {
+            Ok(Response::Upgrade(facts)) => Ok(Server { node: node.to_owned(), facts: *facts }),
+            Ok(_) => Err(Failed::unexpected_response(node)),
+            Err(failed) if failed.kind == Kind::Silence => Err(failed),
+            Err(failed) => Err(Failed::new(format!("cannot check the server of {node}: {}", failed.what))
+                .hint("see xenoncli status; every agent must be as new as this xenoncli")),
+        }
+    }
+
+    pub(super) fn needs_restart(&self) -> bool {
+        self.facts.is_replaced
+            || matches!(self.facts.system_tables, SystemTables::Outdated | SystemTables::Failed(_))
+    }
+
+    /// Describes the pending change for a dry run.
+    pub(super) fn change(&self) -> String {
+        let UpgradeFacts { running, installed, .. } = &self.facts;
+        format!(
+            "{}: {} is running, and {} is installed",
+            self.node,
+            server_name(running),
+            server_name(installed)
+        )
+    }
+
+    fn check(&self) -> Outcome {
+        let Server { node, facts } = self;
+        let (Some(from), Some(to)) = (Dialect::parse(&facts.running), Dialect::parse(&facts.installed))
+        else {
+            return Err(Failed::unexpected_response(node));
+        };
+        let change = self.change();
+        if from.flavor != to.flavor || to.version < from.version {
+            return Err(Failed::new(format!("{change}, which is no upgrade"))
+                .hint("install the running version again before mysqld restarts there"));
+        }
+        let series = Series::of(&facts.running).zip(Series::of(&facts.installed));
+        if let Some(skipped) = series.and_then(|(from, to)| from.skipped_before(to)) {
+            return Err(Failed::new(format!("{change}, but an upgrade cannot skip a series"))
+                .hint(format!("install {skipped} on every host first")));
+        }
+        let name = server_name(&facts.installed);
+        if let Some(complaint) = &facts.rejected_option {
+            return Err(Failed::new(format!("{name} would not start on {node}: {complaint}"))
+                .hint("correct the option file on every host, and repeat the command"));
+        }
+        if facts.locked_out.is_empty() {
+            return Ok(());
+        }
+        let mut accounts =
+            facts.locked_out.iter().take(ACCOUNTS_SHOWN).cloned().collect::<Vec<_>>().join(", ");
+        if facts.locked_out.len() > ACCOUNTS_SHOWN {
+            accounts += &format!(" and {} more", facts.locked_out.len() - ACCOUNTS_SHOWN);
+        }
+        let mut hint =
+            "on the primary, for each: ALTER USER … IDENTIFIED WITH caching_sha2_password BY …".to_owned();
+        if to.has_native_password() {
+            hint += "; or add loose_mysql_native_password = ON to the option file on every host";
+        }
+        Err(Failed::new(format!(
+            "{name} would lock out these accounts, which use mysql_native_password: {accounts}"
+        ))
+        .hint(hint))
+    }
+}
+
+/// Asks each node, and fails if the upgrade must not begin or continue.
+pub(super) async fn survey(agents: &impl Agents, nodes: &[String]) -> Outcome<Vec<Server>> {
+    let mut servers = Vec::new();
+    for node in nodes {
+        servers.push(Server::of(agents, node).await?);
+    }
+    check(&servers)?;
+    Ok(servers)
+}
+
+fn check(servers: &[Server]) -> Outcome {
+    let installed = |server: &Server| Series::of(&server.facts.installed);
+    if let Some(first) = servers.first()
+        && servers.iter().any(|server| installed(server) != installed(first))
+    {
+        let each = servers.iter().map(|it| format!("{} on {}", server_name(&it.facts.installed), it.node));
+        let what =
+            format!("the hosts have different series installed: {}", each.collect::<Vec<_>>().join(", "));
+        return Err(Failed::new(what).hint("install the new series on every host first"));
+    }
+    servers.iter().try_for_each(Server::check)
+}
+
+/// Returns the message for a cluster in which nothing is left to do.
+pub(super) fn conclusion(servers: &[Server]) -> Outcome<String> {
+    let is_unfinished =
+        |server: &&Server| server.needs_restart() || server.facts.system_tables != SystemTables::Current;
+    if let Some(server) = servers.iter().find(is_unfinished) {
+        return Err(Failed::new(format!("the upgrade is not complete on {}", server.change())));
+    }
+    let versions: BTreeSet<String> =
+        servers.iter().map(|server| server_name(&server.facts.running)).collect();
+    Ok(format!("all servers run the installed version: {}", Vec::from_iter(versions).join(", ")))
+}
+
+/// Leaves out the replicas of an older series than the primary. They may be unable to replicate until their own upgrade.
+pub(super) fn without_outdated(mut answers: Vec<Answer>) -> Vec<Answer> {
+    let primary = leader(&answers).and_then(|status| Series::of(&status.mysql.version));
+    answers.retain(|answer| {
+        let own = answer.status().and_then(|status| Series::of(&status.mysql.version));
+        !own.zip(primary).is_some_and(|(own, primary)| own.is_too_old_for(primary))
+    });
+    answers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn server(running: &str, installed: &str) -> Server {
+        let facts = UpgradeFacts {
+            running: running.to_owned(),
+            installed: installed.to_owned(),
+            is_replaced: running != installed,
+            ..UpgradeFacts::default()
+        };
+        Server { node: "db".to_owned(), facts }
+    }
+
+    #[test]
+    fn refuses_versions_that_cannot_follow_each_other() {
+        for (versions, refusal) in [
+            ([("8.0.33", "8.4.2"), ("8.4.2", "8.4.5")], None),
+            ([("10.11.18-MariaDB-log", "11.8.9-MariaDB"); 2], None),
+            ([("8.0.33", "8.4.2"), ("8.0.33", "8.0.33")], Some("different series")),
+            ([("8.0.33", "9.7.4"); 2], Some("cannot skip a series")),
+            ([("8.0.33", "8.0.33"), ("8.0.33", "8.0.20")], Some("no upgrade")),
+            ([("8.0.33", "10.11.19-MariaDB"); 2], Some("no upgrade")),
+        ] {
+            let failed = check(&versions.map(|(running, installed)| server(running, installed))).err();
+            assert_eq!(failed.is_some(), refusal.is_some(), "{versions:?}: {failed:?}");
+            assert!(
+                failed.zip(refusal).is_none_or(|(failed, text)| failed.what.contains(text)),
+                "{versions:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn offers_the_plugin_only_where_it_exists() {
+        for (running, installed, is_offered) in [("8.0.33", "8.4.2", true), ("8.4.2", "9.7.4", false)] {
+            let mut server = server(running, installed);
+            server.facts.locked_out.push("'app'@'%'".to_owned());
+            let failed = server.check().unwrap_err();
+            assert!(failed.what.ends_with("'app'@'%'"), "{failed:?}");
+            assert_eq!(failed.hint.contains("loose_mysql_native_password"), is_offered);
+        }
+    }
+
+    #[test]
+    fn old_system_tables_are_no_success() {
+        let mut server = server("11.8.9-MariaDB", "11.8.9-MariaDB");
+        assert!(conclusion(std::slice::from_ref(&server)).is_ok());
+        server.facts.system_tables = SystemTables::Upgrading;
+        assert!(conclusion(&[server]).is_err());
+    }
+}

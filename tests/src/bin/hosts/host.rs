@@ -1,0 +1,100 @@
+//! A host of `scripts/hosts/run`.
+
+use anyhow::{Context, Result, bail, ensure};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Stdio;
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
+
+/// Longer than the commands' own timeouts, whose errors say more.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(660);
+
+/// The host with the name `dbN`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Host(pub(crate) u8);
+
+impl Host {
+    pub(crate) fn name(self) -> String {
+        format!("db{}", self.0)
+    }
+
+    pub(crate) fn port(self, port: u16) -> SocketAddr {
+        (Ipv4Addr::new(10, 0, 0, self.0), port).into()
+    }
+
+    fn command(self, action: &str, arguments: &[&str]) -> Command {
+        let mut command = Command::new("scripts/hosts/host");
+        command.arg(action).arg(self.0.to_string()).args(arguments).stdin(Stdio::null()).kill_on_drop(true);
+        command
+    }
+
+    /// Returns the exit code and everything that the action has printed.
+    async fn outcome(self, action: &str, arguments: &[&str]) -> Result<(Option<i32>, String)> {
+        let output = tokio::time::timeout(COMMAND_TIMEOUT, self.command(action, arguments).output()).await;
+        let output = output.with_context(|| format!("{}: {action} {arguments:?}", self.name()))??;
+        Ok((
+            output.status.code(),
+            String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned(),
+        ))
+    }
+
+    /// Runs an action of `scripts/hosts/host`.
+    pub(crate) async fn control(self, action: &str, arguments: &[&str]) -> Result<String> {
+        let (code, printed) = self.outcome(action, arguments).await?;
+        ensure!(code == Some(0), "{}: {action} {arguments:?} ended with {code:?}:\n{printed}", self.name());
+        Ok(printed)
+    }
+
+    /// Runs a shell command that must succeed.
+    pub(crate) async fn run(self, line: &str) -> Result<String> {
+        self.control("run", &[line]).await
+    }
+
+    /// Runs a shell command that must end with this code and print this text, and adds it to the transcript.
+    pub(crate) async fn expect(self, line: &str, expected_code: i32, text: &str) -> Result<String> {
+        let (code, printed) = self.outcome("run", &[line]).await?;
+        println!("{}# {line}\n{printed}", self.name());
+        let is_expected = code == Some(expected_code) && printed.contains(text);
+        ensure!(is_expected, "expected exit code {expected_code} and {text:?}, but got {code:?}");
+        Ok(printed)
+    }
+
+    /// Kills `xenoncli` as soon as it has reported a step.
+    pub(crate) async fn interrupt(self, line: &str, step: &str) -> Result<()> {
+        println!("{}# {line}", self.name());
+        let mut command = self.command("run", &[&format!("echo $$ >interrupted.pid; exec {line} 2>&1")]);
+        let mut child = command.stdout(Stdio::piped()).spawn()?;
+        let mut lines = BufReader::new(child.stdout.take().context("the output")?).lines();
+        while let Some(printed) = tokio::time::timeout(COMMAND_TIMEOUT, lines.next_line()).await?? {
+            println!("{printed}");
+            if printed.contains(step) {
+                self.run("kill -KILL $(<interrupted.pid)").await.context("the command ended too early")?;
+                child.wait().await?;
+                println!("(killed)\n");
+                return Ok(());
+            }
+        }
+        bail!("the command ended without {step:?}")
+    }
+
+    /// Fails if the agent has killed mysqld or seen it crash, or if a run of the server has ended without a shutdown.
+    pub(crate) async fn require_clean_shutdowns(self) -> Result<()> {
+        let journal = self.run("journalctl --no-pager -u xenon -u xenon-mysqld").await?;
+        ensure!(journal.contains("mysqld runs as process"), "{} has no journal", self.name());
+        let is_kill = |line: &&str| {
+            ["is gone: signal", "killing mysqld", "is killed"].iter().any(|text| line.contains(text))
+        };
+        let kills: Vec<&str> = journal.lines().filter(is_kill).collect();
+        ensure!(kills.is_empty(), "mysqld was killed on {}: {kills:#?}", self.name());
+        let log = self.run("find /var/lib/xenon -name mysqld.out -exec cat {} +").await?;
+        let runs: Vec<&str> = log.split("ready for connections").skip(1).collect();
+        let (_, ended) = runs.split_last().context("mysqld has no log")?;
+        ensure!(
+            ended.iter().all(|run| run.contains("Shutdown complete")),
+            "mysqld has crashed on {}",
+            self.name()
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,165 @@
+//! The operations of a running cluster, with the commands of the manual.
+
+use crate::cluster::{Cluster, MYSQL_PORT, SETTLES, administrator, documented};
+use crate::host::Host;
+use crate::server::{Release, Server};
+use crate::setup::{rotates_logs, setup_command};
+use anyhow::{Context, Result, ensure};
+use futures_util::future::try_join_all;
+use xenon_testkit::{Account, Sql};
+use xenon_tests::STATEMENT_TIMEOUT;
+use xenon_tests::workload::Deployment;
+
+const LOCAL_CLIENT: &str = "mysql --defaults-file=/etc/mysql/xenon-local.cnf";
+
+pub(crate) async fn rotate(cluster: &mut Cluster) -> Result<()> {
+    let rotate = documented("secrets.md", "xenoncli rotate --secret-file")?;
+    let [first, second, last] = cluster.hosts[..].try_into()?;
+    for host in &cluster.hosts {
+        host.run("echo 0d6b8e3f1a9c47d2b5e8f7a6c4193d20 >new.secret; cp /etc/xenon/admin.cnf old.cnf")
+            .await?;
+    }
+    first.expect(&rotate, 0, "the same command on db2:8801, db3:8801").await?;
+    second.expect(&rotate, 0, "the same command on db3:8801").await?;
+    first.expect("mysql --defaults-file=old.cnf -Ne 'SELECT 42'", 0, "42").await?;
+    last.interrupt(&rotate, "wrote /etc/xenon/xenon.json").await?;
+    last.expect(&rotate, 0, "all members use the new credentials").await?;
+    cluster.administrator = administrator(first).await?;
+    for host in &cluster.hosts {
+        host.expect("mysql --defaults-file=/etc/xenon/admin.cnf -Ne 'SELECT 42'", 0, "42").await?;
+        host.expect("mysql --defaults-file=old.cnf -P 3306 -e 'DO 1'", 1, "Access denied").await?;
+        host.run("mv new.secret cluster.secret; ! journalctl -u xenon | grep 'found open for writes'")
+            .await?;
+    }
+    first.expect("stat -c %U:%a /etc/xenon/{admin.cnf,xenon.json} | xargs", 0, "root:600 mysql:600").await?;
+    first.expect(&setup_command()?, 0, "the cluster is ready").await?;
+    rotates_logs(cluster, second).await
+}
+
+pub(crate) async fn upgrade_minor(cluster: &mut Cluster) -> Result<()> {
+    let upgrade = documented("upgrade-server.md", "xenoncli rolling upgrade")?;
+    let first = cluster.hosts[0];
+    first.expect(&upgrade, 0, "all servers run the installed version").await?;
+    install(cluster, Release::Minor, &cluster.hosts).await?;
+    let is_reported = async || first.run("xenoncli status -o json | grep restart-pending").await;
+    cluster.eventually(SETTLES, "the status reports the replaced files", is_reported).await?;
+    first.expect("xenoncli status --check", 5, "xenoncli rolling upgrade").await?;
+    first.interrupt(&upgrade, "mysqld restarts").await?;
+    first.expect(&upgrade, 0, "all servers run the installed version").await?;
+    cluster.release = Release::Minor;
+    cluster.wait_until_healthy().await
+}
+
+pub(crate) async fn upgrade_major(cluster: &mut Cluster) -> Result<()> {
+    let upgrade = documented("upgrade-server.md", "xenoncli rolling upgrade")?;
+    let first = cluster.hosts[0];
+    install(cluster, Release::Major, &cluster.hosts[..1]).await?;
+    first.expect(&upgrade, 1, "different series installed").await?;
+    install(cluster, Release::Major, &cluster.hosts[1..]).await?;
+    first.run("echo option_of_an_old_version = 1 >>/etc/mysql/xenon.cnf").await?;
+    first.expect(&upgrade, 1, "option_of_an_old_version").await?;
+    first.run("sed -i '$d' /etc/mysql/xenon.cnf").await?;
+    let old = Account { user: "old".to_owned(), password: "secret".to_owned() };
+    if cluster.server == Server::Mysql {
+        let mut sql = cluster.admin(cluster.primary().await?).await?;
+        sql.run("CREATE USER old IDENTIFIED WITH mysql_native_password BY 'secret'", STATEMENT_TIMEOUT)
+            .await?;
+        first.expect(&upgrade, 1, "which use mysql_native_password: 'old'@'%'").await?;
+        for host in &cluster.hosts {
+            host.run("echo loose_mysql_native_password = ON >>/etc/mysql/xenon.cnf").await?;
+        }
+    }
+    first.expect(&format!("{upgrade} --dry-run"), 0, "is installed").await?;
+    first.interrupt(&upgrade, "the primary in place of").await?;
+    first.expect(&upgrade, 0, "all servers run the installed version").await?;
+    cluster.release = Release::Major;
+    for host in &cluster.hosts {
+        // A client of the new series has stricter defaults for TLS.
+        host.expect("mysql --defaults-file=/etc/xenon/admin.cnf -Ne 'SELECT 42'", 0, "42").await?;
+        match cluster.server {
+            Server::Mysql => drop(Sql::connect_to(host.port(MYSQL_PORT), &old).await?),
+            Server::Mariadb => {
+                host.run(&format!(
+                    "{LOCAL_CLIENT} -e 'SELECT Show_create_routine_priv FROM mysql.db LIMIT 0'"
+                ))
+                .await?;
+            }
+        }
+    }
+    cluster.wait_until_healthy().await
+}
+
+async fn install(cluster: &Cluster, release: Release, hosts: &[Host]) -> Result<()> {
+    for host in hosts {
+        cluster.server.install(*host, release).await?;
+    }
+    Ok(())
+}
+
+/// Replaces the third host, which loses its power as a replica.
+pub(crate) async fn replace_host(cluster: &mut Cluster) -> Result<()> {
+    let replace = documented("membership.md", "xenoncli setup --members")?;
+    let without_flag = replace.split(" --replace").next().context("the command")?;
+    let first = cluster.hosts[0];
+    let lost = cluster.hosts[2];
+    let new = Host(4);
+    if cluster.primary_host().await? == lost {
+        first.run("xenoncli switchover --wait 60").await?;
+    }
+    lost.require_clean_shutdowns().await?;
+    lost.control("destroy", &[]).await?;
+    cluster.hosts[2] = new;
+    cluster.server.provision(new, &new.name(), cluster.release).await?;
+    new.run(&format!("echo {} >cluster.secret", first.run("cat cluster.secret").await?.trim())).await?;
+    if cluster.server == Server::Mysql {
+        new.run("sed -i '1a loose_mysql_native_password = ON' /etc/mysql/my.cnf").await?;
+    }
+    new.expect(without_flag, 1, "repeat the command with --replace db3:8801").await?;
+    new.interrupt(&replace, "is removed when").await?;
+    new.expect(&replace, 0, "the cluster is ready").await?;
+    first.expect(without_flag, 0, "the cluster is ready").await?;
+    cluster.wait_until_healthy().await?;
+    // The new host must be able to take over.
+    first.expect("xenoncli switchover db4 --wait 60", 0, "db4").await.map(drop)
+}
+
+pub(crate) async fn reboot(cluster: &Cluster) -> Result<()> {
+    try_join_all(cluster.hosts.iter().map(|host| host.control("poweroff", &[]))).await?;
+    try_join_all(cluster.hosts.iter().map(|host| host.control("boot", &[]))).await?;
+    cluster.wait_until_healthy().await
+}
+
+/// Takes the primary out twice, and then the last member.
+pub(crate) async fn remove_all(cluster: &mut Cluster) -> Result<()> {
+    let uninstall = documented("uninstall.md", "xenoncli uninstall")?;
+    for step in ["the primary in place of", "has left the cluster"] {
+        let host = cluster.primary_host().await?;
+        host.interrupt(&uninstall, step).await?;
+        host.expect(&uninstall, 0, "does not replicate, and is read-only").await?;
+        cluster.hosts.retain(|other| *other != host);
+        host.require_clean_shutdowns().await?;
+        runs_without_xenon(cluster, host, 1).await?;
+    }
+    let last = cluster.hosts[0];
+    last.interrupt(&uninstall, "shutting mysqld down").await?;
+    last.expect(&uninstall, 0, "is writable").await?;
+    last.expect(&uninstall, 0, "is writable").await?;
+    runs_without_xenon(cluster, last, 0).await
+}
+
+/// Purges the package, and reboots.
+async fn runs_without_xenon(cluster: &Cluster, host: Host, read_only: u8) -> Result<()> {
+    host.run("dpkg --purge xenon").await?;
+    host.control("poweroff", &[]).await?;
+    host.control("boot", &[]).await?;
+    host.run(&format!("systemctl is-active {}", cluster.server.unit())).await?;
+    let query = "SELECT @@read_only, @@log_bin, @@server_id > 1, @@innodb_buffer_pool_size, EXISTS (SELECT 1 FROM bank.ledger)";
+    host.expect(&format!("{LOCAL_CLIENT} -Ne '{query}'"), 0, &format!("{read_only}\t1\t1\t1073741824\t1"))
+        .await?;
+    let source = host.run(&format!("{LOCAL_CLIENT} -e 'SHOW REPLICA STATUS'")).await?;
+    ensure!(!source.contains("repl"), "the server still has a source: {source}");
+    if cluster.server == Server::Mariadb {
+        host.expect("mariadb -Ne 'SELECT CURRENT_USER()'", 0, "root@localhost").await?;
+    }
+    Ok(())
+}
