@@ -13,7 +13,8 @@ const SCRIPT: &str = "\u{feff}-- The first data; it's random.\r\n\
      CREATE TABLE seeds (id CHAR(36) PRIMARY KEY);\r\n\
      DELIMITER //\r\nCREATE PROCEDURE sow() BEGIN DO 1; INSERT INTO seeds VALUES (UUID()); END//\r\nDELIMITER ;\r\n\
      CALL sow();\r\n\
-     INSERT INTO mysql.time_zone_name SELECT 'Shop/Time', Time_zone_id FROM mysql.time_zone_name WHERE Name = 'Asia/Tokyo';\r\n";
+     SET @zone = (SELECT Time_zone_id FROM mysql.time_zone_name WHERE Name = 'Asia/Tokyo');\r\n\
+     INSERT INTO mysql.time_zone_name VALUES ('Shop/Time', @zone);\r\n";
 
 /// The first two nodes form the cluster, and the third joins later.
 fn create(flavor: Flavor) -> Result<NewNodes> {
