@@ -1,6 +1,6 @@
 //! `cluster resize`: adds and removes members until the membership equals a list. It needs no local agent.
 
-use super::rollout::Rollout;
+use super::rollout::{self, Rollout};
 use crate::access::Access;
 use crate::arguments::{Confirmed, ResizeArguments};
 use crate::failure::{Failure, Outcome};
@@ -67,19 +67,28 @@ async fn open(options: &ResizeArguments, access: &Access) -> Outcome<(Session, R
     Ok((session, Resize { members, remove_only: options.remove_only }))
 }
 
-/// Fails if the rollout would still cost the quorum at the deadline. A cluster that does not answer has none to lose.
+/// Fails if the rollout would still cost the quorum at the deadline. A cluster that stays without a primary has none to lose.
 async fn wait_for_spare_vote(session: &Session, goal: &Resize, deadline: Instant) -> Outcome {
     let endpoints: Vec<String> = goal.members.iter().map(NodeId::to_string).collect();
     let mut reported = String::new();
+    let mut last_writable = Instant::now();
     loop {
         let answers = match survey(session, &goal.members).await {
             Ok(answers) => answers,
             Err(_) => session.ask_each(&endpoints, REQUEST_TIMEOUT).await,
         };
         let statuses: Vec<&NodeStatus> = answers.iter().filter_map(Answer::status).collect();
+        if statuses.iter().any(|status| status.leads() && status.takes_writes()) {
+            last_writable = Instant::now();
+        } else if last_writable.elapsed() < UNCHANGED_TIMEOUT {
+            // A failover may be under way.
+            tokio::time::sleep(POLL_INTERVAL).await;
+            continue;
+        }
         let Some(obstacle) = goal.rollout_obstacle(&statuses) else { return Ok(()) };
         if Instant::now() >= deadline {
-            return Err(Failure::new(format!("{obstacle}; nothing was changed")).hint(
+            return Err(rollout::refusal(
+                &obstacle,
                 "repair that node first. To accept an outage, upgrade with resize.force=true, or roll back with --no-hooks",
             ));
         }

@@ -50,7 +50,8 @@ impl Rollout {
             self.wanted.fixed.get(*name).is_some_and(|new| new != *value)
         };
         let Some((name, value)) = deployed.fixed.iter().find(is_changed) else { return Ok(()) };
-        Err(Failure::new(format!("{name} must stay {value:?}; nothing was changed")).hint(
+        Err(refusal(
+            &format!("{name} must stay {value:?}"),
             "upgrade with that value instead; for a larger size, see \"Enlarge the volumes\" in the manual",
         ))
     }
@@ -59,6 +60,13 @@ impl Rollout {
     pub(super) fn needs_spare_vote(&self) -> bool {
         !self.wanted.force && self.deployed.as_ref().is_none_or(|deployed| deployed.pods != self.wanted.pods)
     }
+}
+
+/// Returns the error that stops a rollout. The hook cannot tell an upgrade from a rollback, so the hint covers both.
+pub(super) fn refusal(reason: &str, remedy: &str) -> Failure {
+    Failure::new(format!("{reason}; nothing was changed")).hint(format!(
+        "{remedy}. After a refused rollback, Helm accepts no upgrade until you roll back to the revision that `helm history` shows as deployed"
+    ))
 }
 
 #[cfg(test)]

@@ -51,12 +51,10 @@ pub(crate) async fn keep_the_quorum(release: &Release) -> Result<()> {
         run("kubectl get statefulsets,pods --selector=app.kubernetes.io/name=xenon,app.kubernetes.io/component!=resize --output=jsonpath={..uid}{..generation}").await
     };
     let before = pods().await?;
-    for command in [
-        format!("rollback {}", release.name),
-        format!("upgrade {} {CHART} --reuse-values --set podLabels.revision=third", release.name),
-    ] {
-        require_refusal(&command, "which leaves no quorum").await?;
-    }
+    let reason = "which leaves no quorum";
+    require_refused_rollback(release, reason).await?;
+    let upgrade = format!("upgrade {} {CHART} --reuse-values --set podLabels.revision=third", release.name);
+    require_refusal(&upgrade, reason).await?;
     ensure!(pods().await? == before, "a refused rollout has changed a pod");
     release.upgrade("resize.force=true,podLabels.revision=third").await?;
     release.set("resize.force=false,resize.timeoutSeconds=180").await.map(drop)
@@ -66,9 +64,17 @@ pub(crate) async fn keep_the_quorum(release: &Release) -> Result<()> {
 pub(crate) async fn refuse_rollback_to_smaller_volumes(release: &Release) -> Result<()> {
     run(&format!("kubectl delete statefulset {}-xenon --cascade=orphan", release.name)).await?;
     release.upgrade("persistence.size=30Gi").await?;
-    require_refusal(&format!("rollback {}", release.name), "persistence.size must stay").await?;
+    require_refused_rollback(release, "persistence.size must stay").await?;
     run(&format!("kubectl delete statefulset {}-xenon --cascade=orphan", release.name)).await?;
     release.upgrade("persistence.size=20Gi").await
+}
+
+/// Helm leaves a refused rollback pending, and accepts no upgrade until a rollback to the deployed revision.
+async fn require_refused_rollback(release: &Release, reason: &str) -> Result<()> {
+    let status: Value =
+        serde_json::from_str(&run(&format!("helm status {} --output=json", release.name)).await?)?;
+    require_refusal(&format!("rollback {}", release.name), reason).await?;
+    run(&format!("helm rollback {} {}", release.name, status["version"])).await.map(drop)
 }
 
 async fn require_refusal(helm_command: &str, reason: &str) -> Result<()> {

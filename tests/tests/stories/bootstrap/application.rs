@@ -51,8 +51,8 @@ async fn forms_nothing_from_a_failed_script(nodes: &NewNodes) -> Result<()> {
         let status = cluster.wait_until(3 * HEALS, "the status names the statement", reported).await?.value;
         ensure!(status.cluster.is_none() && !status.mysql.writable, "{status:?}");
     }
-    secrets::check_no_leaks(cluster, &[("the script".to_owned(), "secret-in-a-typo".to_owned())])?;
     fs::remove_file(broken)?;
+    secrets::check_no_leaks(cluster, &[("the script".to_owned(), "secret-in-a-typo".to_owned())])?;
     cluster.kill_node(0)?;
     fs::remove_dir_all(cluster.node(0)?.data())?;
     cluster.start_agent(0).map(drop)
