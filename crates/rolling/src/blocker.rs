@@ -124,7 +124,10 @@ fn node_blocker(
     }
     let Some(replication) = &mysql.replication else { return passing("has no replication source") };
     if !replication.io_running || !replication.sql_running {
-        return passing(&format!("does not replicate: {}", replication.last_error));
+        return match replication.last_error.as_str() {
+            "" => passing("does not replicate"),
+            error => passing(&format!("does not replicate: {error}")),
+        };
     }
     if let Some(lag) = text::lag(status) {
         return passing(&lag);

@@ -3,7 +3,9 @@
 use super::blocker::{self, Settling, Unfit};
 use super::order::Step;
 use super::upgrade::{self, Server};
-use super::{Agents, Answer, Failed, Outcome, SwitchedOver, leader, request_change, status, switch_over};
+use super::{
+    Agents, Answer, Failed, Kind, Outcome, SwitchedOver, leader, request_change, status, switch_over,
+};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{Instant, sleep};
 use xenon_api::{Assignment, Code, NodeStatus, Request, SystemTables};
@@ -240,7 +242,12 @@ impl<'a, A: Agents> Executor<'a, A> {
     /// Ends the maintenance of the restarted node. Also called after an abort.
     pub(super) async fn end_maintenance(&mut self) -> Outcome {
         let Some((node, _)) = self.maintained.take() else { return Ok(()) };
-        request_change(self.agents, &node, Request::Maintenance { until_unix_ms: None }).await
+        request_change(self.agents, &node, Request::Maintenance { until_unix_ms: None }).await.map_err(
+            |failed| match failed.kind {
+                Kind::Silence => failed,
+                _ => failed.hint("if another rolling operation runs, let it finish"),
+            },
+        )
     }
 }
 

@@ -24,7 +24,7 @@ impl Server {
             Ok(_) => Err(Failed::unexpected_response(node)),
             Err(failed) if failed.kind == Kind::Silence => Err(failed),
             Err(failed) => Err(Failed::new(format!("cannot check the server of {node}: {}", failed.what))
-                .hint("see xenoncli status; every agent must be as new as this xenoncli")),
+                .hint("see xenoncli status. That server must run, and its agent must be as new as this xenoncli")),
         }
     }
 

@@ -33,10 +33,11 @@ pub async fn rejected_option(
     let mut command = tokio::process::Command::new(&options.mysqld);
     command.args(files).args(check).stdin(Stdio::null()).env_remove("NOTIFY_SOCKET").kill_on_drop(true);
     let output = tokio::time::timeout(PROGRAM_TIMEOUT, command.output()).await??;
-    if output.status.success() {
+    let log = String::from_utf8_lossy(&output.stderr);
+    // MariaDB exits with 0 after it has rejected an option of a built-in plugin, such as InnoDB.
+    if output.status.success() && !log.contains("[ERROR] Parsing options for plugin") {
         return Ok(None);
     }
-    let log = String::from_utf8_lossy(&output.stderr);
     let error = log.lines().find_map(|line| Some(line.split_once("[ERROR] ")?.1));
     Ok(Some(error.map_or_else(|| output.status.to_string(), without_credentials)))
 }
@@ -90,7 +91,9 @@ mod tests {
         }
         let accepted =
             "[mysqld]\nloose-gone=1\naudit_log_file=a\ninit_connect='DO \"#\"'\nskip-name-resolve\n";
-        for (more, expected) in [("", None), ("gone_too = 3\n", Some(true))] {
+        for (more, expected) in
+            [("", None), ("gone_too = 3\n", Some(true)), ("innodb_buffer_pool_size = gone_too\n", Some(true))]
+        {
             std::fs::write(&options.defaults_file, format!("{accepted}{more}")).unwrap();
             let complaint = rejected_option(&options, &dialect, vec!["audit_log".to_owned()]).await.unwrap();
             assert_eq!(complaint.as_ref().map(|text| text.contains("gone_too")), expected, "{complaint:?}");

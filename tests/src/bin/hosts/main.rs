@@ -36,6 +36,7 @@ enum Step {
     MinorUpgrade,
     MajorUpgrade,
     Replacement,
+    PrimaryReplacement,
     Reboot,
     Removal,
 }
@@ -68,6 +69,7 @@ async fn take(step: Step, cluster: &mut Cluster, workload: &mut Workload) -> Res
         Step::MinorUpgrade => operations::upgrade_minor(cluster).await?,
         Step::MajorUpgrade => operations::upgrade_major(cluster).await?,
         Step::Replacement => operations::replace_host(cluster).await?,
+        Step::PrimaryReplacement => operations::replace_primary(cluster).await?,
         Step::Reboot => operations::reboot(cluster).await?,
         Step::Removal => operations::remove_all(cluster).await?,
     }

@@ -109,18 +109,46 @@ pub(crate) async fn replace_host(cluster: &mut Cluster) -> Result<()> {
     lost.require_clean_shutdowns().await?;
     lost.control("destroy", &[]).await?;
     cluster.hosts[2] = new;
-    cluster.server.provision(new, &new.name(), cluster.release).await?;
-    new.run(&format!("echo {} >cluster.secret", first.run("cat cluster.secret").await?.trim())).await?;
-    if cluster.server == Server::Mysql {
-        new.run("sed -i '1a loose_mysql_native_password = ON' /etc/mysql/my.cnf").await?;
-    }
+    provision_like_the_others(cluster, new).await?;
     new.expect(without_flag, 1, "repeat the command with --replace db3:8801").await?;
     new.interrupt(&replace, "is removed when").await?;
     new.expect(&replace, 0, "the cluster is ready").await?;
     first.expect(without_flag, 0, "the cluster is ready").await?;
     cluster.wait_until_healthy().await?;
     // The new host must be able to take over.
-    first.expect("xenoncli switchover db4 --wait 60", 0, "db4").await.map(drop)
+    first.expect("xenoncli switchover db4 --wait 60", 0, "db4").await?;
+    new.expect(&replace, 0, "db3:8801 is not a member").await.map(drop)
+}
+
+/// Replaces the primary while it runs, with a host that was first set up with the wrong secret.
+pub(crate) async fn replace_primary(cluster: &mut Cluster) -> Result<()> {
+    let old = cluster.hosts[2];
+    let new = if old == Host(3) { Host(4) } else { Host(3) };
+    if cluster.primary_host().await? != old {
+        old.run(&format!("xenoncli switchover {} --wait 60", old.name())).await?;
+    }
+    provision_like_the_others(cluster, new).await?;
+    let replace =
+        format!("xenoncli setup --members db1,db2,{} --replace {} --secret-file", new.name(), old.name());
+    new.expect(&format!("{replace} <(echo 0b7e41c95d2a4f6883e1a9c07d5f2b64)"), 1, "another cluster secret")
+        .await?;
+    new.expect("xenoncli uninstall", 0, "is writable").await?;
+    new.expect(&format!("{replace} cluster.secret"), 0, "the primary in place of").await?;
+    new.run(&format!("{LOCAL_CLIENT} -e 'DO 1'")).await?;
+    old.require_clean_shutdowns().await?;
+    old.control("destroy", &[]).await?;
+    cluster.hosts[2] = new;
+    cluster.wait_until_healthy().await
+}
+
+async fn provision_like_the_others(cluster: &Cluster, new: Host) -> Result<()> {
+    cluster.server.provision(new, &new.name(), cluster.release).await?;
+    let secret = cluster.hosts[0].run("cat cluster.secret").await?;
+    new.run(&format!("echo {} >cluster.secret", secret.trim())).await?;
+    if cluster.server == Server::Mysql {
+        new.run("sed -i '1a loose_mysql_native_password = ON' /etc/mysql/my.cnf").await?;
+    }
+    Ok(())
 }
 
 pub(crate) async fn reboot(cluster: &Cluster) -> Result<()> {

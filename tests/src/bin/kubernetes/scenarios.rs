@@ -135,16 +135,12 @@ impl Test {
         Ok(())
     }
 
-    /// The survivor is first a replica, and then the primary.
+    /// The survivor is a replica. The primary would refuse clients, because its last commits are unconfirmed.
     async fn read_without_primary(&self) -> Result<()> {
         let release = &self.release;
-        for distance in [1, 0] {
-            let survivor = (release.primary().await? + distance) % release.size();
-            services::reads_without_primary(release, survivor).await?;
-            release.wait_until_healthy().await?;
-            self.workload.wait_for_progress(release, SETTLES).await?;
-        }
-        Ok(())
+        let survivor = (release.primary().await? + 1) % release.size();
+        services::reads_without_primary(release, survivor).await?;
+        release.wait_until_healthy().await
     }
 
     async fn suspend(&self) -> Result<()> {

@@ -175,6 +175,8 @@ async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
     owner.take_dir(&server.data_dir, 0o750)?;
     owner.take_dir(Path::new(STATE_DIR), 0o700)?;
     system::extend_apparmor_profile().await?;
+    // An earlier setup may have derived its password from another secret.
+    xenon_host::remove_if_exists(Path::new(local_login::LOCAL_LOGIN))?;
     files.write(owner)
 }
 

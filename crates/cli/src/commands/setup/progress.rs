@@ -28,11 +28,13 @@ pub(super) async fn wait_and_report(config: &Config, arguments: &SetupArguments,
     let limit = Duration::from_secs(arguments.wait.into());
     let deadline = Instant::now() + limit;
     let mut announced = "";
+    let replaced = arguments.replace.as_ref().map(|old| NodeId::new(old.to_string()));
+    let mut has_removed = false;
     loop {
         let answers = session.ask_each(&members, REQUEST_TIMEOUT).await;
         require_same_secret(&session, &answers).await?;
-        let leader = answers.iter().filter_map(Answer::status).find(|status| status.leads());
-        let replaced = arguments.replace.as_ref().map(|old| NodeId::new(old.to_string()));
+        let unlisted = session.ask_each(&unlisted_leaders(&answers), REQUEST_TIMEOUT).await;
+        let leader = answers.iter().chain(&unlisted).filter_map(Answer::status).find(|status| status.leads());
         if let Some(leader) = leader {
             require_no_lost_voter(&session, leader, &members, replaced.as_ref()).await?;
         }
@@ -46,13 +48,19 @@ pub(super) async fn wait_and_report(config: &Config, arguments: &SetupArguments,
                     note(&format!("{old} is removed when this host has the cluster's data"));
                     let goal = Resize { members: Vec::from_iter(members), remove_only: true };
                     resize(&session, &goal, deadline.saturating_duration_since(Instant::now())).await?;
+                    has_removed = true;
                     continue;
                 }
                 awaited = Some("this host to join the cluster");
             }
             _ => {}
         }
-        let Some(awaited) = awaited else { return report(config, &session, &answers, output) };
+        let Some(awaited) = awaited else {
+            if let Some(old) = replaced.filter(|_| !has_removed) {
+                note(&format!("{old} is not a member, so this command has removed nothing"));
+            }
+            return report(config, &session, &answers, output);
+        };
         if std::mem::replace(&mut announced, awaited) != awaited {
             note(&format!("waiting for {awaited}"));
         }
@@ -63,6 +71,13 @@ pub(super) async fn wait_and_report(config: &Config, arguments: &SetupArguments,
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns the leaders that the listed members follow, and that the list lacks, such as the host that is being replaced.
+fn unlisted_leaders(answers: &[Answer]) -> Vec<String> {
+    let leaders = answers.iter().filter_map(|answer| answer.status()?.leader.as_ref());
+    let unlisted = leaders.filter(|leader| answers.iter().all(|answer| answer.id != leader.as_str()));
+    Vec::from_iter(unlisted.map(ToString::to_string).collect::<BTreeSet<_>>())
 }
 
 /// Fails if a voter that the command does not name is silent. Its vote would leave the cluster without a failover.

@@ -27,7 +27,7 @@ const FORMER_CONFIG: &str = "/etc/xenon/xenon.json.uninstalled";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const FORCE_HINT: &str =
-    "see xenoncli status; to go on without the cluster's consent, repeat the command with --force";
+    "see xenoncli status, and repeat the command. If the cluster cannot be repaired, add --force";
 
 /// Arguments of `xenoncli uninstall`.
 #[derive(Debug, clap::Args)]
