@@ -69,8 +69,8 @@ impl Resize {
     /// Returns why a rollout would cost a working cluster its quorum. A StatefulSet replaces its pods from the last one down,
     /// and does not look at the earlier ones.
     pub fn rollout_obstacle(&self, statuses: &[&NodeStatus]) -> Option<String> {
-        let leader = statuses.iter().find(|status| status.leads() && status.takes_writes())?;
-        let voters = leader.members.iter().filter(|member| member.standing == Standing::Voter);
+        let voters =
+            shows_a_primary(statuses)?.members.iter().filter(|member| member.standing == Standing::Voter);
         let voters: Vec<&NodeId> = voters.map(|member| &member.id).collect();
         let spare = voters.len().saturating_sub(1) / 2;
         let is_down = |id: &&NodeId| {
@@ -153,6 +153,15 @@ pub fn voters_max(leader: &NodeStatus) -> usize {
 fn acknowledges(status: &NodeStatus) -> bool {
     let receives = status.mysql.replication.as_ref().is_some_and(|replication| replication.io_running);
     status.state != NodeState::Stopped && status.mysql.alive && (status.leads() || receives)
+}
+
+/// Returns the status of the writable primary, or of a node whose leader has not answered. The caller may merely have an
+/// outdated address of that leader.
+pub fn shows_a_primary<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
+    let is_silent = |node: &NodeId| statuses.iter().all(|status| status.id != *node);
+    statuses.iter().copied().find(|status| {
+        status.leads() && status.takes_writes() || status.leader.as_ref().is_some_and(is_silent)
+    })
 }
 
 fn has_member(status: &NodeStatus, node: &NodeId) -> bool {

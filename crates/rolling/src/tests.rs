@@ -240,4 +240,5 @@ fn a_rollout_waits_unless_it_begins_with_the_broken_node() {
     );
     assert!(obstacle(&cluster(1, stop_server)).is_some_and(|text| text.contains(SECOND)));
     assert!(obstacle(&[there(leader()), there(replica(THIRD))]).is_some());
+    assert!(obstacle(&cluster(1, stop_server)[1..]).is_some(), "the others know the silent primary");
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xenon_api::{NodeStatus, Request};
 use xenon_election::NodeId;
-use xenon_rolling::{Resize, ResizeStep, switch_over};
+use xenon_rolling::{Resize, ResizeStep, shows_a_primary, switch_over};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Delay before and between reports of what the command is waiting for.
@@ -78,7 +78,7 @@ async fn wait_for_spare_vote(session: &Session, goal: &Resize, deadline: Instant
             Err(_) => session.ask_each(&endpoints, REQUEST_TIMEOUT).await,
         };
         let statuses: Vec<&NodeStatus> = answers.iter().filter_map(Answer::status).collect();
-        if statuses.iter().any(|status| status.leads() && status.takes_writes()) {
+        if shows_a_primary(&statuses).is_some() {
             last_writable = Instant::now();
         } else if last_writable.elapsed() < UNCHANGED_TIMEOUT {
             // A failover may be under way.

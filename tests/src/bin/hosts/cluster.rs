@@ -51,7 +51,7 @@ impl Cluster {
 impl Deployment for Cluster {
     /// The clients use the client ports, and the servers themselves once the last agent is gone.
     fn client_addresses(&self) -> Vec<SocketAddr> {
-        let on_all = |port| (1..=4).map(move |number| Host(number).port(port));
+        let on_all = |port| (1..=5).map(move |number| Host(number).port(port));
         on_all(CLIENT_PORT).chain(on_all(MYSQL_PORT)).collect()
     }
 

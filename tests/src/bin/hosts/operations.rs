@@ -123,7 +123,7 @@ pub(crate) async fn replace_host(cluster: &mut Cluster) -> Result<()> {
 /// Replaces the primary while it runs, with a host that was first set up with the wrong secret.
 pub(crate) async fn replace_primary(cluster: &mut Cluster) -> Result<()> {
     let old = cluster.hosts[2];
-    let new = if old == Host(3) { Host(4) } else { Host(3) };
+    let new = Host(5);
     if cluster.primary_host().await? != old {
         old.run(&format!("xenoncli switchover {} --wait 60", old.name())).await?;
     }

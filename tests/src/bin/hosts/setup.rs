@@ -83,7 +83,7 @@ async fn refuses_without_changes(server: Server, setup: &str) -> Result<()> {
         ),
         (setup.replace("db1,", ""), 2, "no member has this host"),
         (setup.replace("db3", "db2"), 2, "listed twice"),
-        (setup.replace("db3", "db5"), 1, "db5 does not resolve"),
+        (setup.replace("db3", "db9"), 1, "db9 does not resolve"),
         (format!("{setup} --replace db3"), 2, "both replaced and listed"),
         (format!("echo short | {from_stdin}"), 2, "fewer than 32 characters"),
         (

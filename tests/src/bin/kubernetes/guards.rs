@@ -39,7 +39,8 @@ pub(crate) async fn refuse_destructive_upgrades(release: &Release, values: &Valu
 /// While the middle pod is down, neither an upgrade nor a rollback may stop the last one.
 pub(crate) async fn keep_the_quorum(release: &Release) -> Result<()> {
     release.set("resize.timeoutSeconds=10").await?;
-    release.upgrade("podLabels.revision=second").await?;
+    // The Job cannot reach a pod that has just restarted until the DNS cache expires, so only the refused revisions are impatient.
+    release.upgrade("podLabels.revision=second,resize.timeoutSeconds=180").await?;
     let pod = release.pod(1);
     release.xenoncli::<Value>(1, "mysql shutdown").await?;
     let has_stopped = async || {
@@ -51,13 +52,16 @@ pub(crate) async fn keep_the_quorum(release: &Release) -> Result<()> {
         run("kubectl get statefulsets,pods --selector=app.kubernetes.io/name=xenon,app.kubernetes.io/component!=resize --output=jsonpath={..uid}{..generation}").await
     };
     let before = pods().await?;
-    let reason = "which leaves no quorum";
+    let reason = &format!("{pod}.shop-xenon-nodes.default.svc.cluster.local:8801 cannot take part");
     require_refused_rollback(release, reason).await?;
-    let upgrade = format!("upgrade {} {CHART} --reuse-values --set podLabels.revision=third", release.name);
+    let upgrade = format!(
+        "upgrade {} {CHART} --reuse-values --set podLabels.revision=third,resize.timeoutSeconds=10",
+        release.name
+    );
     require_refusal(&upgrade, reason).await?;
     ensure!(pods().await? == before, "a refused rollout has changed a pod");
     release.upgrade("resize.force=true,podLabels.revision=third").await?;
-    release.set("resize.force=false,resize.timeoutSeconds=180").await.map(drop)
+    release.set("resize.force=false").await.map(drop)
 }
 
 /// Enlarges the volumes as the manual says, except that local volumes have no size. A rollback must not scale down first.
