@@ -87,7 +87,7 @@ impl Host {
         };
         let kills: Vec<&str> = journal.lines().filter(is_kill).collect();
         ensure!(kills.is_empty(), "mysqld was killed on {}: {kills:#?}", self.name());
-        let log = self.run("find /var/lib/xenon -name mysqld.out -exec cat {} +").await?;
+        let log = self.run("find /var/lib/xenon -name mysqld.out | sort | xargs -r cat").await?;
         let runs: Vec<&str> = log.split("ready for connections").skip(1).collect();
         let (_, ended) = runs.split_last().context("mysqld has no log")?;
         ensure!(
