@@ -125,9 +125,10 @@ impl Server {
             .as_ref()
             .map_or(String::new(), |file| format!("!include {}\n", file.display()));
         let lines: String = options.iter().map(|(name, value)| format!("{name} = {value}\n")).collect();
+        let inherited = super::standalone::inherited_lines(&self.defaults);
         format!(
             "# Xenon starts the server with this file, and adds the recommended options that it does not set.\n\
-             {include}\n[mysqld]\n{lines}"
+             {include}\n[mysqld]\n{inherited}{lines}"
         )
     }
 }

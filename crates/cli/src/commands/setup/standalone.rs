@@ -42,6 +42,16 @@ pub(super) fn require_no_read_only_options() -> Outcome {
         .hint("remove its last five lines, which make the server read-only and switch events off"))
 }
 
+/// Returns the lines that a new node inherits from an earlier one. It needs its own copy, because `install` replaces the file.
+pub(super) fn inherited_lines(defaults: &Defaults) -> String {
+    let text = std::fs::read_to_string(STANDALONE_FILE).unwrap_or_default();
+    let is_in_effect = |line: &&str| {
+        let name = line.split('=').next().unwrap_or_default().trim().replace('-', "_");
+        defaults.has(name.trim_start_matches("loose_"))
+    };
+    text.lines().filter(is_in_effect).flat_map(|line| [line, "\n"]).collect()
+}
+
 /// Writes the options of xenon.cnf and those that the agent has supplied, and makes the distribution's file include them.
 pub(super) fn install(
     server: &MysqldOptions,
