@@ -255,9 +255,12 @@ impl<'a, A: Agents> Executor<'a, A> {
 pub async fn wait_for_interrupted_step(agents: &impl Agents, wait: Duration) {
     let begun = Instant::now();
     let mut announced = String::new();
+    // A server that has restarted needs more time to catch up.
+    let mut has_seen_restart = false;
     while begun.elapsed() < wait {
         let answers = upgrade::without_outdated(agents.cluster().await);
-        let Some(what) = unfinished_step(&answers, begun.elapsed()) else { return };
+        has_seen_restart |= answers.iter().filter_map(Answer::status).any(is_restarting);
+        let Some(what) = unfinished_step(&answers, begun.elapsed(), has_seen_restart) else { return };
         if what != announced {
             agents.note(&format!("waiting: {what}"));
             announced = what;
@@ -266,7 +269,13 @@ pub async fn wait_for_interrupted_step(agents: &impl Agents, wait: Duration) {
     }
 }
 
-fn unfinished_step(answers: &[Answer], waited: Duration) -> Option<String> {
+fn is_restarting(status: &NodeStatus) -> bool {
+    let is_rolled =
+        status.own_maintenance().is_some_and(|window| window.until_unix_ms <= maintenance_end_ms());
+    is_rolled || status.mysqld.running && !status.mysql.alive
+}
+
+fn unfinished_step(answers: &[Answer], waited: Duration, has_seen_restart: bool) -> Option<String> {
     let Some(primary) = leader(answers) else {
         let has_answers = answers.iter().any(|answer| answer.status.is_ok());
         return (has_answers && waited < SWITCHOVER_TIMEOUT).then(|| "there is no primary".to_owned());
@@ -275,8 +284,7 @@ fn unfinished_step(answers: &[Answer], waited: Duration) -> Option<String> {
     if let Some(window) = windows.find(|window| window.until_unix_ms <= maintenance_end_ms()) {
         return Some(format!("{} is in the maintenance of another rolling operation", window.node));
     }
-    let is_starting = |status: &NodeStatus| status.mysqld.running && !status.mysql.alive;
-    let is_patient = waited < MAINTENANCE || answers.iter().filter_map(Answer::status).any(is_starting);
+    let is_patient = waited < MAINTENANCE || has_seen_restart;
     let blocker =
         blocker::first(answers, primary.id.as_str(), Settling::Everybody, &blocker::unfit(answers))?;
     (blocker.transient && is_patient).then_some(blocker.text)

@@ -127,7 +127,8 @@ impl Plan {
     /// Returns the first blocker.
     pub fn check(&self) -> Outcome {
         let Some(blocker) = &self.blocker else { return Ok(()) };
-        Err(Failed::new(format!("not begun: {blocker}")).hint("restore a primary first: xenoncli status"))
+        Err(Failed::new(format!("not begun: {blocker}"))
+            .hint("see xenoncli status, and repeat the command when that is resolved"))
     }
 
     /// Describes the effect on clients, if there is any.
