@@ -20,6 +20,11 @@ const OBSERVATION: Duration = Duration::from_secs(40);
 pub(crate) enum Scenario {
     Application,
     RefusedUpgrades,
+    // An empty pod applies the whole history, so these scenarios run while it is short.
+    VolumeLost,
+    HostLost,
+    Rebuild,
+    Scaling,
     QuorumGuard,
     RefusedRollback,
     ReadsWithoutPrimary,
@@ -31,10 +36,6 @@ pub(crate) enum Scenario {
     PrimaryDeleted,
     AllDeleted,
     AllKilled,
-    VolumeLost,
-    HostLost,
-    Rebuild,
-    Scaling,
     ApiServerDown,
     SecondRelease,
     PreviousChart,
