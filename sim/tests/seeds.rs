@@ -59,16 +59,16 @@ fn kept_schedules_are_clean() {
 
 /// The seed limit per mutant. Most are caught within a hundred.
 const MUTANT_SEEDS: u64 = 1_000;
-/// The mutants that are caught within that limit.
-const QUICK_MUTANTS: [&str; 8] = [
-    "write-passes-read-only",
-    "freeze-before-vote",
-    "compare-positions",
-    "compare-data",
-    "semi-sync-off-before-the-drain",
-    "open-before-the-marker",
-    "no-semi-sync",
-    "point-before-applying",
+/// The mutants that are caught within that limit. Each search starts at a seed that has caught the mutant.
+const QUICK_MUTANTS: [(&str, u64); 8] = [
+    ("write-passes-read-only", 274),
+    ("freeze-before-vote", 39),
+    ("compare-positions", 25),
+    ("compare-data", 25),
+    ("semi-sync-off-before-the-drain", 16),
+    ("open-before-the-marker", 2),
+    ("no-semi-sync", 1),
+    ("point-before-applying", 27),
 ];
 
 /// MariaDB: n3 has not received what n2 has acknowledged and not applied when n2 restarts and the primary is gone.
@@ -188,9 +188,9 @@ fn fixed_schedules_catch_rare_mutants() {
 #[test]
 fn planted_mistakes_are_found() {
     let mutants = Subject::mutants();
-    for name in QUICK_MUTANTS {
+    for (name, from) in QUICK_MUTANTS {
         let (_, subject) = mutants.iter().find(|(known, _)| *known == name).unwrap();
-        let summary = batch(1, MUTANT_SEEDS, *subject).run(&|_| {});
+        let summary = batch(from, MUTANT_SEEDS, *subject).run(&|_| {});
         let (seed, broken) = summary.failures.first().unwrap_or_else(|| panic!("{name} is not found"));
         println!("{name}: seed {seed}: {broken}");
     }

@@ -91,9 +91,11 @@ mod tests {
         }
         let accepted =
             "[mysqld]\nloose-gone=1\naudit_log_file=a\ninit_connect='DO \"#\"'\nskip-name-resolve\n";
-        for (more, expected) in
-            [("", None), ("gone_too = 3\n", Some(true)), ("innodb_buffer_pool_size = gone_too\n", Some(true))]
-        {
+        for (more, expected) in [
+            ("", None),
+            ("gone_too = 3\n", Some(true)),
+            ("innodb_buffer_pool_size = is_gone_too\n", Some(true)),
+        ] {
             std::fs::write(&options.defaults_file, format!("{accepted}{more}")).unwrap();
             let complaint = rejected_option(&options, &dialect, vec!["audit_log".to_owned()]).await.unwrap();
             assert_eq!(complaint.as_ref().map(|text| text.contains("gone_too")), expected, "{complaint:?}");
