@@ -1,4 +1,4 @@
-//! What the users of a database chart expect: their first data, the server's log, and reads during an outage.
+//! Checks the application's first data, the server's log, and reads during an outage.
 
 use crate::command::run;
 use crate::release::{Release, SETTLES, secret_value};
