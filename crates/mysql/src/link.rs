@@ -28,6 +28,8 @@ const SESSION: &str = "SET NAMES utf8mb4; \
 const NO_LIMIT: &str = "max_execution_time = 0";
 const NO_LIMIT_MARIADB: &str = "max_statement_time = 0";
 
+const QUIT_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Largest answer that is read, bytes; sets of GTIDs are the only large ones.
 const MAX_PACKET_BYTES: usize = 1 << 30;
 
@@ -247,11 +249,13 @@ impl Link {
         let _ = timeout_at(until, conn.disconnect()).await;
     }
 
-    /// Closes an idle connection.
+    /// Ends the session of an idle connection in the background.
     pub(crate) fn close(&mut self) {
-        if let Some(conn) = self.conn.take() {
-            self.abandoned.closed(self.opened);
-            drop(conn);
+        let Some(conn) = self.conn.take() else { return };
+        self.abandoned.closed(self.opened);
+        // The driver sends no `COM_QUIT` for a dropped connection.
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn(async move { timeout_at(until(QUIT_TIMEOUT), conn.disconnect()).await });
         }
     }
 

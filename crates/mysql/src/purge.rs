@@ -5,6 +5,7 @@
 //! blocks that statement during semi-sync waits, so its files are read from disk unless they are encrypted.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
@@ -46,10 +47,13 @@ impl MysqlClient {
     ///
     /// A retention period that the operator has set is honored, because backups may need those files. On servers
     /// without `binlog_expire_logs_auto_purge`, disabling expiry clears that period, so `configured_age_s` applies.
+    ///
+    /// Once `is_stopped` is set, the call purges no further files.
     pub async fn purge_binlogs(
         &self,
         within: Option<&GtidSet>,
         configured_age_s: u64,
+        is_stopped: &AtomicBool,
         deadline: Duration,
     ) -> Result<Purged, SqlError> {
         let until = until(deadline);
@@ -65,6 +69,9 @@ impl MysqlClient {
             let (found, young) = count_expired(&mut link, candidates, configured, until).await?;
             purged.young = young;
             for to in steps(found.min(FILES_PER_CALL)) {
+                if is_stopped.load(Ordering::Relaxed) {
+                    break;
+                }
                 let Some(file) = files.get(to) else { break };
                 let sql = format!("PURGE BINARY LOGS TO {}", quoted(&file.name));
                 link.run(WHAT, sql, until).await?;

@@ -198,7 +198,7 @@ async fn server_mariadb_answers_while_a_commit_waits() {
     assert!(
         one.mysql_client.databases(10, SOON).await.is_ok() && one.mysql_client.tables(10, SOON).await.is_ok()
     );
-    let purged = one.mysql_client.purge_binlogs(None, 0, SOON).await.unwrap();
+    let purged = one.mysql_client.purge_binlogs(None, 0, &false.into(), SOON).await.unwrap();
     assert_eq!((purged.files, purged.files_left), (0, 2), "{purged:?}");
     waiting.iter().for_each(tokio::task::JoinHandle::abort);
 }
@@ -279,17 +279,20 @@ async fn server_mariadb_purges_only_allowed_files() {
     let files = column(&one, "SHOW BINARY LOGS").await;
     assert_eq!(files.len(), 7, "{files:?}");
     let within = |last: u64| set_of(&format!("0-69-{last}")).unwrap();
-    let none = one.mysql_client.purge_binlogs(None, 0, LONG).await.unwrap();
+    let none = one.mysql_client.purge_binlogs(None, 0, &false.into(), LONG).await.unwrap();
     assert!(none.stopped_expiry && none.files == 0 && none.files_left == 7 && none.first_left == files[0]);
     assert_eq!(column(&one, "SELECT @@GLOBAL.binlog_expire_logs_seconds").await, ["0"]);
-    assert!(!one.mysql_client.purge_binlogs(None, 0, LONG).await.unwrap().stopped_expiry, "once");
+    assert!(
+        !one.mysql_client.purge_binlogs(None, 0, &false.into(), LONG).await.unwrap().stopped_expiry,
+        "once"
+    );
 
     let age_s = one.options.binlog_age_s();
-    let young = one.mysql_client.purge_binlogs(Some(&within(3)), age_s, LONG).await.unwrap();
+    let young = one.mysql_client.purge_binlogs(Some(&within(3)), age_s, &false.into(), LONG).await.unwrap();
     assert_eq!((young.files, young.young), (0, Some(3600)));
 
     // File n holds transaction n, and the last one none.
-    let three = one.mysql_client.purge_binlogs(Some(&within(3)), 0, LONG).await.unwrap();
+    let three = one.mysql_client.purge_binlogs(Some(&within(3)), 0, &false.into(), LONG).await.unwrap();
     assert_eq!(
         (three.files, three.files_left, three.first_left.as_str()),
         (3, 4, files[3].as_str()),
@@ -298,8 +301,11 @@ async fn server_mariadb_purges_only_allowed_files() {
     assert!(three.bytes > 0 && three.bytes_left > 0);
     assert!(three.blocked.unwrap().contains_set(&within(4).subtract(&within(3))));
     assert_eq!(column(&one, "SHOW BINARY LOGS").await, files[3..]);
-    assert_eq!(one.mysql_client.purge_binlogs(Some(&within(3)), 0, LONG).await.unwrap().files, 0);
-    let rest = one.mysql_client.purge_binlogs(Some(&within(1000)), 0, LONG).await.unwrap();
+    assert_eq!(
+        one.mysql_client.purge_binlogs(Some(&within(3)), 0, &false.into(), LONG).await.unwrap().files,
+        0
+    );
+    let rest = one.mysql_client.purge_binlogs(Some(&within(1000)), 0, &false.into(), LONG).await.unwrap();
     assert_eq!((rest.files, rest.files_left, rest.blocked), (2, 2, None));
 }
 
@@ -332,4 +338,23 @@ async fn closed_primary_runs_no_events() {
     assert_eq!(server.mysql_client.server_activity(LONG).await.unwrap().scheduler, "ON", "for the successor");
     control.open_for_writes(LONG).await.unwrap();
     assert_eq!(scheduler().await, "ON");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn temporary_connections_are_not_logged_as_aborted() {
+    const ABORTED: &str =
+        "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'ABORTED_CLIENTS'";
+    let one = open(97, "").await;
+    // The helpers' own connections end without COM_QUIT, so one session does all the reading.
+    let mut reader = one.client().await;
+    let others = "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND COMMAND IN ('Sleep', 'Query')";
+    let sessions: Vec<u64> = reader.query(others).await.unwrap();
+    let before: u64 = reader.query_first(ABORTED).await.unwrap().unwrap();
+    let calls = 20;
+    for _ in 0..calls {
+        one.mysql_client.query_once("asking", |_| "SELECT 1".to_owned(), LONG).await.unwrap();
+    }
+    let after: u64 = reader.query_first(ABORTED).await.unwrap().unwrap();
+    let aborted = usize::try_from(after - before).unwrap();
+    assert!(aborted <= sessions.len() + 1, "{aborted} of {calls} connections were aborted");
 }

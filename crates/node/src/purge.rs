@@ -5,7 +5,7 @@
 
 use crate::archive::Archive;
 use crate::clock::millis;
-use crate::{Action, Context, Out, backup_hold};
+use crate::{Action, Caller, Context, Out, backup_hold};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use xenon_api::{Code, EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Warning};
@@ -23,6 +23,9 @@ const FIRST_ROUND_DELAY: Duration = Duration::from_secs(5);
 /// The longest interval between rounds while disk space is low or a warning is shown, which only a round can end.
 const SHORT_INTERVAL: Duration = Duration::from_secs(20);
 
+const SWITCHED_OFF: &str =
+    "no binlogs are purged on this node until it is enabled again or the agent restarts: watch its disk";
+
 pub(crate) struct Purge {
     /// The config lets the agent purge binlogs.
     configured: bool,
@@ -31,6 +34,8 @@ pub(crate) struct Purge {
     interval: Duration,
     next: Instant,
     running: bool,
+    /// Exists while the server may be deleting files, and holds the callers who have switched purging off since.
+    deleting: Option<Vec<Caller>>,
     watch: PurgeWatch,
     backup: BackupHold,
     status: PurgeStatus,
@@ -53,6 +58,7 @@ impl Purge {
             interval,
             next: now + interval.min(FIRST_ROUND_DELAY),
             running: false,
+            deleting: None,
             watch: PurgeWatch::new(raft.purge_binlog_interval_ms, raft.purge_binlog_wait_ms),
             backup: backup_hold.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default(),
             status: PurgeStatus::default(),
@@ -173,6 +179,7 @@ impl Purge {
             }
         };
         self.current = (server.binlog_file.clone(), server.binlog_position);
+        self.deleting = within.is_some().then(Vec::new);
         out.act(Action::Purge { within });
     }
 
@@ -197,6 +204,9 @@ impl Purge {
     /// The server has ended a round of purging.
     pub(crate) fn on_purged(&mut self, now_ms: u64, out: &mut Out, result: Result<Purged, SqlError>) {
         self.running = false;
+        for caller in self.deleting.take().unwrap_or_default() {
+            out.answer(caller, Reply::done(SWITCHED_OFF));
+        }
         let purged = match result {
             Ok(purged) => purged,
             Err(error) => {
@@ -253,24 +263,29 @@ impl Purge {
         status.purged_files += purged.files;
     }
 
-    /// `raft enablepurgebinlog` and `disablepurgebinlog`.
-    pub(crate) fn set(&mut self, now: Instant, on: bool) -> Reply {
+    /// `raft enablepurgebinlog` and `disablepurgebinlog`. No file is deleted after the answer to the latter.
+    pub(crate) fn set(&mut self, now: Instant, out: &mut Out, on: bool, caller: Caller) {
         if on && !self.configured {
-            return Reply::refused(
+            let refusal = Reply::refused(
                 "the config of this node disables purging (raft.purge-binlog-disabled, or a witness)",
                 "take raft.purge-binlog-disabled out of its xenon.json and restart the agent",
             );
+            return out.answer(caller, refusal);
         }
         self.on = on;
+        if !on && let Some(callers) = &mut self.deleting {
+            callers.push(caller);
+            return out.act(Action::StopPurge);
+        }
         let message = if on {
             self.next = now;
             "binlogs are purged on this node as soon as no member can need them"
         } else if self.configured {
-            "no binlogs are purged on this node until it is enabled again or the agent restarts: watch its disk"
+            SWITCHED_OFF
         } else {
             "this node's configuration already disables binlog purging"
         };
-        Reply::done(message)
+        out.answer(caller, Reply::done(message));
     }
 }
 
@@ -311,5 +326,18 @@ mod tests {
         purge.current = ("binlog.2".to_owned(), 400);
         assert_eq!(bytes(&purge, "binlog.2", 900), 1_500);
         assert_eq!(bytes(&purge, "binlog.3", 50), 1_050);
+    }
+
+    #[test]
+    fn switching_off_is_confirmed_only_after_the_running_purge() {
+        let now = Instant::now();
+        let mut out = Out::new(now, 0);
+        let mut purge = Purge::new(now, &Config::default(), None);
+        purge.deleting = Some(Vec::new());
+        purge.set(now, &mut out, false, Caller(7));
+        assert!(matches!(out.next_action(), Some(Action::StopPurge)));
+        assert!(out.next_action().is_none());
+        purge.on_purged(0, &mut out, Ok(Purged::default()));
+        assert!(matches!(out.next_action(), Some(Action::Answer { caller: Caller(7), .. })));
     }
 }

@@ -119,6 +119,8 @@ impl World {
                 self.send_input(at, 5 * MS, Input::PurgeAnswers(answers));
             }
             Action::Purge { within } => self.purge(at, within.as_ref()),
+            // A simulated purge has only one step.
+            Action::StopPurge => {}
             Action::SurveyMembers(request) => {
                 self.start_procedure(at, |host| async move {
                     xenon_node::survey(&host, request, async { Ok(()) }).await

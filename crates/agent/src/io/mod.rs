@@ -40,6 +40,7 @@ use process::Process;
 use rebuild::Rebuild;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -68,6 +69,8 @@ pub(crate) struct Io {
     links: BTreeMap<NodeId, (Link, Instant)>,
     operation: Option<AbortHandle>,
     drain: Option<AbortHandle>,
+    /// Ends the current purge after its running statement.
+    is_purge_stopped: Arc<AtomicBool>,
     disks: Disks,
     hook: Option<hooks::Running>,
     fencer: Fencer,
@@ -96,6 +99,7 @@ impl Io {
             links: BTreeMap::new(),
             operation: None,
             drain: None,
+            is_purge_stopped: Arc::default(),
             disks: Disks::default(),
             hook: None,
             fencer: Fencer::default(),
@@ -210,7 +214,11 @@ impl Io {
                 tokio::spawn(agents::ask_survivors(context, others, question));
             }
             Action::PollForPurge(config) => drop(tokio::spawn(agents::ask_for_purge(context, config))),
-            Action::Purge { within } => drop(tokio::spawn(questions::purge(context, within))),
+            Action::Purge { within } => {
+                self.is_purge_stopped = Arc::default();
+                tokio::spawn(questions::purge(context, within, Arc::clone(&self.is_purge_stopped)));
+            }
+            Action::StopPurge => self.is_purge_stopped.store(true, Ordering::Relaxed),
             Action::SurveyMembers(request) => drop(tokio::spawn(host::survey(context, request))),
             Action::InspectNewcomers { newcomers, known } => {
                 tokio::spawn(host::inspect(context, newcomers, known));

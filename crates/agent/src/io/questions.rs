@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::has_shut_down;
@@ -102,14 +103,14 @@ fn runs_as_root(pid: i32) -> bool {
     std::fs::metadata(format!("/proc/{pid}")).is_ok_and(|meta| meta.uid() == 0)
 }
 
-pub(super) async fn purge(context: Arc<Context>, within: Option<GtidSet>) {
+pub(super) async fn purge(context: Arc<Context>, within: Option<GtidSet>, is_stopped: Arc<AtomicBool>) {
     let options = context.mysqld_options(None);
     let age_s =
         tokio::time::timeout(PURGE_TIMEOUT, tokio::task::spawn_blocking(move || options.binlog_age_s()))
             .await;
     // If the option file cannot be read in time, no binlog counts as old enough.
     let age_s = age_s.ok().and_then(Result::ok).unwrap_or(u64::MAX);
-    let result = context.mysql_client.purge_binlogs(within.as_ref(), age_s, PURGE_TIMEOUT).await;
+    let result = context.mysql_client.purge_binlogs(within.as_ref(), age_s, &is_stopped, PURGE_TIMEOUT).await;
     context.report(Input::Purged(Box::new(result))).await;
 }
 

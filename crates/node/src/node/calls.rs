@@ -140,7 +140,7 @@ impl Node {
             Request::ExtendArchive { history, archived, committed } => {
                 self.archive.supply(cx, out, history, archived, *committed)
             }
-            Request::PurgeBinlog { on } => self.purge.set(self.now, on),
+            Request::PurgeBinlog { on } => return self.purge.set(self.now, out, on, reply),
             Request::SetRejoin { rejoin } => {
                 return self.ask_core(Ask::Rejoin(rejoin), ReplyTo::Caller(reply));
             }

@@ -319,6 +319,8 @@ pub enum Action {
         /// The GTIDs that may be purged. With `None`, only the server's own expiry is disabled.
         within: Option<GtidSet>,
     },
+    /// End the running [`Action::Purge`] early. It still reports its result.
+    StopPurge,
     /// C7: ask the nodes of `raft.members` whether a cluster exists.
     SurveyMembers(crate::SurveyRequest),
     /// Inspect nodes that are to join or form a cluster.
