@@ -187,7 +187,9 @@ impl Server {
                 matches!(step, Step::CloseWrites | Step::KillMysqld | Step::SemiSyncSourceOn { .. })
             };
             let steps = plan(&self.planned_role(cx), &self.seen(cx)).steps;
-            self.local.view_withheld = steps.iter().any(|planned| is_pending(&planned.step));
+            // S3.21: the core must end this leadership before the server is promoted again.
+            let must_resign = matches!(self.local.role, DesiredRole::Primary { .. }) && self.has_shrunk();
+            self.local.view_withheld = !must_resign && steps.iter().any(|planned| is_pending(&planned.step));
         }
         promoted
     }
