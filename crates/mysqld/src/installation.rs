@@ -76,16 +76,32 @@ pub async fn upgrade_system_tables(
         output.map_err(|error| io::Error::other(format!("cannot run {}: {error}", program.display())))?;
     let printed = [output.stderr, output.stdout].concat();
     // The tool can exit with 0 after failed statements.
-    match String::from_utf8_lossy(&printed).lines().find(|line| line.contains("ERROR")) {
+    match String::from_utf8_lossy(&printed).lines().find(|line| is_error(line)) {
         Some(error) => Err(io::Error::other(without_credentials(error))),
         None if !output.status.success() => Err(io::Error::other(format!("it ended with {}", output.status))),
         None => tokio::fs::remove_file(marker).await,
     }
 }
 
+/// The tool also prints the names of all databases and tables, which may contain the word.
+fn is_error(line: &str) -> bool {
+    ["ERROR ", "ERROR:", "FATAL ERROR:"].iter().any(|prefix| line.starts_with(prefix))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_is_no_error() {
+        assert!(is_error(
+            "ERROR 1290 (HY000) at line 31: The MariaDB server is running with the --read-only option"
+        ));
+        assert!(is_error("FATAL ERROR: Upgrade failed"));
+        for name in ["shop.ERROR_LOG                                     OK", "ERRORS", "ERROR.t    OK"] {
+            assert!(!is_error(name), "{name}");
+        }
+    }
 
     #[test]
     fn only_replaced_code_counts() {
