@@ -23,6 +23,9 @@ pub struct NodeStatus {
     /// The cluster's short name in this node's configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_name: Option<String>,
+    /// The zone in this node's configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
     /// The node's role in elections.
     pub state: NodeState,
     /// Raft term.

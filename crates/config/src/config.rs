@@ -24,6 +24,8 @@ section! {
         "name" name: Option<String> = None,
         /// A short name for the cluster, such as `shop`, the same on every node.
         "cluster-name" cluster_name: Option<String> = None,
+        /// The availability zone, room or rack of this host. Status warns if the loss of one zone would stop writes.
+        "zone" zone: Option<String> = None,
         /// Serve the HTTP API at `peer-address`.
         "enable-apis" enable_apis: bool = false,
         /// Where the HTTP API listens: `host:port`, or `:port` for every address of the host.

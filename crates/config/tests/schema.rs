@@ -104,6 +104,7 @@ server.endpoint=127.0.0.1:8080
 server.bind-address=
 server.name=
 server.cluster-name=
+server.zone=
 server.enable-apis=false
 server.peer-address=:6060
 server.api-tokens-file=

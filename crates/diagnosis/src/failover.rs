@@ -172,9 +172,15 @@ fn blocker(primary: &NodeStatus, standbys: &[Standby]) -> Option<String> {
             unable(Ability::Vote)
         ));
     }
-    let servers = voters(primary).filter(|it| !it.witness).count();
-    let needed = majority.min(servers.saturating_sub(1));
-    (servers > 2 && able(Ability::Acknowledge).count() < needed).then(|| {
+    let needed = servers_needed(primary);
+    (able(Ability::Acknowledge).count() < needed).then(|| {
         format!("commits need {needed} servers without the primary ({})", unable(Ability::Acknowledge))
     })
+}
+
+/// Returns the number of voting servers that a commit needs, its primary included. One of two servers continues alone (C5).
+pub(crate) fn servers_needed(status: &NodeStatus) -> usize {
+    let majority = voters(status).count() / 2 + 1;
+    let servers = voters(status).filter(|it| !it.witness).count();
+    if servers > 2 { majority.min(servers - 1) } else { 1 }
 }

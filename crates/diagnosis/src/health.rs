@@ -63,6 +63,7 @@ impl Cluster<'_> {
             }
         }
         findings.extend(self.repeated_failures());
+        findings.extend(self.zones());
         let (failover, explained) = self.failover();
         findings.extend(explained);
         let findings = merged(findings);

@@ -13,6 +13,7 @@ mod node;
 mod state;
 mod symptom;
 pub mod text;
+mod zones;
 
 pub use cluster::{Cluster, Node, Silence};
 pub use failover::Failover;

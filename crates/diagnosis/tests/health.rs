@@ -63,6 +63,50 @@ fn counts_candidates_votes_and_acknowledgements() {
 }
 
 #[test]
+fn warns_of_each_zone_whose_loss_would_stop_writes() {
+    // One letter is the zone of each node, in upper case for a witness. A dash is a node without a zone.
+    let table = [
+        ("---", "", 0),
+        ("a", "", 0),
+        ("abc", "", 0),
+        ("abC", "", 0),
+        ("aabbc", "", 0),
+        ("aaa", "a", 0),
+        ("abb", "b", 0),
+        ("ab", "ab", 0),
+        ("aabb", "ab", 0),
+        ("aaabc", "a", 0),
+        ("aabbC", "ab", 0),
+        ("ab-", "", 1),
+        ("aa-", "a", 1),
+    ];
+    for (layout, indispensable, missing) in table {
+        let mut statuses = cluster(layout.len());
+        for (at, letter) in layout.chars().enumerate().filter(|(_, letter)| *letter != '-') {
+            statuses[at].zone = Some(letter.to_ascii_lowercase().to_string());
+            statuses[0].members[at].witness = letter.is_uppercase();
+        }
+        let health = health(&statuses);
+        let with = |code| health.findings.iter().filter(move |finding| finding.code == code);
+        let zones: String = with(Code::ZoneIndispensable).map(|finding| finding.subject.as_str()).collect();
+        assert_eq!(zones, indispensable, "{layout}");
+        assert_eq!(with(Code::ZoneMissing).count(), missing, "{layout}");
+        assert_eq!(health.ok, indispensable.is_empty() && missing == 0, "{layout}: {health:?}");
+    }
+}
+
+#[test]
+fn an_idle_node_does_not_count_for_its_zone() {
+    let mut statuses = cluster(4);
+    for (status, zone) in statuses.iter_mut().zip(["a", "b", "c", "a"]) {
+        status.zone = Some(zone.to_owned());
+    }
+    assert!(codes(&health(&statuses)).contains(&Code::ZoneIndispensable));
+    statuses[0].members[3].standing = serde_json::from_value(json!("idle")).unwrap();
+    assert!(!codes(&health(&statuses)).contains(&Code::ZoneIndispensable));
+}
+
+#[test]
 fn replicas_with_priority_zero_do_not_take_over() {
     let mut statuses = cluster(3);
     statuses[0].members[1].priority = 0;

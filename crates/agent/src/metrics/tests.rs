@@ -46,6 +46,7 @@ pub(crate) fn full() -> AgentMetrics {
         id: id.clone(),
         name: Some("db1".to_owned()),
         cluster_name: Some("shop".to_owned()),
+        zone: None,
         service_address: Vec::new(),
         state: NodeState::Leader,
         view_id: 7,

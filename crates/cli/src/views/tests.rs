@@ -25,6 +25,7 @@ pub(crate) fn primary() -> NodeStatus {
         id: NodeId::from("10.0.0.1:8801"),
         name: None,
         cluster_name: None,
+        zone: None,
         state: NodeState::Leader,
         view_id: 5,
         epoch_id: 2,

@@ -27,6 +27,7 @@ impl Node {
             id: self.core.id().clone(),
             name: self.config.server.name.clone(),
             cluster_name: self.config.server.cluster_name.clone(),
+            zone: self.config.server.zone.clone(),
             state: self.core.state().into(),
             view_id: record.term,
             epoch_id: config.map_or(0, |config| config.id.version),

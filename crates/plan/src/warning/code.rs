@@ -61,6 +61,10 @@ codes! {
     CrashLoop "crash-loop" Critical;
     /// Primaries have failed several times in the last minutes.
     PrimariesFailing "primaries-failing" Warning;
+    /// The loss of one zone would stop writes.
+    ZoneIndispensable "zone-indispensable" Warning;
+    /// A voter has no zone, although another has one.
+    ZoneMissing "zone-missing" Warning;
     /// The agent cannot connect or log in to mysqld.
     AgentLockedOut "agent-locked-out" Critical;
     /// mysqld answers probes, but the agent's status queries fail.

@@ -323,6 +323,7 @@ fn fresh(id: &NodeId) -> NodeStatus {
         id: id.clone(),
         name: None,
         cluster_name: None,
+        zone: None,
         state: NodeState::Follower,
         view_id: 0,
         epoch_id: 0,
