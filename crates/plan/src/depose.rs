@@ -151,6 +151,9 @@ pub(crate) fn plan_suspended(reason: &str, seen: &Seen, plan: &mut Plan) {
         if seen.sessions != OldSessions::Gone {
             plan.push(Step::KillSessions, format!("clients must look for the new primary: {reason}"));
         }
+        if seen.reads_without_primary && server.offline_mode && seen.offline_is_ours {
+            plan.push(Step::GoOnline, "the server is read-only, so clients may read from it");
+        }
         return;
     }
     if seen.drain_timed_out {

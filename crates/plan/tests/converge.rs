@@ -89,13 +89,21 @@ fn any_seen() -> impl Strategy<Value = Seen> {
     let address =
         prop_oneof![Just(Address::Here), Just(Address::Away), Just(Address::Unknown), Just(Address::Moving)];
     let variables = prop_oneof![Just(None), Just(Some(Variables::Primary)), Just(Some(Variables::Replica))];
-    (any_server(), health, address, variables, any::<[bool; 6]>()).prop_map(
+    (any_server(), health, address, variables, any::<[bool; 7]>()).prop_map(
         |(
             server,
             health,
             address,
             variables,
-            [account_checked, sessions_killed, drain_timed_out, retry_due, offline_mode, offline_is_ours],
+            [
+                account_checked,
+                sessions_killed,
+                drain_timed_out,
+                retry_due,
+                offline_mode,
+                offline_is_ours,
+                reads_without_primary,
+            ],
         )| Seen {
             health,
             address,
@@ -106,6 +114,7 @@ fn any_seen() -> impl Strategy<Value = Seen> {
             drain_timed_out,
             retry_due,
             offline_is_ours,
+            reads_without_primary,
             ..seen(ServerState { offline_mode, ..server })
         },
     )

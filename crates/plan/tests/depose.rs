@@ -173,6 +173,23 @@ fn d4_a_suspended_leader_is_closed_like_a_deposed_one_but_not_killed() {
 }
 
 #[test]
+fn d4_a_suspended_leader_may_be_read_only_after_its_commits_have_drained() {
+    let suspended = DesiredRole::Suspended { reason: "no majority".to_owned() };
+    for (reads_without_primary, is_closed, is_admitted) in
+        [(true, true, true), (true, false, false), (false, true, false)]
+    {
+        let mut seen = open_primary();
+        seen.reads_without_primary = reads_without_primary;
+        seen.offline_is_ours = true;
+        seen.drain_timed_out = !is_closed;
+        server_of(&mut seen).offline_mode = true;
+        server_of(&mut seen).super_read_only = is_closed;
+        let steps = names(&suspended, &seen);
+        assert_eq!(steps.iter().any(|step| *step == "go-online"), is_admitted, "{steps:?}");
+    }
+}
+
+#[test]
 fn d4_a_server_that_was_sent_offline_comes_back_once_it_is_closed() {
     let mut seen = replica_of("new");
     server_of(&mut seen).offline_mode = true;

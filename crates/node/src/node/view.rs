@@ -217,7 +217,9 @@ impl Node {
 
     /// Returns whether `client.read-without-primary` applies: the node was ready, and has applied what it has received.
     pub(super) fn reads_without_primary(&self) -> bool {
-        let is_readable = |server: &ServerState| !server.offline_mode && server.unapplied().is_empty();
+        let is_readable = |server: &ServerState| {
+            !server.is_writable() && !server.offline_mode && server.unapplied().is_empty()
+        };
         self.config.client.read_without_primary
             && self.core.leader().is_none()
             && self.readiness.verdict().is_ok()

@@ -67,7 +67,7 @@ impl Reports {
             }
             Note::Suspended { term, why } => {
                 self.record_suspension(cx, out, &why);
-                let until = "no client is served until a majority answers again";
+                let until = "no client can write until a majority answers again";
                 (Kind::Warning, format!("lease lost in term {term}: {why}; {until}"))
             }
             Note::SteppedDown { term, why } => {

@@ -70,6 +70,7 @@ impl Server {
             clients_first: local.clients_first.is_some_and(|until| until > now),
             drain_timed_out: local.cannot_be_closed(now),
             offline_is_ours: local.offline_is_ours,
+            reads_without_primary: cx.config.client.read_without_primary,
             harmless_elsewhere: cx.core.harmless_elsewhere(),
             harmless_here: self.harmless_here(cx),
             binlog_reset: self.binlog_reset(cx),

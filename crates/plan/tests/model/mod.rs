@@ -317,7 +317,9 @@ impl World {
             }
             Step::GoOnline => {
                 let leads = matches!(role, DesiredRole::Primary { .. });
-                if matches!(role, DesiredRole::Suspended { .. }) || !self.seen.offline_is_ours && !leads {
+                let may_be_read = self.seen.reads_without_primary && server.super_read_only;
+                let is_isolated = matches!(role, DesiredRole::Suspended { .. });
+                if is_isolated && !may_be_read || !self.seen.offline_is_ours && !leads {
                     self.broken("D4: clients are let in where they must not be");
                 }
                 server.offline_mode = false;

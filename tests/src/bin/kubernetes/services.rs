@@ -38,6 +38,10 @@ pub(crate) async fn reads_without_primary(release: &Release, survivor: usize) ->
     }
     stopped.iter().try_for_each(|process| process.signal(Signal::STOP))?;
     let read = async || {
+        // A primary ends all sessions when it closes.
+        let is_closed: bool =
+            release.admin(survivor).await?.row("SELECT @@read_only", STATEMENT_TIMEOUT).await?;
+        ensure!(is_closed, "the survivor is still writable");
         let mut sql = Sql::connect_to(release.read_service, &release.administrator).await?;
         let host: String = sql.row("SELECT @@hostname FROM bank.accounts LIMIT 1", STATEMENT_TIMEOUT).await?;
         ensure!(host == release.pod(survivor), "{host} has answered");
