@@ -327,6 +327,10 @@ fn bad_values_are_refused() {
         (json!({"config": {"mysql": {"passwd": "x"}}}), "manages mysql.passwd-file"),
         (json!({"application": {"user": "app", "existingSecret": "app"}}), "needs application.database"),
         (json!({"application": {"database": "shop", "user": "app"}}), "set application.existingSecret"),
+        (
+            json!({"application": {"database": "shop", "user": "admin", "existingSecret": "app"}}),
+            "cannot be admin",
+        ),
         (json!({"application": {"initSql": "DO 1", "initSqlConfigMap": "sql"}}), "only one of"),
         (json!({"antiAffinity": "hard"}), "antiAffinity"),
         (json!({"persistence": {"size": "10GB"}}), "size"),

@@ -18,6 +18,17 @@
 {{- ceil $bytes | int64 -}}
 {{- end -}}
 
+{{/* One spelling for equal sizes, which the values schema accepts. */}}
+{{- define "xenon.size" -}}
+{{- $size := . -}}
+{{- $bytes := include "xenon.bytes" . | int64 -}}
+{{- range list "M" "G" "T" "P" "Mi" "Gi" "Ti" "Pi" -}}
+  {{- $unit := include "xenon.bytes" (print 1 .) | int64 -}}
+  {{- if eq (mod $bytes $unit) 0 }}{{ $size = print (div $bytes $unit) . }}{{ end -}}
+{{- end -}}
+{{- $size -}}
+{{- end -}}
+
 {{/* Other endpoints would be other nodes: Helm would delete the running pods, or they would no longer find each other. */}}
 {{- define "xenon.requireSameEndpoints" -}}
 {{- $suffix := include "xenon.endpointSuffix" . -}}
@@ -48,11 +59,22 @@
 {{- end -}}
 {{- end -}}
 
+{{/* The resize Job needs running pods to change the membership. */}}
+{{- define "xenon.requireSameMembersWhileSuspended" -}}
+{{- $name := include "xenon.name" . -}}
+{{- $pods := dig "spec" "replicas" 1 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) | int -}}
+{{- $members := dig "data" "members" "" (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-members" $name)) -}}
+{{- $count := splitList "," $members | len -}}
+{{- if and (eq $pods 0) $members (ne $count (int .Values.replicas)) -}}
+  {{- fail (printf "replicas must stay %d while the cluster is suspended: upgrade with suspend=false and replicas=%d first" $count $count) -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Describes this revision for the resize Job, which compares it with the deployed one even where Helm cannot. */}}
 {{- define "xenon.revision" -}}
 {{- $statefulSet := include (print .Template.BasePath "/statefulset.yaml") . | fromYaml -}}
 {{- $fixed := dict "fullnameOverride" (include "xenon.name" .) "clusterDomain" .Values.clusterDomain -}}
-{{- $_ := set $fixed "persistence.size" (include "xenon.bytes" .Values.persistence.size) -}}
+{{- $_ := set $fixed "persistence.size" (include "xenon.size" .Values.persistence.size) -}}
 {{- $_ = set $fixed "persistence.storageClass" .Values.persistence.storageClass -}}
 {{- dict "fixed" $fixed "pods" (toJson $statefulSet.spec.template | sha256sum) | toJson -}}
 {{- end -}}

@@ -3,6 +3,11 @@
 {{- if and $application.user (not $application.database) }}
 {{- fail "application.user needs application.database" }}
 {{- end }}
+{{- $config := .Values.config }}
+{{- $accounts := list "root" (dig "mysql" "admin" "xenon" $config) (dig "replication" "user" "repl" $config) (dig "bootstrap" "admin-user" "admin" $config) }}
+{{- if has $application.user $accounts }}
+{{- fail (printf "application.user cannot be %s, which is one of the cluster's own accounts" $application.user) }}
+{{- end }}
 {{- if and $application.initSql $application.initSqlConfigMap }}
 {{- fail "set only one of application.initSql and application.initSqlConfigMap" }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- include "xenon.requireSameEndpoints" . }}
 {{- include "xenon.requireSameVolumes" . }}
+{{- include "xenon.requireSameMembersWhileSuspended" . }}
 {{- $name := include "xenon.name" . }}
 {{- $secrets := include "xenon.secrets" . | fromYaml }}
 {{- $claims := include "xenon.storeClaims" . | fromYaml }}

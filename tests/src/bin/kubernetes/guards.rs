@@ -68,7 +68,7 @@ pub(crate) async fn keep_the_quorum(release: &Release) -> Result<()> {
 pub(crate) async fn refuse_rollback_to_smaller_volumes(release: &Release) -> Result<()> {
     run(&format!("kubectl delete statefulset {}-xenon --cascade=orphan", release.name)).await?;
     release.upgrade("persistence.size=30Gi").await?;
-    require_refused_rollback(release, "persistence.size must stay").await?;
+    require_refused_rollback(release, "persistence.size must stay \"30Gi\"").await?;
     run(&format!("kubectl delete statefulset {}-xenon --cascade=orphan", release.name)).await?;
     release.upgrade("persistence.size=20Gi").await
 }

@@ -136,12 +136,15 @@ impl Test {
         Ok(())
     }
 
-    /// The survivor is a replica. The primary would refuse clients, because its last commits are unconfirmed.
-    async fn read_without_primary(&self) -> Result<()> {
-        let release = &self.release;
-        let survivor = (release.primary().await? + 1) % release.size();
-        services::reads_without_primary(release, survivor).await?;
-        release.wait_until_healthy().await
+    /// First a replica survives, and then the primary. It would refuse clients if commits of the workload were unconfirmed.
+    async fn read_without_primary(&mut self) -> Result<()> {
+        let replica = (self.release.primary().await? + 1) % self.release.size();
+        services::reads_without_primary(&self.release, replica).await?;
+        self.release.wait_until_healthy().await?;
+        self.stop_and_check().await?;
+        services::reads_without_primary(&self.release, self.release.primary().await?).await?;
+        self.workload.resume();
+        self.release.wait_until_healthy().await
     }
 
     async fn suspend(&self) -> Result<()> {
@@ -154,6 +157,12 @@ impl Test {
             Ok(())
         };
         release.eventually(SETTLES, "no pod is left", has_stopped).await?;
+        let refusal = release
+            .set("suspend=false,replicas=5")
+            .await
+            .err()
+            .context("it has resumed with other members")?;
+        ensure!(refusal.to_string().contains("replicas must stay 3"), "{refusal}");
         release.upgrade("suspend=false").await
     }
 
