@@ -185,7 +185,7 @@ fn d4_a_suspended_leader_may_be_read_only_after_its_commits_have_drained() {
         server_of(&mut seen).offline_mode = true;
         server_of(&mut seen).super_read_only = is_closed;
         let steps = names(&suspended, &seen);
-        assert_eq!(steps.iter().any(|step| *step == "go-online"), is_admitted, "{steps:?}");
+        assert_eq!(steps.contains(&"go-online"), is_admitted, "{steps:?}");
     }
 }
 
