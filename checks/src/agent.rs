@@ -60,7 +60,7 @@ impl Cluster {
             round: 0,
             over: 0,
             address: false,
-            named: self.prepares_handovers,
+            named: self.prepares_handovers || self.has_sites(),
         };
         (node, effects)
     }

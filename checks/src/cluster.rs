@@ -2,6 +2,7 @@
 
 use crate::agent_rules::AgentRules;
 use crate::model::Action;
+use crate::sites::Layout;
 use crate::volume_loss::VolumeLoss;
 use std::fmt;
 use xenon_election::{Rules, Standing, Term};
@@ -11,6 +12,8 @@ use xenon_election::{Rules, Standing, Term};
 pub struct Cluster {
     /// Each node's standing in the first config, or `None` for a non-member that may join.
     pub slots: Vec<Option<Standing>>,
+    /// G1: the nodes' sites.
+    pub layout: Layout,
     /// The election rules in force.
     pub rules: Rules,
     /// The agent rules in force.
@@ -142,6 +145,8 @@ pub enum Change {
     RemoveBoth(usize, usize),
     /// Add a node.
     Add(usize),
+    /// G2: make a site the active one.
+    Activate(&'static str),
 }
 
 impl Cluster {
@@ -149,6 +154,7 @@ impl Cluster {
     /// a lease may expire at any time, and votes and heartbeats suffice to depose a leader.
     pub(crate) fn replies(&self) -> bool {
         !self.changes.is_empty()
+            || self.has_sites()
             || self.bounds.handovers > 0
             || self.bounds.beats > 0
             || self.bounds.restarts > 0
@@ -184,6 +190,7 @@ impl Cluster {
     pub(crate) fn of_voters(count: usize) -> Cluster {
         Cluster {
             slots: vec![Some(Standing::Voter); count],
+            layout: Layout::default(),
             rules: Rules::all(),
             agent_rules: AgentRules::all(),
             set_up: None,
@@ -406,6 +413,7 @@ impl fmt::Display for Cluster {
         write!(f, ", {}", self.bounds)?;
         let modes = [
             (self.slow_servers, "slow servers"),
+            (self.has_sites(), "two sites"),
             (self.forms_itself, "self-forming"),
             (self.freezes_early, "early freezes"),
             (self.elections == Elections::PreVotes, "pre-votes"),
@@ -423,6 +431,10 @@ impl fmt::Display for Cluster {
         }
         if let Some(set_up) = &self.set_up {
             write!(f, ", that replicate already, {} set up by themselves", set_up.len())?;
+        }
+        if !self.layout.moved_to.is_empty() {
+            let names: Vec<_> = self.layout.moved_to.iter().map(|at| format!("n{}", at + 1)).collect();
+            write!(f, ", moved to {}", names.join(" "))?;
         }
         if !self.volumes.is_empty() {
             write!(f, ", {} lost volumes", self.volumes.len())?;

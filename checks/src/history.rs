@@ -39,6 +39,10 @@ pub(crate) struct History {
     pub(crate) target_campaigned: bool,
     /// T5 is broken: a leader yielded to a node that had not executed all of its transactions.
     pub(crate) yielded_to_unready: bool,
+    /// G3 or G4 is broken: a client got its OK for a commit that no replica had acknowledged.
+    pub(crate) committed_alone: bool,
+    /// The setup has not reached the state in which the search should begin.
+    pub(crate) missed_start: bool,
 }
 
 impl History {

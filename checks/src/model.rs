@@ -164,7 +164,9 @@ impl Model for Cluster {
         for (at, node) in state.nodes.iter().enumerate() {
             match node.is_lost {
                 false => self.actions_of_node(at, node, state, actions),
-                true if state.spent.returns < self.bounds.returns => actions.push(Action::Return(at)),
+                true if state.spent.returns < self.bounds.returns && self.may_return(state) => {
+                    actions.push(Action::Return(at))
+                }
                 true => {}
             }
         }

@@ -5,9 +5,9 @@ use crate::cluster::{Change, Cluster, Elections};
 use crate::model::Action;
 use crate::runs::{
     alone, alone_with_a_tail, crash_behind_a_backlog, election_behind_a_handover, five_after_relay_log_loss,
-    fourth_that_waits_for_one, lost_volume_beside_a_stale_leader, renamed_relay_log, replaced_volume,
-    reset_primary, restored, rewound_too_far, self_forming, three_left_of_seven, two_empty_servers,
-    two_lost_volumes,
+    fourth_that_waits_for_one, lost_site, lost_volume_beside_a_stale_leader, moving, pair_across_sites,
+    promoted_site, renamed_relay_log, replaced_volume, reset_primary, restored, rewound_too_far,
+    self_forming, three_left_of_seven, two_empty_servers, two_lost_volumes,
 };
 use crate::search::Run;
 use std::time::Duration;
@@ -22,6 +22,7 @@ pub fn mutants() -> Vec<Run> {
     runs.extend(membership_mutants());
     runs.extend(server_mutants());
     runs.extend(volume_mutants());
+    runs.extend(site_mutants());
     runs
 }
 
@@ -258,5 +259,21 @@ fn volume_mutants() -> Vec<Run> {
             "I2",
         ),
         mutant("S4 votes before it has caught up", Rule::DoubtAfterLostRecord, replaced_volume(), "I2"),
+    ]
+}
+
+fn site_mutants() -> Vec<Run> {
+    // The mutant hands over on the way to these voters, without any fault.
+    let whole_move = moving(&[0, 2, 3]).only_links(&[(0, 2)]).writes(0);
+    vec![
+        mutant("G2 hands over to a minority", Rule::SiteMajorityFirst, whole_move, "G2 majority"),
+        mutant("G3 a pair commits alone", Rule::WaitDuringSiteMove, pair_across_sites(), "G3 two copies"),
+        mutant(
+            "G4 the chosen node votes alone",
+            Rule::PromotedSiteVotes,
+            lost_site().writes(1),
+            "G3 two copies",
+        ),
+        mutant("G5 a lost site elects a leader", Rule::ConfirmSiteAfterRestart, promoted_site(), "G5"),
     ]
 }

@@ -51,7 +51,12 @@ impl Cluster {
             let State { nodes, history, .. } = state;
             history.acknowledged.retain(|(_, item)| nodes.iter().any(|node| node.mysqld.has(*item)));
         }
-        self.step(state, at, Event::Request(Request::ForceMajority { lost, blank, term, repair: false }));
+        let site_voters = self.site_voters(state, at);
+        self.step(
+            state,
+            at,
+            Event::Request(Request::ForceMajority { lost, blank, site_voters, term, repair: false }),
+        );
         Some(())
     }
 }

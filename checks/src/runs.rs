@@ -3,6 +3,7 @@
 use crate::cluster::{Change, Cluster, Elections};
 use crate::model::Action;
 use crate::search::Run;
+use crate::sites::{EAST, WEST};
 use crate::volume_loss::VolumeLoss;
 use std::time::Duration;
 use xenon_election::{Standing, Timer};
@@ -243,6 +244,31 @@ pub(crate) fn rewound_too_far() -> Cluster {
     Cluster { waits_for_one: true, ..crash_behind_a_backlog(Action::Rewind(0)).rescues(1) }
 }
 
+/// G2: MariaDB's path to `west` has reached these voters. The leader or a node of `west` may campaign.
+pub(crate) fn moving(voters: &[usize]) -> Cluster {
+    Cluster { waits_for_one: true, ..Cluster::of_sites(2, 2) }
+        .moved_to(voters)
+        .writes(1)
+        .only_candidates(&[2])
+}
+
+/// G3: one voter of each site is left, and that of `west` may crash.
+pub(crate) fn pair_across_sites() -> Cluster {
+    moving(&[0, 2]).only_links(&[(0, 2), (2, 0)]).crashes(1)
+}
+
+/// G4, G5: `east` is lost, and `west` may be promoted.
+pub(crate) fn lost_site() -> Cluster {
+    let cluster = Cluster::of_sites(2, 2).may_lose(&[0, 1], 1).only_candidates(&[0]);
+    cluster.after(vec![Action::LoseHosts])
+}
+
+/// G5: `west` has been promoted, and `east` may restart.
+pub(crate) fn promoted_site() -> Cluster {
+    let cluster = lost_site().returns(2).only_candidates(&[0, 2]);
+    cluster.after_settling(vec![Action::LoseHosts, Action::ForceMajority(2)])
+}
+
 fn test() -> Vec<Named> {
     vec![
         ("a cluster forms itself", self_forming()),
@@ -283,6 +309,9 @@ fn test() -> Vec<Named> {
             three().may_lose(&[1, 2], 1).returns(1).once().only_candidates(&[0, 1]),
         ),
         ("two operators go on", two_left_of_five()),
+        ("a move, two voters", pair_across_sites()),
+        ("a site is promoted", lost_site().writes(1)),
+        ("a lost site restarts", promoted_site()),
     ]
 }
 
@@ -365,6 +394,32 @@ fn usual() -> Vec<Named> {
         ),
         ("two operators go on", two_left_of_five().writes(2).returns(1)),
         ("three left of seven", three_left_of_seven()),
+        (
+            "a move begins",
+            Cluster::of_sites(2, 2).changes(&[Change::Activate(WEST)]).writes(1).only_candidates(&[1]),
+        ),
+        ("a move, the first vote", moving(&[0, 1, 2]).only_links(&[(0, 2), (2, 0), (1, 2), (2, 1)])),
+        ("a move, two voters", pair_across_sites()),
+        ("a move, two voters and a beat", moving(&[0, 2]).only_links(&[(0, 2), (2, 0)]).beats(1)),
+        ("a move, the handover", moving(&[0, 2, 3]).only_links(&[(0, 2), (2, 0), (2, 3), (3, 2)])),
+        (
+            "a move goes back",
+            moving(&[0, 2])
+                .changes(&[Change::Activate(WEST), Change::Activate(EAST)])
+                .only_links(&[(0, 2), (2, 0)]),
+        ),
+        (
+            "a move, four voters",
+            Cluster::of_sites(3, 2).moved_to(&[0, 1, 2, 3]).writes(1).only_candidates(&[3]).only_links(&[
+                (0, 3),
+                (3, 0),
+                (3, 1),
+                (1, 3),
+            ]),
+        ),
+        ("a site's agents restart", Cluster::of_sites(2, 1).restarts(2).only_candidates(&[1])),
+        ("a site is promoted", lost_site().writes(2)),
+        ("a lost site restarts", promoted_site().writes(1)),
         ("three voters, a rescue", lost_tail_of_three().terms(3).rescues(1).once().only_candidates(&[1])),
     ]
 }

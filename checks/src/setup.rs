@@ -8,7 +8,7 @@ use crate::network::{Envelope, Network};
 use crate::state::{State, name};
 use stateright::Model;
 use std::sync::Arc;
-use xenon_election::{ConfigId, Event, GroupConfig, LocalView, Member, Message, Record, Rejoin, Timer};
+use xenon_election::{Event, GroupConfig, LocalView, Member, Message, Record, Timer};
 
 /// Elects n1 through the core's own steps, and then runs the prelude.
 pub(crate) fn formed(cluster: &Cluster) -> State {
@@ -17,14 +17,8 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
     let slots = cluster.slots.iter().enumerate();
     let members =
         slots.filter_map(|(at, slot)| slot.map(|standing| (name(at), Member::new(standing)))).collect();
-    let config = GroupConfig {
-        cluster: CLUSTER,
-        id: ConfigId { term: 0, version: 1 },
-        members,
-        paused: false,
-        rejoin: Rejoin::default(),
-        forced: None,
-    };
+    let mut config = GroupConfig::first(CLUSTER, members);
+    cluster.place_members(&mut config);
     let nodes = cluster.slots.iter().enumerate().map(|(at, slot)| {
         let record = Record { config: slot.map(|_| config.clone()), ..Record::default() };
         let mut mysqld = Mysqld::new(at);
@@ -41,6 +35,12 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
         cluster.observe(&mut state, at);
         apply(cluster, &mut state, Action::Saved(at));
     }
+    if cluster.has_sites() {
+        // G5: the agents have started with sites in their records.
+        (0..cluster.layout.east).for_each(|at| {
+            cluster.step(&mut state, at, Event::Request(xenon_election::Request::ConfirmSite))
+        });
+    }
     apply(cluster, &mut state, Action::CampaignNow(0));
     let mut old = settle(cluster, &mut state);
     for at in 0..cluster.slots.len() {
@@ -52,6 +52,7 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
         settle(cluster, &mut state);
     }
     state.network = Network::default();
+    cluster.advance_move(&mut state);
     for action in &cluster.prelude.actions {
         apply(cluster, &mut state, action.clone());
         settle_as_far(cluster, &mut state, cluster.prelude.after_each);
@@ -88,10 +89,15 @@ fn settle_as_far(cluster: &Cluster, state: &mut State, moves: AutoActions) -> Ve
     heartbeats
 }
 
-fn apply(cluster: &Cluster, state: &mut State, action: Action) {
+pub(crate) fn apply(cluster: &Cluster, state: &mut State, action: Action) {
     if let Some(next) = cluster.next_state(state, action) {
         *state = next;
     }
+}
+
+/// Returns any automatic action that changes the state.
+pub(crate) fn next_automatic(cluster: &Cluster, state: &State) -> Option<Action> {
+    next(cluster, state, AutoActions::Everything)
 }
 
 /// Returns an automatic action that changes the state.

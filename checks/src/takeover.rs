@@ -52,6 +52,8 @@ pub(crate) fn existing_topology(cluster: &Cluster, set_up: &[usize]) -> State {
         paused: false,
         rejoin: Rejoin::default(),
         forced: None,
+        sites: None,
+        import: None,
     };
     let written = Item::Client { server: Mysqld::new(0).uuid, number: 1 };
     let mut history = History::default();

@@ -412,6 +412,7 @@ impl Cluster {
                 let mysqld = &mut state.node(at)?.mysqld;
                 let primary = mysqld.primary?;
                 let item = mysqld.waiting.remove(0);
+                state.note_commit(at, item);
                 state.history.acknowledge(primary.term, item);
             }
             Action::Open(at) => {
@@ -582,6 +583,7 @@ impl Change {
             Change::Remove(at) => Request::Remove { nodes: vec![name(at)] },
             Change::RemoveBoth(one, other) => Request::Remove { nodes: vec![name(one), name(other)] },
             Change::Add(at) => Request::Add { nodes: vec![name(at)], idle: false },
+            Change::Activate(site) => Request::SwitchSite { site: site.to_owned(), without_replica: false },
         }
     }
 }

@@ -226,3 +226,16 @@ fn mutants_of_lost_volumes_are_found() {
         "S4 votes before it has caught up",
     ]);
 }
+
+#[test]
+fn votes_move_between_sites() {
+    holds("a move, two voters");
+    are_found(&["G2 hands over to a minority", "G3 a pair commits alone"]);
+}
+
+#[test]
+fn a_site_is_lost() {
+    holds("a site is promoted");
+    holds("a lost site restarts");
+    are_found(&["G4 the chosen node votes alone", "G5 a lost site elects a leader"]);
+}

@@ -71,7 +71,7 @@ impl Subject {
 }
 
 /// Rules of the election core that a mutant may break.
-const RULES: [(&str, Rule); 27] = [
+const RULES: [(&str, Rule); 31] = [
     ("freeze-before-standing", Rule::FreezeBeforeCampaign),
     ("votes-of-this-term", Rule::VotesOfThisTerm),
     ("one-vote-a-term", Rule::OneVoteATerm),
@@ -99,6 +99,10 @@ const RULES: [(&str, Rule); 27] = [
     ("lower-only-alone", Rule::LowerOnlyAlone),
     ("prove-successor", Rule::ProveSuccessor),
     ("harden-before-third", Rule::StrictBeforeThirdVoter),
+    ("site-majority-first", Rule::SiteMajorityFirst),
+    ("wait-during-site-move", Rule::WaitDuringSiteMove),
+    ("promoted-site-votes", Rule::PromotedSiteVotes),
+    ("confirm-site-after-restart", Rule::ConfirmSiteAfterRestart),
 ];
 
 /// The schedule of a seed.

@@ -81,6 +81,7 @@ fn one(seed: u64, nodes: usize, clients: usize) -> (Scale, World) {
         seed,
         nodes,
         spares: 0,
+        standby: 0,
         witness: false,
         idle: false,
         mariadb: false,

@@ -241,7 +241,7 @@ impl Scenario {
     pub fn follows(&self, node: usize, leader: usize) -> bool {
         let (server, source) = (&self.world.nodes[node - 1].mysqld, &self.world.nodes[leader - 1].mysqld);
         server.super_read_only
-            && server.receives_from(leader - 1)
+            && self.world.replicates_from(node - 1, leader - 1)
             && server.executed.contains_set(&source.executed)
     }
 

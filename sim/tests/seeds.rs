@@ -19,6 +19,14 @@ fn the_invariants_hold_in_some_hundred_runs() {
 }
 
 #[test]
+fn the_invariants_hold_with_two_sites() {
+    let wanted = Constraints { sites: true, ..Constraints::default() };
+    let summary = Batch { wanted, ..batch(1, SEEDS / 10, Subject::real()) }.run(&|line| println!("{line}"));
+    assert_eq!(summary.failures, []);
+    assert!(summary.elections > SEEDS / 5, "{summary:?}");
+}
+
+#[test]
 fn runs_are_deterministic() {
     for seed in [3, 7, 53] {
         let schedule = schedule_of(seed, Constraints::default());
@@ -113,6 +121,18 @@ const CLOSED_SUCCESSOR: &str = "seed 1 nodes 3 mariadb 1 length 60000
     8000 port-closed n2 60000
     8100 leader-lost";
 
+/// MariaDB: the votes pass through two voters on their way to the other site.
+const SITE_SWITCHOVER: &str = "seed 1 nodes 6 standby 3 mariadb 1 length 35000
+    15000 switch-site n4";
+
+/// The active site is lost, and restarts behind the cut link after the other has been promoted.
+const LOST_SITE: &str = "seed 1 nodes 6 standby 3 length 45000
+    15000 split n1+n2+n3 all 30000
+    15000 power-loss n1 12000
+    15000 power-loss n2 12000
+    15000 power-loss n3 12000
+    19000 promote n4";
+
 /// The leader that cannot open has no marker, so its voter can still be elected.
 #[test]
 fn a_failed_promotion_does_not_improve_the_rank() {
@@ -169,6 +189,10 @@ fn fixed_schedules_catch_rare_mutants() {
             "I12",
         ),
         ("kill-hard", CUT_OFF, "I2"),
+        ("site-majority-first", SITE_SWITCHOVER, "G2"),
+        ("wait-during-site-move", SITE_SWITCHOVER, "G3"),
+        ("promoted-site-votes", LOST_SITE, "G4"),
+        ("confirm-site-after-restart", LOST_SITE, "I3"),
         ("pass-over-own", CUT_OFF, "I6"),
         ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),
         (

@@ -67,6 +67,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     if cluster.has_backlogs() {
         properties.push(Property::always("T5 ready", |_, state: &State| !state.history.yielded_to_unready));
     }
+    properties.extend(cluster.site_properties());
     if cluster.bounds.depth == 0 {
         properties.extend(reachable(cluster));
     }
@@ -76,7 +77,9 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
 /// Returns the states that an exhaustive search must reach.
 fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
     let mut properties = Vec::new();
-    if cluster.bounds.terms >= 2 {
+    // G5: the voters of a lost site must not elect that leader.
+    let elects_again = cluster.bounds.terms >= 2 && !cluster.loses_a_site();
+    if elects_again {
         properties.push(Property::sometimes("a leader of term 2", |_, state: &State| leads(state, 2)));
     }
     if cluster.bounds.terms >= 3 {
@@ -97,8 +100,7 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
         }));
         return properties;
     }
-    if cluster.bounds.terms >= 2 && (cluster.bounds.writes > 1 || cluster.bounds.writes > 0 && from_the_start)
-    {
+    if elects_again && (cluster.bounds.writes > 1 || cluster.bounds.writes > 0 && from_the_start) {
         properties.push(Property::sometimes("a write acknowledged in term 2", |_, state: &State| {
             acknowledged_write(state, 2)
         }));
@@ -121,6 +123,7 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
         && cluster.bounds.writes > 0
         && cluster.bounds.rescues == 0
         && cluster.prelude.then.is_empty()
+        && !cluster.has_sites()
     {
         properties.push(Property::sometimes("a rewound server", |_, state: &State| {
             state.nodes.iter().any(|node| node.mysqld.uuid.generation > 0)

@@ -357,6 +357,8 @@ mod tests {
                 paused: false,
                 rejoin: Default::default(),
                 forced: None,
+                sites: None,
+                import: None,
             }),
             ..Record::default()
         };

@@ -250,6 +250,8 @@ mod tests {
             paused: false,
             rejoin: Default::default(),
             forced: None,
+            sites: None,
+            import: None,
         };
         Record { config: Some(config), ..Record::default() }
     }

@@ -5,7 +5,7 @@ import { isNumber } from './format.js';
 import { count, parse, subtract } from './gtid.js';
 
 /** @import { AgentDown, JobStatus, Maintenance, MemberStatus, NodeStatus } from 'xenon-api' */
-/** @import { ClusterHealth, Outage, ReplicationStatus } from 'xenon-api' */
+/** @import { ClusterHealth, Outage, ReplicationStatus, Site } from 'xenon-api' */
 /** @import { GtidSet } from './gtid.js' */
 
 /**
@@ -45,6 +45,7 @@ import { count, parse, subtract } from './gtid.js';
  * @property {number | null} ageMs          of its status
  * @property {string | null} standing       as a member
  * @property {number | null} priority       as a member
+ * @property {string | null} site           as a member
  * @property {Role} role
  * @property {boolean} serverDown           its server does not run or does not answer, and nobody replaces its data
  * @property {boolean} wasPrimary           clients wrote to it until the outage began
@@ -76,6 +77,7 @@ import { count, parse, subtract } from './gtid.js';
  * @property {number} term
  * @property {number} voters
  * @property {number} votersUp
+ * @property {Site[]} sites                 the active one first; empty without sites
  * @property {ClusterState[]} states        worst first
  */
 
@@ -92,6 +94,7 @@ export const ROLES = {
   replica: 'REPLICA',
   learner: 'LEARNER',
   idle: 'IDLE',
+  standby: 'STANDBY',
   witness: 'WITNESS',
   unknown: 'UNKNOWN',
 };
@@ -157,6 +160,7 @@ export function derive(known, now, fresh = true, outage = null, health = null) {
     term: nodes.reduce((most, node) => Math.max(most, node.answers ? node.status.view_id : 0), 0),
     voters: voters.length,
     votersUp: voters.filter((node) => node.answers).length,
+    sites: health?.sites ?? [],
   };
   return { ...cluster, states: fresh && health ? states(health, cluster) : [NOT_CURRENT] };
 }
@@ -207,6 +211,7 @@ function describe(id, known, member, now) {
     error: known?.error ?? 'not heard yet',
     ageMs: isNumber(known?.at) ? Math.max(0, now - known.at) : null,
     standing: member?.standing ?? null,
+    site: member?.site ?? null,
     priority: member?.priority ?? null,
     role: role(status, member),
     serverDown: isServerDown(status, member),
@@ -237,6 +242,7 @@ function role(status, member) {
   if (!status) return 'unknown';
   if (member?.witness) return 'witness';
   if (status.state === 'LEADER') return status.mysql.writable ? 'primary' : 'leader';
+  if (member?.standby) return 'standby';
   if (status.state === 'IDLE' || member?.standing === 'idle') return 'idle';
   if (status.state === 'LEARNER' || member?.standing === 'joining' || member?.standing === 'leaving') return 'learner';
   return 'replica';

@@ -39,6 +39,9 @@ export function nodesTable(cluster, { onOpen }) {
         `${cluster.votersUp} of ${cluster.voters} voters ${cluster.nodes.some((node) => node.current) ? 'answer' : 'answered'}`,
       ),
     ),
+    cluster.sites.map((site) =>
+      h('p', { key: site.name, class: 'site' }, h('strong', null, `Site ${site.name}:`), ' ', site.text),
+    ),
     h(
       'div',
       { class: 'scroll', tabindex: '0', role: 'region', 'aria-labelledby': 'nodes-title' },
@@ -91,7 +94,8 @@ function row(node, cluster, onOpen) {
       'td',
       null,
       roleWord(node),
-      node.standing && node.standing !== 'voter' ? ` · ${node.standing}` : '',
+      node.standing && node.standing !== 'voter' && node.role !== 'standby' ? ` · ${node.standing}` : '',
+      node.site ? ` · site ${node.site}` : '',
       node.priority === 0 ? ' · last resort' : '',
     ),
     cells.map((cell, at) => h('td', { class: NUMBERS.has(COLUMNS[at + 2]) ? 'number' : null }, cell)),

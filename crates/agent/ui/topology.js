@@ -245,6 +245,7 @@ const USUAL_STATES = {
   primary: 'LEADER',
   replica: 'FOLLOWER',
   idle: 'IDLE',
+  standby: 'IDLE',
   learner: 'LEARNER',
   leader: 'LEADER',
   witness: 'FOLLOWER',

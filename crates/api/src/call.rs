@@ -66,6 +66,22 @@ pub enum Request {
         /// Only return the plan.
         dry_run: bool,
     },
+    /// G4: plan a forced election that makes a site active. [`Request::ForceMajority`] carries it out.
+    PlanPromotion {
+        /// The site's name.
+        site: String,
+    },
+    /// G5: let the restarted voters elect a leader, because no other site was promoted.
+    ConfirmSite,
+    /// G2: move the votes and the leadership to a site, after a check for blockers (leader only).
+    SwitchSite {
+        /// The site's name.
+        site: String,
+        /// Only return the plan and the blockers.
+        dry_run: bool,
+        /// Accept a site with a single server.
+        without_replica: bool,
+    },
     /// Between agents: return this node's position and its last contact with each member.
     SurvivorFacts,
     /// Hand leadership over to `target`, or to the best candidate (leader only).
@@ -345,6 +361,10 @@ impl Request {
             Request::ClusterRemove { .. } => "cluster remove",
             Request::ForceMajority { dry_run: true, .. } => "cluster force-majority --dry-run",
             Request::ForceMajority { dry_run: false, .. } => "cluster force-majority",
+            Request::PlanPromotion { .. } => "site promote --dry-run",
+            Request::ConfirmSite => "site promote",
+            Request::SwitchSite { dry_run: true, .. } => "switchover --dry-run",
+            Request::SwitchSite { dry_run: false, .. } => "switchover",
             Request::SurvivorFacts => "survivor facts",
             Request::HandOver { .. } => "handover",
             Request::DrainClients { .. } => "drain clients",
@@ -429,6 +449,9 @@ impl Request {
             Request::ForceMajority { lost, dry_run: false } if !lost.is_empty() => {
                 format!(" without {}", list(lost))
             }
+            Request::SwitchSite { site, without_replica, .. } => {
+                option("site", Some(site.clone())) + &flag("without-replica", *without_replica)
+            }
             Request::HandOver { target } => to(target),
             Request::Switchover { target, wait_ms, .. } => to(target) + &wait(*wait_ms),
             // The node's own event has the time.
@@ -493,6 +516,8 @@ impl Request {
                 | Request::FormationFacts
                 | Request::SurvivorFacts
                 | Request::ForceMajority { dry_run: true, .. }
+                | Request::PlanPromotion { .. }
+                | Request::SwitchSite { dry_run: true, .. }
                 | Request::MayRebuild { .. }
                 | Request::Copies { .. }
                 | Request::InMaintenance(_)

@@ -28,6 +28,7 @@ mod reply;
 mod report;
 mod scheduled_switchover;
 mod set_statement;
+mod sites;
 mod stacks;
 mod status;
 mod store;
@@ -69,6 +70,7 @@ pub use report::{
 };
 pub use scheduled_switchover::PlannedSwitchover;
 pub use set_statement::{Assignment, SetSyntaxError, Value, parse_set, parse_setting};
+pub use sites::{PromotionPlan, SitesStatus};
 pub use stacks::{StackTool, Stacks, ThreadStack};
 pub use status::{
     AddressState, AgentDown, BackupStatus, Counters, MemberStatus, MysqlStatus, MysqldStatus, NodeStatus,

@@ -129,6 +129,8 @@ pub enum Response {
     Survivor(Box<SurvivorFacts>),
     /// To [`Request::ForceMajority`] with `dry_run`.
     Majority(MajorityPlan),
+    /// To [`Request::PlanPromotion`].
+    Promotion(crate::PromotionPlan),
 }
 
 /// The plan of a switchover.

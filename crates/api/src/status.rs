@@ -6,7 +6,7 @@ use crate::outage::Outage;
 use crate::scheduled_switchover::PlannedSwitchover;
 use crate::{CauseCode, NodeState};
 use serde::{Deserialize, Serialize};
-use xenon_election::{NodeId, Rejoin, Standing};
+use xenon_election::{Member, NodeId, Rejoin, Standing};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::{Code, Warning};
 
@@ -26,6 +26,12 @@ pub struct NodeStatus {
     /// The zone in this node's configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// The site in this node's configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
+    /// The active site and the lag of the others, if the cluster has sites.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sites: Option<Box<crate::SitesStatus>>,
     /// The node's role in elections.
     pub state: NodeState,
     /// Raft term.
@@ -252,6 +258,32 @@ pub struct MemberStatus {
     /// The member's short name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// The member's site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
+    /// The member is idle only because its site is not active.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
+    /// The member's zone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+}
+
+impl MemberStatus {
+    /// Describes a member of a config.
+    pub fn of(id: &NodeId, member: &Member) -> Self {
+        let text = |name: &Option<Box<str>>| name.as_deref().map(str::to_owned);
+        Self {
+            id: id.clone(),
+            standing: member.standing,
+            priority: member.priority,
+            witness: member.witness,
+            name: text(&member.name),
+            site: text(&member.site),
+            standby: member.standby,
+            zone: text(&member.zone),
+        }
+    }
 }
 
 /// The mysqld process.

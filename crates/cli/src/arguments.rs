@@ -36,6 +36,7 @@ use crate::commands::init::InitArguments;
 use crate::commands::rotate::RotateArguments;
 use crate::commands::setup::SetupArguments;
 use crate::commands::setup::uninstall::UninstallArguments;
+use crate::commands::site::SiteCommand;
 use crate::completion;
 use crate::output::Output;
 use crate::playground::PlaygroundArguments;
@@ -95,11 +96,17 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:\n  \
         xenoncli switchover --dry-run\n  \
         xenoncli switchover 192.168.0.12:8801 --wait 60\n  \
+        xenoncli switchover --site west\n  \
         xenoncli switchover --at 'tomorrow 04:00'\n  \
         xenoncli switchover --cancel\n\n\
         Long transactions and statements, DDL and LOCK TABLES on the primary are blockers. If the switchover fails, \
         the old primary accepts writes again and no data is lost.")]
     Switchover(Confirmed<SwitchoverArguments>),
+    /// Promote a standby site after a disaster, or let a lost site rejoin.
+    Site {
+        #[command(subcommand)]
+        command: SiteCommand,
+    },
     /// Show the events of all nodes in time order.
     #[command(after_help = "Examples:\n  \
         xenoncli events --follow\n  \

@@ -104,6 +104,7 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
             let asks = it.asks();
             commands::switchover::run(it.command, asks, access, output).await
         }
+        Command::Site { command } => commands::site::run(command, access, output).await,
         Command::Events(options) => commands::events::run(options, access, output).await,
         Command::Backup(options) => Box::pin(commands::store::run(*options, access, output)).await,
         Command::Restore(it) => {

@@ -151,6 +151,12 @@ impl Check<'_> {
                 self.warn(key, what, error.hint);
             }
         }
+        // Without its site the node would vote across the link.
+        if let Some(site) = &server.site
+            && let Err(error) = site.parse::<Name>()
+        {
+            self.error("server.site", format!("{} {}", crate::tree::quoted(site), error.what), error.hint);
+        }
     }
 
     /// Requires all three TLS files or none.

@@ -26,6 +26,9 @@ section! {
         "cluster-name" cluster_name: Option<String> = None,
         /// The availability zone, room or rack of this host. Status warns if the loss of one zone would stop writes.
         "zone" zone: Option<String> = None,
+        /// The data centre or region of this host, such as `east`. Only the members of the active site vote; those of other
+        /// sites are standby members.
+        "site" site: Option<String> = None,
         /// Serve the HTTP API at `peer-address`.
         "enable-apis" enable_apis: bool = false,
         /// Where the HTTP API listens: `host:port`, or `:port` for every address of the host.

@@ -105,6 +105,7 @@ server.bind-address=
 server.name=
 server.cluster-name=
 server.zone=
+server.site=
 server.enable-apis=false
 server.peer-address=:6060
 server.api-tokens-file=

@@ -54,6 +54,9 @@ impl Cluster<'_> {
                 true => {
                     "this is the only copy, and no node can take over; to add some: xenoncli cluster add NODE,NODE"
                 }
+                false if others().any(|it| it.standby) => {
+                    "no other node takes over by itself, because a person promotes a standby site"
+                }
                 false => "no other node can take over, because idle nodes are never elected",
             };
             return (Failover::NotConfigured, note(Code::SingleNode, text));

@@ -2,7 +2,7 @@
 
 use crate::cluster::voters;
 use crate::finding::merged;
-use crate::{Cluster, Failover, Finding, NoPrimary, Remedy, State, text};
+use crate::{Cluster, Failover, Finding, NoPrimary, Remedy, Site, State, text};
 use serde::Serialize;
 use xenon_api::{Code, Command, Level, NodeStatus, PromotionProgress};
 
@@ -33,6 +33,9 @@ pub struct Health {
     pub failover: Failover,
     /// The problems, worst first, and then the notes.
     pub findings: Vec<Finding>,
+    /// The sites, the active one first. Absent in a cluster without sites.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sites: Vec<Site>,
 }
 
 impl Health {
@@ -64,6 +67,7 @@ impl Cluster<'_> {
         }
         findings.extend(self.repeated_failures());
         findings.extend(self.zones());
+        findings.extend(self.site_findings());
         let (failover, explained) = self.failover();
         findings.extend(explained);
         let findings = merged(findings);
@@ -71,7 +75,16 @@ impl Cluster<'_> {
             Some(NoPrimary { text, remedy }) => ((State::NoPrimary, text), remedy),
             None => (self.headline(&findings), None),
         };
-        Health { ok: state.is_ok(), state, level: state.level(), text, remedy, failover, findings }
+        Health {
+            ok: state.is_ok(),
+            state,
+            level: state.level(),
+            text,
+            remedy,
+            failover,
+            findings,
+            sites: self.sites(),
+        }
     }
 
     fn headline(&self, findings: &[Finding]) -> (State, String) {

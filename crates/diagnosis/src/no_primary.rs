@@ -46,7 +46,8 @@ impl Cluster<'_> {
                 false => "start the missing agents, or repair the network",
             };
             return Some(NoPrimary::because(format!(
-                "no primary is seen from here: {heard} of {all} voters answer, {needed} are needed; {advice}"
+                "no primary is seen from here: {heard} of {all} voters answer, {needed} are needed; {advice}{}",
+                self.promotion_advice().unwrap_or_default()
             )));
         }
         if let Some(leader) = self.leader() {
@@ -73,6 +74,14 @@ impl Cluster<'_> {
             )));
         }
 
+        if let Some((status, wait)) =
+            self.statuses().find_map(|it| Some((it, it.warning(Code::SiteUnconfirmed)?)))
+        {
+            let text =
+                "no primary: the voters have restarted, and another site may have been promoted; see below";
+            let remedy = wait.command.map(|command| Remedy::new(&status.id, command));
+            return Some(NoPrimary { text: text.to_owned(), remedy });
+        }
         let undecided = "no primary: no leader is elected; if it stays so, xenoncli explain says why";
         Some(self.deadlock().unwrap_or_else(|| NoPrimary::because(undecided)))
     }

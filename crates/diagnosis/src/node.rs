@@ -300,7 +300,7 @@ fn unfit(status: &NodeStatus, why: &str) -> Option<Warning> {
     let warning = code.warning(format!("may not lead: {why}"));
     match code {
         Code::Disabled => Some(warning.with_command(Command::Enable)),
-        Code::NeverLeads | Code::PossibleLoss => None,
+        Code::NeverLeads | Code::PossibleLoss | Code::SiteUnconfirmed => None,
         _ => (status.mysql.alive && !status.warns_of(FITNESS_FAULTS)).then_some(warning),
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use xenon_api::{Code, MemberStatus, NodeStatus};
 
 impl Cluster<'_> {
-    /// Returns nothing unless a voter has a zone. The zone of a node that does not answer is unknown.
+    /// Returns nothing unless a voter has a zone.
     pub(crate) fn zones(&self) -> Vec<Finding> {
         let Some(leader) = self.leader().filter(|leader| voters(leader).count() > 1) else {
             return Vec::new();
@@ -15,10 +15,10 @@ impl Cluster<'_> {
         let mut zones: BTreeMap<&str, Vec<&MemberStatus>> = BTreeMap::new();
         let mut findings = Vec::new();
         for member in voters(leader) {
-            let Some(status) = self.status(member.id.as_str()) else { continue };
-            match &status.zone {
+            let status = self.status(member.id.as_str());
+            match status.map_or(&member.zone, |status| &status.zone) {
                 Some(zone) => zones.entry(zone).or_default().push(member),
-                None => findings.push(missing_zone(member)),
+                None => findings.extend(status.map(|_| missing_zone(member))),
             }
         }
         if zones.is_empty() {

@@ -35,6 +35,13 @@ impl Series {
         lts.into_iter().find(|between| self.is_too_old_for(*between) && between.is_too_old_for(newer))
     }
 
+    /// Returns whether this is the series before `source`, and can apply its ordinary transactions. MySQL 5.7 cannot: it
+    /// fails on the default collation of every 8.0 session (seen with 5.7.20).
+    pub fn is_way_back_from(self, source: Series) -> bool {
+        self.is_too_old_for(source)
+            && (self.mariadb || self.major >= 8 && self.skipped_before(source).is_none())
+    }
+
     /// Formats the version without the flavor, such as `11.8`.
     pub fn numbers(self) -> String {
         format!("{}.{}", self.major, self.minor)

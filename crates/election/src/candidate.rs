@@ -74,6 +74,7 @@ impl Election {
         }
         // Any campaign in progress has timed out.
         self.role = Role::Follower;
+        self.ask_standby_sites(out);
         if let Some(why) = self.unfit() {
             if self.is_voter() && !self.is_paused() && !self.is_witness() {
                 out.note(Note::MayNotCampaign { why });

@@ -32,6 +32,15 @@ impl Election {
             .filter_map(|(_, peer)| peer.report.position.as_ref().filter(holds));
         holders.count() >= needed.max(1)
     }
+
+    /// G7: returns whether a member of `site` has reported these transactions to this leader.
+    pub fn site_has_received(&self, site: &str, executed: &GtidSet) -> bool {
+        let (Role::Leader(leader), Some(config)) = (&self.role, self.config()) else { return false };
+        let required = required(&executed.without_uuid(&config.cluster));
+        let mut positions =
+            config.servers_of(site).filter_map(|id| leader.peers.get(id)?.report.position.as_ref());
+        positions.any(|position| position.data.contains_set(&required))
+    }
 }
 
 /// On MariaDB, only the end of each domain counts, because a replica may permanently lack an earlier FLUSH (I6).

@@ -5,6 +5,7 @@ use crate::effect::{Delay, Directive, Effect, KnownLeader, Note, Refused};
 use crate::event::{Event, LocalView, Request, State, Timer};
 use crate::group::Standing;
 use crate::ids::{NodeId, Term, Ticket};
+use crate::import::ImportStage;
 use crate::leader::Leader;
 use crate::logins::Logins;
 use crate::message::{FinalSet, Message, Refusal};
@@ -16,7 +17,7 @@ use crate::reserves::AckCutoff;
 use crate::rules::{Rule, Rules};
 use crate::voter::{Freezing, VoteRequest};
 use crate::yielding::YieldAttempts;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use xenon_gtid::{GtidSet, Uuid};
 
 /// One node's election state. It can be cloned, compared and hashed, so a model checker can explore it.
@@ -45,6 +46,8 @@ pub struct Election {
     pub(crate) deferred_pre_votes: BTreeMap<NodeId, Term>,
     /// V1: the agent has just started, and may have answered a leader less than T ago.
     pub(crate) just_started: bool,
+    /// G5: the members of other sites that have confirmed the config since the start; `None` once none is needed.
+    pub(crate) site_confirmations: Option<BTreeSet<NodeId>>,
     /// The term of the last freeze. The position read by a freeze is newer than any observation.
     pub(crate) frozen_in: Term,
     pub(crate) local: LocalView,
@@ -201,6 +204,7 @@ impl Election {
             leader_fresh: false,
             deferred_pre_votes: BTreeMap::new(),
             just_started: false,
+            site_confirmations: None,
             frozen_in: 0,
             local: start.local,
             logins: None,
@@ -246,6 +250,7 @@ impl Election {
                 let alone = core.config().is_some_and(|config| config.voters().count() == 1);
                 out.arm(Timer::Election, if alone { Delay::Now } else { Delay::Election { rank: 0 } });
                 core.resend_offers(&mut out);
+                core.await_site_confirmation(&mut out);
             }
         }
         let effects = core.finish(out);
@@ -384,6 +389,8 @@ impl Election {
             Message::TimeoutNowRefused { term, reason, attempt } => {
                 self.on_timeout_now_refused(from, term, reason, attempt, out);
             }
+            Message::SiteCheck { config } => self.on_site_check(&from, config, out),
+            Message::SiteConfirmed { by_operator } => self.on_site_confirmed(from, by_operator, out),
         }
     }
 
@@ -394,9 +401,18 @@ impl Election {
                     cluster,
                     [(Standing::Idle, idle), (Standing::Joining, joining), (Standing::Voter, voters)],
                     after,
+                    None,
                     out,
                 );
             }
+            Request::CutOver { cluster, voters, joining, after } => {
+                let nodes =
+                    [(Standing::Idle, Vec::new()), (Standing::Joining, joining), (Standing::Voter, voters)];
+                self.form(cluster, nodes, after, Some(ImportStage::CutOver), out);
+            }
+            Request::Import(stage) => self.set_import_stage(stage, out),
+            Request::SwitchSite { site, without_replica } => self.switch_site(&site, without_replica, out),
+            Request::ConfirmSite => self.confirm_site(out),
             Request::Disband { cluster } => self.disband(cluster, out),
             Request::Add { nodes, idle } => self.add_members(nodes, idle, out),
             Request::Remove { nodes } => self.remove_members(nodes, out),
@@ -407,8 +423,8 @@ impl Election {
             Request::Rejoin(rejoin) => self.set_rejoin(rejoin, out),
             Request::Prefer { node, priority } => self.prefer(&node, priority, out),
             Request::LeadWithErrant => self.lead_with_errant(out),
-            Request::ForceMajority { lost, blank, term, repair } => {
-                self.force_majority(&lost, &blank, term, repair, out);
+            Request::ForceMajority { lost, blank, site_voters, term, repair } => {
+                self.force_majority(&lost, &blank, &site_voters, term, repair, out);
             }
             Request::Disable => self.disable(out),
             Request::Enable => self.enable(out),

@@ -2,6 +2,7 @@
 
 use crate::core::{Election, Role};
 use crate::effect::{Directive, KnownLeader};
+use crate::import::ImportStage;
 use crate::message::Reserves;
 use crate::record::PossibleLoss;
 use crate::rules::Rule;
@@ -30,7 +31,9 @@ impl Election {
                 term: self.record.term,
                 acknowledgements: wait.acknowledgements,
                 only_while_connected: wait.only_while_connected,
-                closed: leader.is_closed(),
+                // M6: a new leader still writes its marker, and its agent withholds the opening.
+                closed: leader.is_closed()
+                    || leader.open && config.import.is_some_and(ImportStage::is_closed),
                 handed_over: leader.handed_over,
             };
         }

@@ -140,7 +140,7 @@ pub enum Directive {
         acknowledgements: u32,
         /// C5: commits do not wait while no replica is connected, because every election needs this node.
         only_while_connected: bool,
-        /// T1: writes are closed for a handover.
+        /// Writes are closed, for a handover (T1) or a revert (M6).
         closed: bool,
         /// T1: everything is applied, and the source has closed and voted for this node. Nothing more can arrive, so
         /// replication is stopped after opening.

@@ -2,6 +2,7 @@
 
 use crate::group::{Rejoin, Standing};
 use crate::ids::{NodeId, Term, Ticket};
+use crate::import::ImportStage;
 use crate::logins::Logins;
 use crate::message::{Message, Wish};
 use crate::position::Position;
@@ -132,6 +133,28 @@ pub enum Request {
         /// The newest term that one of them has been in.
         after: Term,
     },
+    /// M3: form a cluster of nodes that all have exactly the final set of an import's source.
+    CutOver {
+        /// The new cluster's UUID.
+        cluster: Uuid,
+        /// The new cluster's voters.
+        voters: Vec<NodeId>,
+        /// The nodes that cannot vote from the start.
+        joining: Vec<NodeId>,
+        /// The newest term that one of them has been in.
+        after: Term,
+    },
+    /// M6: move an import to its next stage, or finish it.
+    Import(Option<ImportStage>),
+    /// G2: make a site the active one.
+    SwitchSite {
+        /// The site's name.
+        site: String,
+        /// Accept a site with a single server.
+        without_replica: bool,
+    },
+    /// G5: no other site was promoted, on an operator's word.
+    ConfirmSite,
     /// C4: forget a cluster that has never had a leader, so that its nodes can form another one.
     Disband {
         /// The cluster to forget.
@@ -180,6 +203,8 @@ pub enum Request {
         lost: Vec<NodeId>,
         /// S4: the voters that answer but have no record. They become learners.
         blank: Vec<NodeId>,
+        /// G4: the members of this node's site that vote from the start, if the site becomes active by this request.
+        site_voters: Vec<NodeId>,
         /// Later than any term that they can have reached.
         term: Term,
         /// The server is unfit only because of conflicts in its data, which it repairs as the leader.

@@ -52,11 +52,14 @@ impl Election {
         Explained { nodes, cluster: self.explain_cluster(config), next }
     }
 
-    /// Returns whether a member is reachable, and its server answers and replicates from this leader's.
+    /// Returns whether a member is reachable, and its server answers and replicates from this leader's or the relay (G6).
     pub fn is_followed_by(&self, id: &NodeId) -> bool {
         let (Role::Leader(leader), Some(server)) = (&self.role, &self.local.server) else { return false };
+        let relay = self.relay().and_then(|relay| leader.peers.get(relay)?.report.server_uuid);
         let follows = |peer: &Peer| {
-            peer.report.position.is_some() && peer.report.receives_from == Some(server.server_uuid)
+            let source = peer.report.receives_from;
+            peer.report.position.is_some()
+                && (source == Some(server.server_uuid) || source.is_some() && source == relay)
         };
         leader.hears(id) && leader.peers.get(id).is_some_and(follows)
     }
@@ -321,6 +324,9 @@ impl Election {
 fn no_voter(config: &GroupConfig, id: &NodeId) -> Option<String> {
     if config.is_witness(id) {
         return Some("it is a witness: it votes and has no data".to_owned());
+    }
+    if config.members.get(id).is_some_and(|member| member.standby) {
+        return Some("it is a standby member: it replicates, and votes when its site is active".to_owned());
     }
     match config.standing(id) {
         Some(Standing::Voter) => None,

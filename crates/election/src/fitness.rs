@@ -1,6 +1,7 @@
 //! Decides whether this node may campaign, and builds its heartbeat report.
 
 use crate::core::Election;
+use crate::group::GroupConfig;
 use crate::message::Report;
 use crate::rules::Rule;
 
@@ -29,6 +30,10 @@ impl Election {
         }
         if self.is_paused() {
             return Some("the cluster is paused (end it: xenoncli cluster resume)".to_owned());
+        }
+        if self.awaits_site_confirmation() {
+            let sites = self.unconfirmed_by().join(" and ");
+            return Some(format!("it has restarted, and site {sites} may have been promoted meanwhile"));
         }
         if self.chosen_by_operator && self.rules.keep(Rule::ChosenNodeLeads) {
             return self.unfit_server();
@@ -60,6 +65,17 @@ impl Election {
         self.local.unfit.clone()
     }
 
+    /// Returns whether the server has complete data and applies what it receives, whatever this node's standing.
+    fn is_sound(&self) -> bool {
+        let lacks_data = self.record.possible_loss.as_ref().is_some_and(|loss| loss.rows || loss.holes);
+        let applies = self.local.server.as_ref().is_some_and(|server| !server.cannot_apply);
+        applies
+            && !lacks_data
+            && !self.local.stuck
+            && self.record.errant.is_empty()
+            && self.local.unfit.is_none()
+    }
+
     pub(crate) fn report(&self) -> Report {
         let server = self.local.server.as_ref();
         Report {
@@ -84,6 +100,7 @@ impl Election {
             primary_closed: self.finds_primary_closed(),
             failing_logins: self.failing_logins(),
             offers_tail: self.offers_tail(),
+            sound: self.config().is_some_and(GroupConfig::uses_relay) && self.is_sound(),
         }
     }
 }

@@ -60,6 +60,10 @@ impl Election {
         if info.suspended {
             // D4: a suspended leader only probes whether its term is current. If that delayed elections, a leader that
             // can send but not receive would block them indefinitely.
+            if self.awaits_site_confirmation() {
+                // G5: an answer would let it resume.
+                return;
+            }
             let mine = self.config().map(|config| config.id).unwrap_or_default();
             let report = self.report();
             return out.send(&from, Message::HeartbeatReply { term, round, config: mine, report });
@@ -83,6 +87,7 @@ impl Election {
             self.observe_first = true;
         }
         self.just_started = false;
+        self.site_confirmations = None;
         self.chosen_by_operator = false;
         // T4: with an open leader, only the config decides whether the cluster is paused.
         self.resumed_here &= !info.open;
@@ -149,6 +154,7 @@ impl Election {
             self.expect_repaired_data(out);
         }
         if is_forced {
+            self.site_confirmations = None;
             self.require_unanimous_vote();
         }
         // Retry with the new config, without waiting for another election timeout.

@@ -23,6 +23,7 @@ impl Election {
         &mut self,
         lost: &[NodeId],
         blank: &[NodeId],
+        site_voters: &[NodeId],
         term: Term,
         repair: bool,
         out: &mut Out,
@@ -49,13 +50,24 @@ impl Election {
                 "see xenoncli status",
             );
         }
-        let data_voters = next.data_voters().count();
+        let mut data_voters = next.data_voters().count();
+        let lost_sites: Vec<_> =
+            lost.iter().filter_map(|id| Some((id.clone(), next.site_of(id)?.into()))).collect();
+        if let Some(sites) = &mut next.sites {
+            sites.lost.extend(lost_sites);
+        }
+        if let Some(site) = next.site_activated_by(&self.id).map(str::to_owned) {
+            let voters = if self.rules.keep(Rule::PromotedSiteVotes) { site_voters } else { &[] };
+            next.activate_by_force(&site, voters);
+            // The caller has limited the voters to what the servers can wait for.
+            data_voters = usize::MAX;
+        }
         next.members.retain(|id, _| !lost.contains(id));
         for (_, member) in next.members.iter_mut().filter(|(id, _)| blank.contains(id)) {
-            member.standing = Standing::Joining;
+            member.set_standing(Standing::Joining);
         }
         if let Some(own) = next.members.get_mut(&self.id) {
-            own.standing = Standing::Voter;
+            own.set_standing(Standing::Voter);
         }
         // L4: a chosen learner takes another member's vote, because MariaDB limits the number of voters.
         let displaced =
@@ -98,6 +110,7 @@ impl Election {
         self.record.possible_loss.take_if(|loss| is_alone || !loss.rows);
         self.require_unanimous_vote();
         self.chosen_by_operator = true;
+        self.site_confirmations = None;
         self.campaign(why, true, out);
         out.answer(format!("{count} member(s) go on{without}"));
     }

@@ -3,8 +3,9 @@
 use crate::core::{Election, Out, Role};
 use crate::effect::{Delay, Note};
 use crate::event::Timer;
-use crate::group::{ConfigId, GroupConfig, MEMBERS_MAX, Member, Rejoin, Standing};
+use crate::group::{GroupConfig, MEMBERS_MAX, Member, Standing};
 use crate::ids::{NodeId, Term};
+use crate::import::ImportStage;
 use crate::message::Message;
 use crate::record::Record;
 use crate::rules::Rule;
@@ -18,6 +19,7 @@ impl Election {
         cluster: Uuid,
         nodes: [(Standing, Vec<NodeId>); 3],
         after: Term,
+        import: Option<ImportStage>,
         out: &mut Out,
     ) {
         self.leave_if_removed();
@@ -36,14 +38,7 @@ impl Election {
         if count > MEMBERS_MAX {
             return out.refuse(format!("a cluster has at most {MEMBERS_MAX} members"), "name fewer nodes");
         }
-        let config = GroupConfig {
-            cluster,
-            id: ConfigId { term: 0, version: 1 },
-            members,
-            paused: false,
-            rejoin: Rejoin::default(),
-            forced: None,
-        };
+        let config = GroupConfig { import, ..GroupConfig::first(cluster, members) };
         if config.voters().count() == 0 {
             return out.refuse(
                 "a cluster needs a node that may lead",

@@ -1,6 +1,8 @@
 //! The versioned member list (rules C1–C5, V6, L4).
 
 use crate::ids::{NodeId, Term};
+use crate::import::ImportStage;
+use crate::sites::Sites;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -37,6 +39,15 @@ pub struct Member {
     /// A short name that operators type and read instead of the endpoint; no rule of elections depends on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<Box<str>>,
+    /// G1: the member's site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<Box<str>>,
+    /// G1: the member is idle or leaving only because its site is not active.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub standby: bool,
+    /// The member's zone, on which no rule of elections depends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<Box<str>>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde asks for")]
@@ -56,7 +67,16 @@ impl Member {
 
     /// A member of ordinary priority with data.
     pub fn new(standing: Standing) -> Member {
-        Member { standing, priority: 1, pinned: false, witness: false, name: None }
+        Member {
+            standing,
+            priority: 1,
+            pinned: false,
+            witness: false,
+            name: None,
+            site: None,
+            standby: false,
+            zone: None,
+        }
     }
 }
 
@@ -130,6 +150,12 @@ pub struct GroupConfig {
     /// C6: the last forced election, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forced: Option<Forced>,
+    /// G1: the sites, once every member's agent knows their rules and the leader has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sites: Option<Box<Sites>>,
+    /// M4: the stage of the import that has founded this cluster, until it is finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import: Option<ImportStage>,
 }
 
 /// Why two configs may not follow each other (rule C1).
@@ -143,6 +169,20 @@ pub struct NotOneVoterApart {
 pub const MEMBERS_MAX: usize = 1000;
 
 impl GroupConfig {
+    /// Returns the config of a new cluster.
+    pub fn first(cluster: Uuid, members: BTreeMap<NodeId, Member>) -> GroupConfig {
+        GroupConfig {
+            cluster,
+            id: ConfigId { term: 0, version: 1 },
+            members,
+            paused: false,
+            rejoin: Rejoin::default(),
+            forced: None,
+            sites: None,
+            import: None,
+        }
+    }
+
     /// The voters' names, in order.
     pub fn voters(&self) -> impl Iterator<Item = &NodeId> {
         self.members.iter().filter(|(_, member)| member.standing == Standing::Voter).map(|(id, _)| id)
@@ -230,6 +270,9 @@ impl GroupConfig {
     pub(crate) fn forget_lost_member(&mut self, id: &NodeId) {
         if let Some(forced) = &mut self.forced {
             forced.lost.remove(id);
+        }
+        if let Some(sites) = &mut self.sites {
+            sites.lost.remove(id);
         }
     }
 

@@ -5,6 +5,7 @@ use crate::core::{CatchingUp, Election, Out, Role};
 use crate::effect::{Delay, Effect, Note, Refused};
 use crate::event::Timer;
 use crate::ids::{NodeId, Term, Ticket};
+use crate::import::ImportStage;
 use crate::leader::Leader;
 use crate::message::{FinalSet, Message, Report};
 use crate::position::Position;
@@ -199,6 +200,9 @@ impl Election {
         if self.is_paused() {
             return refused("the cluster is paused", "end the pause first: xenoncli cluster resume");
         }
+        if config.import.is_some_and(ImportStage::is_closed) {
+            return refused("the cluster is closed, because its import is reverted", "see xenoncli status");
+        }
         if !leader.open || leader.resuming || leader.suspended.is_some() {
             return Err(Refused::transient(
                 "this leader is not open for writes yet",
@@ -234,6 +238,14 @@ impl Election {
                 }
             },
         };
+        if let Some(site) =
+            config.site_of(&target).filter(|_| config.is_remote(&target) && !config.is_voter(&target))
+        {
+            return refused(
+                format!("{target} is in site {site}, which is not active"),
+                format!("switch the whole site: xenoncli switchover --site {site}"),
+            );
+        }
         if !config.is_voter(&target) {
             return refused(
                 format!("{target} is not a voter of this cluster"),
@@ -270,7 +282,7 @@ impl Election {
         now.or_else(|| order.iter().find(|id| self.has_caught_up(leader, id))).cloned()
     }
 
-    fn could_take_over(&self, leader: &Leader, id: &NodeId) -> bool {
+    pub(crate) fn could_take_over(&self, leader: &Leader, id: &NodeId) -> bool {
         self.has_caught_up(leader, id) && excessive_lag(leader, id).is_none()
     }
 
@@ -406,11 +418,12 @@ impl Election {
         }
     }
 
-    /// V8: leadership goes to a node of higher priority once that has caught up.
+    /// G2, V8: leadership goes to the active site, or to a node of higher priority, once that is ready.
     pub(crate) fn hand_over_to_preferred(&mut self, out: &mut Out) {
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return };
         let busy = leader.handover.is_some()
             || self.is_paused()
+            || config.import.is_some_and(ImportStage::is_closed)
             || leader.suspended.is_some()
             || self.may_change_config().is_err();
         if busy || self.local.has_unlogged_writes || self.observations < leader.prefer_after_observation {
@@ -422,17 +435,23 @@ impl Election {
             let waits = || self.left_behind(leader, id).iter().any(|member| leader.hears(member));
             let leaves = || waits() || !self.too_old_for(leader, id).is_empty();
             config.priority(id) > mine
+                && !config.is_remote(id)
+                && !config.is_remote(&self.id)
                 && self.is_proved_usable(leader, id)
                 && self.could_take_over(leader, id)
                 && !leaves()
         });
-        let Some(target) = preferred else { return };
+        let (target, why) = match (self.successor_in_active_site(leader, config), preferred) {
+            (Some(target), _) => (target, ", which is in the active site"),
+            (None, Some(target)) => (target, ", which has the higher priority"),
+            (None, None) => return,
+        };
         let next = self.observations + OBSERVATIONS_BETWEEN_PREFERENCES;
         if let Role::Leader(leader) = &mut self.role {
             // Limit retries, because even a failed handover closes writes briefly.
             leader.prefer_after_observation = next;
         }
-        self.begin_handover(target, ", which has the higher priority", out);
+        self.begin_handover(target, why, out);
         self.prepare_unless_proving(out);
     }
 

@@ -62,6 +62,8 @@ pub(crate) struct Leader {
     pub(crate) strict_wait_not_before: u64,
     /// V8: no handover to a preferred node is tried before this observation.
     pub(crate) prefer_after_observation: u64,
+    /// G6: the voter from which standby members replicate.
+    pub(crate) relay: Option<NodeId>,
 }
 
 /// C1: tracks whether a majority of this config holds everything acknowledged under the previous one. Overlapping
@@ -128,6 +130,7 @@ impl Leader {
             strict_wait: None,
             strict_wait_not_before: 0,
             prefer_after_observation: 0,
+            relay: None,
         }
     }
 
@@ -173,6 +176,7 @@ impl Election {
         self.leader = None;
         self.leader_fresh = false;
         self.just_started = false;
+        self.site_confirmations = None;
         self.deferred_pre_votes.clear();
         let server = self.local.server.as_ref().map(|server| server.server_uuid);
         self.led = server.map(|server| Led { term: self.record.term, server });
@@ -224,6 +228,7 @@ impl Election {
             }
         }
         self.take_checkpoint();
+        self.choose_relay();
         self.watch_partner(out);
         self.watch_target(out);
         self.advance_handover(out);
@@ -256,8 +261,10 @@ impl Election {
             let voters = self.voters_to_check(leader, id);
             let mut info =
                 LeaderInfo { applying, hands_over_here, target, of_targets, voters, ..info.clone() };
-            if let Some((host, port)) = below.filter(|_| leader.replicates_from_target(id)) {
-                // T1: the member replicates from the target, but this node remains its leader.
+            let source =
+                if leader.replicates_from_target(id) { below } else { self.relay_for(leader, config, id) };
+            if let Some((host, port)) = source {
+                // T1, G6: the member replicates from another server, but this node remains its leader.
                 info.primary = Some(Box::new((info.source_host, info.source_port)));
                 (info.source_host, info.source_port) = (host.to_owned(), port);
             }
@@ -480,6 +487,7 @@ impl Election {
     ) -> impl Ord + use<> {
         (
             self.fails_logins(id),
+            config.is_remote(id),
             // Servers that are too old to replicate from the node cannot acknowledge its commits.
             self.too_old_for(leader, id).len(),
             // A recent failure overrides priority, or leadership would flap.

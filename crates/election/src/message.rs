@@ -12,7 +12,7 @@ use xenon_gtid::{GtidSet, Uuid};
 /// The address and state of the leader's mysqld, as followers need them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LeaderInfo {
-    /// The host to replicate from: the leader's, or the target's while a handover is prepared (T1).
+    /// The host to replicate from: the leader's, the relay's (G6), or the target's while a handover is prepared (T1).
     pub source_host: String,
     /// The port of that mysqld.
     pub source_port: u16,
@@ -40,7 +40,7 @@ pub struct LeaderInfo {
     /// T1: the recipient is the target of a handover.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hands_over_here: bool,
-    /// T1: host and port of the leader's mysqld, while the source is that of a handover's target.
+    /// Host and port of the leader's mysqld, while the source is another server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<Box<(String, u16)>>,
     /// T1: the `server_uuid` of the target, while a handover to another node is prepared.
@@ -196,6 +196,16 @@ pub enum Message {
         #[serde(default)]
         attempt: u64,
     },
+    /// G5: a restarted voter asks a member of another site whether it knows a newer config.
+    SiteCheck {
+        /// The sender's config.
+        config: ConfigId,
+    },
+    /// G5: the sender knows of no promotion of another site.
+    SiteConfirmed {
+        /// An operator has said so, for all sites.
+        by_operator: bool,
+    },
 }
 
 /// T1: the old primary's state after it has closed writes.
@@ -229,10 +239,13 @@ impl Message {
         config || self.term().is_some_and(|term| term > COUNT_MAX)
     }
 
-    /// Returns the term that the recipient must adopt if it is newer. Pre-votes (V1) and offers have none.
+    /// Returns the term that the recipient must adopt if it is newer. Pre-votes (V1), offers and site checks have none.
     pub fn term(&self) -> Option<Term> {
         match self {
-            Message::Offer { .. } | Message::PreVote { .. } => None,
+            Message::Offer { .. }
+            | Message::PreVote { .. }
+            | Message::SiteCheck { .. }
+            | Message::SiteConfirmed { .. } => None,
             Message::PreVoteReply { term, .. }
             | Message::Vote { term, .. }
             | Message::VoteReply { term, .. }
@@ -255,6 +268,8 @@ impl Message {
             Message::HeartbeatReply { .. } => "HeartbeatReply",
             Message::TimeoutNow { .. } => "TimeoutNow",
             Message::TimeoutNowRefused { .. } => "TimeoutNowRefused",
+            Message::SiteCheck { .. } => "SiteCheck",
+            Message::SiteConfirmed { .. } => "SiteConfirmed",
         }
     }
 }
@@ -321,6 +336,9 @@ pub struct Report {
     /// L7: the other voters to whose servers this node cannot connect; empty from an older agent.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub failing_logins: BTreeSet<NodeId>,
+    /// G2, G6: the node has complete data, and applies what it receives. It says so only where a rule needs it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sound: bool,
 }
 
 /// The membership settings in a node's config file. The leader copies them into the cluster config.
@@ -336,6 +354,15 @@ pub struct Wish {
     /// The node's short name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<Box<str>>,
+    /// G1: the agent knows the rules for sites; `false` from an older agent.
+    #[serde(default)]
+    pub knows_sites: bool,
+    /// G1: the node's site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<Box<str>>,
+    /// The node's zone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<Box<str>>,
 }
 
 /// Why a vote was refused.
@@ -388,11 +415,13 @@ pub enum Refusal {
         /// Why that failed.
         reason: String,
     },
+    /// G5: the answering node has restarted, and does not know yet whether another site was promoted.
+    SiteUnconfirmed,
 }
 
 impl Refusal {
     /// The kinds of refusals, for counters.
-    pub const WORDS: [&'static str; 8] = [
+    pub const WORDS: [&'static str; 9] = [
         "old-term",
         "old-config",
         "leader-alive",
@@ -401,6 +430,7 @@ impl Refusal {
         "not-voter",
         "doubtful",
         "unreadable",
+        "site-unconfirmed",
     ];
 
     /// One of [`Refusal::WORDS`].
@@ -414,6 +444,7 @@ impl Refusal {
             Refusal::NotVoter => "not-voter",
             Refusal::Doubtful { .. } => "doubtful",
             Refusal::Unreadable { .. } => "unreadable",
+            Refusal::SiteUnconfirmed => "site-unconfirmed",
         }
     }
 }
@@ -441,6 +472,7 @@ impl fmt::Display for Refusal {
                 write!(f, "granted, but it counts only if all voters vote: {reason}")
             }
             Refusal::Unreadable { reason } => write!(f, "the voter's GTID set cannot be read: {reason}"),
+            Refusal::SiteUnconfirmed => write!(f, "the voter waits for an answer from the standby site"),
         }
     }
 }

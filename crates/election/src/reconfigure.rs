@@ -10,6 +10,21 @@ use crate::position::Position;
 use crate::rules::Rule;
 use crate::semi_sync::Wait;
 
+/// The next config that a leader makes by itself.
+pub(crate) struct Change {
+    next: GroupConfig,
+    /// A description for the log.
+    what: String,
+    /// The members that it removes.
+    removed: Vec<NodeId>,
+}
+
+impl Change {
+    pub(crate) fn new(next: GroupConfig, what: String) -> Change {
+        Change { next, what, removed: Vec::new() }
+    }
+}
+
 impl Election {
     pub(crate) fn add_members(&mut self, nodes: Vec<NodeId>, idle: bool, out: &mut Out) {
         let Some(mut next) = self.record.config.clone() else {
@@ -19,6 +34,12 @@ impl Election {
         let mut added = Vec::new();
         for id in nodes {
             match next.standing(&id) {
+                Some(_) if next.members.get(&id).is_some_and(|member| member.standby) => {
+                    if idle && next.standing(&id) == Some(Standing::Idle) {
+                        next.members.entry(id.clone()).and_modify(|member| member.set_standing(standing));
+                        added.push(id.to_string());
+                    }
+                }
                 None => {
                     next.members.insert(id.clone(), Member::new(standing));
                     next.forget_lost_member(&id);
@@ -110,7 +131,7 @@ impl Election {
     }
 
     /// Names the unreachable voters, if removing `going` would leave this leader without a reachable majority.
-    fn needed_and_silent(&self, config: &GroupConfig, going: &[NodeId]) -> Option<String> {
+    pub(crate) fn needed_and_silent(&self, config: &GroupConfig, going: &[NodeId]) -> Option<String> {
         let Role::Leader(leader) = &self.role else { return None };
         let left: Vec<&NodeId> = config.voters().filter(|id| !going.contains(id)).collect();
         let silent: Vec<NodeId> =
@@ -301,7 +322,7 @@ impl Election {
             }
             leader.carried_over = CarriedOver::Yes;
         }
-        let Some((next, what, removed)) = self.next_config() else {
+        let Some(Change { next, what, removed }) = self.next_config() else {
             if let Role::Leader(leader) = &mut self.role {
                 leader.strict_wait = None;
             }
@@ -391,20 +412,26 @@ impl Election {
         alone
     }
 
-    fn next_config(&self) -> Option<(GroupConfig, String, Vec<NodeId>)> {
+    fn next_config(&self) -> Option<Change> {
         let (config, Role::Leader(leader)) = (self.config()?, &self.role) else { return None };
         let mut next = config.clone();
         // C5: commits have waited for one replica, which is too few for any other change of these four voters.
         let witness = config.surplus_witness();
+        let placed = || self.record_places(leader, config).or_else(|| self.sort_non_voters(leader, config));
+        if witness.is_none()
+            && let Some(change) = placed()
+        {
+            return Some(change);
+        }
         for (id, member) in config.members.iter().filter(|(id, _)| witness.is_none_or(|it| it == *id)) {
             match member.standing {
                 Standing::Leaving => {
                     next.members.remove(id);
-                    return Some((next, format!("{id} removed"), vec![id.clone()]));
+                    return Some(Change { next, what: format!("{id} removed"), removed: vec![id.clone()] });
                 }
                 Standing::Joining | Standing::Voter if self.wishes_to_be_idle(leader, id) => {
                     next.members.insert(id.clone(), Member { standing: Standing::Idle, ..member.clone() });
-                    return Some((next, format!("{id} becomes idle, as configured"), Vec::new()));
+                    return Some(Change::new(next, format!("{id} becomes idle, as configured")));
                 }
                 Standing::Joining | Standing::Voter if self.witness_wish(leader, id) != member.witness => {
                     // C5: a node that becomes or stops being a witness rejoins, so that no vote relies on data it
@@ -413,36 +440,38 @@ impl Election {
                     let changed = Member { standing: Standing::Joining, witness, ..member.clone() };
                     next.members.insert(id.clone(), changed);
                     let what = if witness { "a witness" } else { "a node with data" };
-                    return Some((next, format!("{id} becomes {what}, as configured"), Vec::new()));
+                    return Some(Change::new(next, format!("{id} becomes {what}, as configured")));
                 }
                 // A second voting witness would allow majorities without data.
                 Standing::Joining
                     if member.witness
                         && leader.hears(id)
                         && config.needs_witness()
-                        && !config.has_witness() =>
+                        && !config.has_witness()
+                        && self.site_allows_vote(leader, config, id) =>
                 {
                     next.members.insert(id.clone(), Member { standing: Standing::Voter, ..member.clone() });
-                    return Some((next, format!("{id} votes now, as a witness"), Vec::new()));
+                    return Some(Change::new(next, format!("{id} votes now, as a witness")));
                 }
                 Standing::Voter if member.witness && !config.needs_witness() => {
                     next.members.insert(id.clone(), Member { standing: Standing::Joining, ..member.clone() });
-                    return Some((
+                    return Some(Change::new(
                         next,
                         format!("the witness {id} stops voting, because three servers vote"),
-                        Vec::new(),
                     ));
                 }
                 Standing::Voter if self.must_demote(leader, id) => {
                     next.members.insert(id.clone(), Member { standing: Standing::Joining, ..member.clone() });
                     let what = format!("{id} is unreachable, and loses its vote until it has caught up");
-                    return Some((next, what, Vec::new()));
+                    return Some(Change::new(next, what));
                 }
                 Standing::Joining
-                    if self.has_applied_history(leader, id) && self.may_become_voter(config, id) =>
+                    if self.has_applied_history(leader, id)
+                        && self.may_become_voter(config, id)
+                        && self.site_allows_vote(leader, config, id) =>
                 {
                     next.members.insert(id.clone(), Member { standing: Standing::Voter, ..member.clone() });
-                    return Some((next, format!("{id} has caught up and votes now"), Vec::new()));
+                    return Some(Change::new(next, format!("{id} has caught up and votes now")));
                 }
                 _ => {}
             }
@@ -451,15 +480,15 @@ impl Election {
                 && !member.pinned
             {
                 next.members.insert(id.clone(), Member { priority: wish.priority, ..member.clone() });
-                return Some((next, format!("{id} has priority {} now", wish.priority), Vec::new()));
+                return Some(Change::new(next, format!("{id} has priority {} now", wish.priority)));
             }
         }
         if config.paused && self.resumed_here {
             next.paused = false;
-            return Some((next, "pause ended by an operator".to_owned(), Vec::new()));
+            return Some(Change::new(next, "pause ended by an operator".to_owned()));
         }
         let Some(leaving) = leader.to_leave.iter().find(|id| config.is_voter(id)) else {
-            return self.renamed(leader, next);
+            return self.next_site_change(leader, config).or_else(|| self.renamed(leader, next));
         };
         for (id, member) in &mut next.members {
             let with_it = leader.to_leave.contains(id) && !self.rules.keep(Rule::OneVoterAtATime);
@@ -467,11 +496,11 @@ impl Election {
                 member.standing = Standing::Leaving;
             }
         }
-        Some((next, format!("{leaving} no longer votes"), Vec::new()))
+        Some(Change::new(next, format!("{leaving} no longer votes")))
     }
 
     /// Returns a config with the names from the members' config files, if any has changed.
-    fn renamed(&self, leader: &Leader, mut next: GroupConfig) -> Option<(GroupConfig, String, Vec<NodeId>)> {
+    fn renamed(&self, leader: &Leader, mut next: GroupConfig) -> Option<Change> {
         let mut changes = Vec::new();
         for (id, member) in &mut next.members {
             if let Some(wish) = self.wish_of(leader, id)
@@ -484,7 +513,7 @@ impl Election {
                 });
             }
         }
-        (!changes.is_empty()).then(|| (next, changes.join(", "), Vec::new()))
+        (!changes.is_empty()).then(|| Change::new(next, changes.join(", ")))
     }
 
     /// Returns whether a member reports being a witness. Without a report, the config decides.
@@ -493,7 +522,7 @@ impl Election {
         if *id == self.id { is } else { self.wish_of(leader, id).map_or(is, |wish| wish.witness) }
     }
 
-    fn wish_of<'a>(&'a self, leader: &'a Leader, id: &NodeId) -> Option<&'a Wish> {
+    pub(crate) fn wish_of<'a>(&'a self, leader: &'a Leader, id: &NodeId) -> Option<&'a Wish> {
         if *id == self.id {
             return self.local.wish.as_deref();
         }
@@ -506,12 +535,12 @@ impl Election {
     }
 
     /// Always false for the leader, which must hand over first. Its configured priority makes it do so.
-    fn wishes_to_be_idle(&self, leader: &Leader, id: &NodeId) -> bool {
+    pub(crate) fn wishes_to_be_idle(&self, leader: &Leader, id: &NodeId) -> bool {
         *id != self.id && self.wish_of(leader, id).is_some_and(|wish| wish.idle)
     }
 
     /// C3: receiving the history is not enough for a vote, because the learner's applier may yet stop on it.
-    fn has_applied_history(&self, leader: &Leader, id: &NodeId) -> bool {
+    pub(crate) fn has_applied_history(&self, leader: &Leader, id: &NodeId) -> bool {
         self.has_caught_up(leader, id)
             && leader.peers.get(id).is_some_and(|peer| !peer.report.history_pending)
     }
@@ -556,7 +585,7 @@ pub(crate) fn name_list(nodes: &[NodeId]) -> String {
 }
 
 /// The most transactions that a caught-up member may lag: about the writes between two observations under load.
-const CAUGHT_UP_LAG_MAX: u64 = 10_000;
+pub(crate) const CAUGHT_UP_LAG_MAX: u64 = 10_000;
 
 fn not_settled() -> Refused {
     Refused::transient(

@@ -98,6 +98,14 @@ pub enum Rule {
     ApplyRescued,
     /// C5: before a third voter comes in, one of the others has all that was acknowledged to clients.
     StrictBeforeThirdVoter,
+    /// G2: the leadership moves only when the active site has the majority.
+    SiteMajorityFirst,
+    /// G3: commits wait for a replica while the votes move, also with two voters.
+    WaitDuringSiteMove,
+    /// G4: the other members of a promoted site vote and acknowledge from the start.
+    PromotedSiteVotes,
+    /// G5: a restarted voter waits until the standby sites confirm its config.
+    ConfirmSiteAfterRestart,
 }
 
 impl Rules {

@@ -52,6 +52,13 @@ impl Election {
         }
     }
 
+    /// C5, G3: returns whether commits may do without a replica. During a move between sites, two voters are only a
+    /// passing state of a cluster whose commits are all on two servers.
+    fn may_commit_alone(&self) -> bool {
+        let is_moving = self.config().is_some_and(GroupConfig::is_moving);
+        self.is_in_every_majority() && !(is_moving && self.rules.keep(Rule::WaitDuringSiteMove))
+    }
+
     /// L4, C5: returns the current semi-sync requirement.
     pub(crate) fn wait(&self, leader: &Leader, config: &GroupConfig) -> Wait {
         // C5: every majority of three servers and a witness includes one of any two servers.
@@ -62,7 +69,7 @@ impl Election {
         if leader.strict_wait.is_some() {
             return Wait { acknowledgements: strict.max(1), only_while_connected: false };
         }
-        if !self.is_in_every_majority() {
+        if !self.may_commit_alone() {
             return Wait { acknowledgements: strict, only_while_connected: false };
         }
         let acknowledgements = if leader.async_reason.is_some() { 0 } else { strict };
@@ -97,7 +104,7 @@ impl Election {
             return Some(format!("{id} is unreachable and was made a learner; the witness has no data"));
         }
         let off = self.local.server.as_ref().is_some_and(|server| !server.semi_sync_on);
-        let should = leader.open && config.acknowledgements() > 0 && self.is_in_every_majority();
+        let should = leader.open && config.acknowledgements() > 0 && self.may_commit_alone();
         (should && off).then(|| "no replica is connected that acknowledges".to_owned())
     }
 
@@ -111,7 +118,7 @@ impl Election {
     /// Enters or leaves DEGRADED mode. Runs with every heartbeat and reply.
     pub(crate) fn watch_partner(&mut self, out: &mut Out) {
         let without = self.partner_warning();
-        let alone = self.is_in_every_majority();
+        let alone = self.may_commit_alone();
         let Role::Leader(leader) = &mut self.role else { return };
         if leader.async_reason.is_some() != without.is_some() || !alone {
             leader.async_reason = without.filter(|_| alone);
@@ -140,7 +147,7 @@ impl Election {
     /// a lost host or a hung process.
     fn partner_warning(&self) -> Option<String> {
         let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return None };
-        if !self.is_in_every_majority() || config.acknowledgements() == 0 {
+        if !self.may_commit_alone() || config.acknowledgements() == 0 {
             return None;
         }
         let partner = config.data_voters().find(|id| **id != self.id)?;
@@ -161,7 +168,7 @@ impl Election {
     /// C5: beside a witness, a voter with data that is not reached must not keep commits waiting: it becomes a
     /// learner.
     pub(crate) fn must_demote(&self, leader: &Leader, id: &NodeId) -> bool {
-        let Some(config) = self.config() else { return false };
+        let Some(config) = self.config().filter(|config| !config.is_moving()) else { return false };
         let lost = || {
             let Some(peer) = leader.peers.get(id) else { return leader.round > SILENT_ROUNDS_MAX };
             leader.round > SILENT_ROUNDS_MAX && !leader.hears(id)

@@ -2,6 +2,7 @@
 
 use crate::core::{Election, Role};
 use crate::effect::Refused;
+use crate::group::GroupConfig;
 use crate::ids::NodeId;
 use crate::leader::Leader;
 pub use xenon_dialect::Series;
@@ -11,22 +12,41 @@ impl Election {
     /// upgrade always upgrades the leader last.
     pub(crate) fn too_old_for(&self, leader: &Leader, target: &NodeId) -> Vec<(NodeId, Series)> {
         let source = leader.peers.get(target).and_then(|peer| peer.report.series);
-        source.map_or_else(Vec::new, |source| self.older_than(leader, source))
+        let active = self.config().and_then(GroupConfig::active_site);
+        source.map_or_else(Vec::new, |source| self.older_than(leader, source, active))
     }
 
     /// Returns the members that are too old to replicate from `source`. An unknown version counts as new enough.
-    fn older_than(&self, leader: &Leader, source: Series) -> Vec<(NodeId, Series)> {
+    ///
+    /// G7: so does the previous series, on a member that would not vote while `active` is the active site. It is the way
+    /// back from an upgrade, and no commit waits for it.
+    fn older_than(&self, leader: &Leader, source: Series, active: Option<&str>) -> Vec<(NodeId, Series)> {
         let Some(config) = self.config() else { return Vec::new() };
         let others = config.members.keys().filter(|id| **id != self.id && !config.is_witness(id));
         let of = |id: &NodeId| leader.peers.get(id).and_then(|peer| peer.report.series);
         let known = others.filter_map(|id| Some((id.clone(), of(id)?)));
-        known.filter(|(_, series)| series.is_too_old_for(source)).collect()
+        let has_no_vote = |id: &NodeId| {
+            let is_remote = active.zip(config.site_of(id)).is_some_and(|(active, site)| active != site);
+            is_remote || config.members.get(id).is_some_and(|member| !member.may_ever_vote())
+        };
+        let is_way_back = |id: &NodeId, series: &Series| has_no_vote(id) && series.is_way_back_from(source);
+        known.filter(|(id, series)| series.is_too_old_for(source) && !is_way_back(id, series)).collect()
     }
 
     /// T1: refuses a handover if other members are too old to replicate from the target.
     pub(crate) fn refuse_too_old(&self, leader: &Leader, target: &NodeId) -> Option<Refused> {
+        self.refuse_too_old_beside(leader, target, self.config()?.active_site())
+    }
+
+    /// Like [`Self::refuse_too_old`], with `active` as the active site.
+    pub(crate) fn refuse_too_old_beside(
+        &self,
+        leader: &Leader,
+        target: &NodeId,
+        active: Option<&str>,
+    ) -> Option<Refused> {
         let source = leader.peers.get(target).and_then(|peer| peer.report.series)?;
-        let old = self.too_old_for(leader, target);
+        let old = self.older_than(leader, source, active);
         let numbers = source.numbers();
         let each = old
             .iter()
@@ -47,6 +67,7 @@ impl Election {
                 own.numbers()
             )
         };
-        self.older_than(leader, own).into_iter().map(describe).collect()
+        let active = self.config().and_then(GroupConfig::active_site);
+        self.older_than(leader, own, active).into_iter().map(describe).collect()
     }
 }

@@ -119,6 +119,12 @@ impl Election {
         })
     }
 
+    /// Returns a member's last report to this leader, and whether the member still answers.
+    pub fn report_of(&self, id: &NodeId) -> Option<(&Report, bool)> {
+        let Role::Leader(leader) = &self.role else { return None };
+        Some((&leader.peers.get(id)?.report, leader.hears(id)))
+    }
+
     /// Returns the mysqld host and port that a member has reported to this leader.
     pub fn server_of(&self, id: &NodeId) -> Option<(&str, u16)> {
         let Role::Leader(leader) = &self.role else { return None };

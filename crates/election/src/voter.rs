@@ -55,6 +55,9 @@ impl Election {
         if !self.is_voter() || !mine.is_voter(from) && mine.id == config {
             return Some(Refusal::NotVoter);
         }
+        if self.awaits_site_confirmation() {
+            return Some(Refusal::SiteUnconfirmed);
+        }
         if let Role::Leader(leader) = &self.role
             && leader.suspended.is_none()
         {
@@ -183,6 +186,9 @@ impl Election {
         let voters = self.is_voter() && (mine.is_voter(from) || mine.id != config);
         if !voters && self.rules.keep(Rule::OnlyVotersVote) {
             return Some(Refusal::NotVoter);
+        }
+        if self.awaits_site_confirmation() {
+            return Some(Refusal::SiteUnconfirmed);
         }
         let had_data = self.record.server_uuid.is_some();
         if self.local.wish.as_ref().is_some_and(|wish| wish.witness) && !self.is_witness() && had_data {

@@ -75,7 +75,9 @@ pub use mariadb::definers::PrivilegedObject;
 pub use mysql57::mysql57_set_position_sql;
 pub use options::{MysqlClientOptions, Secret};
 pub use passwords::Passwords;
-pub use peer_login::{LoginProbes, is_encrypted_at, log_in, peer_grants, source_at};
+pub use peer_login::{
+    LoginProbes, accepts_native_passwords_at, is_encrypted_at, log_in, peer_grants, source_at,
+};
 pub use peer_tls::PeerTls;
 pub use set_globals::{AssignedValue, CheckedVariable, GlobalAssignment};
 pub use settings::{ServerSettings, ServerThread};

@@ -30,6 +30,21 @@ pub async fn peer_grants(
     Ok(grants_of(sets.first()))
 }
 
+/// Logs in to a server, and returns whether it has loaded `mysql_native_password`.
+pub async fn accepts_native_passwords_at(
+    host: &str,
+    port: u16,
+    user: &str,
+    password: &Secret,
+    tls: &PeerTls,
+    deadline: Duration,
+) -> Result<bool, SqlError> {
+    let until = until(deadline);
+    let mut link = log_in(host, port, user, password, tls, until).await?;
+    let sets = link.query("looking for mysql_native_password", crate::upgrade::NATIVE_PLUGIN, until).await?;
+    Ok(sets.iter().any(|rows| !rows.is_empty()))
+}
+
 /// Logs in to a server as a replica does, and returns whether the server counts the session as encrypted.
 pub async fn is_encrypted_at(
     host: &str,

@@ -23,7 +23,7 @@ const STAGGER_DELAY: Duration = Duration::from_secs(4);
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The largest number of voters for which the primary and one acknowledgement make a quorum.
-const SINGLE_ACK_VOTERS_MAX: usize = 3;
+pub(crate) const SINGLE_ACK_VOTERS_MAX: usize = 3;
 
 /// Tracks a cluster that has never elected a leader.
 #[derive(Default)]

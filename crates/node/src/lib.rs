@@ -31,6 +31,7 @@ mod recovery;
 mod report;
 mod rng;
 mod server;
+mod sites;
 mod start;
 mod store;
 mod switchover;

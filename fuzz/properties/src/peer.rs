@@ -112,6 +112,8 @@ fn core() -> Election {
         paused: false,
         rejoin: Rejoin::default(),
         forced: None,
+        sites: None,
+        import: None,
     };
     let (core, _) = Election::start(Start {
         recorded: None,

@@ -260,7 +260,7 @@ impl World {
         let Some(receiver) = self.nodes[to].agent.as_ref().map(|agent| agent.number) else { return };
         let times = 1 + usize::from(self.network.repeats(&mut self.rng));
         for envelope in std::iter::repeat_n(envelope, times) {
-            let delay = self.network.agent_delay(&mut self.rng);
+            let delay = self.network.agent_delay(&mut self.rng) + self.network.link_delay(at, to);
             let input = Box::new(Input::Peer(Box::new(envelope), address(at)));
             self.enqueue(delay, Event::Input { at: to, agent: receiver, input });
         }

@@ -166,6 +166,7 @@ impl World {
         config.replication.host = Some(crate::schedule::text::name(at));
         config.mysql.stop_with_agent = self.schedule.containers;
         config.raft.witness = self.nodes[at].witness;
+        config.server.site = self.site_of(at).map(str::to_owned);
         if self.schedule.listed {
             let count = if at < self.schedule.nodes { self.schedule.nodes } else { self.nodes.len() };
             config.raft.members =

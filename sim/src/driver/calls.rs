@@ -38,7 +38,7 @@ impl World {
             Call { version: PROTOCOL_VERSION, who: format!("agent of {}", self.nodes[from].id), request };
         match node_of(to.as_str()).filter(|to| self.reaches(from, *to)) {
             Some(to) => {
-                let delay = self.network.agent_delay(&mut self.rng);
+                let delay = self.network.agent_delay(&mut self.rng) + self.network.link_delay(from, to);
                 self.send_input(to, delay, Input::Call(Box::new(call), caller));
                 self.enqueue(TIMEOUT, Event::CallEnds { caller });
             }
@@ -80,6 +80,9 @@ impl World {
         match (self.callers.remove(&caller), reply) {
             (Some(ReplyTo::MajorityPlan { at }), Some(Reply::Ok(Response::Majority(plan)))) => {
                 self.confirm_majority(at, &plan)
+            }
+            (Some(ReplyTo::MajorityPlan { .. }), Some(Reply::Ok(Response::Promotion(plan)))) => {
+                self.confirm_promotion(&plan)
             }
             (Some(ReplyTo::Operator | ReplyTo::MajorityPlan { .. }), Some(reply)) => {
                 self.log.write(self.now, "-", "answer", || match &reply {

@@ -27,6 +27,12 @@ impl World {
         self.history.acknowledged.values_mut().for_each(|set| *set = set.subtract(&lost));
     }
 
+    /// G4: exempts what the standby site had not received, because an operator has promoted it.
+    pub(crate) fn accept_lost_site(&mut self, chosen: usize) {
+        let has = self.nodes[chosen].mysqld.on_disk();
+        self.history.acknowledged.values_mut().for_each(|set| *set = set.intersect(&has));
+    }
+
     pub(super) fn check_winner_has_all(&mut self, at: usize, term: Term, received: &GtidSet) {
         for (earlier, acknowledged) in self.history.acknowledged.range(..term) {
             if received.contains_set(acknowledged) {

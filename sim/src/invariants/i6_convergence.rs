@@ -2,6 +2,7 @@
 //! reports no possible loss.
 
 use super::RECOVERY_TIMEOUT;
+use crate::schedule::text::node_of;
 use crate::world::World;
 use crate::world::queue::{Event, MS, SECOND, Us};
 use xenon_election::{Directive, Standing};
@@ -56,9 +57,25 @@ impl World {
         if let Some((id, _)) = members.find(|(_, member)| member.standing == Standing::Leaving) {
             return Some(format!("{id} no longer votes, and is not let go"));
         }
+        if let Some(waits_for) = core.site_move_waits_for() {
+            return Some(format!("the site switchover waits for {waits_for}"));
+        }
+        if let Some(id) = self.lost_site_members().first() {
+            return Some(format!("{id} has not rejoined"));
+        }
         (0..self.nodes.len())
             .filter(|at| *at != leader && config.members.contains_key(&self.nodes[*at].id))
             .find_map(|at| self.not_following(at, leader))
+    }
+
+    /// Returns whether a server replicates from the leader's, or from that leader's relay (G6).
+    pub(crate) fn replicates_from(&self, at: usize, leader: usize) -> bool {
+        let relay = self.nodes[leader].agent.as_ref().and_then(|agent| agent.core().relay());
+        let relay = relay
+            .and_then(|id| node_of(id.as_str()))
+            .filter(|relay| self.site_of(*relay) != self.site_of(at));
+        let server = &self.nodes[at].mysqld;
+        server.receives_from(leader) || relay.is_some_and(|relay| server.receives_from(relay))
     }
 
     fn not_following(&self, at: usize, leader: usize) -> Option<String> {
@@ -74,7 +91,7 @@ impl World {
         let follows =
             matches!(agent.core().directive(), Directive::Follow { leader, .. } if *leader == source.id);
         let server = &node.mysqld;
-        if !follows || !server.receives_from(leader) {
+        if !follows || !self.replicates_from(at, leader) {
             let directive = agent.core().directive();
             return Some(format!("{} does not follow {}: it has {directive:?}", node.id, source.id));
         }

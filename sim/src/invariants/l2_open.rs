@@ -8,11 +8,14 @@ impl World {
     /// Checks a server that accepts a client write.
     pub(crate) fn check_open(&mut self, at: usize) {
         self.check_address();
+        self.check_site_move(at);
         let node = &self.nodes[at];
         let server = &node.mysqld;
         let marked = server.marker.is_some_and(|marker| server.executed.contains(&marker));
         // With one or two voters (C5), commits need not wait. Membership changes can shrink any cluster that far.
-        let grows = |fault: &Fault| matches!(fault, Fault::Remove { .. } | Fault::Add { .. });
+        let grows = |fault: &Fault| {
+            matches!(fault, Fault::Remove { .. } | Fault::Add { .. } | Fault::SwitchSite { .. })
+        };
         let changes =
             self.history.clusters.len() > 1 || self.schedule.entries.iter().any(|it| grows(&it.fault));
         // C4: a cluster of diverged servers starts with one voter.

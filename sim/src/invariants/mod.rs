@@ -15,6 +15,7 @@ mod i9_archive;
 mod l2_open;
 mod s3_relay_logs;
 mod service;
+mod sites;
 mod throttle;
 mod w_last_copy;
 
@@ -32,7 +33,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I13, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I13, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,
@@ -68,6 +69,8 @@ pub(crate) struct History {
     pub(crate) forced: u64,
     /// The hosts that a fencing command has powered off, in order.
     pub(crate) fenced: Vec<usize>,
+    /// G4: the plan of a promotion has named a replica.
+    pub(crate) promoted_with_replica: bool,
     pub(crate) violation: Option<Violation>,
 }
 

@@ -131,7 +131,8 @@ impl World {
                     skipped.push((link.replica, link.semi_sync, link.next));
                     continue;
                 }
-                let delay = self.network.server_delay(&mut self.rng);
+                let delay =
+                    self.network.server_delay(&mut self.rng) + self.network.link_delay(at, link.replica);
                 let last = link.down.back().map_or(0, |(arrival, ..)| *arrival);
                 let arrival = (now + delay).max(last);
                 link.down.push_back((arrival, link.next - 1, *tx));
@@ -180,6 +181,7 @@ impl World {
             if semi_sync && !self.network.loses_ack(&mut self.rng) {
                 let delay = self.network.server_delay(&mut self.rng);
                 let Some(link) = self.links.get_mut(&id) else { return };
+                let delay = delay + self.network.link_delay(replica, link.source);
                 let last = link.up.back().map_or(0, |(arrival, _)| *arrival);
                 let arrival = (self.now + delay).max(last);
                 link.up.push_back((arrival, index + 1));

@@ -81,6 +81,9 @@ pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     let mut rng = Rng::of(seed, STREAM);
     let nodes = wanted.nodes.unwrap_or_else(|| [3, 3, 3, 3, 5, 5, 5, 4, 2, 2, 1][rng.index(11)]);
     let mariadb = wanted.mariadb.unwrap_or_else(|| Rng::of(seed, SERVER_STREAM).percent(MARIADB_PERCENT));
+    if wanted.sites {
+        return Schedule { mariadb, ..super::sites::schedule(seed, &mut rng) };
+    }
     let mut schedule = Schedule { mariadb, ..of_size(seed, nodes, &mut rng) };
     schedule.containers = Rng::of(seed, CONTAINER_STREAM).percent(CONTAINER_PERCENT);
     super::half_working::add(&mut schedule);
@@ -91,7 +94,7 @@ pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     schedule
 }
 
-fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
+pub(super) fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
     let spares = rng.index(2);
     let witness = nodes == 3 && rng.percent(20);
     let idle = spares > 0 && rng.percent(20);
@@ -122,6 +125,7 @@ fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
         seed,
         nodes,
         spares,
+        standby: 0,
         witness,
         idle,
         mariadb: false,

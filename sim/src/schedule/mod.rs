@@ -4,6 +4,7 @@ mod correlated;
 pub(crate) mod generate;
 mod half_working;
 pub(crate) mod shrink;
+mod sites;
 pub(crate) mod text;
 mod volumes;
 
@@ -18,6 +19,8 @@ pub struct Schedule {
     pub(crate) nodes: usize,
     /// Nodes that wait to be added.
     pub(crate) spares: usize,
+    /// The last of the `nodes` that are in the site `west`. The others are in `east`; 0 means no sites.
+    pub(crate) standby: usize,
     /// The last of the voters is a witness: an agent without mysqld (C5).
     pub(crate) witness: bool,
     /// The config of the spares says that they never lead (raft.super-idle).
@@ -40,6 +43,8 @@ pub struct Constraints {
     pub nodes: Option<usize>,
     /// MariaDB servers, or MySQL servers.
     pub mariadb: Option<bool>,
+    /// The cluster has two sites.
+    pub sites: bool,
 }
 
 /// A fault and its start time.
@@ -160,6 +165,10 @@ pub(crate) enum Fault {
     Remove { node: usize },
     /// An operator switches a node off and on again (raft disable, enable).
     Disable { node: usize, for_ms: u64 },
+    /// An operator makes the site of this node the active one (G2).
+    SwitchSite { node: usize },
+    /// An operator promotes the site of this node (G4).
+    Promote { node: usize },
 }
 
 impl Fault {
@@ -209,6 +218,8 @@ impl Fault {
             | F::Rebuild { node }
             | F::Add { node }
             | F::Remove { node }
+            | F::SwitchSite { node }
+            | F::Promote { node }
             | F::Disable { node, .. } => Some(node),
             F::HandOver { target } | F::Switchover { target, .. } => target,
             F::LeaderLost
@@ -240,6 +251,8 @@ impl Fault {
             | F::Switchover { .. }
             | F::Rebuild { .. }
             | F::Add { .. }
+            | F::SwitchSite { .. }
+            | F::Promote { .. }
             | F::Remove { .. } => None,
             F::AgentKill { for_ms, .. }
             | F::AgentRestart { for_ms, .. }

@@ -11,8 +11,20 @@ use super::{Entry, Fault, Schedule, Traffic};
 use std::fmt;
 
 pub(super) fn write(schedule: &Schedule, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let Schedule { seed, nodes, spares, witness, idle, mariadb, containers, listed, length_ms, entries } =
-        schedule;
+    let Schedule {
+        seed,
+        nodes,
+        spares,
+        standby,
+        witness,
+        idle,
+        mariadb,
+        containers,
+        listed,
+        length_ms,
+        entries,
+    } = schedule;
+    let standby = if *standby > 0 { format!(" standby {standby}") } else { String::new() };
     let witness = if *witness { " witness 1" } else { "" };
     let idle = if *idle { " idle 1" } else { "" };
     let listed = if *listed { " listed 1" } else { "" };
@@ -20,7 +32,7 @@ pub(super) fn write(schedule: &Schedule, f: &mut fmt::Formatter<'_>) -> fmt::Res
     let mariadb = if *mariadb { " mariadb 1" } else { "" };
     writeln!(
         f,
-        "seed {seed} nodes {nodes} spares {spares}{witness}{idle}{mariadb}{containers}{listed} length {length_ms}"
+        "seed {seed} nodes {nodes} spares {spares}{standby}{witness}{idle}{mariadb}{containers}{listed} length {length_ms}"
     )?;
     entries.iter().try_for_each(|Entry { at_ms, fault }| writeln!(f, "{at_ms} {fault}"))
 }
@@ -107,6 +119,8 @@ impl fmt::Display for Fault {
             F::Rebuild { node } => write!(f, "rebuild {}", name(node)),
             F::Add { node } => write!(f, "add {}", name(node)),
             F::Remove { node } => write!(f, "remove {}", name(node)),
+            F::SwitchSite { node } => write!(f, "switch-site {}", name(node)),
+            F::Promote { node } => write!(f, "promote {}", name(node)),
             F::Disable { node, for_ms } => write!(f, "disable {} {for_ms}", name(node)),
         }
     }
@@ -162,6 +176,7 @@ impl std::str::FromStr for Schedule {
             seed: 0,
             nodes: 0,
             spares: 0,
+            standby: 0,
             witness: false,
             idle: false,
             mariadb: false,
@@ -177,6 +192,7 @@ impl std::str::FromStr for Schedule {
                 "seed" => schedule.seed = value,
                 "nodes" => schedule.nodes = count?,
                 "spares" => schedule.spares = count?,
+                "standby" => schedule.standby = count?,
                 "witness" => schedule.witness = value > 0,
                 "idle" => schedule.idle = value > 0,
                 "mariadb" => schedule.mariadb = value > 0,
@@ -271,6 +287,8 @@ fn fault_of(tokens: &mut Tokens<'_>) -> Result<Fault, String> {
         "rebuild" => F::Rebuild { node: tokens.node()? },
         "add" => F::Add { node: tokens.node()? },
         "remove" => F::Remove { node: tokens.node()? },
+        "switch-site" => F::SwitchSite { node: tokens.node()? },
+        "promote" => F::Promote { node: tokens.node()? },
         "disable" => F::Disable { node: tokens.node()?, for_ms: tokens.number()? },
         word => return Err(format!("{word:?} in {:?} is no fault", tokens.line)),
     };
@@ -285,7 +303,8 @@ mod tests {
     #[test]
     fn text_round_trips() {
         for seed in 0..300 {
-            let schedule = generate::schedule(seed, Constraints::default());
+            let schedule =
+                generate::schedule(seed, Constraints { sites: seed % 4 == 0, ..Constraints::default() });
             assert_eq!(schedule.to_string().parse::<Schedule>(), Ok(schedule));
         }
     }

@@ -113,6 +113,8 @@ impl World {
             F::HandOver { target } => self.ask_handover(target),
             F::Add { node } => self.ask_add(node),
             F::Remove { node } => self.ask_remove(node),
+            F::SwitchSite { node } => self.ask_switch_site(node),
+            F::Promote { node } => self.ask_promotion(node),
             F::Disable { node, .. } => self.ask_disable(node, true),
         }
     }

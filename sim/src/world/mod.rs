@@ -7,6 +7,7 @@ pub(crate) mod network;
 pub(crate) mod operator;
 pub(crate) mod queue;
 mod remedies;
+mod sites;
 mod volumes;
 pub(crate) mod writers;
 
@@ -201,7 +202,7 @@ impl World {
             servers: 0,
             contents: 0,
             messages: 0,
-            network: Network::default(),
+            network: Network::with_sites(schedule.nodes - schedule.standby, schedule.standby),
             clients,
             writers: Writers::default(),
             history: History::default(),

@@ -3,10 +3,16 @@
 use super::queue::{MS, Us};
 use crate::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+/// The one-way delay between two sites.
+const LINK_DELAY: Us = 30 * MS;
 
 /// The current network faults.
 #[derive(Debug, Default)]
 pub(crate) struct Network {
+    /// The nodes of the second site.
+    west: Range<usize>,
     /// The nodes whose servers accept no new connections.
     closed_ports: BTreeSet<usize>,
     /// The number of active faults that block each direction, by sender and receiver.
@@ -22,6 +28,15 @@ pub(crate) struct Network {
 }
 
 impl Network {
+    pub(crate) fn with_sites(east: usize, west: usize) -> Network {
+        Network { west: east..east + west, ..Network::default() }
+    }
+
+    /// Returns the delay that the link between the sites adds.
+    pub(crate) fn link_delay(&self, from: usize, to: usize) -> Us {
+        if self.west.contains(&from) == self.west.contains(&to) { 0 } else { LINK_DELAY }
+    }
+
     pub(crate) fn cut(&mut self, from: usize, to: usize, agents: bool, servers: bool) {
         for (wanted, cuts) in [(agents, &mut self.agents), (servers, &mut self.servers)] {
             if wanted {
@@ -42,7 +57,7 @@ impl Network {
     }
 
     pub(crate) fn heal(&mut self) {
-        *self = Network::default();
+        *self = Network { west: self.west.clone(), ..Network::default() };
     }
 
     pub(crate) fn agents_cut(&self, from: usize, to: usize) -> bool {

@@ -29,7 +29,7 @@ impl World {
         leaders.max().map(|(_, at)| at)
     }
 
-    fn ask_leader(&mut self, request: Request) {
+    pub(super) fn ask_leader(&mut self, request: Request) {
         if let Some(leader) = self.leader() {
             self.command(leader, request);
         }

@@ -25,6 +25,7 @@ impl World {
         for remedy in health.remedies() {
             self.run_remedy(remedy);
         }
+        self.rejoin_sites();
     }
 
     /// Returns the status as the member with the newest member list shows it.

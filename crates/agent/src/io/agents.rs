@@ -9,7 +9,7 @@ use xenon_api::{Reply, Request, Response};
 use xenon_channel::ChannelError;
 use xenon_election::{GroupConfig, NodeId};
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_mysql::{peer_grants, source_at};
+use xenon_mysql::{accepts_native_passwords_at, peer_grants, source_at};
 use xenon_node::{
     ClientActivity, FollowUp, ForceMajorityRequest, Input, Preflight, SurvivorAnswer, purge_answer,
 };
@@ -51,8 +51,9 @@ pub(super) async fn list_blockers(
     dry_run_ports: Option<Vec<NodeId>>,
 ) {
     tokio::time::sleep(pause).await;
-    let (activity, work, purged, login) = tokio::join!(
+    let (mut activity, locked_out, work, purged, login) = tokio::join!(
         Box::pin(client_activity(&context, dry_run_ports)),
+        Box::pin(locked_out_accounts(&context, target.clone())),
         context.mysql_client.running_statements(STATUS_TIMEOUT),
         async {
             match history {
@@ -66,7 +67,17 @@ pub(super) async fn list_blockers(
             peer_grants(&host, port, user, password, &context.replication_tls, STATUS_TIMEOUT).await.err()
         }
     );
+    activity.locked_out = locked_out;
     context.report(Input::Preflight(Box::new(Preflight { work, login, purged, activity }))).await;
+}
+
+/// A query that fails counts as no account. A failed login at the target is a blocker of its own.
+async fn locked_out_accounts(context: &Context, target: Option<(String, u16)>) -> Vec<String> {
+    let Some((host, port)) = target else { return Vec::new() };
+    let (user, password) = (&context.replication_user, &context.replication_password());
+    let accepts =
+        accepts_native_passwords_at(&host, port, user, password, &context.replication_tls, STATUS_TIMEOUT);
+    context.mysql_client.accounts_locked_out_at(accepts, STATUS_TIMEOUT).await.unwrap_or_default()
 }
 
 /// L7: makes a new connection to a member's server, as a replica would.
@@ -91,7 +102,7 @@ async fn client_activity(context: &Context, dry_run_ports: Option<Vec<NodeId>>) 
         super::drain::pinned_sessions(context, &ports),
         context.mysql_client.shadow_tables(STATUS_TIMEOUT)
     );
-    ClientActivity { prepared_xa, pinned, schema_changes: tables.unwrap_or_default() }
+    ClientActivity { prepared_xa, pinned, schema_changes: tables.unwrap_or_default(), locked_out: Vec::new() }
 }
 
 /// The GTIDs that a node has purged; empty when it does not answer.

@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 use xenon_api::{
     EventKind, JobKind, JobState, JobStatus, NodeState, NodeStatus, ReplicationStatus, TimingStatus,
 };
-use xenon_diagnosis::{Failover, Health};
+use xenon_diagnosis::{Failover, Health, SiteRole};
 use xenon_election::{Refusal, Standing};
 use xenon_gtid::GtidSet;
 use xenon_node::{CountsByLabel, MetricCounters, MetricsSnapshot};
@@ -112,6 +112,9 @@ fn put_node(page: &mut Page, status: &NodeStatus) {
         let text = |name: &Option<String>| name.clone().unwrap_or_default();
         page.put(&names::NAME, &[&text(&status.name), &text(&status.cluster_name)], 1);
     }
+    if let Some(site) = &status.site {
+        page.put(&names::SITE, &[site], 1);
+    }
     page.put(&names::UPTIME, &[], status.uptime_s);
 }
 
@@ -144,6 +147,17 @@ fn put_health(page: &mut Page, health: &Health) {
     }
     for (labels, count) in counts {
         page.put(&names::FINDINGS, &labels, count);
+    }
+    for site in &health.sites {
+        page.put(&names::SITE_ACTIVE, &[&site.name], flag(site.role == SiteRole::Active));
+    }
+    for site in &health.sites {
+        page.put(&names::SITE_ANSWERING, &[&site.name], site.answering);
+    }
+    for site in &health.sites {
+        if let Some(ms) = site.lag_ms {
+            page.put(&names::SITE_LAG, &[&site.name], seconds(ms));
+        }
     }
 }
 

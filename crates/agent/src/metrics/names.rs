@@ -19,12 +19,17 @@ families! {
     BUILD: Gauge "xenon_build_info" ["version"] "Always 1; the agent's version.";
     NODE: Gauge "xenon_node_info" ["node", "cluster"] "Always 1; the node's endpoint and its cluster's UUID, which is empty outside a cluster.";
     NAME: Gauge "xenon_name_info" ["name", "cluster_name"] "Always 1; the short names of the node and of its cluster (server.name, server.cluster-name), to join with other metrics on instance. Absent without both.";
+    SITE: Gauge "xenon_site_info" ["site"] "Always 1; this node's site (server.site). Absent without one.";
     UPTIME: Gauge "xenon_uptime_seconds" [] "Time since the agent started.";
 
     CLUSTER_OK: Gauge "xenon_cluster_ok" [] "1 if xenoncli status --check on this node would exit with 0.";
     CLUSTER_STATE: Gauge "xenon_cluster_state" ["state"] "1 for the headline state of xenoncli status on this node, 0 for the others: healthy, no_failover, node_down and so on.";
     FAILOVER_BLOCKED: Gauge "xenon_cluster_failover_blocked" [] "1 if no replica would take over from the primary now, or if there is no primary. 0 for a deliberate single node.";
     FINDINGS: Gauge "xenon_cluster_findings" ["code", "member"] "Findings and notes of xenoncli status, by code and member (empty for the whole cluster). Absent without any.";
+
+    SITE_ACTIVE: Gauge "xenon_site_active" ["site"] "1 for the active site, 0 for the others. Absent in a cluster without sites.";
+    SITE_ANSWERING: Gauge "xenon_site_answering_nodes" ["site"] "Members of the site that answer this node.";
+    SITE_LAG: Gauge "xenon_site_lag_seconds" ["site"] "The age up to which a standby site is known to have all commits: what the loss of the active site could cost. Absent while that is not known.";
 
     STATE: Gauge "xenon_state" ["state"] "1 for the node's state, 0 for the others: leader, candidate, follower, learner, idle, invalid, stopped.";
     STATE_AGE: Gauge "xenon_state_age_seconds" [] "Time since the node's last state change.";

@@ -26,13 +26,8 @@ fn read(path: &str) -> String {
 /// A node about which everything is known.
 pub(crate) fn full() -> AgentMetrics {
     let id = NodeId::new("10.0.0.1:8801");
-    let member = |id: &str, standing| MemberStatus {
-        id: NodeId::new(id),
-        standing,
-        priority: 1,
-        witness: false,
-        name: None,
-    };
+    let member =
+        |id: &str, standing| MemberStatus::of(&NodeId::new(id), &xenon_election::Member::new(standing));
     let replication = ReplicationStatus {
         source: "10.0.0.2:3306".to_owned(),
         io_running: true,
@@ -47,6 +42,8 @@ pub(crate) fn full() -> AgentMetrics {
         name: Some("db1".to_owned()),
         cluster_name: Some("shop".to_owned()),
         zone: None,
+        site: None,
+        sites: None,
         service_address: Vec::new(),
         state: NodeState::Leader,
         view_id: 7,

@@ -205,6 +205,12 @@ pub(crate) struct SwitchoverArguments {
     /// Cancel the scheduled switchover.
     #[arg(long, conflicts_with_all = ["node", "dry_run", "wait", "at"])]
     pub(crate) cancel: bool,
+    /// Make this site the active one: move the votes and the primary there.
+    #[arg(long, value_name = "SITE", conflicts_with_all = ["node", "at", "cancel"])]
+    pub(crate) site: Option<String>,
+    /// Accept a site with a single server, whose commits wait for no replica.
+    #[arg(long, requires = "site")]
+    pub(crate) without_replica: bool,
 }
 
 #[derive(Debug, Args)]

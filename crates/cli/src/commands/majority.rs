@@ -25,11 +25,15 @@ const WIDTH: usize = 100;
 
 pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
-    let plan = plan(&session).await?;
+    let node = session.entry().await?.id.to_string();
+    let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
+    let Response::Majority(plan) = ask_for_plan(&session, &node, &request).await? else {
+        return Err(unexpected_response(&node));
+    };
     let known = session.names().await;
     if options.dry_run {
         return match output {
-            Output::Json => output::json(&as_json(&plan)),
+            Output::Json => output::json(&Object::new(json_fields(&plan))),
             Output::Table => {
                 output::print(&format!("{}\nNothing was changed.", format_plan(&known.substitute_all(plan))))
             }
@@ -41,12 +45,7 @@ pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output
     };
     let begun = Instant::now();
     let lost = plan.lost();
-    let request = Request::ForceMajority { lost: lost.clone(), dry_run: false };
-    match session.ask(node.as_str(), request, FORCE_TIMEOUT).await? {
-        Response::Done { .. } => {}
-        _ => return Err(unexpected_response(node.as_str())),
-    }
-    wait_until_writable(&session, node.as_str()).await?;
+    force(&session, node.as_str(), lost.clone()).await?;
     let message = format!(
         "{node} is the primary, after {} ms; removed: {}. For the report: xenoncli failover show. To add nodes: \
          xenoncli cluster add NODE,NODE",
@@ -54,6 +53,14 @@ pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output
         if lost.is_empty() { "none".to_owned() } else { names(&lost) }
     );
     output::done(output, node.as_str(), &known.substitute(&message))
+}
+
+/// Makes the node the primary without the `lost` members.
+pub(super) async fn force(session: &Session, node: &str, lost: Vec<NodeId>) -> Outcome {
+    match session.ask(node, Request::ForceMajority { lost, dry_run: false }, FORCE_TIMEOUT).await? {
+        Response::Done { .. } => wait_until_writable(session, node).await,
+        _ => Err(unexpected_response(node)),
+    }
 }
 
 /// Waits until the node is the primary. Retries if the agent does not answer: crash recovery may overload its host.
@@ -71,13 +78,11 @@ async fn wait_until_writable(session: &Session, node: &str) -> Outcome {
 }
 
 /// Fetches the plan, following redirects to an agent with a newer member list.
-async fn plan(session: &Session) -> Outcome<MajorityPlan> {
-    let mut node = session.entry().await?.id.to_string();
+pub(super) async fn ask_for_plan(session: &Session, node: &str, request: &Request) -> Outcome<Response> {
+    let mut node = node.to_owned();
     for _ in 0..3 {
-        let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
-        match session.call(&node, request, FORCE_TIMEOUT).await {
-            Ok(Reply::Ok(Response::Majority(plan))) => return Ok(plan),
-            Ok(Reply::Ok(_)) => return Err(unexpected_response(&node)),
+        match session.call(&node, request.clone(), FORCE_TIMEOUT).await {
+            Ok(Reply::Ok(response)) => return Ok(response),
             Ok(Reply::Refused(refusal)) => match &refusal.ask {
                 Some(other) => node = other.to_string(),
                 None => return Err(Failure::refused(&node, &refusal)),
@@ -108,7 +113,7 @@ fn prompt_for_survivor(plan: &MajorityPlan, known: &Names) -> Outcome<NodeId> {
         })
 }
 
-fn format_plan(plan: &MajorityPlan) -> String {
+pub(super) fn format_plan(plan: &MajorityPlan) -> String {
     let mut text = String::new();
     let width = plan.nodes.iter().map(|node| node.node.as_str().len()).max().unwrap_or(0);
     for node in &plan.nodes {
@@ -143,16 +148,16 @@ fn format_plan(plan: &MajorityPlan) -> String {
     text
 }
 
-fn as_json(plan: &MajorityPlan) -> Object {
-    Object::new(vec![
+pub(super) fn json_fields(plan: &MajorityPlan) -> Vec<(&'static str, serde_json::Value)> {
+    vec![
         ("ok", json!(true)),
         ("keep", json!(plan.keep)),
         ("lost", json!(plan.lost())),
         ("nodes", json!(plan.nodes)),
         ("losses", json!(plan.losses)),
-    ])
+    ]
 }
 
-fn names(nodes: &[NodeId]) -> String {
+pub(super) fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }

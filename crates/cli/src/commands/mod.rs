@@ -25,6 +25,7 @@ mod rollout;
 pub(crate) mod rotate;
 pub(crate) mod setup;
 pub(crate) mod shell;
+pub(crate) mod site;
 pub(crate) mod status;
 pub(crate) mod store;
 pub(crate) mod switchover;

@@ -28,6 +28,9 @@ pub(crate) async fn run(
     output: Output,
 ) -> Outcome {
     let session = Session::open(access).await?;
+    if let Some(site) = &options.site {
+        return super::site::switch_over(&session, site, &options, asks, output).await;
+    }
     let target = match &options.node {
         Some(node) => Some(session.node(node).await?),
         None => None,
@@ -124,7 +127,7 @@ fn schedule_request(target: Option<NodeId>, at: &When, wait_s: u64) -> Request {
     Request::PlanSwitchover { target, at_unix_ms: at.unix_ms(), wait_ms: wait_s.saturating_mul(1000) }
 }
 
-fn show(plan: &SwitchoverPlan, leader: &str, names: &Names, output: Output) -> Outcome {
+pub(super) fn show(plan: &SwitchoverPlan, leader: &str, names: &Names, output: Output) -> Outcome {
     if output == Output::Json {
         return output::json(&Object::new(vec![
             ("ok", json!(plan.blockers.is_empty())),

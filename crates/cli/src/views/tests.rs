@@ -17,7 +17,7 @@ fn set(text: &str) -> GtidSet {
 }
 
 fn voter(id: &str) -> MemberStatus {
-    MemberStatus { id: NodeId::from(id), standing: Standing::Voter, priority: 1, witness: false, name: None }
+    MemberStatus::of(&NodeId::from(id), &xenon_election::Member::new(Standing::Voter))
 }
 
 pub(crate) fn primary() -> NodeStatus {
@@ -26,6 +26,8 @@ pub(crate) fn primary() -> NodeStatus {
         name: None,
         cluster_name: None,
         zone: None,
+        site: None,
+        sites: None,
         state: NodeState::Leader,
         view_id: 5,
         epoch_id: 2,

@@ -8,7 +8,13 @@ const LATER: Term = 1000;
 
 fn force(node: &mut Node, lost: &str) {
     let lost = lost.split_whitespace().map(id).collect();
-    node.step(Event::Request(Request::ForceMajority { lost, blank: Vec::new(), term: LATER, repair: false }));
+    node.step(Event::Request(Request::ForceMajority {
+        lost,
+        blank: Vec::new(),
+        site_voters: Vec::new(),
+        term: LATER,
+        repair: false,
+    }));
 }
 
 fn seven() -> GroupConfig {

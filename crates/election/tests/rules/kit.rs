@@ -65,6 +65,8 @@ pub(crate) fn config(term: Term, version: u64, members: &str) -> GroupConfig {
         paused: false,
         rejoin: Rejoin::default(),
         forced: None,
+        sites: None,
+        import: None,
     }
 }
 

@@ -15,6 +15,7 @@ use super::{Control, password};
 use crate::Secret;
 use crate::link::{Rows, named, text, until};
 use crate::literal::{quoted, quoted_line};
+use crate::upgrade::NATIVE_PLUGIN;
 
 const READING: &str = "reading the replication account";
 const READ_ONLY: u16 = 1290;
@@ -25,9 +26,6 @@ const LIMITS: [&str; 4] = ["max_questions", "max_updates", "max_connections", "m
 /// Options that keep an account from expiring or being limited.
 const UNLIMITED_OPTIONS: &str = "WITH MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0 \
                        MAX_USER_CONNECTIONS 0 PASSWORD EXPIRE NEVER ACCOUNT UNLOCK";
-
-const NATIVE_PLUGIN: &str = "SELECT 1 FROM information_schema.PLUGINS \
-     WHERE PLUGIN_NAME = 'mysql_native_password' AND PLUGIN_STATUS = 'ACTIVE'";
 
 /// The accounts with the replication user's name, and the server settings that affect their repair.
 pub(crate) struct ReplicationAccounts {

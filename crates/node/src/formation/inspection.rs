@@ -112,6 +112,14 @@ impl<H: Host> Inspection<'_, H> {
         let after = seen.iter().map(|node| node.status.view_id).max().unwrap_or(0);
         let servers: Vec<Server> =
             seen.iter().filter_map(|node| node.server(idle && node.status.id != self.known.me)).collect();
+        // G1: only the founder's site votes, so the founder must have all data.
+        let has_sites =
+            seen.iter().filter_map(|node| node.status.site.as_ref()).collect::<BTreeSet<_>>().len() > 1;
+        if keep.is_none() && !all_known && has_sites && old.is_empty() {
+            return Err(Reply::retry_later(
+                "nodes in several sites form a cluster only when all of their servers answer",
+            ));
+        }
         if keep.is_none() && !all_known {
             if !old.is_empty() {
                 return Err(wait_for_leader(asked));
@@ -129,6 +137,14 @@ impl<H: Host> Inspection<'_, H> {
         let is_misnamed =
             asked.names.iter().any(|(name, own)| name != own && self.known.members.contains(name));
         let (keep, accepted, rebuilt) = match decide(keep.map(NodeId::as_str))? {
+            FormationPlan::Together { best } if has_sites && old.is_empty() => {
+                let server = |id: &str| servers.iter().find(|server| server.id == id);
+                let own = server(self.known.me.as_str()).filter(|own| own.may_lead);
+                let has_all = own
+                    .zip(server(&best))
+                    .is_some_and(|(own, best)| own.received.contains_set(&best.received));
+                (if has_all { self.known.me.to_string() } else { best }, GtidSet::new(), Vec::new())
+            }
             FormationPlan::Together { .. } if old.is_empty() && after == 0 => {
                 return Ok(JoinMode::FormTogether);
             }

@@ -13,8 +13,10 @@ pub(crate) fn warning(cx: &Context) -> Option<Warning> {
         return None;
     }
     let with_standing = |standing| {
-        let members =
-            config.members.iter().filter(move |(_, member)| member.standing == standing && !member.witness);
+        let members = config
+            .members
+            .iter()
+            .filter(move |(_, member)| member.standing == standing && !member.witness && !member.standby);
         members.map(|(id, _)| id)
     };
     let joining: Vec<_> = with_standing(Standing::Joining).map(NodeId::as_str).collect();

@@ -40,8 +40,10 @@ impl Node {
         let config = self.core.config();
         let others = config.into_iter().flat_map(|config| config.members.keys());
         let others = others.filter(|id| *id != self.core.id());
+        let own = config.and_then(|config| config.members.get(self.core.id()));
+        let is_idle = self.core.state() == xenon_election::State::Idle && own.is_none_or(|own| !own.standby);
         // An idle node never leads, so its replication filters are no danger.
-        let may_lead = self.server().filter(|_| self.core.state() != xenon_election::State::Idle);
+        let may_lead = self.server().filter(|_| !is_idle);
         Snapshot {
             dangers: may_lead
                 .into_iter()

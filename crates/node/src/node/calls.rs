@@ -6,15 +6,19 @@ use crate::formation::{inspect_newcomers, self_forming};
 use crate::members::majority::force_majority;
 use crate::switchover::SwitchoverRequest;
 use crate::switchover::pause::refuse_pause_end;
-use crate::{Action, Caller, Context, FollowUp, Newcomers, ReplyTo};
+use crate::switchover::site::SiteTarget;
+use crate::{Action, Caller, Context, FollowUp, ForceMajorityRequest, Newcomers, ReplyTo};
 use std::time::Duration;
 use xenon_api::{Call, PlannedSwitchover, Reply, Request, Response};
-use xenon_election::{NodeId, Request as Ask, Standing, State};
+use xenon_election::{Member, NodeId, Request as Ask, Standing, State};
 
 impl Node {
     pub(super) fn on_call(&mut self, call: Call, reply: Caller) {
         self.out.audit(&call, reply);
-        if matches!(call.request, Request::Doctor { .. } | Request::Switchover { .. }) {
+        if matches!(
+            call.request,
+            Request::Doctor { .. } | Request::Switchover { .. } | Request::SwitchSite { .. }
+        ) {
             self.server.retry_logins();
         }
         let (cx, server_cx, out) = (&context!(self), &server_context!(self), &mut self.out);
@@ -73,7 +77,27 @@ impl Node {
                 None => return self.ask_core(Ask::Remove { nodes }, ReplyTo::Caller(reply)),
             },
             Request::ForceMajority { lost, dry_run } => {
-                return force_majority(cx, out, lost, dry_run, by, reply);
+                return force_majority(
+                    cx,
+                    out,
+                    ForceMajorityRequest { lost, dry_run, site: None, by, caller: reply },
+                );
+            }
+            Request::PlanPromotion { site } => {
+                let request = ForceMajorityRequest {
+                    lost: Vec::new(),
+                    dry_run: true,
+                    site: Some(site),
+                    by,
+                    caller: reply,
+                };
+                return force_majority(cx, out, request);
+            }
+            Request::ConfirmSite => return self.ask_core(Ask::ConfirmSite, ReplyTo::Caller(reply)),
+            Request::SwitchSite { site, dry_run, without_replica } => {
+                let wanted =
+                    SwitchoverRequest::for_site(cx, SiteTarget { site, without_replica }, dry_run, reply);
+                return self.switchover.begin(cx, out, self.tasks.known(), wanted);
             }
             Request::SurvivorFacts => Reply::Ok(Response::Survivor(Box::new(self.survivor_facts()))),
             Request::HandOver { target } => {
@@ -201,7 +225,8 @@ fn cannot_add(cx: &Context, nodes: &[NodeId], idle: bool) -> Option<Reply> {
     if cx.core.has_never_had_a_leader() {
         return None;
     }
-    let is_as_wanted = |id| config.standing(id).is_some_and(|standing| (standing == Standing::Idle) == idle);
+    let is_idle = |member: &Member| member.standing == Standing::Idle && !member.standby;
+    let is_as_wanted = |id| config.members.get(id).is_some_and(|member| is_idle(member) == idle);
     if nodes.iter().all(is_as_wanted) {
         return Some(Reply::done("already members"));
     }
@@ -225,6 +250,7 @@ fn requires_leader(request: &Request) -> bool {
         Request::HandOver { .. }
             | Request::Switchover { .. }
             | Request::PlanSwitchover { .. }
+            | Request::SwitchSite { .. }
             | Request::CancelSwitchover
             | Request::Pause
             | Request::PauseUntil { .. }

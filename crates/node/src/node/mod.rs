@@ -33,6 +33,7 @@ use crate::server::Server;
 use crate::server::locks::kill_failed_warning;
 use crate::server::observation::{configured_unfit, server_view, wish};
 use crate::server::process::on_kill_failed;
+use crate::sites::SiteWatch;
 use crate::start::Start;
 use crate::store::StoreWatch;
 use crate::switchover::Switchover;
@@ -112,6 +113,7 @@ pub struct Node {
     maintenance: MaintenanceWatch,
     peers: Peers,
     members: Members,
+    sites: SiteWatch,
     formation: Formation,
     self_forming: SelfForming,
     address: ServiceAddress,
@@ -191,6 +193,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.self_forming.check(&context!(node), &mut node.out),
     |node| node.formation.reform_if_leaderless(&context!(node), &mut node.out),
     |node| node.members.check(&context!(node), &mut node.out),
+    |node| node.sites.check(&context!(node)),
     |node| node.rebuild.missing_data.check(&context!(node), &mut node.out),
     |node| node.server.log_warnings(&server_context!(node), &mut node.out),
     |node| node.reports.flush_reports(&context!(node), &mut node.out),
@@ -252,6 +255,7 @@ impl Node {
             maintenance: MaintenanceWatch::new(notes.maintenance),
             peers: Peers::default(),
             members: Members::default(),
+            sites: SiteWatch::default(),
             formation: Formation::default(),
             self_forming: SelfForming::default(),
             address: ServiceAddress::new(&address, primary_of_term),

@@ -91,7 +91,10 @@ impl Node {
         let uuid = self.server.observed().map(|server| server.server_uuid);
         let is_fresh = |report: &&Report| {
             let lag = Duration::from_millis(report.behind_ms);
-            report.position.is_some()
+            // G7: a read would take longer across the link than on the primary.
+            let site = report.wish.as_ref().and_then(|wish| wish.site.as_deref());
+            site.is_none_or(|site| self.config.server.site.as_deref().is_none_or(|own| own == site))
+                && report.position.is_some()
                 && !report.stuck
                 && !report.source_host.is_empty()
                 && report.receives_from == uuid

@@ -28,24 +28,18 @@ impl Node {
             name: self.config.server.name.clone(),
             cluster_name: self.config.server.cluster_name.clone(),
             zone: self.config.server.zone.clone(),
+            site: self.config.server.site.clone(),
+            sites: self.sites.status(&context!(self)),
             state: self.core.state().into(),
             view_id: record.term,
             epoch_id: config.map_or(0, |config| config.id.version),
             cluster: config.map(|config| config.cluster),
             leader: self.core.leader().cloned(),
-            members: config.map_or_else(Vec::new, |config| {
-                config
-                    .members
-                    .iter()
-                    .map(|(id, member)| MemberStatus {
-                        id: id.clone(),
-                        standing: member.standing,
-                        priority: member.priority,
-                        witness: member.witness,
-                        name: member.name.as_deref().map(str::to_owned),
-                    })
-                    .collect()
-            }),
+            members: config
+                .iter()
+                .flat_map(|it| &it.members)
+                .map(|(id, member)| MemberStatus::of(id, member))
+                .collect(),
             mysqld: self.mysqld_status(),
             mysql: self.mysql_status(),
             backup: self.rebuild.backup_status(&context!(self)),
@@ -191,6 +185,7 @@ impl Node {
         all.extend(coded(Code::HookFailed, self.address.start_command_warning()));
         all.extend(self.fencing.warnings());
         all.extend(self.members.majority_warnings(&cx));
+        all.extend(self.sites.warnings(&cx));
         all.extend(coded(Code::ServerTooOld, self.core.too_old_to_follow()));
         // An operator must see why the new data does not replicate.
         if !repaired || self.rebuild.phase() == Some(Phase::Follow) {
@@ -233,6 +228,7 @@ impl Node {
                 Code::NeverLeads
             }
             () if self.core.is_paused() => Code::Paused,
+            () if !self.core.unconfirmed_by().is_empty() => Code::SiteUnconfirmed,
             () if !record.errant.is_empty() => Code::ErrantTransactions,
             () if record.possible_loss.as_ref().is_some_and(|it| it.rows || it.holes) => Code::PossibleLoss,
             () if self.core.unfit_server().is_none() && config.priority(id) == 0 => Code::NeverLeads,

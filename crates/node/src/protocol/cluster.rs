@@ -91,6 +91,8 @@ pub struct ForceMajorityRequest {
     pub(crate) lost: Vec<NodeId>,
     /// Return the plan without executing it.
     pub(crate) dry_run: bool,
+    /// G4: the site from which a dry run chooses the primary.
+    pub(crate) site: Option<String>,
     /// The operator's name.
     pub(crate) by: String,
     pub(crate) caller: Caller,
@@ -175,6 +177,8 @@ pub struct Preflight {
 pub struct ClientActivity {
     /// Prepared XA transactions that the primary would still commit after it is closed.
     pub prepared_xa: BTreeSet<String>,
+    /// The accounts whose authentication plugin the target's server lacks.
+    pub locked_out: Vec<String>,
     /// Sessions that cannot move, with the node of their client port. Collected for a dry run only.
     pub pinned: Vec<(NodeId, PinnedSession)>,
     /// Helper tables of online schema change tools. Collected for a dry run only.

@@ -43,6 +43,8 @@ pub struct CheckRequest {
     pub leader: Option<NodeId>,
     /// The other members that have data, and whether they are voters.
     pub others: Vec<(NodeId, bool)>,
+    /// This node's site.
+    pub site: Option<String>,
     /// This node votes.
     pub is_voter: bool,
     /// This node replicates, and lacks nothing that it had.

@@ -2,7 +2,7 @@
 
 use super::bytes;
 use super::import::missing_names;
-use super::member_status::{Polled, being_rebuilt, candidates, cluster_seen, leader_of};
+use super::member_status::{Polled, being_rebuilt, candidates, cluster_seen, leader_of, next_donor_in_site};
 use crate::host::{DiskSpace, Host, status_of};
 use crate::{Admission, CheckRequest};
 use std::collections::BTreeSet;
@@ -183,8 +183,16 @@ async fn find_donor(
         }
         let is_last = retries == RETRIES;
         let best = best_donor(host, request, &statuses, is_last).await;
-        // A replica that lags for a moment is still a better donor than the primary.
-        let is_final = |best: &Candidate| !best.leads || request.from.is_some() || statuses.len() == 1;
+        let crosses_link = request.from.is_none() && best.as_ref().is_ok_and(|best| best.is_far);
+        if let Some(other) =
+            next_donor_in_site(request, &statuses).filter(|_| crosses_link && !request.is_voter)
+        {
+            let detail = format!("{other} is catching up, and then saves a copy between the sites");
+            return Err(BlockedRepair::new(BlockCause::Queued, detail, "wait for it: xenoncli status"));
+        }
+        // A replica that lags for a moment is still a better donor than the primary, or than one in another site.
+        let is_final =
+            |best: &Candidate| !best.leads && !best.is_far || request.from.is_some() || statuses.len() == 1;
         if is_last || best.as_ref().is_ok_and(is_final) {
             return Ok((best?, statuses.iter().filter(|(_, status)| status.is_ok()).count()));
         }

@@ -332,6 +332,7 @@ impl Rebuild {
             is_healthy: replicates_cleanly(cx),
             cannot_receive: self.cannot_receive(cx),
             paused: cx.core.is_paused(),
+            site: cx.config.server.site.clone(),
             recipient: Recipient {
                 id: me.to_string(),
                 received: received.unwrap_or_default(),

@@ -38,6 +38,20 @@ pub(super) fn being_rebuilt(statuses: &[Polled]) -> Option<&NodeId> {
     statuses.iter().find_map(|(id, status)| donor_of(status.as_ref().ok()?, statuses).map(|_| id))
 }
 
+fn is_far(request: &CheckRequest, member: &NodeStatus) -> bool {
+    request.site.is_some() && member.site.is_some() && member.site != request.site
+}
+
+/// G6: returns a member of this node's site that has its new copy, and can soon be the donor.
+pub(super) fn next_donor_in_site<'a>(request: &CheckRequest, statuses: &'a [Polled]) -> Option<&'a NodeId> {
+    let catches_up = |status: &NodeStatus| {
+        let job = active(status).filter(|_| status.repair_blocked.is_none());
+        status.site == request.site
+            && job.is_some_and(|job| job.kind == JobKind::Rebuild && job.phase == JobPhase::Follow)
+    };
+    statuses.iter().find(|(_, status)| status.as_deref().is_ok_and(catches_up)).map(|(id, _)| id)
+}
+
 /// Returns whether a member still receives, and has received all of `gtids`. It may be unable to apply them.
 fn has_received(status: &NodeStatus, gtids: &GtidSet) -> bool {
     let receiving = status.mysql.replication.as_ref().filter(|it| status.mysql.alive && it.io_running);
@@ -123,6 +137,7 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
                 leads: request.leader.as_ref() == Some(id) || status.leads(),
                 clone_may_deadlock: status.mysql.clone_may_deadlock,
                 idle: status.state == NodeState::Idle,
+                is_far: is_far(request, status),
                 executed: status.mysql.executed.clone(),
                 missing_purged: missing_purged(request, statuses, status),
                 missing_tables: Default::default(),

@@ -7,7 +7,7 @@ use crate::{Action, Out, ServerContext};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_config::Config;
-use xenon_election::{Event, LocalView, Series, ServerView, Wish};
+use xenon_election::{Event, LeaderInfo, LocalView, Series, ServerView, Wish};
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::{DesiredRole, SqlError, Step, cannot_apply, is_ahead_of_source, is_promoted, plan, unfit};
@@ -62,7 +62,15 @@ pub fn wish(config: &Config) -> Wish {
     // A permanent follower hands leadership over if it has it.
     let priority = if config.raft.super_idle { 0 } else { config.raft.priority };
     let name = config.server.name.as_deref().map(Box::from);
-    Wish { priority, idle: config.raft.super_idle, witness: config.raft.witness, name }
+    Wish {
+        priority,
+        idle: config.raft.super_idle,
+        witness: config.raft.witness,
+        name,
+        knows_sites: true,
+        site: config.server.site.as_deref().map(Box::from),
+        zone: config.server.zone.as_deref().map(Box::from),
+    }
 }
 
 /// Why this node may not lead, by its config.
@@ -195,9 +203,12 @@ impl Server {
     }
 
     /// MariaDB: a leader that is still applying turns away a replica that is further on, and then needs it for its marker.
-    /// With the usual pause after a receiver's error clients would wait up to five seconds longer.
+    /// With the usual pause after a receiver's error clients would wait up to five seconds longer. A new relay (G6) turns a
+    /// standby member away in the same way.
     fn await_lagging_leader(&mut self, cx: &ServerContext, state: &ServerState) {
-        if !state.has_ordered_gtids || cx.core.followed().is_none_or(|(_, leader)| leader.open) {
+        let is_remote = cx.core.config().is_some_and(|config| config.is_remote(cx.core.id()));
+        let may_lag = |leader: &LeaderInfo| !leader.open || is_remote && leader.primary.is_some();
+        if !state.has_ordered_gtids || cx.core.followed().is_none_or(|(_, leader)| !may_lag(leader)) {
             return;
         }
         let retry_at = self.local.changed + LAGGING_LEADER_INTERVAL;

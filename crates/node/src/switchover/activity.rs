@@ -36,3 +36,17 @@ pub(super) fn xa_blocker(xids: &BTreeSet<String>) -> Option<Refusal> {
         )
     })
 }
+
+/// Returns the blocker for accounts that could not log in to the target, as after an upgrade to MySQL 8.4.
+pub(super) fn accounts_blocker(accounts: &[String]) -> Option<Refusal> {
+    const SHOWN: usize = 20;
+    if accounts.is_empty() {
+        return None;
+    }
+    let names = xenon_plan::brief_list(accounts, SHOWN);
+    Some(Refusal::new(
+        format!("the new primary would lock out these accounts, which use mysql_native_password: {names}"),
+        "on the primary, for each: ALTER USER … IDENTIFIED WITH caching_sha2_password BY …; or, on MySQL 8.4, add \
+         mysql_native_password = ON to the option file and restart the server",
+    ))
+}

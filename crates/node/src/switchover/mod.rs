@@ -7,15 +7,17 @@ pub(crate) mod drain;
 pub(crate) mod pause;
 mod preparing;
 mod scheduled_switchover;
+pub(crate) mod site;
 pub(crate) mod stop;
 
 use crate::flow::Flow;
 use crate::{Action, Caller, Context, CoreRequest, Out, Preflight, ReplyTo};
-use activity::xa_blocker;
+use activity::{accounts_blocker, xa_blocker};
 use disable::Disabling;
 use pause::{PauseEnd, Pausing};
 use preparing::Preparing;
 use scheduled_switchover::ScheduledSwitchover;
+use site::SiteTarget;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use stop::Stopping;
@@ -35,6 +37,8 @@ const WAIT_MAX: Duration = Duration::from_secs(3600);
 /// A pending switchover request.
 pub(crate) struct SwitchoverRequest {
     target: Option<NodeId>,
+    /// G2: the site that takes over as a whole.
+    site: Option<SiteTarget>,
     dry_run: bool,
     /// The term of the request. An election cancels it, because the new leader may already be the desired one.
     term: Term,
@@ -60,6 +64,7 @@ impl SwitchoverRequest {
         let until = cx.now + Duration::from_millis(wait_ms).min(WAIT_MAX);
         SwitchoverRequest {
             target,
+            site: None,
             dry_run,
             term: cx.core.record().term,
             asked: cx.now,
@@ -68,6 +73,24 @@ impl SwitchoverRequest {
             preparing: None,
             catching_up: None,
             prepared_xa: None,
+        }
+    }
+
+    /// Requests a site switchover. Its caller repeats the request while there are blockers.
+    pub(crate) fn for_site(
+        cx: &Context,
+        site: SiteTarget,
+        dry_run: bool,
+        reply: Caller,
+    ) -> SwitchoverRequest {
+        SwitchoverRequest { site: Some(site), ..SwitchoverRequest::new(cx, None, dry_run, 0, reply) }
+    }
+
+    /// Returns the node that would become the primary.
+    fn successor(&self, cx: &Context) -> Option<NodeId> {
+        match &self.site {
+            Some(site) => site.successor(cx),
+            None => Some(cx.core.plan_handover(self.target.as_ref()).ok()?.target),
         }
     }
 }
@@ -143,12 +166,12 @@ impl Switchover {
     /// Requests a preflight check after `pause`.
     fn list_blockers(&self, cx: &Context, out: &mut Out, tasks: Option<&PrimaryTasks>, pause: Duration) {
         let pending = self.pending.as_ref();
-        let target = pending.and_then(|pending| server_to_follow(cx, pending.target.as_ref()));
+        let target = pending.and_then(|pending| server_to_follow(cx, &pending.successor(cx)?));
         // The target's binlog history matters only to external binlog readers.
         let has_readers = tasks.is_some_and(|tasks| !tasks.readers.is_empty());
         let history = pending
             .filter(|pending| pending.dry_run && has_readers)
-            .and_then(|pending| Some(cx.core.plan_handover(pending.target.as_ref()).ok()?.target));
+            .and_then(|pending| pending.successor(cx));
         let dry_run_ports = pending.filter(|pending| pending.dry_run).map(|_| drain::reachable_ports(cx));
         out.act(Action::ListBlockers { pause, target, history, dry_run_ports });
     }
@@ -181,8 +204,14 @@ impl Switchover {
             );
             return None;
         }
-        // Waiting does not bring the replicas the missing changes.
-        if let Some(refusal) = unlogged_writes.as_ref().filter(|_| !pending.dry_run) {
+        // Waiting brings neither the missing changes nor a missing plugin.
+        let lasting: Vec<Refusal> =
+            unlogged_writes.into_iter().chain(accounts_blocker(&activity.locked_out)).collect();
+        if let Some(site) = pending.site {
+            let preflight = Preflight { work, login, purged, activity };
+            return site.decide(cx, out, pending.dry_run, lasting, preflight, pending.reply);
+        }
+        if let Some(refusal) = lasting.first().filter(|_| !pending.dry_run) {
             out.answer(pending.reply, Reply::Refused(refusal.clone()));
             return None;
         }
@@ -226,7 +255,7 @@ impl Switchover {
                 found.extend(login.map(|error| refuse_failed_login(cx, &plan.target, &error)));
                 found.extend(blockers_of(work));
                 found.extend(unfinished_xa);
-                found.extend(unlogged_writes);
+                found.extend(lasting);
                 let own = cx.server.observed().map(|server| &server.purged);
                 let lacks = own.map_or_else(GtidSet::new, |own| purged.subtract(own));
                 let mut notes = tasks.cloned().unwrap_or_default().left_behind(plan.target.as_str(), &lacks);
@@ -281,10 +310,9 @@ impl Switchover {
 }
 
 /// Returns the IP address and port of the target's server. The check must not wait for DNS.
-fn server_to_follow(cx: &Context, target: Option<&NodeId>) -> Option<(String, u16)> {
-    let target = cx.core.plan_handover(target).ok()?.target;
-    let (host, port) = cx.core.server_of(&target)?;
-    Some((cx.peers.find(&target, host)?.to_string(), port))
+fn server_to_follow(cx: &Context, target: &NodeId) -> Option<(String, u16)> {
+    let (host, port) = cx.core.server_of(target)?;
+    Some((cx.peers.find(target, host)?.to_string(), port))
 }
 
 /// Returns whether a blocker can clear by itself, unlike an invalid target or a pause.

@@ -23,6 +23,8 @@ pub struct Candidate {
     pub leads: bool,
     /// The member never leads, so slowing it down does no harm.
     pub idle: bool,
+    /// G6: the member is in another site than the recipient.
+    pub is_far: bool,
     /// The member is a replica that applies XA transactions in parallel, which can deadlock with CLONE.
     pub clone_may_deadlock: bool,
     /// `gtid_executed`, which a copy would have.
@@ -153,7 +155,7 @@ fn objection(candidate: &Candidate, recipient: &Recipient) -> Option<String> {
 }
 
 /// Chooses an idle node, then the replica with the least lag, then the primary, and last a replica on which CLONE may
-/// deadlock. A donor named in `from` must meet the same conditions.
+/// deadlock. Among the replicas, the recipient's own site comes first. A donor named in `from` must meet the same conditions.
 ///
 /// # Errors
 /// No member qualifies. The error has the reason for each.
@@ -194,19 +196,17 @@ pub fn choose<'a>(
 }
 
 /// Lower is better. A donor that CLONE does not support would need a backup tool on both hosts.
-fn rank<'a>(
-    candidate: &'a Candidate,
-    recipient: &Recipient,
-) -> (bool, bool, bool, bool, bool, u64, u64, &'a str) {
+fn rank<'a>(candidate: &'a Candidate, recipient: &Recipient) -> impl Ord + use<'a> {
     let lag = candidate.lag_s.unwrap_or(0);
     (
         !can_clone(&candidate.version, &recipient.version),
         recipient.failed_donor.as_ref() == Some(&candidate.id),
         candidate.clone_may_deadlock,
         candidate.leads,
+        candidate.is_far,
         !candidate.idle,
         lag,
         candidate.unapplied,
-        &candidate.id,
+        candidate.id.as_str(),
     )
 }

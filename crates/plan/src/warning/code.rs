@@ -216,6 +216,20 @@ codes! {
     /// The node waits to form or join the cluster of `raft.members`.
     FormationWaiting "formation-waiting" Warning;
 
+    // Sites
+    /// A standby site is unreachable, or lacks the commits of the last ten seconds.
+    SiteBehind "site-behind" Warning;
+    /// The votes and the leadership are moving to another site.
+    SiteMoving "site-moving" Warning;
+    /// A restarted voter waits for the standby site to confirm that it was not promoted.
+    SiteUnconfirmed "site-unconfirmed" Critical;
+    /// A site was declared lost, and has not rejoined.
+    SiteLost "site-lost" Warning;
+    /// The members' sites do not work as their settings suggest.
+    SiteSetup "site-setup" Warning;
+    /// A member of the previous series has stopped applying, so an upgrade cannot be undone.
+    WayBackLost "way-back-lost" Warning;
+
     // The installation
     /// mysqld runs from files that have been replaced since it started.
     RestartPending "restart-pending" Warning;

@@ -58,6 +58,16 @@ pub enum Command {
     },
     /// Cancels a scheduled switchover, or dismisses its failure.
     CancelSwitchover,
+    /// Makes a site active without the others, and accepts a possible loss.
+    PromoteSite {
+        /// The site's name.
+        site: String,
+    },
+    /// Adds the members of a lost site again.
+    RejoinSite {
+        /// The site's name.
+        site: String,
+    },
     /// A command from a newer agent. The message contains its command line.
     #[serde(other)]
     Unknown,
@@ -77,6 +87,8 @@ impl Command {
                 | Self::EndMaintenance { .. }
                 | Self::SkipFencing
                 | Self::CancelSwitchover
+                | Self::PromoteSite { .. }
+                | Self::RejoinSite { .. }
         )
     }
 }
@@ -100,6 +112,8 @@ impl fmt::Display for Command {
             Self::LeadWithErrant => f.write_str("xenoncli raft trytoleader --with-errant"),
             Self::ForceMajority { node } => write!(f, "xenoncli cluster force-majority --confirm {node}"),
             Self::CancelSwitchover => f.write_str("xenoncli cluster switchover --cancel"),
+            Self::PromoteSite { site } => write!(f, "xenoncli site promote {site} --confirm {site}"),
+            Self::RejoinSite { site } => write!(f, "xenoncli site rejoin {site}"),
             Self::Unknown => f.write_str("xenoncli status"),
         }
     }

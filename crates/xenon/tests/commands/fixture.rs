@@ -324,6 +324,8 @@ fn fresh(id: &NodeId) -> NodeStatus {
         name: None,
         cluster_name: None,
         zone: None,
+        site: None,
+        sites: None,
         state: NodeState::Follower,
         view_id: 0,
         epoch_id: 0,
@@ -378,13 +380,7 @@ pub(crate) fn join(status: &mut NodeStatus, members: &[NodeId], leader: &NodeId)
     status.leader = Some(leader.clone());
     status.members = members
         .iter()
-        .map(|id| MemberStatus {
-            id: id.clone(),
-            standing: Standing::Voter,
-            priority: 1,
-            witness: false,
-            name: None,
-        })
+        .map(|id| MemberStatus::of(id, &xenon_election::Member::new(Standing::Voter)))
         .collect();
     status.mysql.replication =
         Some(ReplicationStatus { io_running: true, sql_running: true, ..ReplicationStatus::default() });

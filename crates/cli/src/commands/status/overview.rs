@@ -9,7 +9,7 @@ use serde::Serialize;
 use xenon_api::{FlowStatus, JobKind, Level, MemberStatus, NodeState, NodeStatus, Outage, StoreStatus};
 use xenon_diagnosis::{Cluster, Health, State};
 
-const COLUMNS: [&str; 6] = ["NODE", "ENDPOINT", "ROLE", "SERVER", "LAG", "TRANSACTIONS BEHIND"];
+const COLUMNS: [&str; 7] = ["NODE", "ENDPOINT", "SITE", "ROLE", "SERVER", "LAG", "TRANSACTIONS BEHIND"];
 
 /// The cluster at one moment.
 #[derive(Debug, Serialize)]
@@ -51,6 +51,9 @@ struct Row {
     /// The node's short name.
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
+    /// The node's site.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    site: Option<String>,
     role: String,
     server: &'static str,
     lag_s: Option<u64>,
@@ -82,7 +85,8 @@ impl Overview {
                 Some(status) => row(status, cluster.member(&answer.id), cluster.leader()),
                 None => silent(answer, &cluster),
             };
-            Row { name: names.name(&answer.id).map(str::to_owned), ..row }
+            let site = cluster.member(&answer.id).and_then(|member| member.site.clone());
+            Row { name: names.name(&answer.id).map(str::to_owned), site, ..row }
         };
         let nodes = answers.iter().map(row).collect();
         let outage = Outage::of(answers.iter().filter_map(Answer::status));
@@ -143,6 +147,12 @@ impl Overview {
         for (node, row) in self.nodes.iter().zip(rows) {
             let row = cut(&row, width);
             lines.push(if node.level == Level::Ok { row } else { paint.level(node.level, &row) });
+        }
+        if !self.health.sites.is_empty() {
+            lines.push(String::new());
+        }
+        for site in &self.health.sites {
+            lines.extend(wrap(&one_line(&format!("Site {}: {}.", site.name, site.text)), width));
         }
         if let Some(text) = self.flow_control.as_ref().and_then(describe_flow) {
             lines.push(String::new());
@@ -209,6 +219,7 @@ fn row(status: &NodeStatus, member: Option<&MemberStatus>, leader: Option<&NodeS
     Row {
         node: status.id.to_string(),
         name: None,
+        site: None,
         role,
         server: if is_witness { "none" } else { status_text::server(status) },
         lag_s: replication.and_then(|replication| replication.seconds_behind),
@@ -232,6 +243,7 @@ fn role(status: &NodeStatus, member: Option<&MemberStatus>) -> String {
         (_, NodeState::Leader) => "leader",
         (_, NodeState::Follower) => "replica",
         (_, NodeState::Candidate) => "candidate",
+        (_, NodeState::Idle | NodeState::Learner) if member.is_some_and(|member| member.standby) => "standby",
         (_, NodeState::Learner) => "learner",
         (_, NodeState::Idle) => "idle",
         (_, other) => other.word(),
@@ -250,6 +262,7 @@ fn silent(answer: &Answer, cluster: &Cluster) -> Row {
     Row {
         node: answer.id.clone(),
         name: None,
+        site: None,
         role: maintenance.map_or_else(|| state.word().to_owned(), status_text::maintenance_role),
         server,
         lag_s: None,
@@ -265,6 +278,14 @@ impl Row {
         let behind = self.behind.map(|count| count.to_string()).unwrap_or_default();
         let name = self.name.as_ref().unwrap_or(&self.node).clone();
         let endpoint = if has_names { self.node.clone() } else { String::new() };
-        vec![name, endpoint, self.role.clone(), self.server.to_owned(), self.lag.clone(), behind]
+        vec![
+            name,
+            endpoint,
+            self.site.clone().unwrap_or_default(),
+            self.role.clone(),
+            self.server.to_owned(),
+            self.lag.clone(),
+            behind,
+        ]
     }
 }

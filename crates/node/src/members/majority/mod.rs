@@ -7,12 +7,13 @@ mod plan;
 
 use crate::clock::millis;
 use crate::members::Members;
-use crate::{Action, Caller, Context, CoreRequest, ForceMajorityRequest, Out, ReplyTo, SurvivorAnswer};
+use crate::{Action, Context, CoreRequest, ForceMajorityRequest, Out, ReplyTo, SurvivorAnswer};
 use plan::MemberReplies;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::{
-    Code, Envelope, LastPrimary, MajorityPlan, Refusal, Reply, Response, SurvivorFacts, Warning,
+    Code, Envelope, LastPrimary, MajorityPlan, PromotionPlan, Refusal, Reply, Response, SurvivorFacts,
+    Warning,
 };
 use xenon_election::{Message, NodeId, Request as Ask, Term};
 use xenon_gtid::GtidSet;
@@ -169,21 +170,16 @@ impl Members {
 }
 
 /// Starts `force-majority` by querying the other members. The caller is answered in [`on_survivors`].
-pub(crate) fn force_majority(
-    cx: &Context,
-    out: &mut Out,
-    lost: Vec<NodeId>,
-    dry_run: bool,
-    by: String,
-    caller: Caller,
-) {
+pub(crate) fn force_majority(cx: &Context, out: &mut Out, question: ForceMajorityRequest) {
     let config = cx.core.config();
     let Some(config) = config.filter(|config| config.members.contains_key(cx.core.id())) else {
         let what = "this node belongs to no cluster";
-        return out.answer(caller, Reply::refused(what, "run the command on a surviving member"));
+        return out.answer(question.caller, Reply::refused(what, "run the command on a surviving member"));
     };
+    if let Some(site) = question.site.as_deref().filter(|site| !config.site_names().contains(site)) {
+        return out.answer(question.caller, Reply::Refused(config.unknown_site(site).into()));
+    }
     let others = config.members.keys().filter(|id| *id != cx.core.id()).cloned().collect();
-    let question = ForceMajorityRequest { lost, dry_run, by, caller };
     out.act(Action::AskSurvivors { others, question });
 }
 
@@ -196,21 +192,31 @@ pub(crate) fn on_survivors(
     question: ForceMajorityRequest,
     answers: BTreeMap<NodeId, SurvivorAnswer>,
 ) -> Option<(Decision, CoreRequest)> {
-    let ForceMajorityRequest { mut lost, dry_run, by, caller } = question;
+    let ForceMajorityRequest { mut lost, dry_run, site, by, caller } = question;
     let config = cx.core.record().config.clone()?;
     let repair = own.repair.is_some();
     let left = MemberReplies::of(&config, cx.core.id(), own, answers);
     let term =
         left.last_term().saturating_add(if lost.is_empty() { TERMS_AHEAD_OF_ALL } else { TERMS_AHEAD });
-    let plan = match left.plan((!dry_run).then_some(cx.core.id())) {
+    let planned = match &site {
+        Some(site) => left.plan_in_site(site),
+        None => left.plan((!dry_run).then_some(cx.core.id())),
+    };
+    let plan = match planned {
         Ok(plan) => plan,
         Err(refusal) => {
             out.answer(caller, Reply::Refused(refusal));
             return None;
         }
     };
+    let waits_for_one = cx.server.observed().is_none_or(|server| server.waits_for_one);
+    let site_voters = left.site_voters(&plan, waits_for_one);
     if dry_run {
-        out.answer(caller, Reply::Ok(Response::Majority(plan)));
+        let response = match site {
+            Some(_) => Response::Promotion(PromotionPlan { plan, replicas: site_voters }),
+            None => Response::Majority(plan),
+        };
+        out.answer(caller, Reply::Ok(response));
         return None;
     }
     lost.sort();
@@ -229,7 +235,7 @@ pub(crate) fn on_survivors(
     Some((
         Decision { lost: names(&lost), plan, by },
         (
-            Ask::ForceMajority { lost, blank: left.survivors().blank_voters(), term, repair },
+            Ask::ForceMajority { lost, blank: left.survivors().blank_voters(), site_voters, term, repair },
             ReplyTo::Caller(caller),
         ),
     ))

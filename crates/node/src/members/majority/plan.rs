@@ -2,11 +2,12 @@
 
 use super::names;
 use crate::SurvivorAnswer;
+use crate::formation::SINGLE_ACK_VOTERS_MAX;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use xenon_api::{LeftOrLost, MajorityPlan, Refusal, SurvivorFacts, Survivors};
-use xenon_election::{GroupConfig, NodeId, Position, Term};
+use xenon_election::{GroupConfig, Member, NodeId, Position, Term};
 use xenon_gtid::GtidSet;
 use xenon_plan::brief;
 
@@ -77,6 +78,65 @@ impl<'a> MemberReplies<'a> {
             format!("{keep} is repaired first: {effect}. All other nodes are rebuilt from it")
         }));
         Ok(MajorityPlan { keep: keep.clone(), nodes, losses })
+    }
+
+    /// G4: plans the recovery with the best survivor of `site` as the new primary.
+    pub(super) fn plan_in_site(&self, site: &str) -> Result<MajorityPlan, Refusal> {
+        self.ensure_deadlock()?;
+        let has_data = |id: &&NodeId| self.config.site_of(id) == Some(site) && !self.config.is_witness(id);
+        let mut members: Vec<&NodeId> = self.facts.keys().filter(has_data).collect();
+        members.sort_by_key(|id| {
+            let may_vote = self.config.members.get(id).is_some_and(Member::may_ever_vote);
+            Reverse((may_vote, self.is_sound(id), self.config.priority(id)))
+        });
+        let mut first_refusal = None;
+        for id in members {
+            match self.plan(Some(id)) {
+                Ok(plan) => return Ok(plan),
+                Err(refusal) => first_refusal = first_refusal.or(Some(refusal)),
+            }
+        }
+        Err(first_refusal.map_or_else(
+            || {
+                Refusal::new(
+                    format!("no server of site {site} answers"),
+                    "start its agents, or run the command there",
+                )
+            },
+            |refusal| Refusal {
+                hint: format!(
+                    "{}; for the choices in all sites: xenoncli cluster force-majority --dry-run",
+                    refusal.hint
+                ),
+                ..refusal
+            },
+        ))
+    }
+
+    /// G4: returns the other servers that vote beside the new primary. The first leader needs the vote of each.
+    pub(super) fn site_voters(&self, plan: &MajorityPlan, waits_for_one: bool) -> Vec<NodeId> {
+        let left = plan.nodes.iter().filter(|it| !it.is_lost && it.node != plan.keep).map(|it| &it.node);
+        let Some(site) = self.config.site_activated_by(&plan.keep) else {
+            return left
+                .filter(|id| self.config.is_voter(id) && !self.config.is_witness(id))
+                .cloned()
+                .collect();
+        };
+        let may_vote = |id: &&NodeId| {
+            let member =
+                self.config.members.get(id).filter(|member| member.may_ever_vote() && !member.witness);
+            member.is_some_and(|member| member.site.as_deref().is_none_or(|own| own == site))
+                && self.is_sound(id)
+        };
+        let limit = if waits_for_one { SINGLE_ACK_VOTERS_MAX - 1 } else { usize::MAX };
+        left.filter(may_vote).take(limit).cloned().collect()
+    }
+
+    fn is_sound(&self, id: &NodeId) -> bool {
+        self.facts.get(id).is_some_and(|facts| {
+            let is_clean = facts.position.as_ref().is_some_and(|position| position.errant.is_empty());
+            is_clean && facts.cluster.is_some() && facts.unfit.is_none() && facts.incomplete.is_none()
+        })
     }
 
     /// A repair is not logged. An agent of version 0.1.0, which reports no members, would not rebuild its node.
@@ -317,7 +377,7 @@ pub(super) fn span(time: Duration) -> String {
 mod tests {
     use super::*;
     use xenon_api::LastPrimary;
-    use xenon_election::{ConfigId, Member, Rejoin};
+    use xenon_election::{ConfigId, Rejoin};
     use xenon_gtid::Uuid;
 
     const CLUSTER: Uuid = Uuid([0xcc; 16]);
@@ -331,6 +391,8 @@ mod tests {
             paused: false,
             rejoin: Rejoin::default(),
             forced: None,
+            sites: None,
+            import: None,
         }
     }
 

@@ -1,0 +1,167 @@
+//! `site promote`: makes a standby site active after a disaster (G4), or lets a restarted site go on alone (G5).
+
+use super::{PromoteArguments, leader};
+use crate::commands::majority::{ask_for_plan, force, format_plan, json_fields, names};
+use crate::failure::{Failure, Outcome};
+use crate::output::{self, Output};
+use crate::prompt::Prompter;
+use crate::session::{Answer, REQUEST_TIMEOUT, Session, unexpected_response};
+use crate::table::wrap_text;
+use crate::views::Object;
+use serde_json::json;
+use std::time::{Duration, Instant};
+use xenon_api::{Code, NodeStatus, PromotionPlan, Request, Response};
+use xenon_election::Standing;
+
+/// The time for an election and a promotion. The servers may be starting after a power failure.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const WIDTH: usize = 100;
+
+pub(super) async fn run(session: &Session, options: &PromoteArguments, output: Output) -> Outcome {
+    let site = options.site.as_str();
+    if options.confirm.as_ref().is_some_and(|name| name != site) {
+        return Err(Failure::new(format!("--confirm must repeat the site's name, {site}")).usage());
+    }
+    let answers = session.cluster().await;
+    if let Some(leader) = leader(&answers) {
+        if leader.site.as_deref() == Some(site) {
+            let message = format!("site {site} is active already, and {} leads", leader.id);
+            return output::done(
+                output,
+                leader.id.as_str(),
+                &session.names_of([leader]).substitute(&message),
+            );
+        }
+        return Err(Failure::new(format!(
+            "{} answers and leads, so nothing needs to be given up",
+            leader.id
+        ))
+        .hint(format!("switch without loss: xenoncli switchover --site {site}")));
+    }
+    match waiting_voter(&answers, site) {
+        Some(voter) => confirm_site(session, voter, options, output).await,
+        None => promote(session, options, output).await,
+    }
+}
+
+/// Returns a voter of the site that waits for the standby site, if a majority of the voters answers.
+fn waiting_voter<'a>(answers: &'a [Answer], site: &str) -> Option<&'a NodeStatus> {
+    let statuses = || answers.iter().filter_map(Answer::status);
+    let waits = |status: &&NodeStatus| status.unfit_code == Some(Code::SiteUnconfirmed);
+    let voter =
+        statuses().filter(waits).find(|status| status.site.as_deref().is_none_or(|own| own == site))?;
+    let voters = || voter.members.iter().filter(|member| member.standing == Standing::Voter);
+    let answering = voters().filter(|member| statuses().any(|status| status.id == member.id));
+    (answering.count() > voters().count() / 2).then_some(voter)
+}
+
+async fn promote(session: &Session, options: &PromoteArguments, output: Output) -> Outcome {
+    let site = options.site.as_str();
+    let node = session.entry().await?.id.to_string();
+    let request = Request::PlanPromotion { site: site.to_owned() };
+    let Response::Promotion(PromotionPlan { plan, replicas }) =
+        ask_for_plan(session, &node, &request).await?
+    else {
+        return Err(unexpected_response(&node));
+    };
+    let known = session.names().await;
+    let acknowledgers = match replicas.is_empty() {
+        true => "No other server can vote yet, so commits wait for no replica. That needs --without-replica."
+            .to_owned(),
+        false => {
+            format!("Clients can write as soon as a replica acknowledges commits: {}.", names(&replicas))
+        }
+    };
+    let fencing = "The lost site stays closed if its hosts restart. If it still runs behind a broken link, its clients \
+                   go on writing there until you stop them or the link returns.";
+    let preview = format!(
+        "{}\n\n{}",
+        format_plan(&known.substitute_all(plan.clone())),
+        wrap_text(&known.substitute(&format!("{acknowledgers} {fencing}")), WIDTH)
+    );
+    if options.dry_run {
+        let mut fields = json_fields(&plan);
+        fields.push(("replicas", json!(replicas)));
+        return show_dry_run(&preview, fields, output);
+    }
+    if replicas.is_empty() && !options.without_replica {
+        return Err(Failure::new(format!(
+            "only {} could vote, so commits would wait for no replica",
+            plan.keep
+        ))
+        .hint(format!("bring back another server of site {site}, or accept that with --without-replica")));
+    }
+    ask_for_name(options, &preview)?;
+    let begun = Instant::now();
+    force(session, plan.keep.as_str(), plan.lost()).await?;
+    let message = format!(
+        "site {site} is active, and {} is the primary, after {} ms; removed: {}. When they are back: xenoncli site \
+         rejoin SITE",
+        plan.keep,
+        begun.elapsed().as_millis(),
+        names(&plan.lost())
+    );
+    output::done(output, plan.keep.as_str(), &known.substitute(&message))
+}
+
+async fn confirm_site(
+    session: &Session,
+    voter: &NodeStatus,
+    options: &PromoteArguments,
+    output: Output,
+) -> Outcome {
+    let site = options.site.as_str();
+    let warning = format!(
+        "The voters of site {site} have restarted, and cannot ask the other site whether it was promoted. If it was, \
+         both sites accept writes until the link returns, and the new commits of site {site} then leave the cluster."
+    );
+    let preview = wrap_text(&warning, WIDTH);
+    if options.dry_run {
+        return show_dry_run(&preview, vec![("ok", json!(true)), ("losses", json!([warning]))], output);
+    }
+    ask_for_name(options, &preview)?;
+    let until = Instant::now() + ELECTION_TIMEOUT;
+    session.ask(voter.id.as_str(), Request::ConfirmSite, REQUEST_TIMEOUT).await?;
+    while Instant::now() < until {
+        let answers = session.cluster().await;
+        if let Some(primary) = leader(&answers).filter(|leader| leader.takes_writes()) {
+            let message = format!("site {site} goes on, and {} is the primary", primary.id);
+            return output::done(
+                output,
+                primary.id.as_str(),
+                &session.names_of([primary]).substitute(&message),
+            );
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Err(Failure::new(format!(
+        "the voters no longer wait, but there is no primary after {} s",
+        ELECTION_TIMEOUT.as_secs()
+    ))
+    .hint("see xenoncli status"))
+}
+
+fn show_dry_run(preview: &str, fields: Vec<(&'static str, serde_json::Value)>, output: Output) -> Outcome {
+    match output {
+        Output::Json => output::json(&Object::new(fields)),
+        Output::Table => output::print(&format!("{preview}\nNothing was changed.")),
+    }
+}
+
+/// Shows the consequences and asks for the site's name, unless `--confirm` has given it.
+fn ask_for_name(options: &PromoteArguments, preview: &str) -> Outcome {
+    let site = &options.site;
+    if options.confirm.is_some() {
+        return Ok(());
+    }
+    output::note(preview);
+    let (mut from, mut to) = (std::io::stdin().lock(), std::io::stderr());
+    let question = format!("To go on, type the name of the site: {site}");
+    let answer = Prompter { from: &mut from, to: &mut to }.ask(&question, "", |answer| Ok(answer.to_owned()));
+    if answer.is_ok_and(|answer| answer == *site) {
+        return Ok(());
+    }
+    Err(Failure::new("nothing was changed: the answer is not the site's name")
+        .hint(format!("in scripts: --confirm {site}")))
+}
