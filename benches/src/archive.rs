@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 use tokio::process::Command;
-use xenon_testkit::{LocalCluster, Options};
+use xenon_testkit::{LocalCluster, Options, Sql};
 use xenon_tests::archive::{self, RestoredServer, Store, Transaction};
 
 const ROUNDS: usize = 4;
@@ -203,7 +203,7 @@ async fn backups(options: &Options, small_mb: u32) -> Result<Vec<Vec<String>>> {
     for tables in [0..1, 1..10] {
         let mb = tables.end * small_mb;
         for table in tables {
-            create_table(&cluster, table, small_mb).await?;
+            create_table(&mut cluster.admin(0).await?, table, small_mb, RECOVERY_TIMEOUT).await?;
         }
         let begun = Instant::now();
         archive::run::<Value>(&cluster, 0, &["backup", "now"]).await?;
@@ -225,13 +225,12 @@ async fn backups(options: &Options, small_mb: u32) -> Result<Vec<Vec<String>>> {
 }
 
 /// Fills a table with rows of 2 KB. It bypasses the binary log, so that archiving does not overlap with the backup.
-async fn create_table(cluster: &LocalCluster, number: u32, mb: u32) -> Result<()> {
-    let mut sql = cluster.admin(0).await?;
+pub(crate) async fn create_table(sql: &mut Sql, number: u32, mb: u32, timeout: Duration) -> Result<()> {
     sql.run("SET sql_log_bin = 0, cte_max_recursion_depth = 100000000", STATEMENT_TIMEOUT).await?;
     let create = format!(
         "CREATE TABLE app.bulk{number} (id INT PRIMARY KEY, body VARBINARY(2000)) \
          WITH RECURSIVE ids (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM ids WHERE id < 500 * {mb}) \
          SELECT id, CONCAT(RANDOM_BYTES(1000), REPEAT('x', 1000)) AS body FROM ids"
     );
-    sql.run(&create, RECOVERY_TIMEOUT).await
+    sql.run(&create, timeout).await
 }

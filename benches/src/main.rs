@@ -9,6 +9,7 @@ mod commit_cost;
 mod flow_control;
 mod load;
 mod long_statement;
+mod moving;
 mod network_faults;
 mod network_latency;
 mod outage;
@@ -32,7 +33,7 @@ use std::path::{Path, PathBuf};
 use xenon_testkit::{Executables, Flavor, Options};
 
 /// The sections that follow the fault tables, in page order.
-const SECTIONS: [&str; 14] = [
+const SECTIONS: [&str; 15] = [
     "saturation-mariadb",
     "flow-control",
     "saturation-switchover",
@@ -46,6 +47,7 @@ const SECTIONS: [&str; 14] = [
     "sysbench",
     "rejoin",
     "archive",
+    "moving",
     "status",
 ];
 
@@ -56,7 +58,7 @@ struct Arguments {
     /// Runs per fault. Switchovers and the pressure section run four times as often.
     #[arg(long, default_value_t = 5, env = "RUNS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     runs: u32,
-    /// Crashes of each system after 30 s at saturation, and runs of each case of `flow-control`.
+    /// Crashes of each system after 30 s at saturation, and runs of each case of `flow-control` and `moving-in`.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     saturation_runs: u32,
     /// Seconds at saturation before the late crash.
@@ -83,7 +85,7 @@ struct Arguments {
     /// Seconds per round of load in `archive`.
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=600))]
     archive_seconds: u64,
-    /// Megabytes of rows in the smaller backup of `archive`. The larger one has ten times as much.
+    /// Megabytes of rows in the smaller backup of `archive` and import of `import-memory`. The larger one has ten times as much.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     backup_mb: u32,
     /// CPU-bound background threads per core during all measurements.
@@ -110,6 +112,7 @@ fn section_of(name: &str) -> &str {
         "idle" => "growth",
         "busy" | "slow-disk" | "distance" => "pressure",
         "rewind" => "rejoin",
+        "sites" | "moving-in" | "import-memory" => "moving",
         name if flow_control::Case::ALL.iter().any(|case| case.name() == name) => "flow-control",
         name => name,
     }
@@ -173,6 +176,7 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
             "sysbench" => sysbench::measure(&mut page, arguments.switchovers, options).await,
             "rejoin" => Box::pin(rejoin::measure(&mut page, arguments.only == ["rewind"])).await,
             "archive" => Box::pin(archive::measure(&mut page, arguments, options)).await,
+            "moving" => moving::measure(&mut page, arguments),
             _ => status_latency::measure(&mut page, options).await,
         };
         page.keep(name, done);

@@ -2,11 +2,9 @@
 
 use crate::Arguments;
 use crate::outage::{Fault, Outages, kill_and_heal, once};
-use crate::pressure::compile;
 use crate::system::{Kind, System};
 use anyhow::{Context, Result, bail, ensure};
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_testkit::{Network, Options};
@@ -19,17 +17,13 @@ pub(crate) fn measure(arguments: &Arguments, options: &Options) -> Result<(Outag
     if let Some(obstacle) = Network::obstacle() {
         bail!("{obstacle}");
     }
-    let dir = tempfile::tempdir()?;
-    let relay = dir.path().join("slow_cables");
-    let delay = format!("-DDELAY_MS={}", ROUND_TRIP.as_millis() / 2);
-    compile("slow_cables.c", &["-D_GNU_SOURCE", "-O", &delay], &relay)?;
     let (mut killed, mut planned) = (Outages::default(), Outages::default());
     for _ in 0..arguments.runs {
         let network = Arc::new(Network::create().context("hosts of their own")?);
         let system = System::of(Kind::Agents, &Options { network: Some(network.clone()), ..options.clone() });
         network.run_client(async || {
             let cluster = system.start().await?;
-            let mut relay = network.relay(Command::new(&relay).stdin(Stdio::piped()))?;
+            let _link = cluster.slow_link(vec![vec![0], vec![1], vec![2]], ROUND_TRIP)?;
             let (other, asked) = (cluster.node(1)?.endpoint.parse()?, Instant::now());
             network.within(0, || Ok(TcpStream::connect_timeout(&other, 100 * ROUND_TRIP)?))?;
             ensure!(asked.elapsed() >= ROUND_TRIP, "the relay delays nothing");
@@ -37,8 +31,7 @@ pub(crate) fn measure(arguments: &Arguments, options: &Options) -> Result<(Outag
                 once(Fault::Switchover, &system, &cluster, arguments, &mut planned).await?;
                 kill_and_heal(&system, &cluster, arguments, &mut killed, ()).await?;
             }
-            // Waiting closes the relay's standard input, which makes it exit.
-            Ok(relay.wait().map(drop)?)
+            Ok(())
         })?;
     }
     Ok((killed, planned))

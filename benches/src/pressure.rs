@@ -88,7 +88,7 @@ async fn kills<T>(system: &System, arguments: &Arguments, press: impl Fn() -> Re
 }
 
 /// Compiles a C file from this source directory.
-pub(crate) fn compile(source: &str, options: &[&str], to: &Path) -> Result<()> {
+fn compile(source: &str, options: &[&str], to: &Path) -> Result<()> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(source);
     let built = Command::new("cc").args(options).arg("-o").arg(to).arg(&source).status().context("cc")?;
     ensure!(built.success(), "cc cannot build {}", source.display());

@@ -84,6 +84,7 @@ impl Cluster {
         node.over = old.over;
         node.address = old.address;
         node.copy = old.copy.clone();
+        state.history.import.on_restart(at);
         *state.node(at)? = node;
         self.note_source(state, at);
         let mut answers = Vec::new();
@@ -157,6 +158,9 @@ impl Cluster {
             Message::TimeoutNow { after: Some(last), .. } => Some(last.set.clone()),
             _ => None,
         };
+        if self.refuses_config(state, to, &message) {
+            return;
+        }
         let event = Event::Message { from: name(from), cluster: CLUSTER, message };
         match handed_over {
             Some(set) => self.step_of_target(state, to, event, &set),

@@ -31,6 +31,16 @@ pub enum AgentRule {
     ClaimBeforeFounding,
     /// C7: the answer of an agent that started during the survey does not count.
     DistrustNewAgents,
+    /// M3: the cluster is founded only when every node has the source's final set.
+    FoundOnFinalSet,
+    /// M4: a founder that has a config does not open the source.
+    ReopenOnlyWithoutConfig,
+    /// M4: a node that has left an import refuses its cluster.
+    RefuseAfterLeaving,
+    /// M6: a leader acts on a stage only once a majority has it.
+    SettleStage,
+    /// M6: the source takes over only when it has the primary's final set.
+    DrainBeforeRevert,
     /// V5: a deposed primary reports its position only once it can acknowledge no more commits.
     CloseBeforeReading,
     /// L3: a server opens when its marker has been acknowledged, not before.

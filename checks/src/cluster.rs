@@ -1,6 +1,7 @@
 //! The configuration of a model: its nodes, the allowed faults and the search bounds.
 
 use crate::agent_rules::AgentRules;
+use crate::import::ImportStart;
 use crate::model::Action;
 use crate::sites::Layout;
 use crate::volume_loss::VolumeLoss;
@@ -14,6 +15,8 @@ pub struct Cluster {
     pub slots: Vec<Option<Standing>>,
     /// G1: the nodes' sites.
     pub layout: Layout,
+    /// M1 to M6: the point of an import at which the search begins.
+    pub import: Option<ImportStart>,
     /// The election rules in force.
     pub rules: Rules,
     /// The agent rules in force.
@@ -155,6 +158,7 @@ impl Cluster {
     pub(crate) fn replies(&self) -> bool {
         !self.changes.is_empty()
             || self.has_sites()
+            || self.import == Some(ImportStart::CutOver)
             || self.bounds.handovers > 0
             || self.bounds.beats > 0
             || self.bounds.restarts > 0
@@ -191,6 +195,7 @@ impl Cluster {
         Cluster {
             slots: vec![Some(Standing::Voter); count],
             layout: Layout::default(),
+            import: None,
             rules: Rules::all(),
             agent_rules: AgentRules::all(),
             set_up: None,
@@ -414,6 +419,8 @@ impl fmt::Display for Cluster {
         let modes = [
             (self.slow_servers, "slow servers"),
             (self.has_sites(), "two sites"),
+            (self.import == Some(ImportStart::Following), "an import"),
+            (self.import == Some(ImportStart::CutOver), "after a cutover"),
             (self.forms_itself, "self-forming"),
             (self.freezes_early, "early freezes"),
             (self.elections == Elections::PreVotes, "pre-votes"),

@@ -41,6 +41,8 @@ pub(crate) struct History {
     pub(crate) yielded_to_unready: bool,
     /// G3 or G4 is broken: a client got its OK for a commit that no replica had acknowledged.
     pub(crate) committed_alone: bool,
+    /// The source of an import, and the progress of its agents.
+    pub(crate) import: crate::import::Import,
     /// The setup has not reached the state in which the search should begin.
     pub(crate) missed_start: bool,
 }

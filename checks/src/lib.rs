@@ -10,6 +10,7 @@ mod agent_rules;
 mod cluster;
 mod founding;
 mod history;
+mod import;
 mod invariants;
 mod model;
 mod mutants;
@@ -27,6 +28,7 @@ mod volume_loss;
 
 pub use agent_rules::{AgentRule, AgentRules};
 pub use cluster::{Bounds, Change, Cluster, Elections, Prelude};
+pub use import::{ImportStart, ImportStep};
 pub use model::Action;
 pub use mutants::mutants;
 pub use network::Envelope;

@@ -116,6 +116,8 @@ pub enum Action {
     LoseVolume(usize),
     /// S4: the first node offers its config to the second, which has none.
     Offer(usize, usize),
+    /// M1 to M6: a step of an import.
+    Import(crate::import::ImportStep),
     /// C6: all hosts that can be lost fail permanently.
     LoseHosts,
     /// C6: an operator runs `force-majority` on this node.
@@ -147,7 +149,9 @@ impl Model for Cluster {
     fn init_states(&self) -> Vec<State> {
         match &self.set_up {
             Some(set_up) => vec![existing_topology(self, set_up)],
-            None if self.forms_itself => vec![unformed(self)],
+            None if self.forms_itself || self.import == Some(crate::import::ImportStart::Following) => {
+                vec![unformed(self)]
+            }
             None => vec![formed(self)],
         }
     }
@@ -170,6 +174,7 @@ impl Model for Cluster {
                 true => {}
             }
         }
+        self.import_actions(state, actions);
         if !self.losable.is_empty() && state.spent.losses == 0 {
             actions.push(Action::LoseHosts);
         }

@@ -4,10 +4,10 @@ use crate::agent_rules::{AgentRule, AgentRules};
 use crate::cluster::{Change, Cluster, Elections};
 use crate::model::Action;
 use crate::runs::{
-    alone, alone_with_a_tail, crash_behind_a_backlog, election_behind_a_handover, five_after_relay_log_loss,
-    fourth_that_waits_for_one, lost_site, lost_volume_beside_a_stale_leader, moving, pair_across_sites,
-    promoted_site, renamed_relay_log, replaced_volume, reset_primary, restored, rewound_too_far,
-    self_forming, three_left_of_seven, two_empty_servers, two_lost_volumes,
+    alone, alone_with_a_tail, crash_behind_a_backlog, cutover, election_behind_a_handover,
+    five_after_relay_log_loss, fourth_that_waits_for_one, lost_site, lost_volume_beside_a_stale_leader,
+    moving, pair_across_sites, promoted_site, renamed_relay_log, replaced_volume, reset_primary, restored,
+    revert, rewound_too_far, self_forming, three_left_of_seven, two_empty_servers, two_lost_volumes,
 };
 use crate::search::Run;
 use std::time::Duration;
@@ -23,6 +23,7 @@ pub fn mutants() -> Vec<Run> {
     runs.extend(server_mutants());
     runs.extend(volume_mutants());
     runs.extend(site_mutants());
+    runs.extend(import_mutants());
     runs
 }
 
@@ -275,5 +276,15 @@ fn site_mutants() -> Vec<Run> {
             "G3 two copies",
         ),
         mutant("G5 a lost site elects a leader", Rule::ConfirmSiteAfterRestart, promoted_site(), "G5"),
+    ]
+}
+
+fn import_mutants() -> Vec<Run> {
+    vec![
+        mutant("M3 founds before the final set", AgentRule::FoundOnFinalSet, cutover(), "I14"),
+        mutant("M4 reopens after founding", AgentRule::ReopenOnlyWithoutConfig, cutover(), "I14"),
+        mutant("M4 joins after leaving", AgentRule::RefuseAfterLeaving, cutover(), "I14"),
+        mutant("M6 acts on an unsettled stage", AgentRule::SettleStage, revert(), "I14"),
+        mutant("M6 reverts without the final set", AgentRule::DrainBeforeRevert, revert().writes(1), "I14"),
     ]
 }

@@ -1,6 +1,7 @@
 //! The models that check the unmodified protocol.
 
 use crate::cluster::{Change, Cluster, Elections};
+use crate::import::ImportStart;
 use crate::model::Action;
 use crate::search::Run;
 use crate::sites::{EAST, WEST};
@@ -269,6 +270,18 @@ pub(crate) fn promoted_site() -> Cluster {
     cluster.after_settling(vec![Action::LoseHosts, Action::ForceMajority(2)])
 }
 
+/// M2 to M4: the nodes follow a source, and their founder may restart.
+pub(crate) fn cutover() -> Cluster {
+    let cluster = Cluster::of_voters(2).terms(1).restarts(1).once();
+    Cluster { import: Some(ImportStart::Following), ..cluster }
+}
+
+/// M6: n1 may revert the import, and n2 may replace it meanwhile.
+pub(crate) fn revert() -> Cluster {
+    let cluster = three().once().only_candidates(&[1]).only_links(&[(0, 2), (2, 0), (1, 2), (2, 1)]);
+    Cluster { import: Some(ImportStart::CutOver), ..cluster }
+}
+
 fn test() -> Vec<Named> {
     vec![
         ("a cluster forms itself", self_forming()),
@@ -309,7 +322,9 @@ fn test() -> Vec<Named> {
             three().may_lose(&[1, 2], 1).returns(1).once().only_candidates(&[0, 1]),
         ),
         ("two operators go on", two_left_of_five()),
-        ("a move, two voters", pair_across_sites()),
+        ("a move, two voters", moving(&[0, 2]).only_links(&[(0, 2), (2, 0)])),
+        ("an import's cutover", cutover()),
+        ("an import is reverted", revert()),
         ("a site is promoted", lost_site().writes(1)),
         ("a lost site restarts", promoted_site()),
     ]
@@ -418,6 +433,8 @@ fn usual() -> Vec<Named> {
             ]),
         ),
         ("a site's agents restart", Cluster::of_sites(2, 1).restarts(2).only_candidates(&[1])),
+        ("an import's cutover", Cluster { slots: three().slots, ..cutover() }.only_candidates(&[0, 1])),
+        ("an import is reverted", revert().writes(1)),
         ("a site is promoted", lost_site().writes(2)),
         ("a lost site restarts", promoted_site().writes(1)),
         ("three voters, a rescue", lost_tail_of_three().terms(3).rescues(1).once().only_candidates(&[1])),

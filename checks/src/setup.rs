@@ -19,6 +19,7 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
         slots.filter_map(|(at, slot)| slot.map(|standing| (name(at), Member::new(standing)))).collect();
     let mut config = GroupConfig::first(CLUSTER, members);
     cluster.place_members(&mut config);
+    config.import = cluster.import.map(|_| xenon_election::ImportStage::CutOver);
     let nodes = cluster.slots.iter().enumerate().map(|(at, slot)| {
         let record = Record { config: slot.map(|_| config.clone()), ..Record::default() };
         let mut mysqld = Mysqld::new(at);

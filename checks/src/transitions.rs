@@ -279,6 +279,7 @@ impl Cluster {
             Action::EndSurvey(at) => self.end_survey(state, at)?,
             Action::LoseVolume(at) => self.lose_volume(state, at)?,
             Action::Offer(from, to) => self.offer(state, from, to)?,
+            Action::Import(step) => self.import_step(state, step)?,
             Action::LoseHosts => self.lose_hosts(state)?,
             Action::ForceMajority(at) => self.force_majority(state, at)?,
             Action::Return(at) => {
@@ -420,7 +421,8 @@ impl Cluster {
                 let primary = node.mysqld.primary.as_mut()?;
                 primary.open = true;
                 let term = primary.term;
-                node.mysqld.writable = true;
+                // M6: the agent withholds the opening, and ends the promotion with the marker.
+                node.mysqld.writable = !node.core.is_closed_by_import();
                 node.mysqld.source = None;
                 node.address = true;
                 // T1: a server that opens before its marker has not had the marker acknowledged.

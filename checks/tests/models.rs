@@ -239,3 +239,16 @@ fn a_site_is_lost() {
     holds("a lost site restarts");
     are_found(&["G4 the chosen node votes alone", "G5 a lost site elects a leader"]);
 }
+
+#[test]
+fn an_import_never_has_two_writable_sides() {
+    holds("an import's cutover");
+    holds("an import is reverted");
+    are_found(&[
+        "M3 founds before the final set",
+        "M4 reopens after founding",
+        "M4 joins after leaving",
+        "M6 acts on an unsettled stage",
+        "M6 reverts without the final set",
+    ]);
+}

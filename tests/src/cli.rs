@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use assert_cmd::Command;
+use std::process::Stdio;
 use std::time::Duration;
 use xenon_testkit::LocalCluster;
 
@@ -18,4 +19,14 @@ pub fn xenoncli(cluster: &LocalCluster, node: usize, words: &[&str]) -> Result<S
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     ensure!(output.status.success(), "{words:?}: {out}{err}");
     Ok(out.into_owned())
+}
+
+/// Starts `xenoncli` as [`xenoncli`] does, for a test that strikes while it runs. Dropping the result kills it.
+///
+/// # Errors
+/// The program cannot be started.
+pub fn spawn_xenoncli(cluster: &LocalCluster, node: usize, words: &[&str]) -> Result<tokio::process::Child> {
+    let mut command = tokio::process::Command::new(&cluster.bins().xenoncli);
+    command.arg("-c").arg(cluster.node(node)?.config()).args(words);
+    Ok(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true).spawn()?)
 }

@@ -1,21 +1,24 @@
 //! The harness of the end-to-end tests: a running cluster, writing clients, and the final consistency check.
 
+pub mod adoption;
 pub mod archive;
 mod cli;
 mod four_positions;
 mod hosts;
 pub mod http;
+pub mod import;
 mod node_config;
 mod openapi;
 mod rebuild;
 mod reports;
 mod rows;
 pub mod secrets;
+pub mod sites;
 mod status;
 mod unreplicated;
 pub mod workload;
 
-pub use cli::xenoncli;
+pub use cli::{spawn_xenoncli, xenoncli};
 pub use four_positions::FourPositions;
 pub use hosts::{create_on_hosts, on_hosts, on_hosts_with};
 pub use node_config::configure;

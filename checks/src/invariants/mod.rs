@@ -68,6 +68,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
         properties.push(Property::always("T5 ready", |_, state: &State| !state.history.yielded_to_unready));
     }
     properties.extend(cluster.site_properties());
+    properties.extend(cluster.import_properties());
     if cluster.bounds.depth == 0 {
         properties.extend(reachable(cluster));
     }
@@ -87,7 +88,12 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
     }
     let from_the_start = cluster.prelude.actions.is_empty();
     // An existing topology elects no leader in term 1, because replicas first classify their local transactions.
-    if cluster.bounds.writes > 0 && from_the_start && !cluster.takes_over() && !cluster.inherits_marker {
+    if cluster.bounds.writes > 0
+        && from_the_start
+        && !cluster.takes_over()
+        && !cluster.inherits_marker
+        && cluster.import.is_none()
+    {
         properties.push(Property::sometimes("a write acknowledged in term 1", |_, state: &State| {
             acknowledged_write(state, 1)
         }));
@@ -100,7 +106,10 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
         }));
         return properties;
     }
-    if elects_again && (cluster.bounds.writes > 1 || cluster.bounds.writes > 0 && from_the_start) {
+    if elects_again
+        && cluster.import.is_none()
+        && (cluster.bounds.writes > 1 || cluster.bounds.writes > 0 && from_the_start)
+    {
         properties.push(Property::sometimes("a write acknowledged in term 2", |_, state: &State| {
             acknowledged_write(state, 2)
         }));
@@ -161,10 +170,12 @@ fn reachable(cluster: &Cluster) -> Vec<Property<Cluster>> {
         ));
     }
     if cluster.bounds.forces > 0 {
-        properties
-            .push(Property::sometimes("a leader of those that are left", |cluster: &Cluster, state| {
-                leads(state, cluster.forced_term() + 1)
-            }));
+        properties.push(Property::sometimes(
+            "a leader of those that are left",
+            |cluster: &Cluster, state: &State| {
+                state.history.leaders.keys().any(|term| *term > cluster.forced_term())
+            },
+        ));
     }
     if cluster.bounds.handovers > 0 {
         properties.push(Property::sometimes("a handover to its end", |_, state: &State| {

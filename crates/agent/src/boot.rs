@@ -133,6 +133,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         None => first_record(&config, &id, &mut store, &events).await?,
     };
     check_endpoint(&config, &id, &record)?;
+    let importer = crate::import::Importer::open(dir)?;
     let former_endpoint = crate::storage::endpoint::former(dir, &id, &record);
     let (inputs, inbox) = mpsc::channel(INPUT_QUEUE_CAPACITY);
     let reloader = Reloader::start(events.clone())?;
@@ -178,7 +179,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         EventKind::Agent,
         format!("xenon {} starts as {id}, process {}", env!("CARGO_PKG_VERSION"), std::process::id()),
     );
-    let context = Arc::new(Context::new(
+    let mut context = Context::new(
         Arc::clone(&config),
         path.to_owned(),
         keyring,
@@ -186,7 +187,10 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         client,
         events.clone(),
         inputs.clone(),
-    ));
+    );
+    context.importer = importer;
+    let context = Arc::new(context);
+    tokio::spawn(crate::import::run(Arc::clone(&context)));
     let discovery = Discovery::start(&context, &record);
     credentials::start(&context, identities, &reloader);
     reload::store_credentials(&reloader, &context);
@@ -240,6 +244,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         admin: Admin::default(),
         discovery,
         reloader,
+        import_status: context.importer.subscribe(),
         io: Io::new(context, process, service_address, observe, dead, rebuild),
         supervisor: Supervisor::from_environment(),
         http,

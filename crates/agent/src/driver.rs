@@ -47,6 +47,7 @@ pub(crate) struct Driver {
     pub(crate) clients: Option<ClientPorts>,
     /// The reason why the agent's port is not listening, if it is not.
     pub(crate) peer_port_closed: watch::Receiver<Option<String>>,
+    pub(crate) import_status: watch::Receiver<Option<xenon_api::ImportStatus>>,
     /// This node's endpoint in the record, if the configured one differs.
     pub(crate) former_endpoint: Option<xenon_election::NodeId>,
     pub(crate) inputs: mpsc::Sender<Input>,
@@ -134,6 +135,17 @@ impl Driver {
                 // The caller may have disconnected.
                 let _ = reply.send(context.credentials.answer(&context.config, &digests));
             }
+            Input::Call { call: Call { request: Request::Import(step), who, .. }, reply } => {
+                let context = self.io.context.clone();
+                tokio::spawn(
+                    async move { reply.send(Box::pin(crate::import::answer(context, step, who)).await) },
+                );
+            }
+            Input::Import { ask, reply } => {
+                self.step(ask.map_or(NodeInput::Wake, NodeInput::Import)).await;
+                // The import may have been cancelled.
+                let _ = reply.send(self.node.import_view());
+            }
             Input::Call { call, reply } => {
                 let Some((call, reply)) = self.answer_from_events(call, reply) else { return };
                 let caller = self.callers.on_call(&call, reply, &self.inputs);
@@ -213,6 +225,9 @@ impl Driver {
                 .unwrap_or_default(),
             former_endpoint: self.former_endpoint.clone(),
         });
+        if self.import_status.has_changed().unwrap_or(false) {
+            self.node.set_import(self.import_status.borrow_and_update().clone());
+        }
         if let Some(clients) = &self.clients {
             self.node.set_port_load(clients.load());
         }

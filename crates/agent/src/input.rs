@@ -19,6 +19,8 @@ pub(crate) enum Input {
     Stream { request: StreamRequest, reply: oneshot::Sender<Result<StreamedAnswer, String>> },
     /// A request for a metrics snapshot.
     Measure { reply: oneshot::Sender<Box<AgentMetrics>> },
+    /// The import may pass a request to the election core. The reply is the node's state afterwards.
+    Import { ask: Option<Box<xenon_election::Request>>, reply: oneshot::Sender<xenon_node::ImportView> },
     /// mysqld was started or found.
     Mysqld(Box<Mysqld>),
     /// The result of a liveness probe.

@@ -9,6 +9,7 @@ mod credentials;
 mod discovery;
 mod driver;
 mod http;
+mod import;
 mod input;
 mod io;
 mod legacy;

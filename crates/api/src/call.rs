@@ -84,6 +84,10 @@ pub enum Request {
     },
     /// Between agents: return this node's position and its last contact with each member.
     SurvivorFacts,
+    /// A step of an import from a server that has no agent.
+    Import(crate::ImportRequest),
+    /// A step in taking over servers that replicate already.
+    Adopt(crate::AdoptRequest),
     /// Hand leadership over to `target`, or to the best candidate (leader only).
     HandOver {
         /// The wanted successor.
@@ -366,6 +370,8 @@ impl Request {
             Request::SwitchSite { dry_run: true, .. } => "switchover --dry-run",
             Request::SwitchSite { dry_run: false, .. } => "switchover",
             Request::SurvivorFacts => "survivor facts",
+            Request::Import(step) => step.name(),
+            Request::Adopt(_) => "adopt",
             Request::HandOver { .. } => "handover",
             Request::DrainClients { .. } => "drain clients",
             Request::ReleaseClients { .. } => "release clients",
@@ -452,6 +458,7 @@ impl Request {
             Request::SwitchSite { site, without_replica, .. } => {
                 option("site", Some(site.clone())) + &flag("without-replica", *without_replica)
             }
+            Request::Adopt(crate::AdoptRequest::Change(change)) => format!(": {change}"),
             Request::HandOver { target } => to(target),
             Request::Switchover { target, wait_ms, .. } => to(target) + &wait(*wait_ms),
             // The node's own event has the time.
@@ -515,6 +522,7 @@ impl Request {
                 | Request::DonorFacts { .. }
                 | Request::FormationFacts
                 | Request::SurvivorFacts
+                | Request::Adopt(crate::AdoptRequest::Facts)
                 | Request::ForceMajority { dry_run: true, .. }
                 | Request::PlanPromotion { .. }
                 | Request::SwitchSite { dry_run: true, .. }

@@ -23,6 +23,9 @@ pub struct FormationFacts {
     /// A permanent reason why the server cannot be a primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_leads: Option<String>,
+    /// The only such reason is that the server would not log what it replicates, and it replicates nothing now.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_lead_first: bool,
     /// A permanent reason why the server cannot be a replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_follows: Option<String>,

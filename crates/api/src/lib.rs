@@ -5,6 +5,7 @@
 //! answers with a [`Reply`], [`PATH_STREAM`] takes a [`StreamRequest`] and answers with a stream.
 
 mod account;
+mod adoption;
 mod archive;
 mod call;
 mod client_port;
@@ -16,6 +17,7 @@ mod fencing;
 mod flow;
 mod formation;
 mod history;
+mod import;
 mod job;
 mod legacy;
 mod maintenance;
@@ -29,6 +31,7 @@ mod report;
 mod scheduled_switchover;
 mod set_statement;
 mod sites;
+mod source_login;
 mod stacks;
 mod status;
 mod store;
@@ -39,6 +42,7 @@ mod tests;
 mod upgrade;
 
 pub use account::{Account, NewAccount, Password, Rights};
+pub use adoption::AdoptRequest;
 pub use archive::{ArchiveCause, ArchiveProblem, ArchiveStatus};
 pub use call::{Call, Request};
 pub use client_port::{
@@ -53,6 +57,7 @@ pub use fencing::{Leadership, Leaderships};
 pub use flow::{FlowStatus, PACING_LIST_MAX, PacedAccount, Pacing, PortLoad, SWITCHOVER_CATCH_UP};
 pub use formation::{DataSummary, FormationFacts, FoundingFacts, ServerData};
 pub use history::History;
+pub use import::{ImportCheck, ImportPhase, ImportPlan, ImportRequest, ImportStatus, Verification};
 pub use job::{
     BackupOptions, BlockCause, BlockedRepair, DonorFacts, GivenCopy, JobKind, JobState, JobStatus,
     RebuildOptions, RestoreOptions, ToolFacts,
@@ -71,6 +76,7 @@ pub use report::{
 pub use scheduled_switchover::PlannedSwitchover;
 pub use set_statement::{Assignment, SetSyntaxError, Value, parse_set, parse_setting};
 pub use sites::{PromotionPlan, SitesStatus};
+pub use source_login::{LoginError, SourceLogin, SourceTls};
 pub use stacks::{StackTool, Stacks, ThreadStack};
 pub use status::{
     AddressState, AgentDown, BackupStatus, Counters, MemberStatus, MysqlStatus, MysqldStatus, NodeStatus,

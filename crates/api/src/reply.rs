@@ -131,6 +131,15 @@ pub enum Response {
     Majority(MajorityPlan),
     /// To [`Request::PlanPromotion`].
     Promotion(crate::PromotionPlan),
+    /// The verdict on the source of an import.
+    ImportCheck(Box<crate::ImportCheck>),
+    /// The position of a node that follows the source of an import.
+    ImportPosition {
+        /// The executed GTIDs.
+        executed: xenon_gtid::GtidSet,
+    },
+    /// The state of a server that is to be adopted.
+    Adoption(Box<xenon_plan::adoption::ServerFacts>),
 }
 
 /// The plan of a switchover.

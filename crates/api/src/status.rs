@@ -32,6 +32,9 @@ pub struct NodeStatus {
     /// The active site and the lag of the others, if the cluster has sites.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sites: Option<Box<crate::SitesStatus>>,
+    /// The node's part in an import that is not finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import: Option<Box<crate::ImportStatus>>,
     /// The node's role in elections.
     pub state: NodeState,
     /// Raft term.

@@ -5,6 +5,7 @@
 //! | Copy with CLONE | [`clone_data`] |
 //! | Copy with xtrabackup or mariabackup | [`BackupSender`], [`BackupReceiver`], [`prepare_copy`], [`finalize_copy`] |
 //! | Copy over SQL | [`Export`], [`Load`] |
+//! | Copy an outside server into a running one | [`import_data`], [`Checksums`] |
 //! | Run a temporary server that receives or verifies a copy | [`Scratch`] |
 //! | Replace the data directory with a copy, or roll that back | [`Layout`], [`Swap`] |
 //! | Initialize an empty data directory | [`NewData`] |
@@ -51,8 +52,10 @@ pub use data_dir::{
 };
 pub use donor::{UncopiedTables, clone_obstacle, files_outside, left_out_by_clone, physical_copy_obstacle};
 pub use error::CopyError;
+pub use logical::accounts::AccountName;
 pub use logical::dump::{DumpRequest, Dumped, dump_tables};
 pub use logical::export::Export;
+pub use logical::import::{Checksums, ImportCopy, import_data, remove_import};
 pub use logical::load::Load;
 pub use logical::support::logical_copy_obstacle;
 pub use new_data::NewData;

@@ -28,10 +28,12 @@ pub(crate) use rolling::{
 };
 
 use crate::access::Access;
+use crate::commands::adopt::AdoptArguments;
 use crate::commands::context::ContextCommand;
 use crate::commands::events::EventsArguments;
 use crate::commands::explain::ExplainArguments;
 use crate::commands::failover::FailoverCommand;
+use crate::commands::import::ImportCommand;
 use crate::commands::init::InitArguments;
 use crate::commands::rotate::RotateArguments;
 use crate::commands::setup::SetupArguments;
@@ -106,6 +108,18 @@ pub(crate) enum Command {
     Site {
         #[command(subcommand)]
         command: SiteCommand,
+    },
+    /// Form a cluster of a running primary and its replicas, while the primary serves.
+    #[command(after_help = "Examples:\n  \
+        xenoncli adopt 192.168.0.12:8801,192.168.0.13:8801 --dry-run\n  \
+        xenoncli adopt 192.168.0.12:8801,192.168.0.13:8801\n\n\
+        An agent must run beside each server. The command changes settings online where it can, and restarts \
+        replicas one by one where it cannot. It is safe to repeat.")]
+    Adopt(Confirmed<AdoptArguments>),
+    /// Move a database from a server without an agent into new nodes, with a way back.
+    Import {
+        #[command(subcommand)]
+        command: ImportCommand,
     },
     /// Show the events of all nodes in time order.
     #[command(after_help = "Examples:\n  \

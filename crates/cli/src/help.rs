@@ -8,7 +8,10 @@ use clap::{Command, CommandFactory, FromArgMatches};
 const GROUPS: [(&str, &[&str]); 4] = [
     ("Look", &["status", "primary", "events", "failover", "explain", "top", "doctor"]),
     ("Act", &["switchover", "rolling", "maintenance", "rebuild", "backup", "restore", "site"]),
-    ("Set up", &["playground", "setup", "init", "rotate", "cluster", "context", "uninstall"]),
+    (
+        "Set up",
+        &["playground", "setup", "init", "adopt", "import", "rotate", "cluster", "context", "uninstall"],
+    ),
     ("More", &["mysql", "raft", "xenon", "perf", "completions", "man", "version"]),
 ];
 /// Columns of the page.

@@ -105,6 +105,11 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
             commands::switchover::run(it.command, asks, access, output).await
         }
         Command::Site { command } => commands::site::run(command, access, output).await,
+        Command::Import { command } => Box::pin(commands::import::run(command, access, output)).await,
+        Command::Adopt(it) => {
+            let asks = it.asks();
+            Box::pin(commands::adopt::run(it.command, asks, access, output)).await
+        }
         Command::Events(options) => commands::events::run(options, access, output).await,
         Command::Backup(options) => Box::pin(commands::store::run(*options, access, output)).await,
         Command::Restore(it) => {

@@ -184,6 +184,9 @@ section! {
         "restore-history" restore_history: Option<String> = None,
         /// A file with the key of that store. Defaults to `backup.key-file`. Relative to the directory of xenon.json.
         "restore-key-file" restore_key_file: Option<PathBuf> = None,
+        /// A client option file with the login of a running server, which a new cluster imports instead of starting
+        /// empty. It is ignored once the cluster exists. Relative to the directory of xenon.json.
+        "import-from" import_from: Option<PathBuf> = None,
     }
 }
 

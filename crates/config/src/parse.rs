@@ -117,6 +117,7 @@ pub(crate) fn parse_in(text: &str, path: &Path, environment: &Environment) -> Re
         &mut config.bootstrap.admin_passwd_file,
         &mut config.bootstrap.passwd_file,
         &mut config.bootstrap.init_sql,
+        &mut config.bootstrap.import_from,
         &mut config.bootstrap.restore_key_file,
         &mut config.backup.s3_access_key_file,
         &mut config.backup.key_file,

@@ -93,6 +93,14 @@ impl Cluster<'_> {
             return (State::NoAnswer, "no agent answers, so nothing is known about the servers".to_owned());
         }
         if self.statuses().all(|status| status.cluster.is_none()) {
+            if let Some(import) = self.statuses().find_map(|status| status.import.as_ref()) {
+                let text = format!(
+                    "this node imports from {} ({}), and the cutover forms its cluster; see xenoncli import status",
+                    import.source,
+                    import.phase.word()
+                );
+                return (State::NoCluster, text);
+            }
             let is_closed = self.statuses().all(|status| status.mysql.alive && !status.mysql.writable);
             let until = if is_closed { ", and until then its server takes no writes" } else { "" };
             let next = match self.statuses().any(NodeStatus::awaits_formation) {

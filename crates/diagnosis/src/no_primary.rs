@@ -51,6 +51,9 @@ impl Cluster<'_> {
             )));
         }
         if let Some(leader) = self.leader() {
+            if let Some(reverted) = leader.warning(Code::ImportReverted) {
+                return Some(NoPrimary::because(format!("no primary: {}", reverted.message)));
+            }
             if leader.warns_of(&[Code::FencingBlocked]) {
                 let command = Command::SkipFencing;
                 let text = format!(

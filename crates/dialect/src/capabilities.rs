@@ -86,6 +86,10 @@ capabilities! {
     has_native_password: mysql before(9, 0, 0), mariadb ALWAYS;
     /// `SUPER` lets an account write on a server with `read_only`.
     lets_super_write: mysql ALWAYS, mariadb before(10, 11, 0);
+    /// `SHOW CREATE USER` can print password hashes as hexadecimal literals.
+    prints_hashes_as_hex: mysql since(8, 0, 17), mariadb NEVER;
+    /// `ALTER DATABASE` takes `READ ONLY`.
+    has_read_only_schemas: mysql since(8, 0, 22), mariadb NEVER;
     /// Community builds use yaSSL, which lacks TLS 1.2.
     may_use_yassl: mysql before(5, 7, 28), mariadb NEVER;
 }

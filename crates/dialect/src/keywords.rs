@@ -16,6 +16,8 @@ pub struct Keywords {
     pub public_key_option: Option<&'static str>,
     /// Statement that shows the current binlog position.
     pub binlog_status: &'static str,
+    /// Statement that deletes the binary logs and the GTIDs.
+    pub reset_binlog: &'static str,
     /// Variable that makes a replica write what it applies to its own binlog.
     pub log_replica_updates: &'static str,
     /// `source` or `master` in the names of semi-sync variables and plugins.
@@ -36,6 +38,7 @@ const OLD: Keywords = Keywords {
     source_option: "MASTER_",
     public_key_option: Some("GET_MASTER_PUBLIC_KEY"),
     binlog_status: "SHOW MASTER STATUS",
+    reset_binlog: "RESET MASTER",
     log_replica_updates: "log_slave_updates",
     semi_sync_source: "master",
     semi_sync_replica: "slave",
@@ -65,7 +68,11 @@ const NEW_VARIABLES: Keywords = Keywords {
     ..SOURCE_STATEMENTS
 };
 
-const NEW: Keywords = Keywords { binlog_status: "SHOW BINARY LOG STATUS", ..NEW_VARIABLES };
+const NEW: Keywords = Keywords {
+    binlog_status: "SHOW BINARY LOG STATUS",
+    reset_binlog: "RESET BINARY LOGS AND GTIDS",
+    ..NEW_VARIABLES
+};
 
 /// The first MySQL version of each table, newest first, according to the release notes.
 const TABLES: [(ServerVersion, &Keywords); 5] = [

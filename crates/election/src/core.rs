@@ -405,10 +405,10 @@ impl Election {
                     out,
                 );
             }
-            Request::CutOver { cluster, voters, joining, after } => {
+            Request::CutOver { cluster, voters, joining } => {
                 let nodes =
                     [(Standing::Idle, Vec::new()), (Standing::Joining, joining), (Standing::Voter, voters)];
-                self.form(cluster, nodes, after, Some(ImportStage::CutOver), out);
+                self.form(cluster, nodes, 0, Some(ImportStage::CutOver), out);
             }
             Request::Import(stage) => self.set_import_stage(stage, out),
             Request::SwitchSite { site, without_replica } => self.switch_site(&site, without_replica, out),

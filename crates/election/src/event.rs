@@ -141,8 +141,6 @@ pub enum Request {
         voters: Vec<NodeId>,
         /// The nodes that cannot vote from the start.
         joining: Vec<NodeId>,
-        /// The newest term that one of them has been in.
-        after: Term,
     },
     /// M6: move an import to its next stage, or finish it.
     Import(Option<ImportStage>),

@@ -52,6 +52,10 @@ impl Election {
         out.note(Note::Config { what: format!("cluster {cluster} formed with {count} members") });
         self.enter(config, out);
         self.on_offer_timer(out);
+        if import.is_some() && self.record.term == 0 {
+            // M3: all nodes have the same data, and clients are waiting.
+            out.arm(Timer::Election, Delay::Now);
+        }
         out.answer(format!("cluster formed with {count} members; a majority of them elects a leader"));
     }
 

@@ -1,7 +1,11 @@
 //! M4 to M6: the part of an import that every leader must know, from the cutover on.
 
 use crate::core::{Election, Out, Role};
+use crate::effect::Refused;
+use crate::group::GroupConfig;
+use crate::ids::NodeId;
 use serde::{Deserialize, Serialize};
+use xenon_gtid::Uuid;
 
 /// Decides whether the cluster or the server that it was imported from, the *source*, may accept writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -35,7 +39,24 @@ impl ImportStage {
     }
 }
 
+impl GroupConfig {
+    /// Returns whether a node without a config must refuse this one. `import` names the import that it takes part in.
+    pub fn is_refused_by_importer(&self, id: &NodeId, import: Option<Uuid>) -> bool {
+        match import {
+            // M1: the node's data belongs to the source until the cutover.
+            Some(import) => self.cluster != import,
+            // M4: the node has left the import, and the source may have been opened on that promise.
+            None => self.import.is_some() && self.id.term == 0 && self.is_voter(id),
+        }
+    }
+}
+
 impl Election {
+    /// M6: returns whether no leader may open.
+    pub fn is_closed_by_import(&self) -> bool {
+        self.import_stage().is_some_and(ImportStage::is_closed)
+    }
+
     /// Returns the stage of the import, from the cutover until it is finished.
     pub fn import_stage(&self) -> Option<ImportStage> {
         self.config()?.import
@@ -61,6 +82,11 @@ impl Election {
         if next.import != stage {
             if !next.import.is_some_and(|current| current.may_precede(stage)) {
                 return out.refuse("the import is not at the stage for that", "see xenoncli status");
+            }
+            // T1: the target may open without a marker, and without having heard of the new stage.
+            if self.is_handing_over() {
+                return out
+                    .refuse_with(Refused::transient("a handover is under way", "wait until it has ended"));
             }
             if let Err(refused) = self.may_change_settings() {
                 return out.refuse_with(refused);

@@ -16,7 +16,7 @@ use crate::admin_interface::AdminInterface;
 use crate::control::{KnownPasswords, PausedChannels, PausedScheduler};
 use crate::link::{Link, Login, Purpose, Rows, Transport, until};
 use crate::mariadb::MariaDbCache;
-use crate::{Control, MysqlClientOptions, Passwords, Secret, observe};
+use crate::{Control, MysqlClientOptions, Passwords, PeerTls, Secret, observe};
 
 /// `require_secure_transport` is on.
 const TLS_REQUIRED: u16 = 3159;
@@ -57,6 +57,8 @@ impl WeakClient {
 struct Inner {
     options: MysqlClientOptions,
     passwords: Passwords,
+    /// The transport to a server on another host.
+    remote: Option<Transport>,
     /// The server wants TLS on TCP; learned from its refusal.
     needs_tls: AtomicBool,
     abandoned: Arc<Abandoned>,
@@ -134,6 +136,15 @@ impl std::fmt::Debug for MysqlClient {
 impl MysqlClient {
     /// A client that connects when it is first used.
     pub fn new(options: MysqlClientOptions) -> Self {
+        Self::with_transport(options, None)
+    }
+
+    /// A client of a server on another host, which is reached only as `tls` says.
+    pub fn remote(options: MysqlClientOptions, tls: &PeerTls) -> Self {
+        Self::with_transport(options, Some(tls.transport()))
+    }
+
+    fn with_transport(options: MysqlClientOptions, remote: Option<Transport>) -> Self {
         // mysql_async uses the process-wide crypto provider, which must not depend on other linked crates. An error
         // means that one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
@@ -141,6 +152,7 @@ impl MysqlClient {
             inner: Arc::new(Inner {
                 passwords: Passwords::new(options.password.clone()),
                 options,
+                remote,
                 needs_tls: AtomicBool::new(false),
                 abandoned: Arc::new(Abandoned::new()),
                 admin: Mutex::default(),
@@ -481,6 +493,7 @@ impl MysqlClient {
     ) -> Result<Link, SqlError> {
         let transport =
             if self.inner.needs_tls.load(Ordering::Relaxed) { Transport::Tls } else { Transport::Plain };
+        let transport = self.inner.remote.clone().unwrap_or(transport);
         let mut login = Login { user: options.user.clone(), password: password.clone(), transport };
         let mut outcome = Link::open(options, &login, purpose, &self.inner.abandoned, until).await;
         if let Err(error @ SqlError::Unreachable { .. }) = &outcome

@@ -12,7 +12,7 @@ use crate::link::{Link, Purpose, text, until};
 use crate::literal::quoted;
 
 /// The databases of the server itself and of MySQL Shell, for `IN`.
-const SYSTEM: &str = "'mysql', 'sys', 'information_schema', 'performance_schema', 'ndbinfo', \
+pub(crate) const SYSTEM: &str = "'mysql', 'sys', 'information_schema', 'performance_schema', 'ndbinfo', \
      'mysql_innodb_cluster_metadata'";
 
 /// The non-empty user databases.

@@ -16,6 +16,7 @@ mod abandoned;
 mod accounts;
 mod admin_interface;
 mod administrators;
+mod adoption;
 mod applier_tables;
 mod client;
 mod client_activity;
@@ -38,6 +39,7 @@ mod mariadb;
 mod mysql57;
 mod observe;
 mod options;
+mod outside;
 mod passwords;
 mod peer_login;
 mod peer_tls;
@@ -74,6 +76,7 @@ pub use mariadb::copy_position::{mariadb_set_position_sql, written_at};
 pub use mariadb::definers::PrivilegedObject;
 pub use mysql57::mysql57_set_position_sql;
 pub use options::{MysqlClientOptions, Secret};
+pub use outside::OWN_ACCOUNTS;
 pub use passwords::Passwords;
 pub use peer_login::{
     LoginProbes, accepts_native_passwords_at, is_encrypted_at, log_in, peer_grants, source_at,

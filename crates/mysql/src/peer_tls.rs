@@ -49,6 +49,11 @@ impl PeerTls {
         }
     }
 
+    /// Returns whether a server offers TLS, or `None` if it does not greet in time.
+    pub async fn is_offered_at(host: &str, port: u16, deadline: Duration) -> Option<bool> {
+        Greeting::read(host, port, deadline).await.map(|greeting| greeting.offers_tls)
+    }
+
     /// Returns the protection with which a MySQL 5.7 replica connects to this source.
     pub(crate) async fn for_57_source(&self, host: &str, port: u16) -> &Self {
         let falls_back = *self == Self::Preferred

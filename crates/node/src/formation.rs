@@ -6,7 +6,7 @@
 pub(crate) mod inspection;
 mod joining;
 mod messages;
-mod node_report;
+pub(crate) mod node_report;
 pub(crate) mod self_forming;
 pub(crate) mod survey;
 
@@ -23,7 +23,7 @@ const STAGGER_DELAY: Duration = Duration::from_secs(4);
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The largest number of voters for which the primary and one acknowledgement make a quorum.
-pub(crate) const SINGLE_ACK_VOTERS_MAX: usize = 3;
+pub const SINGLE_ACK_VOTERS_MAX: usize = 3;
 
 /// Tracks a cluster that has never elected a leader.
 #[derive(Default)]
@@ -76,6 +76,14 @@ impl Formation {
     pub(crate) fn warning(&self) -> Option<&String> {
         self.warning.as_ref()
     }
+}
+
+/// M1: an importing node founds or joins no other cluster.
+pub(crate) fn importing_refusal(id: &NodeId) -> xenon_api::Refusal {
+    xenon_api::Refusal::new(
+        format!("{id} is importing from a server that may still take writes"),
+        "xenoncli import cutover forms the cluster; to give the import up: xenoncli import abort",
+    )
 }
 
 fn known_cluster(cx: &Context) -> KnownCluster {

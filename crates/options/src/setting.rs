@@ -66,6 +66,8 @@ pub(crate) enum Accepts {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Fix {
     Online,
+    /// Online, but only together with the other servers, or for new sessions.
+    Gradual(&'static str),
     Restart,
     Other(&'static str),
 }
@@ -115,6 +117,17 @@ impl Setting {
         }
     }
 
+    /// Returns whether every member needs an accepted value.
+    pub fn is_required_on(&self, template: Template) -> bool {
+        let is_error = matches!(self.severity, Severity::Error | Severity::ErrorOnPrimary);
+        is_error && self.condition == Condition::Always && self.templates.contains(&template)
+    }
+
+    /// Returns whether the variable can be corrected without a restart.
+    pub fn changes_online(&self) -> bool {
+        matches!(self.fix, Fix::Online | Fix::Gradual(_))
+    }
+
     /// Returns the instructions that correct the variable on a server that calls it `name`.
     pub fn hint(&self, name: &str, template: Template) -> String {
         let line = format!("{name} = {}", self.value);
@@ -128,7 +141,7 @@ impl Setting {
             Fix::Restart => {
                 format!("{line} in the option file{reset}, and restart the server (replicas first)")
             }
-            Fix::Other(hint) => hint.to_owned(),
+            Fix::Gradual(hint) | Fix::Other(hint) => hint.to_owned(),
         }
     }
 }

@@ -61,7 +61,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         templates: MYSQL,
         in_file: MYSQL,
-        fix: Fix::Other(
+        fix: Fix::Gradual(
             "SET GLOBAL gtid_mode step by step to ON (OFF_PERMISSIVE, ON_PERMISSIVE, ON) on every node, \
              and in the option file",
         ),
@@ -99,6 +99,9 @@ pub const SETTINGS: &[Setting] = &[
     // ROW is the default of MySQL, which deprecates the option.
     Setting {
         in_file: &[MariaDb],
+        fix: Fix::Gradual(
+            "binlog_format = ROW in the option file, SET GLOBAL binlog_format = ROW, and let the clients reconnect",
+        ),
         risk: "only row events give the same result on every node",
         ..setting("binlog-format", "binlog_format", "ROW", Error)
     },

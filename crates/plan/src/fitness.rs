@@ -42,7 +42,9 @@ pub fn unfit(seen: &Seen) -> Option<String> {
     if !server.log_bin {
         return Some("it has no binlog: set log_bin".to_owned());
     }
-    if !server.log_replica_updates {
+    // C4: an adopted primary has replicated nothing that its replicas lack.
+    let leads_first = seen.alone && server.replication.is_none();
+    if !server.log_replica_updates && !leads_first {
         return Some("log_replica_updates is off: its binary log lacks replicated transactions".to_owned());
     }
     if let Some(why) = seen.faults.cannot_serve() {

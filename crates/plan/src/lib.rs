@@ -5,6 +5,7 @@
 //! refer to `docs/internals/protocol.md`.
 
 pub mod account;
+pub mod adoption;
 mod applier;
 pub mod archive;
 pub mod backup_hold;
@@ -26,6 +27,7 @@ pub mod formation;
 pub mod founding;
 mod freeze;
 pub mod health;
+pub mod import;
 mod locks;
 mod logins;
 mod non_members;

@@ -164,6 +164,22 @@ impl Cluster {
         self.template.copy_to(&node.data())
     }
 
+    /// Records the outside server before its files exist, so that cleanup finds them.
+    pub(crate) fn record_outside(&self, node: &Node) -> Result<()> {
+        let mut state = lock(&self.state);
+        state.outside = Some(node.clone());
+        state.write(&self.dir)
+    }
+
+    /// The server that has no agent, if there is one.
+    pub fn outside(&self) -> Option<Node> {
+        lock(&self.state).outside.clone()
+    }
+
+    pub(crate) fn client_subnet(&self) -> &'static str {
+        self.addresses.client_subnet
+    }
+
     /// The cluster's directory.
     pub fn dir(&self) -> &Path {
         &self.dir

@@ -2,7 +2,7 @@
 
 use crate::installation::Installation;
 use crate::node::{Account, Node};
-use crate::template::REDO_CAPACITY;
+use crate::template::{Logins, REDO_CAPACITY};
 use anyhow::{Context, Result};
 use std::path::Path;
 use xenon_dialect::Flavor;
@@ -43,6 +43,22 @@ pub(crate) fn write(
     write_private(&node.app_login(), &login(node, &accounts.app))
 }
 
+/// Writes the option file and the logins of a server that has no agent.
+pub(crate) fn write_outside(
+    node: &Node,
+    logins: &Logins,
+    base: &Installation,
+    lines: &[String],
+) -> Result<()> {
+    let settings = Settings { server: lines.to_vec(), ..Settings::default() };
+    write_private(&node.defaults_file(), &option_file(node, base, &settings))?;
+    write_private(&node.admin_login(), &login(node, &logins.admin))?;
+    write_private(&node.app_login(), &login(node, &logins.app))
+}
+
+/// The names of a local cluster's two sites. The first begins as the active one.
+pub const SITES: [&str; 2] = ["east", "west"];
+
 /// Additions to the default configuration of every node.
 #[derive(Debug, Clone, Default)]
 pub struct Settings {
@@ -54,6 +70,8 @@ pub struct Settings {
     pub has_client_ports: bool,
     /// The cluster's short name. If set, each agent is also configured with its [`Node::name`].
     pub cluster_name: Option<String>,
+    /// The number of nodes in the first of [`SITES`]. The later nodes are in the second. 0 means no sites.
+    pub first_site_nodes: u32,
     /// Whether the caller starts the agents as another, unprivileged user.
     pub drops_privileges: bool,
 }
@@ -159,7 +177,13 @@ fn configuration(
     let names =
         settings.cluster_name.iter().flat_map(|cluster| [("name", &node.name), ("cluster-name", cluster)]);
     let names = names.map(|(key, name)| ("server".to_owned(), key.to_owned(), name.as_str().into()));
-    for (section, key, value) in &names.chain(settings.agent.iter().cloned()).collect::<Vec<_>>() {
+    let site = (settings.first_site_nodes > 0).then(|| {
+        let [first, second] = SITES;
+        let site = if node.server_id <= settings.first_site_nodes { first } else { second };
+        ("server".to_owned(), "site".to_owned(), site.into())
+    });
+    for (section, key, value) in &names.chain(site).chain(settings.agent.iter().cloned()).collect::<Vec<_>>()
+    {
         let place = config
             .as_object_mut()
             .map(|sections| sections.entry(section.clone()).or_insert_with(|| serde_json::json!({})));

@@ -41,6 +41,9 @@ pub struct State {
     pub basedir: PathBuf,
     /// The nodes.
     pub nodes: Vec<Node>,
+    /// The server that has no agent, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outside: Option<Node>,
     /// The accounts of the servers and agents.
     pub accounts: Accounts,
 }
@@ -56,6 +59,7 @@ impl State {
             has_backups: false,
             basedir: basedir.to_owned(),
             nodes: Vec::new(),
+            outside: None,
             accounts,
         }
     }
@@ -115,7 +119,11 @@ impl State {
 
     /// Returns whether any agent or server is running.
     pub fn is_running(&self) -> bool {
-        self.nodes.iter().any(|node| node.agent().is_some() || node.mysqld().is_some())
+        self.all_servers().any(|node| node.agent().is_some() || node.mysqld().is_some())
+    }
+
+    fn all_servers(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().chain(&self.outside)
     }
 
     /// Stops all agents and servers. Servers shut down cleanly if their data is kept.
@@ -127,7 +135,7 @@ impl State {
         for agent in self.nodes.iter().filter_map(Node::agent) {
             kill(agent, "agent")?;
         }
-        let servers: Vec<Process> = self.nodes.iter().flat_map(Node::mysqlds).collect();
+        let servers: Vec<Process> = self.all_servers().flat_map(Node::mysqlds).collect();
         if self.keep {
             for server in &servers {
                 // A server that hangs is killed below.
@@ -166,7 +174,7 @@ impl State {
 
     /// Like [`State::remove`], but keeps the directory and its lock file.
     pub(crate) fn remove_files(&self, dir: &Path) -> Result<()> {
-        for node in &self.nodes {
+        for node in self.all_servers() {
             // Remove only direct children, because the state file may have been edited.
             if node.dir.parent() == Some(dir) {
                 volume::unmount_below(&node.dir)?;

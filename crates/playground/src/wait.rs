@@ -8,6 +8,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_api::{NodeStatus, Reply, Request};
+use xenon_election::Standing;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -107,6 +108,24 @@ impl Cluster {
         .await
     }
 
+    /// Waits until all nodes of the active site vote, and those of the other stand by. Returns the leader's index.
+    ///
+    /// # Errors
+    /// The timeout expires.
+    pub async fn wait_for_standby_site(&self, timeout: Duration) -> Result<Waited<usize>> {
+        let is_ready = async || {
+            let leader = self.followed_by(self.nodes().len() - 1).await?;
+            let status = self.statuses().await.into_iter().nth(leader)??;
+            let sites = status.sites.filter(|sites| sites.from.is_none() && !sites.lag_ms.is_empty())?;
+            let is_sorted = status.members.iter().all(|member| {
+                let is_active = member.site.as_ref() == Some(&sites.active);
+                if is_active { member.standing == Standing::Voter } else { member.standby }
+            });
+            is_sorted.then_some(leader)
+        };
+        self.wait_until(timeout, "the active site has all votes, and the other stands by", is_ready).await
+    }
+
     /// Waits until the leader reports a restorable window, and no node is still taking a backup.
     ///
     /// # Errors
@@ -126,8 +145,15 @@ impl Cluster {
     pub async fn followed_by(&self, followers: usize) -> Option<usize> {
         let statuses = self.statuses().await;
         let leader = writable_leader(&statuses)?;
-        let address = &statuses.get(leader)?.as_ref()?.mysql.address;
-        let count = statuses.iter().flatten().filter(|status| follows(status, address)).count();
+        let primary = statuses.get(leader)?.as_ref()?;
+        let all = || statuses.iter().flatten();
+        let direct: Vec<&NodeStatus> =
+            all().filter(|status| follows(status, &primary.mysql.address)).collect();
+        // G6: the members of a standby site replicate from one of those.
+        let is_relayed = |status: &&NodeStatus| {
+            status.site != primary.site && direct.iter().any(|relay| follows(status, &relay.mysql.address))
+        };
+        let count = direct.len() + all().filter(is_relayed).count();
         (count == followers).then_some(leader)
     }
 

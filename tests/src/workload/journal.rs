@@ -1,6 +1,6 @@
 //! The record of every operation that a client attempted. It is also the transaction manager's decision log.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The way in which a client runs a transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -135,6 +135,22 @@ impl Journal {
         Self { entries, recovered: 0 }
     }
 
+    /// Stops requiring the commits since `time`, and returns the ids of the acknowledged transfers among them.
+    pub(super) fn write_off(&mut self, time: SystemTime) -> Vec<usize> {
+        let mut transfers = Vec::new();
+        for (id, entry) in self.entries.iter_mut().enumerate() {
+            let is_required = matches!(entry.outcome, Outcome::Acknowledged | Outcome::CommitDecided);
+            if !is_required || entry.ended.is_some_and(|ended| ended < time) {
+                continue;
+            }
+            if entry.outcome == Outcome::Acknowledged && matches!(entry.operation, Operation::Transfer(_)) {
+                transfers.push(id);
+            }
+            entry.outcome = Outcome::Unknown;
+        }
+        transfers
+    }
+
     pub(super) fn count(&self, outcome: Outcome) -> usize {
         self.entries.iter().filter(|entry| entry.outcome == outcome).count()
     }
@@ -167,15 +183,21 @@ impl Journal {
         format!("the workload's last errors:\n{}\n", lines.join("\n"))
     }
 
-    pub(super) fn disruption_since(&self, time: SystemTime) -> String {
-        let ended =
-            || self.entries.iter().filter_map(|entry| Some((entry, entry.ended.filter(|end| *end > time)?)));
-        let acknowledged = ended().filter(|(entry, _)| entry.outcome == Outcome::Acknowledged);
-        let mut commits: Vec<SystemTime> = acknowledged.map(|(_, end)| end).chain([time]).collect();
+    /// Returns the length and the start of the longest time without an acknowledged commit since `time`.
+    pub(super) fn longest_pause_since(&self, time: SystemTime) -> (Duration, SystemTime) {
+        let acknowledged = self.entries.iter().filter(|entry| entry.outcome == Outcome::Acknowledged);
+        let ends = acknowledged.filter_map(|entry| entry.ended.filter(|end| *end > time));
+        let mut commits: Vec<SystemTime> = ends.chain([time]).collect();
         commits.sort();
         let pauses =
             commits.windows(2).filter_map(|pair| Some((pair[1].duration_since(pair[0]).ok()?, pair[0])));
-        let (pause, start) = pauses.max().unwrap_or((time.elapsed().unwrap_or_default(), time));
+        pauses.max().unwrap_or((time.elapsed().unwrap_or_default(), time))
+    }
+
+    pub(super) fn disruption_since(&self, time: SystemTime) -> String {
+        let ended =
+            || self.entries.iter().filter_map(|entry| Some((entry, entry.ended.filter(|end| *end > time)?)));
+        let (pause, start) = self.longest_pause_since(time);
         let slowest = ended().filter_map(|(entry, end)| end.duration_since(entry.begun).ok()).max();
         format!(
             "longest write pause {:.2} s (from {:.1}), slowest operation {:.2} s, {} of {} operations got an error",

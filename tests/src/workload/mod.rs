@@ -13,7 +13,7 @@ mod snapshot;
 
 pub use checker::{Defect, Violation};
 pub use client::Job;
-pub use deployment::Deployment;
+pub use deployment::{Deployment, Servers};
 
 use crate::HEALS;
 use anyhow::{Context, Result, ensure};
@@ -123,6 +123,21 @@ impl Workload {
     /// Describes the longest time without an acknowledged commit, the slowest operation and the errors since the clients last started.
     pub fn disruption(&self) -> String {
         self.shared.journal().disruption_since(self.resumed)
+    }
+
+    /// Returns the longest time without an acknowledged commit since `time`.
+    pub fn longest_pause_since(&self, time: SystemTime) -> Duration {
+        self.shared.journal().longest_pause_since(time).0
+    }
+
+    /// Accepts that the commits since `time` may be lost, and returns the ids of the acknowledged transfers among them.
+    pub fn write_off(&self, time: SystemTime) -> Vec<usize> {
+        self.shared.journal().write_off(time)
+    }
+
+    /// Returns whether the primary had this transfer at the last check.
+    pub fn has_kept(&self, transfer: usize) -> bool {
+        self.ledger.contains_key(&transfer)
     }
 
     /// Stops the clients, waits for replication, and returns everything that is wrong on any node.

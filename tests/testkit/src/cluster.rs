@@ -4,6 +4,7 @@
 use crate::disk::{self, Disk};
 use crate::network::{CLIENT_SUBNET, NETWORK_ADDRESS, Network};
 use crate::sql::Sql;
+use crate::{OUTSIDE_INDEX, SlowLink};
 use anyhow::{Context, Result, anyhow, bail};
 use std::fs;
 use std::ops::Deref;
@@ -57,6 +58,8 @@ pub struct Options {
     /// The user that runs agents and servers and owns the node directories. Requires root, who still owns the mount
     /// points. The user must be able to read the server installation and the executables.
     pub user: Option<u32>,
+    /// The number of nodes in the first of two sites, or 0 for a cluster without sites.
+    pub first_site_nodes: u32,
 }
 
 impl Options {
@@ -77,6 +80,7 @@ impl Options {
             disks: Vec::new(),
             without_secret: false,
             user: None,
+            first_site_nodes: 0,
         }
     }
 }
@@ -123,6 +127,7 @@ impl LocalCluster {
             has_client_ports: options.has_client_ports,
             cluster_name: options.cluster_name,
             drops_privileges: user.is_some(),
+            first_site_nodes: options.first_site_nodes,
         };
         let secret = |replication: &Account| match without_secret {
             // This must match the derivation in xenon-config.
@@ -177,6 +182,38 @@ impl LocalCluster {
     /// The virtual network, if the nodes run in network namespaces.
     pub fn network(&self) -> Option<&Network> {
         self.network.as_deref()
+    }
+
+    /// Puts a link with this round-trip time between groups of hosts.
+    ///
+    /// # Errors
+    /// The nodes have no hosts of their own, or the link cannot be made.
+    pub fn slow_link(&self, groups: Vec<Vec<usize>>, round_trip: Duration) -> Result<SlowLink> {
+        SlowLink::between(self.network.clone().context("the nodes share one host")?, groups, round_trip)
+    }
+
+    /// Creates and starts a server that has no agent, on the host [`OUTSIDE_INDEX`]. Returns it with its administrator.
+    ///
+    /// # Errors
+    /// The server does not start.
+    pub fn start_outside(&self, base: &Installation, lines: &[String]) -> Result<(Node, Account)> {
+        if let Some(network) = &self.network {
+            network.add_host(OUTSIDE_INDEX)?;
+        }
+        let (node, admin) = self.create_outside(base, lines)?;
+        self.start_without_agent(OUTSIDE_INDEX, &node, base)?;
+        Ok((node, admin))
+    }
+
+    /// Starts a server on a host as its own service would.
+    ///
+    /// # Errors
+    /// The server does not start.
+    pub fn start_without_agent(&self, host: usize, node: &Node, base: &Installation) -> Result<()> {
+        xenon_playground::start_without_agent(node, base, |command| match &self.network {
+            Some(network) => network.spawn(host, command),
+            None => Ok(command.spawn()?),
+        })
     }
 
     /// Starts the agents of all nodes, with the test's namespaces, user and environment.

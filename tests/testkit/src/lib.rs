@@ -25,6 +25,7 @@ mod overload;
 mod plain;
 mod rollback;
 mod settle;
+mod slow_link;
 mod sql;
 mod tmpdir;
 mod watch;
@@ -42,11 +43,12 @@ pub use limits::Resource;
 pub use minio::Minio;
 pub use network::{Direction, FirewallRule, Network, Reach};
 pub use plain::PlainServer;
+pub use slow_link::SlowLink;
 pub use sql::Sql;
 pub use watch::{WritableOverlap, WriterWatch};
 pub use writers::Delay;
 pub use xenon_playground::volume::Volume;
 pub use xenon_playground::{
-    Account, Accounts, Caller, Executables, Flavor, Installation, LOG_FILE, Node, Process, STATE_FILE,
-    Signal, State, Waited, random_text, wait_until,
+    Account, Accounts, Caller, Executables, Flavor, Installation, LOG_FILE, Node, OUTSIDE_INDEX, Process,
+    SITES, STATE_FILE, Signal, State, Waited, random_text, wait_until,
 };

@@ -61,7 +61,8 @@ struct Hosts {
     firewall: BTreeSet<FirewallRule>,
     /// The host and port of each server that gets no new connections.
     closed_ports: BTreeSet<(usize, u16)>,
-    is_relayed: bool,
+    /// The bridge forwards nothing between these groups of hosts.
+    groups: Vec<Vec<usize>>,
 }
 
 /// A firewall rule that blocks traffic from one host to one port of another.
@@ -229,16 +230,13 @@ impl Network {
         })
     }
 
-    /// Starts a relay program with the nodes' bridge ports as arguments. The relay then carries traffic between nodes,
-    /// and the bridge forwards only client traffic.
-    ///
-    /// # Errors
-    /// The program cannot be started, or the rules cannot be set.
-    pub fn relay(&self, command: &mut Command) -> Result<Child> {
-        command.args(self.lock().namespaces.keys().copied().map(port));
-        let relay = self.bridge.within(|| Ok(command.spawn()?))?;
-        self.change(|hosts| hosts.is_relayed = true)?;
-        Ok(relay)
+    /// Stops the bridge from forwarding between these groups of hosts.
+    pub(crate) fn separate(&self, groups: Vec<Vec<usize>>) -> Result<()> {
+        self.change(|hosts| hosts.groups = groups)
+    }
+
+    pub(crate) fn spawn_at_bridge(&self, command: &mut Command) -> Result<Child> {
+        self.bridge.within(|| Ok(command.spawn()?))
     }
 
     /// Starts mock DNS servers on all existing node hosts. Without them, lookups fail at once for lack of a route.
@@ -309,14 +307,17 @@ impl Network {
 }
 
 /// The name of a node's port at the bridge.
-fn port(index: usize) -> String {
+pub(crate) fn port(index: usize) -> String {
     format!("node{}", index + 1)
 }
 
 fn rules(hosts: &Hosts) -> String {
     let mut text = "flush chain bridge faults cuts\n".to_owned();
-    if hosts.is_relayed {
-        text.push_str("add rule bridge faults cuts iifname != \"clients\" oifname != \"clients\" drop\n");
+    for group in &hosts.groups {
+        let others = hosts.groups.iter().flatten().filter(|host| !group.contains(host));
+        for (from, to) in others.flat_map(|to| group.iter().map(|from| (port(*from), port(*to)))) {
+            let _ = writeln!(text, "add rule bridge faults cuts iifname \"{from}\" oifname \"{to}\" drop");
+        }
     }
     for FirewallRule { from, to, port: number } in &hosts.firewall {
         let (from, to) = (port(*from), port(*to));

@@ -33,14 +33,16 @@ impl LocalCluster {
             let what = format!("node{} has the replication account and its persisted settings", index + 1);
             self.wait_until(bound, &what, is_set_up).await?;
         }
-        let voters = match self.base().flavor {
+        let voters_max = match self.base().flavor {
             Flavor::MySql => nodes,
-            Flavor::MariaDb => nodes.min(MARIADB_VOTERS_MAX),
+            Flavor::MariaDb => MARIADB_VOTERS_MAX,
         };
         let settled = async || {
             let leader = self.followed_by(nodes - 1).await?;
             let statuses = self.statuses().await.into_iter().collect::<Option<Vec<_>>>()?;
-            is_settled(statuses.get(leader)?, &statuses, voters).then_some(leader)
+            let primary = statuses.get(leader)?;
+            let voters = statuses.iter().filter(|status| status.site == primary.site).count().min(voters_max);
+            is_settled(primary, &statuses, voters).then_some(leader)
         };
         Ok(self.wait_until(bound, "all voters know the leader and acknowledge", settled).await?.value)
     }

@@ -3,6 +3,7 @@
 
 mod admin_commands;
 mod admin_connections;
+mod adoption;
 mod agent_killed;
 mod agent_locked_out;
 mod api_fuzz;
@@ -49,6 +50,7 @@ mod host_setup;
 mod http;
 mod hung_at_startup;
 mod hung_commits;
+mod import;
 mod imported_dump;
 mod interrupted_shutdown;
 mod large_transactions;
@@ -112,6 +114,7 @@ mod separate_binlogs;
 mod series_upgrade;
 mod service;
 mod service_address;
+mod sites;
 mod socket_deleted;
 mod suspended;
 mod switchover;

@@ -44,11 +44,13 @@ fn access_denied_reason(error: &dyn std::fmt::Display) -> String {
 async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Result<(), SqlError> {
     let mysql_client = &context.mysql_client;
     let server = mysql_client.observe(QUERY_TIMEOUT).await?;
-    facts.never_leads =
-        never_leads(seen, &server).or_else(|| logs_statements(&server).map(|danger| danger.to_string()));
+    let logging = ServerState { log_replica_updates: true, ..server.clone() };
+    facts.may_lead_first = server.replication.is_none() && never_leads(seen.clone(), &logging).is_none();
+    facts.never_leads = never_leads(seen, &server);
     let settings = mysql_client.settings(QUERY_TIMEOUT).await?;
     let left_out = settings.left_out();
     if !left_out.is_empty() {
+        facts.may_lead_first = false;
         facts.never_leads.get_or_insert(format!(
             "its replication filters would skip data ({left_out}): remove these filters from its option file, and \
              restart mysqld"
@@ -86,6 +88,7 @@ async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Resu
 
 /// Returns why this server could never lead, ignoring transient faults.
 fn never_leads(seen: Seen, server: &ServerState) -> Option<String> {
+    let danger = logs_statements(server).map(|danger| danger.to_string());
     let mut server = server.clone();
     if let Some(replication) = &mut server.replication {
         replication.applier_running = true;
@@ -97,4 +100,5 @@ fn never_leads(seen: Seen, server: &ServerState) -> Option<String> {
         faults: Faults::default(),
         ..seen
     })
+    .or(danger)
 }

@@ -4,6 +4,7 @@
 
 mod accounts;
 mod address;
+mod adoption;
 mod apparmor;
 mod backup_store;
 mod checks;
@@ -95,6 +96,7 @@ impl Admin {
                         }
                     }
                 }
+                Request::Adopt(step) => adoption::answer(&context, step).await,
                 Request::FormationFacts => formation::facts(&context, known).await,
                 other => {
                     let what = format!("{} is not an administrative request", other.name());

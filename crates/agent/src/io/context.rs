@@ -5,6 +5,7 @@ use super::installation::Installation;
 use super::port_threads::PortThreads;
 use super::process;
 use crate::credentials::Credentials;
+use crate::import::Importer;
 use crate::input::Input;
 use crate::storage::events::Events;
 use std::path::{Path, PathBuf};
@@ -39,6 +40,7 @@ pub(crate) struct Context {
     pub(crate) client: Client,
     pub(crate) events: Events,
     pub(crate) bootstrap: Bootstrap,
+    pub(crate) importer: Importer,
     pub(crate) installation: Installation,
     pub(super) port_threads: PortThreads,
     pub(crate) inputs: mpsc::Sender<Input>,
@@ -76,6 +78,7 @@ impl Context {
             client,
             events,
             bootstrap: Bootstrap::default(),
+            importer: Importer::default(),
             installation: Installation::default(),
             port_threads: PortThreads::new(),
             inputs,

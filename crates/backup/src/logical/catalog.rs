@@ -23,6 +23,25 @@ const LOCAL_TABLES: [&str; 11] = [
     "ndb_binlog_index",
 ];
 
+/// The schemas that every server has for itself.
+const SYSTEM_SCHEMAS: [&str; 5] = ["mysql", "sys", "information_schema", "performance_schema", "ndbinfo"];
+
+/// The extent of a copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Everything, for a new data directory of the same series.
+    Server,
+    /// The databases and accounts, for a running server that keeps its own system schemas.
+    Application,
+}
+
+impl Scope {
+    pub(super) fn has_schema(self, name: &str) -> bool {
+        // Older servers list every directory, such as lost+found, with this prefix.
+        !name.starts_with("#mysql50#") && (self == Scope::Server || !SYSTEM_SCHEMAS.contains(&name))
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
     /// The table has no snapshots, so it is read under a table lock.
@@ -44,6 +63,17 @@ pub(super) struct Table {
     pub(super) access: Access,
     pub(super) is_system: bool,
     pub(super) is_versioned: bool,
+    is_in_memory: bool,
+}
+
+pub(super) async fn in_scope(connection: &mut Connection, scope: Scope) -> Result<Vec<Table>, SqlError> {
+    let mut found = tables(connection, "TRUE").await?;
+    found.retain(|table| scope.has_schema(&table.names.0));
+    // A running target keeps the rows of MEMORY tables, and needs them to apply the source's changes.
+    for table in found.iter_mut().filter(|table| table.is_in_memory && scope == Scope::Application) {
+        table.access = Access::Locked;
+    }
+    Ok(found)
 }
 
 /// Lists the tables that match `filter`: system tables first, then sequences, which the defaults of other tables can refer to.
@@ -75,6 +105,7 @@ pub(super) async fn tables(connection: &mut Connection, filter: &str) -> Result<
             access,
             is_system: schema == "mysql" || schema == "sys",
             is_versioned: kind == "SYSTEM VERSIONED",
+            is_in_memory: engine == "MEMORY",
             names: (schema, name),
         });
     }

@@ -8,7 +8,7 @@ use xenon_mysql::literal::quoted;
 use xenon_mysql::{MysqlClient, mariadb_set_position_sql};
 
 use super::WHAT;
-use super::catalog::Table;
+use super::catalog::{Scope, Table};
 use super::connection::{Connection, Server, strings};
 use super::definition::Definition;
 use super::frame::{Frame, Kind, malformed};
@@ -45,9 +45,7 @@ impl Export {
             return Err(CopyError::impossible(WHAT, why));
         }
         let server = Server::of(client).await?;
-        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS_MAX);
-        let output =
-            Output { sender, buffer: Vec::new(), chunk_interval: Duration::ZERO, due: Instant::now() };
+        let (output, chunks) = Output::open();
         Ok(Self { chunks, worker: Worker::spawn(move || export(server, output, throttle_mib_s))? })
     }
 
@@ -61,26 +59,35 @@ impl Export {
 }
 
 async fn export(server: Server, mut output: Output, throttle_mib_s: u32) -> Result<(), CopyError> {
-    let DonorSnapshot { position, objects, mut locked, transaction } = DonorSnapshot::open(&server).await?;
+    let snapshot = DonorSnapshot::open(&server, Scope::Server).await?;
+    let set_position = match server.dialect.has_gtid_sets() {
+        false => mariadb_set_position_sql(&snapshot.position),
+        true => format!("SET GLOBAL gtid_purged = {}", quoted(&snapshot.position.to_string())),
+    };
+    send_snapshot(snapshot, &mut output, throttle_mib_s).await?;
+    output.send([Frame::new(Kind::Name, "the GTID position"), Frame::new(Kind::Sql, set_position)]).await?;
+    output.finish().await
+}
+
+/// Sends all definitions and rows, and releases the snapshot.
+pub(super) async fn send_snapshot(
+    snapshot: DonorSnapshot,
+    output: &mut Output,
+    throttle_mib_s: u32,
+) -> Result<(), CopyError> {
+    let DonorSnapshot { objects, mut locked, transaction, .. } = snapshot;
     output.send(objects.before_tables).await?;
     for table in &locked.tables {
-        export_table(&mut locked.connection, table, &mut output).await?;
+        export_table(&mut locked.connection, table, output).await?;
     }
     locked.connection.run("UNLOCK TABLES").await?;
     // The throttle starts here, because writers were waiting for the locked tables.
     output.throttle(throttle_mib_s);
     tokio::select! {
-        result = export_transaction(transaction, &mut output) => result?,
+        result = export_transaction(transaction, output) => result?,
         result = watch_clients(locked.connection) => result?,
     }
-    output.send(objects.after_tables).await?;
-    let set_position = match server.dialect.has_gtid_sets() {
-        false => mariadb_set_position_sql(&position),
-        true => format!("SET GLOBAL gtid_purged = {}", quoted(&position.to_string())),
-    };
-    let name = Frame::new(Kind::Name, "the GTID position");
-    output.send([name, Frame::new(Kind::Sql, set_position), Frame::new(Kind::End, "")]).await?;
-    output.flush().await
+    output.send(objects.after_tables).await
 }
 
 async fn export_transaction(mut reader: Reader, output: &mut Output) -> Result<(), CopyError> {
@@ -92,7 +99,7 @@ async fn export_transaction(mut reader: Reader, output: &mut Output) -> Result<(
 }
 
 /// Returns only with an error.
-async fn watch_clients(mut connection: Connection) -> Result<(), CopyError> {
+pub(super) async fn watch_clients(mut connection: Connection) -> Result<(), CopyError> {
     WHAT.clone_into(&mut connection.what);
     loop {
         sleep(WATCH_INTERVAL).await;
@@ -136,7 +143,7 @@ impl Sink for Output {
 }
 
 /// Cuts frames into pieces of equal size, and paces them.
-struct Output {
+pub(super) struct Output {
     sender: mpsc::Sender<Vec<u8>>,
     buffer: Vec<u8>,
     chunk_interval: Duration,
@@ -144,6 +151,18 @@ struct Output {
 }
 
 impl Output {
+    /// Returns an output, and the receiver of its pieces.
+    pub(super) fn open() -> (Output, mpsc::Receiver<Vec<u8>>) {
+        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS_MAX);
+        (Output { sender, buffer: Vec::new(), chunk_interval: Duration::ZERO, due: Instant::now() }, chunks)
+    }
+
+    /// Ends the stream.
+    pub(super) async fn finish(&mut self) -> Result<(), CopyError> {
+        self.send([Frame::new(Kind::End, "")]).await?;
+        self.flush().await
+    }
+
     fn throttle(&mut self, mib_s: u32) {
         let at_one_mib_s = Duration::from_micros((CHUNK_BYTES as u64 * 1_000_000) >> 20);
         self.chunk_interval = at_one_mib_s.checked_div(mib_s).unwrap_or_default();

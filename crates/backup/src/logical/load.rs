@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use xenon_plan::SqlError;
 
 use super::WHAT;
@@ -28,8 +28,8 @@ const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, loc
 pub struct Load {
     scratch: Scratch,
     chunks: mpsc::Sender<Vec<u8>>,
-    worker: Worker,
-    stale_views: watch::Receiver<Vec<String>>,
+    /// Returns the views that are invalid on the donor.
+    worker: Worker<Vec<String>>,
 }
 
 impl Load {
@@ -38,9 +38,8 @@ impl Load {
         let scratch = Scratch::start_blank(options, data, START_TIMEOUT).await?;
         let server = Server::of(scratch.mysql_client()).await?;
         let (chunks, receiver) = mpsc::channel(QUEUED_CHUNKS_MAX);
-        let (reporter, stale_views) = watch::channel(Vec::new());
-        let worker = Worker::spawn(move || load(server, receiver, reporter))?;
-        Ok(Self { scratch, chunks, worker, stale_views })
+        let worker = Worker::spawn(move || load_into_scratch(server, receiver))?;
+        Ok(Self { scratch, chunks, worker })
     }
 
     /// Loads the next bytes of the stream.
@@ -61,41 +60,52 @@ impl Load {
     /// The stream was truncated, a statement has failed, or a table differs from the donor's.
     pub async fn finish(mut self) -> Result<Vec<String>, CopyError> {
         drop(self.chunks);
-        self.worker.join().await?;
+        let stale_views = self.worker.join().await?;
         self.scratch.stop(STOP_TIMEOUT).await?;
-        let note =
-            |view| format!("the view {view} refers to a missing table or column; the copy has a placeholder");
-        Ok(self.stale_views.borrow().iter().map(note).collect())
+        Ok(stale_views.iter().map(|view| stale_view_note(view)).collect())
     }
 }
 
-async fn load(
+pub(super) fn stale_view_note(view: &str) -> String {
+    format!("the view {view} refers to a missing table or column; the copy has a placeholder")
+}
+
+async fn load_into_scratch(
     server: Server,
-    mut chunks: mpsc::Receiver<Vec<u8>>,
-    stale_views: watch::Sender<Vec<String>>,
-) -> Result<(), CopyError> {
+    chunks: mpsc::Receiver<Vec<u8>>,
+) -> Result<Vec<String>, CopyError> {
     let mut connection = server.connect().await?;
-    connection.run(NO_CHECKS).await?;
     if !server.dialect.has_initialize() {
         // Under another collation, the views of `sys` cannot be created (seen on MariaDB 11.8).
         connection.run("CREATE DATABASE IF NOT EXISTS performance_schema COLLATE utf8mb3_general_ci").await?;
     }
+    load(&mut connection, chunks, drop).await
+}
+
+/// Runs a stream and verifies its tables. Returns the views that are invalid on the donor.
+pub(super) async fn load(
+    connection: &mut Connection,
+    mut chunks: mpsc::Receiver<Vec<u8>>,
+    on_chunk: impl Fn(usize),
+) -> Result<Vec<String>, CopyError> {
+    connection.run(NO_CHECKS).await?;
     let mut loader = Loader {
         connection,
         name: String::new(),
         settings: Vec::new(),
         views: Vec::new(),
         checks: Vec::new(),
-        stale_views,
+        stale_views: Vec::new(),
     };
     let mut buffer = Vec::new();
     while let Some(chunk) = chunks.recv().await {
+        on_chunk(chunk.len());
         buffer.extend(chunk);
         while let Some(frame) = Frame::take(&mut buffer)? {
             let is_last = frame.kind == Kind::End;
             loader.apply(frame).await?;
             if is_last {
-                return Ok(());
+                return Ok(loader.stale_views);
             }
         }
     }
@@ -109,17 +119,17 @@ struct Definition {
     sql: Vec<u8>,
 }
 
-struct Loader {
-    connection: Connection,
+struct Loader<'a> {
+    connection: &'a mut Connection,
     name: String,
     settings: Vec<u8>,
     views: Vec<Definition>,
     /// Tables are verified at the end, when the donor holds no more locks.
     checks: Vec<TableCheck>,
-    stale_views: watch::Sender<Vec<String>>,
+    stale_views: Vec<String>,
 }
 
-impl Loader {
+impl Loader<'_> {
     async fn apply(&mut self, Frame { kind, payload }: Frame) -> Result<(), CopyError> {
         match kind {
             Kind::Name => self.name = String::from_utf8(payload).map_err(|_| malformed())?,
@@ -138,8 +148,9 @@ impl Loader {
             Kind::View => self.views.push(self.definition(payload)),
             Kind::Check => self.checks.push(serde_json::from_slice(&payload).map_err(|_| malformed())?),
             Kind::End => {
+                self.create_views().await?;
                 for check in &self.checks {
-                    check.verify(&mut self.connection).await?;
+                    check.verify(self.connection).await?;
                 }
             }
         }
@@ -187,7 +198,7 @@ impl Loader {
             view.name
         );
         self.connection.run(sql).await?;
-        self.stale_views.send_modify(|views| views.push(view.name));
+        self.stale_views.push(view.name);
         Ok(())
     }
 }

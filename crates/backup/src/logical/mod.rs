@@ -4,6 +4,7 @@
 //! new scratch server and compares each table with the donor's checksum ([`crate::Load`]). The result is an ordinary data
 //! directory.
 
+pub(crate) mod accounts;
 mod catalog;
 mod connection;
 mod definition;
@@ -11,6 +12,7 @@ mod derived;
 pub(crate) mod dump;
 pub(crate) mod export;
 mod frame;
+pub(crate) mod import;
 mod json;
 pub(crate) mod load;
 mod objects;

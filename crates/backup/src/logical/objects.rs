@@ -5,8 +5,10 @@ use xenon_mysql::literal::{identifier, quoted};
 use xenon_plan::SqlError;
 
 use super::WHAT;
-use super::catalog::VIRTUAL_SCHEMAS;
+use super::accounts::{self, Account};
+use super::catalog::{Scope, VIRTUAL_SCHEMAS};
 use super::connection::{Connection, bytes, strings};
+use super::definition::find;
 use super::frame::{Frame, Kind};
 
 /// Each query lists the type, schema, name and definer of objects, and further settings for their creation.
@@ -18,42 +20,71 @@ const TRIGGERS: &str = "SELECT 'TRIGGER', TRIGGER_SCHEMA, TRIGGER_NAME, DEFINER 
 const EVENTS: &str = "SELECT 'EVENT', EVENT_SCHEMA, EVENT_NAME, DEFINER, \
      CONCAT('; SET timestamp = ', UNIX_TIMESTAMP(CREATED), ', GLOBAL server_id = ', ORIGINATOR) \
      FROM information_schema.EVENTS";
+/// A running target keeps its own `server_id`.
+const IMPORTED_EVENTS: &str = "SELECT 'EVENT', EVENT_SCHEMA, EVENT_NAME, DEFINER, \
+     CONCAT('; SET timestamp = ', UNIX_TIMESTAMP(CREATED)) FROM information_schema.EVENTS";
+/// The SQL modes that MySQL 8.0 has removed. The modes that they combine are listed separately.
+const REMOVED_MODES: [&str; 11] = [
+    "NO_AUTO_CREATE_USER",
+    "DB2",
+    "MAXDB",
+    "MSSQL",
+    "MYSQL323",
+    "MYSQL40",
+    "ORACLE",
+    "POSTGRESQL",
+    "NO_FIELD_OPTIONS",
+    "NO_KEY_OPTIONS",
+    "NO_TABLE_OPTIONS",
+];
 
 #[derive(Debug, Default)]
 pub(super) struct Objects {
     pub(super) before_tables: Vec<Frame>,
     pub(super) after_tables: Vec<Frame>,
+    /// The accounts, unless the grant tables are copied.
+    pub(super) accounts: Vec<Account>,
 }
 
 impl Objects {
-    pub(super) async fn read(connection: &mut Connection) -> Result<Self, SqlError> {
+    pub(super) async fn read(connection: &mut Connection, scope: Scope) -> Result<Self, SqlError> {
         let mut objects = Self::default();
         let dialect = connection.dialect;
         // MariaDB and MySQL 5.7 keep routines and events in system tables, whose rows are copied.
-        let lists: &[&str] = match dialect.has_data_dictionary() {
-            false => &[TRIGGERS, VIEWS],
-            true => &[ROUTINES, TRIGGERS, EVENTS, VIEWS],
+        let lists: &[&str] = match scope {
+            Scope::Application => &[ROUTINES, TRIGGERS, IMPORTED_EVENTS, VIEWS],
+            Scope::Server if dialect.has_data_dictionary() => &[ROUTINES, TRIGGERS, EVENTS, VIEWS],
+            Scope::Server => &[TRIGGERS, VIEWS],
         };
         for list in lists {
             for row in connection.rows(list).await? {
-                objects.add_object(connection, strings(&row)).await?;
+                objects.add_object(connection, strings(&row), scope).await?;
             }
         }
-        objects.add_schemas(connection).await?;
-        if dialect.has_general_tablespaces() {
-            objects.add_tablespaces(connection).await?;
+        objects.add_schemas(connection, scope).await?;
+        objects.add_tablespaces(connection).await?;
+        if scope == Scope::Application {
+            objects.accounts = accounts::read(connection).await?;
         }
         Ok(objects)
     }
 
-    async fn add_object(&mut self, connection: &mut Connection, listed: [String; 5]) -> Result<(), SqlError> {
+    async fn add_object(
+        &mut self,
+        connection: &mut Connection,
+        listed: [String; 5],
+        scope: Scope,
+    ) -> Result<(), SqlError> {
         let [kind, schema, name, definer, more_settings] = listed;
-        if schema == "sys" && definer == "mysql.sys@localhost" && connection.dialect.has_initialize() {
+        let is_built_in =
+            schema == "sys" && definer == "mysql.sys@localhost" && connection.dialect.has_initialize();
+        if is_built_in || !scope.has_schema(&schema) {
             return Ok(());
         }
         let schema = identifier(&schema);
         let name = format!("{schema}.{}", identifier(&name));
         let row = connection.row(format!("SHOW CREATE {kind} {name}")).await?;
+        let is_imported_event = kind == "EVENT" && scope == Scope::Application;
         let (kind, column) = match kind.as_str() {
             "VIEW" => (Kind::View, 1),
             "EVENT" => (Kind::Program, 3),
@@ -62,12 +93,20 @@ impl Objects {
         let definition = bytes(&row, column).ok_or_else(|| {
             SqlError::unsupported(WHAT, format!("mysql.admin may not read the definition of {name}"))
         })?;
+        let definition = if is_imported_event { as_on_replica(definition) } else { definition.to_vec() };
         let mut settings = format!("USE {schema}{more_settings}");
         if let Some(collation) = named(&row, &["Database Collation"]) {
             settings.push_str(&format!("; ALTER DATABASE {schema} COLLATE {}", quoted(&collation)));
         }
         for variable in ["time_zone", "sql_mode", "collation_connection", "character_set_client"] {
-            if let Some(value) = named(&row, &[variable]) {
+            if let Some(mut value) = named(&row, &[variable]) {
+                if variable == "sql_mode" && scope == Scope::Application && connection.dialect.is_mysql57() {
+                    value = value
+                        .split(',')
+                        .filter(|it| !REMOVED_MODES.contains(it))
+                        .collect::<Vec<_>>()
+                        .join(",");
+                }
                 settings.push_str(&format!("; SET {variable} = {}", quoted(&value)));
             }
         }
@@ -79,17 +118,15 @@ impl Objects {
         Ok(())
     }
 
-    async fn add_schemas(&mut self, connection: &mut Connection) -> Result<(), SqlError> {
+    async fn add_schemas(&mut self, connection: &mut Connection, scope: Scope) -> Result<(), SqlError> {
         let sql = format!(
             "SELECT SCHEMA_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA \
              WHERE SCHEMA_NAME NOT IN {VIRTUAL_SCHEMAS}"
         );
         for row in connection.rows(sql).await? {
             let [name, collation] = strings(&row);
-            // Older servers list every directory, such as lost+found, with this prefix.
-            let is_directory = name.starts_with("#mysql50#");
             // MySQL creates its system schema itself, and rejects changes to it.
-            if is_directory || name == "mysql" && connection.dialect.has_initialize() {
+            if !scope.has_schema(&name) || name == "mysql" && connection.dialect.has_initialize() {
                 continue;
             }
             let schema = identifier(&name);
@@ -109,15 +146,7 @@ impl Objects {
 
     /// General tablespaces get new files inside the copy.
     async fn add_tablespaces(&mut self, connection: &mut Connection) -> Result<(), SqlError> {
-        let from = match connection.dialect.has_data_dictionary() {
-            false => "'N' FROM information_schema.INNODB_SYS_TABLESPACES",
-            true => "ENCRYPTION FROM information_schema.INNODB_TABLESPACES",
-        };
-        let sql = format!(
-            "SELECT NAME, SPACE, ZIP_PAGE_SIZE, {from} WHERE SPACE_TYPE = 'General' AND NAME <> 'mysql'"
-        );
-        for row in connection.rows(sql).await? {
-            let [name, id, block_size, encryption] = strings(&row);
+        for [name, id, block_size, encryption] in tablespaces(connection).await? {
             let name = identifier(&name);
             let mut sql = format!("CREATE TABLESPACE {name} ADD DATAFILE 'tablespace-{id}.ibd'");
             if block_size != "0" {
@@ -129,5 +158,30 @@ impl Objects {
             self.before_tables.extend([Frame::new(Kind::Name, name), Frame::new(Kind::Sql, sql)]);
         }
         Ok(())
+    }
+}
+
+/// Lists the name, ID, block size and encryption of the general tablespaces.
+pub(super) async fn tablespaces(connection: &mut Connection) -> Result<Vec<[String; 4]>, SqlError> {
+    if !connection.dialect.has_general_tablespaces() {
+        return Ok(Vec::new());
+    }
+    let from = match connection.dialect.has_data_dictionary() {
+        false => "'N' FROM information_schema.INNODB_SYS_TABLESPACES",
+        true => "ENCRYPTION FROM information_schema.INNODB_TABLESPACES",
+    };
+    let sql =
+        format!("SELECT NAME, SPACE, ZIP_PAGE_SIZE, {from} WHERE SPACE_TYPE = 'General' AND NAME <> 'mysql'");
+    Ok(connection.rows(sql).await?.iter().map(strings).collect())
+}
+
+/// M3: gives an enabled event the state that replication would give it, so that it runs only after the cutover.
+fn as_on_replica(definition: &[u8]) -> Vec<u8> {
+    const STATE_AFTER: &[u8] = b" PRESERVE ";
+    let Some(at) = find(definition, STATE_AFTER) else { return definition.to_vec() };
+    let (head, rest) = definition.split_at(at + STATE_AFTER.len());
+    match rest.strip_prefix(b"ENABLE") {
+        Some(rest) => [head, b"DISABLE ON SLAVE", rest].concat(),
+        None => definition.to_vec(),
     }
 }

@@ -11,7 +11,7 @@ use xenon_gtid::mariadb::set_of;
 use xenon_mysql::link::named;
 use xenon_plan::SqlError;
 
-use super::catalog::{Access, Table};
+use super::catalog::{Access, Scope, Table};
 use super::connection::{Connection, Server, strings};
 use super::objects::Objects;
 use super::{WHAT, catalog};
@@ -67,11 +67,11 @@ enum Obstacle {
 }
 
 impl DonorSnapshot {
-    pub(super) async fn open(server: &Server) -> Result<Self, CopyError> {
+    pub(super) async fn open(server: &Server, scope: Scope) -> Result<Self, CopyError> {
         let deadline = Instant::now() + RETRY_FOR;
         loop {
             let started = Instant::now();
-            let obstacle = match Self::attempt(server).await {
+            let obstacle = match Self::attempt(server, scope).await {
                 Ok(snapshot) => return Ok(snapshot),
                 Err(Obstacle::Sql(error)) if !LOCK_CONFLICTS.iter().any(|code| error.is_code(*code)) => {
                     return Err(error.into());
@@ -88,7 +88,7 @@ impl DonorSnapshot {
     }
 
     /// After a failure, closing the connections releases all locks.
-    async fn attempt(server: &Server) -> Result<Self, Obstacle> {
+    async fn attempt(server: &Server, scope: Scope) -> Result<Self, Obstacle> {
         let mut guard = server.connect().await?;
         require_no_prepared_xa(&mut guard).await?;
         let (locked, transaction) = (server.connect().await?, server.connect().await?);
@@ -104,7 +104,7 @@ impl DonorSnapshot {
                     .run(format!("SET wait_timeout = {}; FLUSH TABLES WITH READ LOCK", LOCK_MAX.as_secs()))
                     .await?;
             }
-            let snapshot = Self::capture(&mut guard, locked, transaction).await?;
+            let snapshot = Self::capture(&mut guard, locked, transaction, scope).await?;
             let may_have_changed = is_stalled
                 && (!guard.rows(RUNNING_DDL).await?.is_empty()
                     || guard.rows(STALLED_COMMITS).await?.is_empty());
@@ -124,11 +124,12 @@ impl DonorSnapshot {
         guard: &mut Connection,
         mut locked: Connection,
         mut transaction: Connection,
+        scope: Scope,
     ) -> Result<Self, Obstacle> {
         let is_applier_settled = is_between_transactions(guard).await?;
         let position = position(guard).await?;
         require_no_prepared_xa(guard).await?;
-        let (to_lock, others): (Vec<_>, Vec<_>) = catalog::tables(guard, "TRUE")
+        let (to_lock, others): (Vec<_>, Vec<_>) = catalog::in_scope(guard, scope)
             .await?
             .into_iter()
             .partition(|table| table.access == Access::Locked);
@@ -136,7 +137,7 @@ impl DonorSnapshot {
             return Err(Obstacle::ApplierBusy);
         }
         // MySQL 8.0.20 rejects SHOW CREATE TRIGGER in the session that holds the global read lock.
-        let objects = Objects::read(&mut locked).await?;
+        let objects = Objects::read(&mut locked, scope).await?;
         if !to_lock.is_empty() {
             let locks: Vec<_> = to_lock.iter().map(|table| format!("{} READ", table.name)).collect();
             locked.run(format!("LOCK TABLES {}", locks.join(","))).await?;

@@ -9,12 +9,12 @@ use crate::CopyError;
 
 /// Dropping the worker drops its runtime, which closes its connections and thereby releases their locks.
 #[derive(Debug)]
-pub(super) struct Worker(Option<oneshot::Receiver<Result<(), CopyError>>>);
+pub(super) struct Worker<T = ()>(Option<oneshot::Receiver<Result<T, CopyError>>>);
 
-impl Worker {
+impl<T: Send + 'static> Worker<T> {
     pub(super) fn spawn<F>(work: impl FnOnce() -> F + Send + 'static) -> Result<Self, CopyError>
     where
-        F: Future<Output = Result<(), CopyError>>,
+        F: Future<Output = Result<T, CopyError>>,
     {
         let cannot_start = |error| CopyError::impossible(WHAT, format!("cannot start a thread: {error}"));
         let (mut sender, receiver) = oneshot::channel();
@@ -35,7 +35,7 @@ impl Worker {
     }
 
     /// Waits for the result. Later calls fail.
-    pub(super) async fn join(&mut self) -> Result<(), CopyError> {
+    pub(super) async fn join(&mut self) -> Result<T, CopyError> {
         self.0.take().ok_or_else(cancelled)?.await.map_err(|_| cancelled())?
     }
 }

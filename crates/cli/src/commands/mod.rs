@@ -1,6 +1,7 @@
 //! The implementations of the commands.
 
 pub(crate) mod accounts;
+pub(crate) mod adopt;
 pub(crate) mod backup;
 mod change;
 pub(crate) mod cluster;
@@ -12,6 +13,7 @@ pub(crate) mod events;
 pub(crate) mod explain;
 pub(crate) mod failover;
 mod handover;
+pub(crate) mod import;
 pub(crate) mod init;
 pub(crate) mod maintenance;
 pub(crate) mod majority;

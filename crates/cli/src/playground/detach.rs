@@ -27,7 +27,15 @@ pub(super) async fn run(dir: &Path, arguments: &StartArguments, output: Output) 
         return super::status::run(&dir, output).await;
     }
     let session = start::session(&state.nodes)?;
-    let text = introduction::text(&dir, &options.base, &options.bins, &state.nodes, &session).await;
+    let text = introduction::text(
+        &dir,
+        &options.base,
+        &options.bins,
+        &state.nodes,
+        state.outside.as_ref(),
+        &session,
+    )
+    .await;
     let dir_flag = dir_option(&dir);
     print(&format!(
         "{text}\n\nIt runs in the background, and logs events to {}. End it with:\n  xenoncli playground stop{dir_flag}",
@@ -44,12 +52,9 @@ fn spawn(dir: &Path, arguments: &StartArguments, basedir: &Path) -> Outcome<(Chi
     command.args(["playground", "--background", "--nodes", &arguments.nodes.to_string()]);
     command.args(["--server", arguments.server.word()]);
     command.arg("--dir").arg(dir).arg("--basedir").arg(basedir);
-    if arguments.keep {
-        command.arg("--keep");
-    }
-    if arguments.backups {
-        command.arg("--backups");
-    }
+    let StartArguments { keep, backups, sites, outside, .. } = *arguments;
+    let flags = [("--keep", keep), ("--backups", backups), ("--sites", sites), ("--outside", outside)];
+    command.args(flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)));
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);
     Ok((command.spawn()?, read))
 }

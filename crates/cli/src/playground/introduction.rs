@@ -13,8 +13,12 @@ pub(super) async fn text(
     base: &Installation,
     bins: &Executables,
     nodes: &[Node],
+    outside: Option<&Node>,
     session: &Session,
 ) -> String {
+    if let Some(outside) = outside {
+        return super::outside::hints(dir, base, bins, nodes, outside);
+    }
     let answers = session.cluster().await;
     format!("{}\n\n{}", status::table(session, &answers), hints(dir, base, bins, nodes, &answers))
 }
@@ -23,11 +27,28 @@ fn hints(dir: &Path, base: &Installation, bins: &Executables, nodes: &[Node], an
     let state = |node: &Node| answers.iter().find(|answer| answer.id == node.endpoint)?.status();
     let is_primary = |node: &&Node| state(node).is_some_and(|status| status.mysql.writable);
     let Some(primary) = nodes.iter().find(is_primary).or(nodes.first()) else { return String::new() };
-    let mut others = nodes.iter().filter(|node| node.name != primary.name);
+    let site = |node: &Node| state(node)?.site.as_deref();
+    let mut others = nodes.iter().filter(|node| node.name != primary.name && site(node) == site(primary));
     let (next, last) = (others.next().unwrap_or(primary), others.next_back().unwrap_or(primary));
     let pid =
         |process: Option<xenon_playground::Process>| process.map_or("PID".to_owned(), |p| p.pid.to_string());
     let (cli, mysql) = (quoted(&bins.xenoncli), quoted(&base.client("mysql")));
+    let standby = nodes.iter().find(|node| site(node) != site(primary));
+    let sites =
+        standby.and_then(|node| Some((node, site(node)?))).map_or(String::new(), |(standby, name)| {
+            let active = nodes.iter().filter(|node| site(node) == site(primary));
+            let pids: Vec<String> = active.flat_map(|node| [pid(node.agent()), pid(node.mysqld())]).collect();
+            format!(
+                "
+  4. Move to the other site without loss. Or lose this site, and promote the other:
+    {cli} switchover --site {name}
+    kill -9 {pids}
+    {cli} -c {config} site promote {name}
+",
+                pids = pids.join(" "),
+                config = quoted(&standby.config()),
+            )
+        });
     let clients = last.clients();
     let (host, port) = clients.rsplit_once(':').unwrap_or((&clients, ""));
     format!(
@@ -43,7 +64,7 @@ In another terminal:
 
   3. Hand over to {next_name}. No client loses a row.
     {cli} switchover {next_name}
-
+{sites}
   Who leads, and what is wrong:
     {cli} status
 

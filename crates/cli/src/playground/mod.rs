@@ -4,6 +4,7 @@ mod detach;
 mod events;
 mod guard;
 mod introduction;
+mod outside;
 mod progress;
 mod start;
 mod status;
@@ -13,7 +14,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::Output;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
-use xenon_playground::{Flavor, Node, State};
+use xenon_playground::{Flavor, Node, SITES, State};
 
 #[derive(Debug, Args)]
 #[command(
@@ -22,6 +23,8 @@ use xenon_playground::{Flavor, Node, State};
         xenoncli playground                         three nodes, until Ctrl-C\n  \
         xenoncli playground --nodes 5 --detach      five nodes, in the background\n  \
         xenoncli playground --server mariadb        three nodes of MariaDB\n  \
+        xenoncli playground --sites                 an active and a standby site, of three nodes each\n  \
+        xenoncli playground --outside               empty nodes, and a server to import\n  \
         xenoncli playground status --output json    endpoints, directories, accounts and processes\n  \
         xenoncli playground stop\n\n\
         The playground needs MySQL 5.7 or later: --basedir, MYSQL_BASEDIR, or mysqld on PATH.\n\
@@ -50,6 +53,12 @@ struct StartArguments {
     /// Take a backup and archive all transactions, to try point-in-time recovery.
     #[arg(long)]
     backups: bool,
+    /// Start two sites, east and west, each with that number of nodes, at most three.
+    #[arg(long)]
+    sites: bool,
+    /// Form no cluster, and start a server without an agent, to try xenoncli import.
+    #[arg(long, conflicts_with = "backups")]
+    outside: bool,
     /// Server type.
     #[arg(long, value_enum, default_value_t)]
     server: Server,
@@ -59,6 +68,12 @@ struct StartArguments {
     /// Internal: marks the background process.
     #[arg(long, hide = true)]
     background: bool,
+}
+
+impl StartArguments {
+    fn all_nodes(&self) -> usize {
+        usize::from(self.nodes) * if self.sites { SITES.len() } else { 1 }
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]

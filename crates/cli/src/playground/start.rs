@@ -12,11 +12,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use xenon_playground::{
-    BACKUP_DIR, Cluster, Executables, Flavor, Installation, Node, Options, Settings, State, random_text,
+    BACKUP_DIR, Cluster, Executables, Flavor, Installation, Node, OUTSIDE_INDEX, Options, Settings, State,
+    random_text,
 };
 
 /// The file with the agents' tokens for the HTTP API, beside their configuration.
 const TOKENS: &str = "tokens";
+/// MariaDB has no more voters.
+const SITE_NODES_MAX: u8 = 3;
 /// Timeout of each startup step.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -25,8 +28,9 @@ pub(super) async fn run(dir: PathBuf, arguments: StartArguments) -> Outcome {
     let mut stop = ShutdownSignals::listen(arguments.background)?;
     let mut progress = Progress::new();
     let Installation { flavor, version, .. } = &options.base;
-    progress.step(format!("making {} data directories for {flavor} {version}", arguments.nodes));
-    let made = tokio::task::spawn_blocking(move || Cluster::create(arguments.nodes.into(), options)).await;
+    progress.step(format!("making {} data directories for {flavor} {version}", arguments.all_nodes()));
+    let count = arguments.all_nodes();
+    let made = tokio::task::spawn_blocking(move || Cluster::create(count, options)).await;
     let cluster = match made {
         Ok(Ok(cluster)) => cluster,
         Ok(Err(error)) => return Err(Failure::from(error)),
@@ -63,6 +67,14 @@ pub(super) fn prepare(dir: &Path, arguments: &StartArguments) -> Outcome<Options
             .hint(format!("another --dir, or remove it with: xenoncli playground stop --remove{dir_flag}")));
         }
     }
+    if arguments.sites && arguments.nodes > SITE_NODES_MAX {
+        return Err(
+            Failure::new(format!("a site of a playground has at most {SITE_NODES_MAX} nodes")).usage()
+        );
+    }
+    if arguments.outside && arguments.all_nodes() > OUTSIDE_INDEX {
+        return Err(Failure::new(format!("the outside server leaves room for {OUTSIDE_INDEX} nodes")).usage());
+    }
     let flavor = arguments.server.flavor();
     let base = match &arguments.basedir {
         Some(basedir) => of_flavor(flavor, Installation::at(basedir)?)?,
@@ -70,6 +82,7 @@ pub(super) fn prepare(dir: &Path, arguments: &StartArguments) -> Outcome<Options
     };
     let mut settings = Settings {
         has_client_ports: true,
+        first_site_nodes: if arguments.sites { arguments.nodes.into() } else { 0 },
         cluster_name: Some("playground".to_owned()),
         // Enable each node's dashboard, which listens on the node's loopback address.
         agent: vec![
@@ -127,18 +140,30 @@ pub(super) fn dashboard(node: &Node) -> String {
 }
 
 async fn live(cluster: &Cluster, mut progress: Progress, arguments: &StartArguments) -> Outcome {
-    start_cluster(cluster, &mut progress, arguments.backups).await?;
+    start_cluster(cluster, &mut progress, arguments).await?;
     drop(progress);
     let nodes = cluster.nodes();
     let session = session(&nodes)?;
     if !arguments.background {
-        print(&introduction::text(cluster.dir(), cluster.base(), cluster.bins(), &nodes, &session).await)?;
+        let outside = cluster.outside();
+        print(
+            &introduction::text(
+                cluster.dir(),
+                cluster.base(),
+                cluster.bins(),
+                &nodes,
+                outside.as_ref(),
+                &session,
+            )
+            .await,
+        )?;
         print("\nEvents, as they happen (Ctrl-C ends the cluster):")?;
     }
     Stream::begin(&nodes, session).await.run(cluster).await
 }
 
-async fn start_cluster(cluster: &Cluster, progress: &mut Progress, has_backups: bool) -> Outcome {
+async fn start_cluster(cluster: &Cluster, progress: &mut Progress, arguments: &StartArguments) -> Outcome {
+    let has_backups = arguments.backups;
     let nodes = cluster.nodes();
     let mut step = |what: &str| -> Outcome {
         progress.step(what);
@@ -151,6 +176,19 @@ async fn start_cluster(cluster: &Cluster, progress: &mut Progress, has_backups: 
     }
     cluster.start_agents()?;
     cluster.wait_for_agents(START_TIMEOUT).await?;
+    let all_answer = async || {
+        let statuses = cluster.statuses().await;
+        statuses.iter().all(|status| status.as_ref().is_some_and(|it| it.mysql.alive)).then_some(())
+    };
+    if arguments.outside || arguments.sites {
+        cluster.wait_until(START_TIMEOUT, "all servers answer", all_answer).await?;
+    }
+    if arguments.outside {
+        step("starting the outside server")?;
+        super::outside::start(cluster).await?;
+        progress.finish();
+        return Ok(cluster.set_phase("serving", true)?);
+    }
     step("forming the cluster (xenoncli cluster add)")?;
     let others = nodes.iter().skip(1).map(Node::id).collect();
     commands::form(&session(&nodes)?, others).await?;
@@ -159,12 +197,11 @@ async fn start_cluster(cluster: &Cluster, progress: &mut Progress, has_backups: 
     step("pointing the replicas at it")?;
     cluster.wait_all_following(nodes.len().saturating_sub(1), START_TIMEOUT).await?;
     // A server can replicate before its agent has the result of the first probe.
-    let all_answer = async || {
-        let statuses = cluster.statuses().await;
-        statuses.iter().all(|status| status.as_ref().is_some_and(|it| it.mysql.alive)).then_some(())
-    };
     cluster.wait_until(START_TIMEOUT, "all servers answer", all_answer).await?;
-    if nodes.len() > 1 {
+    if arguments.sites {
+        cluster.wait_for_standby_site(START_TIMEOUT).await?;
+    }
+    if arguments.nodes > 1 {
         cluster.wait_for_successor(START_TIMEOUT).await?;
     }
     if has_backups {

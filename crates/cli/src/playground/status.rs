@@ -47,6 +47,12 @@ pub(super) async fn run(dir: &Path, output: Output) -> Outcome {
                 "ready": state.ready,
                 "pid": state.owner.filter(|owner| owner.is_alive()).map(|owner| owner.pid),
                 "basedir": state.basedir,
+                "outside": state.outside.as_ref().map(|outside| json!({
+                    "host": outside.address.to_string(),
+                    "port": outside.mysql_port,
+                    "pid": outside.mysqld().map(|mysqld| mysqld.pid),
+                    "login-file": outside.admin_login(),
+                })),
                 "nodes": rows.iter().map(|(node, status)| object(&state, node, *status)).collect::<Vec<_>>(),
             })
             .to_string(),

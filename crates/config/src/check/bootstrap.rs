@@ -112,6 +112,22 @@ impl Check<'_> {
     fn restore(&mut self, config: &Config) {
         const KEY: &str = "bootstrap.restore-from";
         let bootstrap = &config.bootstrap;
+        if bootstrap.import_from.is_some() {
+            const IMPORT: &str = "bootstrap.import-from";
+            if config.raft.members.is_empty() && self.is_valid("raft.members") {
+                self.error(IMPORT, "applies only to a cluster that forms itself", "set raft.members");
+            }
+            if bootstrap.restore_from.is_some()
+                || bootstrap.init_sql.is_some()
+                || bootstrap.database.is_some()
+            {
+                self.error(
+                    IMPORT,
+                    "is not the only source of data",
+                    "remove restore-from, init-sql and database",
+                );
+            }
+        }
         let Some(store) = &bootstrap.restore_from else {
             // Ignoring the key would start an empty cluster where the operator expects data.
             if bootstrap.restore_until.is_some() {

@@ -497,7 +497,7 @@ impl Control {
         done
     }
 
-    pub(super) async fn replica_statement(
+    pub(crate) async fn replica_statement(
         &mut self,
         what: &str,
         verb: &str,

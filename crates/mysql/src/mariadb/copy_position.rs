@@ -58,7 +58,12 @@ fn listed(positions: &[Position]) -> String {
 
 /// Returns the SQL that records `position` as executed.
 pub fn mariadb_set_position_sql(position: &GtidSet) -> String {
-    format!("SET GLOBAL gtid_slave_pos = {}", listed(&last_of_domains(position)))
+    format!("SET GLOBAL gtid_slave_pos = {}", last_positions(position))
+}
+
+/// Formats the last GTID of each domain as a quoted value.
+pub(crate) fn last_positions(set: &GtidSet) -> String {
+    listed(&last_of_domains(set))
 }
 
 impl MysqlClient {

@@ -72,7 +72,11 @@ impl<H: Host> Inspection<'_, H> {
         let asked = self.ask_all(named).await.map_err(Reply::Refused)?;
         let keep = keep.map(|keep| asked.names.get(keep).unwrap_or(keep));
         for node in &asked.seen {
-            self.may_form(node, idle && node.status.id != self.known.me).map_err(Reply::Refused)?;
+            // C4: a primary that is kept may lead until its restart, even if it would not log what it replicates.
+            let leads_first =
+                keep == Some(&node.status.id) && node.facts.as_ref().is_some_and(|it| it.may_lead_first);
+            self.may_form(node, leads_first || idle && node.status.id != self.known.me)
+                .map_err(Reply::Refused)?;
         }
         if let Some(why) = incompatibility(&asked.seen) {
             return Err(Reply::Refused(why));
@@ -274,6 +278,7 @@ impl<H: Host> Inspection<'_, H> {
                 format!("ask {ask} to add {me}"),
             ));
         }
+        node.check_not_importing()?;
         node.check_settings(idle)
     }
 
@@ -288,6 +293,7 @@ impl<H: Host> Inspection<'_, H> {
                     format!("remove it from that cluster first: xenoncli cluster remove {id}"),
                 ));
             }
+            node.check_not_importing()?;
             node.check_settings(idle)?;
         }
         if newcomers.is_empty() {

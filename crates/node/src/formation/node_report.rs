@@ -1,6 +1,7 @@
 //! A prospective member's status and data.
 
 use xenon_api::{Answered, CheckUp, FormationFacts, Level, NodeStatus, Refusal, ServerData, compare_nodes};
+use xenon_election::NodeId;
 use xenon_plan::formation::Server;
 
 /// The findings of [`compare_nodes`] that prevent replication, and therefore membership.
@@ -41,6 +42,12 @@ impl NodeReport {
         if let Some(job) = job.as_ref().filter(|job| job.is_active()) {
             return Some(format!("waiting for {id}, which is {}", job.sentence()));
         }
+        if let Some(import) = &self.status.import {
+            return Some(format!(
+                "waiting for the cutover of the import from {}: xenoncli import status",
+                import.source
+            ));
+        }
         if let Some(why) = self.facts.as_ref().and_then(|facts| facts.incomplete.as_ref()) {
             return Some(format!("waiting for {id}, because {why}"));
         }
@@ -56,6 +63,14 @@ impl NodeReport {
     pub(super) fn cannot_start_empty(&self) -> bool {
         let is_empty = self.facts.as_ref().is_some_and(|facts| facts.is_empty_on_disk);
         is_empty && self.status.mysqld.starts > FAILED_STARTS
+    }
+
+    /// M1: refuses a node that follows the source of an import.
+    pub(super) fn check_not_importing(&self) -> Result<(), Refusal> {
+        if self.status.import.is_some() && self.status.cluster.is_none() {
+            return Err(super::importing_refusal(&self.status.id));
+        }
+        Ok(())
     }
 
     /// Checks that the server's settings allow it to replicate and, unless it is idle, to lead.
@@ -109,13 +124,17 @@ impl NodeReport {
 
 /// Returns a refusal if the servers cannot replicate from each other.
 pub(super) fn incompatibility(seen: &[NodeReport]) -> Option<Refusal> {
-    let answers: Vec<Answered> = seen
-        .iter()
-        .filter_map(|node| {
-            let facts = node.facts.as_ref()?.facts.clone();
-            let here_unix_ms = facts.unix_ms;
-            let check_up = CheckUp { node: node.status.id.clone(), facts, findings: Vec::new() };
-            Some(Answered { check_up, here_unix_ms })
+    conflict_between(seen.iter().filter_map(|node| Some((&node.status.id, node.facts.as_ref()?))))
+}
+
+/// Returns a refusal if the servers of these nodes cannot replicate from each other.
+pub fn conflict_between<'a>(
+    nodes: impl Iterator<Item = (&'a NodeId, &'a FormationFacts)>,
+) -> Option<Refusal> {
+    let answers: Vec<Answered> = nodes
+        .map(|(id, FormationFacts { facts, .. })| {
+            let check_up = CheckUp { node: id.clone(), facts: facts.clone(), findings: Vec::new() };
+            Answered { check_up, here_unix_ms: facts.unix_ms }
         })
         .collect();
     let found = compare_nodes(&answers)

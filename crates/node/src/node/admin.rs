@@ -21,6 +21,13 @@ impl Node {
         if needs_server && self.config.raft.witness {
             return Some(Reply::refused("this node is a witness: it has no server", "ask a node with data"));
         }
+        let is_managed = self.core.config().is_some() || self.import.is_some();
+        if is_managed && matches!(request, Request::Adopt(xenon_api::AdoptRequest::Change(_))) {
+            return Some(Reply::refused(
+                "this node belongs to a cluster or an import",
+                "see xenoncli status",
+            ));
+        }
         let changes_accounts = matches!(
             request,
             Request::CreateAccount(_) | Request::DropAccount { .. } | Request::ChangePassword { .. }

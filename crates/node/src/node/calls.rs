@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::context::{context, server_context};
-use crate::formation::{inspect_newcomers, self_forming};
+use crate::formation::{importing_refusal, inspect_newcomers, self_forming};
 use crate::members::majority::force_majority;
 use crate::switchover::SwitchoverRequest;
 use crate::switchover::pause::refuse_pause_end;
@@ -37,6 +37,11 @@ impl Node {
             Request::Status => Reply::Ok(Response::Status(Box::new(self.status()))),
             Request::Duties => self.tasks.reply(self.core.id()),
             Request::Ping => Reply::Ok(Response::Pong { id: self.core.id().clone() }),
+            Request::ClusterAdd { .. } | Request::FormAround { .. } | Request::Restore(_)
+                if self.import.is_some() && cx.core.config().is_none() =>
+            {
+                Reply::Refused(importing_refusal(cx.core.id()))
+            }
             // C7: the request may be meant for the leader that this node was before it lost its volume.
             Request::ClusterAdd { .. } if self_forming::applies(cx) => Reply::refused(
                 "this node has no cluster yet, and forms or joins one by itself (raft.members)",
@@ -193,6 +198,7 @@ impl Node {
             | Request::CheckGlobals { .. }
             | Request::Stacks { .. }
             | Request::UpgradeFacts
+            | Request::Adopt(_)
             | Request::FormationFacts
             | Request::Doctor { .. }) => return self.on_admin_call(request, reply),
             Request::MysqlStart => self.server.mysql_start(server_cx, out),
@@ -205,6 +211,7 @@ impl Node {
             Request::Monitor { on } => self.server.set_monitor(server_cx, on),
             // The agent keeps events, reports, credentials and client sessions, and answers these requests itself.
             Request::Session { .. }
+            | Request::Import(_)
             | Request::Rotation { .. }
             | Request::Events { .. }
             | Request::FindEvents(_)

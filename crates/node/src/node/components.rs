@@ -126,7 +126,9 @@ impl Node {
     }
 
     pub(super) fn save_until_owner(&mut self) {
-        let compares_tables = self.recovery.comparisons.is_running();
+        // M1: an import compares tables too, and has the applier to itself.
+        let imports = self.import.is_some() && self.core.config().is_none();
+        let compares_tables = self.recovery.comparisons.is_running() || imports;
         self.server.save_until_owner(&server_context!(self), &mut self.out, compares_tables);
     }
 

@@ -161,7 +161,10 @@ impl Node {
     }
 
     pub(super) fn on_peer(&mut self, envelope: Envelope, address: IpAddr) {
-        if restores_record_too_soon(&context!(self), &envelope.message) {
+        let cx = &context!(self);
+        if restores_record_too_soon(cx, &envelope.message)
+            || crate::import::refuses_config(cx, self.import.as_ref(), &envelope.message)
+        {
             return;
         }
         let is_member = self.peers.on_message(self.now, &self.core, &envelope, address);

@@ -43,6 +43,7 @@ use crate::{Action, Input, JoinMode, Op, Out, RewindOutcome, SurveyOutcome};
 use effects::Pending;
 use std::sync::Arc;
 use std::time::Instant;
+use xenon_api::ImportStatus;
 use xenon_config::Config;
 use xenon_election::{Election, Event, LocalView, Record};
 use xenon_plan::archive::Committed;
@@ -75,7 +76,7 @@ pub struct AgentWarnings {
 }
 
 /// Refuses to form a cluster that anybody could control. An existing cluster continues, and accepts new nodes.
-fn public_secret_refusal(origin: &str) -> xenon_api::Refusal {
+pub fn public_secret_refusal(origin: &str) -> xenon_api::Refusal {
     xenon_api::Refusal {
         what: format!("no cluster is formed, because the cluster secret is {origin}"),
         hint: "set server.secret on every node to the same output of `openssl rand -hex 32`, and restart the agents"
@@ -93,6 +94,7 @@ pub struct Node {
     agent: Agent,
     config: Arc<Config>,
     agent_warnings: AgentWarnings,
+    import: Option<ImportStatus>,
     rng: Rng,
     out: Out,
     /// The next of the checks that end a turn.
@@ -238,6 +240,7 @@ impl Node {
             unix_ms,
             agent: Agent { began: now, calendar, boot, pid, has_program, config_path },
             agent_warnings: AgentWarnings::default(),
+            import: None,
             rng: Rng::new(start.seed),
             out: Out::new(now, unix_ms),
             next_check: CHECKS.len(),
@@ -344,6 +347,23 @@ impl Node {
         self.agent_warnings = agent_warnings;
     }
 
+    /// Sets the status of the agent's import.
+    pub fn set_import(&mut self, import: Option<ImportStatus>) {
+        self.import = import;
+    }
+
+    /// Returns the state that an import acts on.
+    pub fn import_view(&self) -> crate::ImportView {
+        crate::import::view(&context!(self))
+    }
+
+    /// Returns this node's reason for keeping all binary logs.
+    fn holds_binlogs(&self) -> Option<String> {
+        self.rebuild
+            .holds_binlogs()
+            .or_else(|| crate::import::holds_binlogs(&context!(self), self.import.as_ref()))
+    }
+
     /// Pauses rebuilds at these phases, for tests.
     pub fn hold_rebuild_at(&mut self, phases: Vec<String>) {
         self.rebuild.hold_at(phases);
@@ -444,6 +464,12 @@ impl Node {
                 let founds = matches!(outcome, SurveyOutcome::Claim | SurveyOutcome::Found { .. });
                 let outcome = match self.agent_warnings.public_secret {
                     Some(origin) if founds => SurveyOutcome::Refused(public_secret_refusal(origin)),
+                    _ if founds && (self.config.bootstrap.import_from.is_some() || self.import.is_some()) => {
+                        SurveyOutcome::Refused(xenon_api::Refusal::new(
+                            "no cluster is formed, because the source of bootstrap.import-from may still take writes",
+                            "continue with xenoncli import start, or remove that key and restart the agents",
+                        ))
+                    }
                     _ => outcome,
                 };
                 if matches!(outcome, SurveyOutcome::Found { is_in_use: true, .. }) {
@@ -484,8 +510,8 @@ impl Node {
             Input::GtidReuse(outcome) => self.on_gtid_reuse_outcome(outcome),
             Input::Compared(result) => self.recovery.comparisons.on_compared(cx, out, result),
             Input::PurgeAnswers(answers) => {
-                let own_hold = self.rebuild.holds_binlogs();
-                self.purge.on_answers(cx, out, answers, own_hold, &mut self.archive);
+                let own_hold = self.holds_binlogs();
+                self.purge.on_answers(&context!(self), &mut self.out, answers, own_hold, &mut self.archive);
             }
             Input::Archive(event) => self.archive.on_event(out, *event),
             Input::Purged(result) => self.purge.on_purged(cx.now_ms(), out, *result),
@@ -522,6 +548,7 @@ impl Node {
             Input::Throttled(outcome) => self.flow.on_throttled(self.now, outcome),
             Input::Sources { own, servers } => self.members.absent.on_sources(cx, own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),
+            Input::Import(request) => self.ask_core(*request, crate::ReplyTo::Nobody),
             Input::Stop => {
                 if self.departure.on_stop(cx, out, &mut self.archive) {
                     self.switchover.on_stop(cx, out);

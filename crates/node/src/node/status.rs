@@ -30,6 +30,7 @@ impl Node {
             zone: self.config.server.zone.clone(),
             site: self.config.server.site.clone(),
             sites: self.sites.status(&context!(self)),
+            import: self.import.clone().map(Box::new),
             state: self.core.state().into(),
             view_id: record.term,
             epoch_id: config.map_or(0, |config| config.id.version),
@@ -70,7 +71,7 @@ impl Node {
             repair,
             purge: self.purge.status(self.server.observed()),
             repair_blocked: self.rebuild.blocked(),
-            holds_binlogs: self.rebuild.holds_binlogs(),
+            holds_binlogs: self.holds_binlogs(),
             service_address: self.address.status(),
             outage: self.reports.outage(&context!(self)),
             promotion: self.server.promotion_progress(self.now),
@@ -186,6 +187,7 @@ impl Node {
         all.extend(self.fencing.warnings());
         all.extend(self.members.majority_warnings(&cx));
         all.extend(self.sites.warnings(&cx));
+        all.extend(crate::import::warnings(&cx, self.import.as_ref()));
         all.extend(coded(Code::ServerTooOld, self.core.too_old_to_follow()));
         // An operator must see why the new data does not replicate.
         if !repaired || self.rebuild.phase() == Some(Phase::Follow) {

@@ -33,6 +33,8 @@ pub enum Input {
     Located(BTreeMap<NodeId, MemberLocation>),
     /// A call of the command line, or of another agent.
     Call(Box<Call>, Caller),
+    /// The agent's import founds the cluster, or changes its stage.
+    Import(Box<xenon_election::Request>),
     /// The caller does not wait for an answer any more.
     Disconnected(Caller),
     /// The answer to a call that the agent has looked up.

@@ -1,7 +1,7 @@
 //! C9: a new cluster of several members with data accepts writes only when commits wait for a replica.
 //!
 //! Only the opening is withheld. For the election core the promotion ends with the marker, so that the leader serves
-//! copies and gives votes meanwhile.
+//! copies and gives votes meanwhile. The leader of a reverted import (M6) stays closed in the same way.
 
 use super::Server;
 use crate::{Out, ServerContext};
@@ -18,8 +18,9 @@ impl Server {
             self.history.set_new(true);
         }
         let DesiredRole::Primary { term, markers, .. } = &self.local.role else { return None };
+        let stays_closed = cx.core.is_closed_by_import() || !self.awaited_replicas(cx).is_empty();
         // D5: an open leader fences nobody.
-        if !cx.core.is_opening() || cx.awaits_fencing || self.awaited_replicas(cx).is_empty() {
+        if !cx.core.is_opening() || cx.awaits_fencing || !stays_closed {
             return None;
         }
         has_marker(self.local.server()?, *term, markers).then_some(Event::Promoted { term: *term })

@@ -317,8 +317,9 @@ impl Server {
         let Plan { mut steps, mut warnings } = plan;
         self.postpone_opening(&mut steps);
         let awaits_replica = self.first_opening_warning(cx);
-        let must_wait = cx.awaits_fencing || awaits_replica.is_some();
-        if must_wait && stop_before_opening(&mut steps) && steps.is_empty() {
+        let must_wait = cx.awaits_fencing || awaits_replica.is_some() || cx.core.is_closed_by_import();
+        let stays_closed = cx.core.is_closed_by_import() && cx.core.is_open_leader();
+        if must_wait && stop_before_opening(&mut steps) && steps.is_empty() || stays_closed {
             // Another leader would have to wait too, and both waits have their own remedies.
             self.local.stuck_since = now;
         }

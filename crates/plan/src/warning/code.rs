@@ -230,6 +230,16 @@ codes! {
     /// A member of the previous series has stopped applying, so an upgrade cannot be undone.
     WayBackLost "way-back-lost" Warning;
 
+    // Imports
+    /// An import's copy, its replication or its way back does not work.
+    ImportStalled "import-stalled" Warning;
+    /// The source of an import and its copy differ, or both accept writes.
+    ImportDiverged "import-diverged" Critical;
+    /// The cluster has taken over from the source of an import, which is still watched.
+    ImportUnfinished "import-unfinished" Note;
+    /// The cluster is closed, because its import is reverted.
+    ImportReverted "import-reverted" Critical;
+
     // The installation
     /// mysqld runs from files that have been replaced since it started.
     RestartPending "restart-pending" Warning;

@@ -8,8 +8,16 @@ use xenon_tests::archive::Store;
 use xenon_tests::{HEALS, STATEMENT_TIMEOUT, wait_for_success};
 
 /// On hosts of its own, everything on disks of its own, with few connections, so that they can be used up.
-pub(crate) fn create(nodes: usize, network: Arc<Network>, store: Option<&Store>) -> Result<LocalCluster> {
+pub(crate) fn create(
+    nodes: usize,
+    has_sites: bool,
+    network: Arc<Network>,
+    store: Option<&Store>,
+) -> Result<LocalCluster> {
     let mut options = xenon_tests::options(nodes)?;
+    if has_sites {
+        options = xenon_tests::sites::with_sites(options);
+    }
     options.network = Some(network);
     options.disks = Volume::ALL.to_vec();
     // This replaces the overrides of the stories: all other settings are the recommended ones.

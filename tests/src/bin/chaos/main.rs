@@ -10,6 +10,7 @@ mod report;
 mod restores;
 mod run;
 mod schedule;
+mod sites;
 mod tally;
 
 use anyhow::{Context, Result};
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use xenon_testkit::Network;
 use xenon_tests::archive::Store;
+use xenon_tests::sites::SITE_SIZE;
 
 /// Breaks a cluster of real servers in every way, for some minutes, and checks that nothing is lost.
 ///
@@ -50,6 +52,9 @@ struct Arguments {
     /// Archive to a directory. At the end, delete all nodes and check restores to five random times.
     #[arg(long)]
     archive: bool,
+    /// Run two sites of three nodes with 60 ms between them. Add cuts of their link, and switchovers between them.
+    #[arg(long, conflicts_with_all = ["nodes", "archive"])]
+    sites: bool,
     /// Where a run leaves its logs: a directory of its own in this one.
     #[arg(long, default_value = "target/chaos")]
     logs: PathBuf,
@@ -77,18 +82,20 @@ fn begin(arguments: &Arguments) -> Result<()> {
     let flags = arguments.flags();
     let again = format!("make chaos XENON_SERVER={server} MINUTES={} SEED={seed}{flags}", arguments.minutes);
     println!("seed {seed}; the same faults again: {again}");
-    let rounds = schedule::Schedule::new(seed, usize::from(arguments.nodes), |name| arguments.wants(name));
+    let nodes = if arguments.sites { 2 * SITE_SIZE } else { usize::from(arguments.nodes) };
+    let rounds = schedule::Schedule::new(seed, nodes, |name| arguments.wants(name));
     let rounds = (1..).zip(rounds).skip(arguments.from.saturating_sub(1));
     let network = Arc::new(Network::create().context("hosts of their own")?);
     let dir = arguments.logs.join(format!("{server}-seed-{seed}"));
     network.clone().run_client(async || {
         let store = arguments.archive.then(Store::directory).transpose()?;
-        let cluster = cluster::create(usize::from(arguments.nodes), network, store.as_ref())?;
+        let cluster = cluster::create(nodes, arguments.sites, network, store.as_ref())?;
+        let sites = arguments.sites.then(|| sites::Sites::connect(&cluster, seed)).transpose()?;
         let report = Report::begin();
         let time = Duration::from_secs(arguments.minutes * 60);
         let outcome = async {
             let (workload, begun) =
-                run::run(&cluster, seed, rounds, time, arguments.archive, &report).await?;
+                run::run(&cluster, seed, rounds, time, arguments.archive, sites, &report).await?;
             let Some(store) = &store else { return Ok(()) };
             // Save the logs before the nodes are deleted.
             report.leave(&dir, &cluster, None)?;
@@ -118,7 +125,8 @@ fn begin(arguments: &Arguments) -> Result<()> {
 impl Arguments {
     /// Returns the `ARGS` with which `make chaos` repeats this run's schedule.
     fn flags(&self) -> String {
-        let mut flags = vec![format!("--nodes {}", self.nodes)];
+        let mut flags =
+            vec![if self.sites { "--sites".to_owned() } else { format!("--nodes {}", self.nodes) }];
         for (name, words) in [("only", &self.only), ("without", &self.without)] {
             if !words.is_empty() {
                 flags.push(format!("--{name} '{}'", words.join(",")));

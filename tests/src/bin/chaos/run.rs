@@ -4,6 +4,7 @@ use crate::excuse::Excuses;
 use crate::priorities::Priorities;
 use crate::report::Report;
 use crate::schedule::{Round, Settle, destroys_data};
+use crate::sites::{Sites, is_same_site};
 use crate::tally::Tally;
 use anyhow::{Context, Result, bail, ensure};
 use jiff::Timestamp;
@@ -41,6 +42,7 @@ pub(crate) async fn run(
     rounds: impl Iterator<Item = (usize, Round)>,
     time: Duration,
     archives: bool,
+    sites: Option<Sites>,
     report: &Report,
 ) -> Result<(Workload, Timestamp)> {
     let leader = cluster.serve(COMES_UP).await?;
@@ -67,6 +69,7 @@ pub(crate) async fn run(
         gaps: Vec::new(),
         priorities: Priorities::default(),
         tally: Tally::default(),
+        sites,
     };
     report.line(0, "begin", &format!("node{} leads {} nodes", leader + 1, cluster.nodes().len()));
     let (begun, until) = (Timestamp::now(), Instant::now() + time);
@@ -99,6 +102,7 @@ struct Chaos<'a> {
     gaps: Vec<Duration>,
     priorities: Priorities,
     tally: Tally,
+    sites: Option<Sites>,
 }
 
 impl Chaos<'_> {
@@ -124,10 +128,13 @@ impl Chaos<'_> {
         }
         let begun = Instant::now();
         if let Some(target) = round.switchover.map(|target| target.node(leader, nodes)) {
-            let is_accepted = self.request_switchover(leader, target).await?;
-            if round.faults.is_empty() {
-                self.await_switchover(target, is_accepted).await?;
-            }
+            self.switch_over(leader, target, round.faults.is_empty()).await?;
+        }
+        // The clients stop for a reset until all nodes have caught up, and a rebuild may need the other site.
+        let may_cut = !resets && !round.has(destroys_data);
+        if let Some(sites) = self.sites.as_ref().filter(|sites| may_cut && sites.is_cut_in(self.round)) {
+            sites.link.cut();
+            self.say("strike", "the link between the sites is cut");
         }
         if let Some((target, priority)) = round.priority {
             let node = target.node(leader, nodes);
@@ -147,6 +154,9 @@ impl Chaos<'_> {
         }
         tokio::time::sleep(round.hold).await;
         let faults: Vec<Fault> = struck.iter().map(|struck| struck.fault).collect();
+        if let Some(sites) = &self.sites {
+            sites.link.mend()?;
+        }
         for struck in struck {
             self.heal(struck).await?;
         }
@@ -218,6 +228,25 @@ impl Chaos<'_> {
         Ok(())
     }
 
+    /// Begins a switchover to a node, or to its site. Waits for the result if no fault follows.
+    async fn switch_over(&mut self, leader: usize, target: usize, waits: bool) -> Result<()> {
+        let cluster = self.cluster;
+        let begun = self.sites.as_mut().map(|sites| sites.begin_switchover(cluster, leader, target));
+        let site = begun.transpose()?.flatten();
+        let is_accepted = match site {
+            Some(site) => {
+                self.say("request", &format!("switchover to site {site}"));
+                true
+            }
+            None => self.request_switchover(leader, target).await?,
+        };
+        if !waits {
+            return Ok(());
+        }
+        let is_wanted = |node: usize| node == target || (site.is_some() && is_same_site(node, target));
+        self.await_switchover(target, is_wanted, is_accepted).await
+    }
+
     /// Returns whether the leader accepts the request. It may refuse while the target recovers from the last round.
     async fn request_switchover(&self, leader: usize, target: usize) -> Result<bool> {
         let (leader, target) = (self.cluster.node(leader)?, self.cluster.node(target)?);
@@ -232,8 +261,13 @@ impl Chaos<'_> {
     }
 
     /// Records the result of a switchover. A long transaction or a lagging target may abort some, but not all of them.
-    async fn await_switchover(&mut self, target: usize, is_accepted: bool) -> Result<()> {
-        let leads = async || self.cluster.leader().await.filter(|leader| *leader == target);
+    async fn await_switchover(
+        &mut self,
+        target: usize,
+        is_wanted: impl Fn(usize) -> bool,
+        is_accepted: bool,
+    ) -> Result<()> {
+        let leads = async || self.cluster.leader().await.filter(|leader| is_wanted(*leader));
         let has_moved =
             is_accepted && xenon_testkit::wait_until(SWITCHES, "the target leads", leads).await.is_ok();
         self.say(if has_moved { "done" } else { "aborted" }, &format!("switchover to node{}", target + 1));

@@ -19,6 +19,9 @@ pub(crate) async fn prepare_founder(context: &Arc<Context>) -> Result<(), String
 }
 
 async fn prepare(context: &Arc<Context>) -> Result<()> {
+    if let Some(login) = &context.config.bootstrap.import_from {
+        bail!(Box::pin(crate::import::start_from_file(context, login)).await);
+    }
     let from = context.config.bootstrap.restore_from.as_deref();
     if from.is_some() && has_restored(context).await? {
         return Ok(());

@@ -3,6 +3,7 @@
 use super::server::Server;
 use super::system::Owner;
 use super::{STATE_DIR, SetupArguments, members};
+use crate::commands::import::read_login;
 use crate::commands::init;
 use crate::failure::{Failure, Outcome};
 use crate::master_secret::derive;
@@ -19,6 +20,7 @@ pub(crate) const OPTION_FILE: &str = "/etc/mysql/xenon.cnf";
 /// The certificate and its key.
 pub(super) const CERTIFICATE_FILE: &str = "/etc/mysql/xenon-server.pem";
 pub(super) const LOGIN_FILE: &str = "/etc/xenon/admin.cnf";
+const IMPORT_FILE: &str = "/etc/xenon/import.cnf";
 
 /// The validated contents.
 pub(super) struct Files {
@@ -26,6 +28,8 @@ pub(super) struct Files {
     options: String,
     login: String,
     certificate: Option<String>,
+    /// The login at the source of an import.
+    import: Option<String>,
 }
 
 impl Files {
@@ -41,6 +45,11 @@ impl Files {
                 .usage());
         }
         let password = derive(&secret, Credential::AdminPassword);
+        let import = arguments.import_from.as_deref().map(read_login).transpose()?.map(|(_, text)| text);
+        let mut bootstrap = json!({"initialize": true, "admin-passwd": password.expose()});
+        if let (Some(_), Some(keys)) = (&import, bootstrap.as_object_mut()) {
+            keys.insert("import-from".to_owned(), IMPORT_FILE.into());
+        }
         let config = xenon_config::template(&InitOptions {
             address: own.host().to_owned(),
             port: own.port(),
@@ -58,10 +67,7 @@ impl Files {
             basedir: server.basedir.clone(),
             defaults_file: OPTION_FILE.into(),
             meta_datadir: STATE_DIR.into(),
-            extra_sections: vec![(
-                "bootstrap",
-                json!({"initialize": true, "admin-passwd": password.expose()}),
-            )],
+            extra_sections: vec![("bootstrap", bootstrap)],
             ..InitOptions::default()
         });
         let loaded = init::validate(&config, Path::new(DEFAULT_PATH), "setup")?;
@@ -73,7 +79,7 @@ impl Files {
             loaded.config.client.listen.as_ref().map_or(server.port, ListenAddress::port),
         );
         let certificate = server.needs_certificate().then(|| self_signed(own.host())).transpose()?;
-        Ok(Self { config, options: server.option_file(), login, certificate })
+        Ok(Self { config, options: server.option_file(), login, certificate, import })
     }
 
     pub(super) fn write(&self, owner: Owner) -> Outcome {
@@ -84,6 +90,9 @@ impl Files {
         }
         if let Some(certificate) = &self.certificate {
             install(CERTIFICATE_FILE, certificate, owner, 0o600)?;
+        }
+        if let Some(import) = &self.import {
+            install(IMPORT_FILE, import, owner, 0o600)?;
         }
         install(OPTION_FILE, &self.options, Owner::ROOT, 0o644)?;
         install(LOGIN_FILE, &self.login, Owner::ROOT, 0o600)?;

@@ -62,6 +62,9 @@ pub(crate) struct SetupArguments {
     /// The server's option file. The default is that of the distribution.
     #[arg(long, value_name = "FILE")]
     defaults_file: Option<PathBuf>,
+    /// A client option file with the login of a running server. The members import it instead of starting empty.
+    #[arg(long, value_name = "FILE", conflicts_with = "replace")]
+    import_from: Option<PathBuf>,
     /// Allow the members to reach the ports of the agent and of mysqld through firewalld or ufw.
     #[arg(long)]
     open_firewall: bool,
@@ -138,6 +141,7 @@ async fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Ou
             "server.secret",
             !config.cluster_secret().is_ok_and(|own| own.bytes.trim_ascii() == secret.expose().as_bytes()),
         ),
+        ("bootstrap.import-from", arguments.import_from.is_some() && config.bootstrap.import_from.is_none()),
         ("server.cluster-name", name.is_some() && name != config.server.cluster_name.as_deref()),
         (
             "address.service-address",

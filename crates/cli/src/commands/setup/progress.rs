@@ -39,6 +39,18 @@ pub(super) async fn wait_and_report(config: &Config, arguments: &SetupArguments,
             require_no_lost_voter(&session, leader, &members, replaced.as_ref()).await?;
         }
         let mut awaited = awaited(&session, &answers);
+        if config.bootstrap.import_from.is_some()
+            && answers.iter().filter_map(Answer::status).all(|it| it.cluster.is_none())
+        {
+            if answers.iter().all(|answer| answer.status().is_some_and(|status| status.import.is_some())) {
+                return output::done(
+                    output,
+                    session.local(),
+                    "all members import the source; see xenoncli import status",
+                );
+            }
+            awaited = awaited.map(|_| "this host's server to start, and for the import to begin");
+        }
         match (leader, &replaced) {
             (None, Some(_)) => awaited = Some("the primary of the existing cluster"),
             (Some(leader), Some(old)) if leader.members.iter().any(|member| member.id == *old) => {

@@ -1,0 +1,138 @@
+//! Site switchovers, imports and adoptions under the transfer workload. Network namespaces need root.
+
+use crate::Arguments;
+use crate::load::{ANSWER_TIMEOUT, LoadResults, TABLE};
+use crate::page::{Page, bold_if_missed};
+use crate::samples::Samples;
+use crate::scaling::memory_kib;
+use anyhow::{Context, Result, bail};
+use std::time::Duration;
+use xenon_testkit::{Flavor, LocalCluster, Network, Options};
+use xenon_tests::adoption::Unmanaged;
+use xenon_tests::import::Import;
+use xenon_tests::sites::{RECOVERS, ROUND_TRIP, TwoSites, link, with_sites};
+use xenon_tests::{create_on_hosts, options_of};
+
+const SWITCHOVERS: usize = 10;
+const LATENCY_ROUNDS: usize = 10;
+const LATENCY_CLIENTS: usize = 4;
+const FILL_TIMEOUT: Duration = Duration::from_secs(1_800);
+
+pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
+    if let Some(obstacle) = Network::obstacle() {
+        bail!("{obstacle}");
+    }
+    let mut rows = Vec::new();
+    for flavor in [Flavor::MySql, Flavor::MariaDb] {
+        let options = options_of(flavor, 3)?;
+        let mut keep = |what: &str, measured: Result<(String, String)>| {
+            let name = format!("{flavor}: {what}");
+            rows.extend(page.keep(&name, measured).map(|(target, cell)| vec![name.clone(), target, cell]));
+        };
+        if arguments.wants_part("moving", "sites") {
+            keep("site switchover, write pause", site_switchovers(&options).map(|it| pause(&it, 2)));
+            keep("commit latency with 60 ms and with 0 ms", commit_latency(&options));
+        }
+        if arguments.wants_part("moving", "moving-in") {
+            keep("cutover, write pause", repeat(arguments, || cutover(&options)).map(|it| pause(&it, 5)));
+            keep("adoption, write pause", repeat(arguments, || adoption(&options)).map(|it| pause(&it, 5)));
+        }
+        if arguments.wants_part("moving", "import-memory") && flavor == Flavor::MySql {
+            for mb in [arguments.backup_mb, 10 * arguments.backup_mb] {
+                keep(&format!("agent's peak memory, import of {mb} MB"), import_memory(&options, mb));
+            }
+        }
+    }
+    page.section(
+        "Sites, imports and adoption",
+        "A site has three nodes, and the round trip between the sites, or between a cluster and the source of its import, takes 60 ms. Clients\n\
+         reach all servers without delay. A write pause is the longest time without an acknowledged commit of the transfer workload, whose own\n\
+         gaps reach about 0.2 s. The adopted servers replicate by file position, and have default options. The commit latency is the median of\n\
+         four clients' single-row inserts, in ten alternating rounds of one second on the same six nodes. One node imports for the memory figures.",
+    );
+    page.table(&["", "target", "measured"], &rows);
+    Ok(())
+}
+
+fn pause(samples: &Samples, target_s: u32) -> (String, String) {
+    (format!("{target_s} s"), bold_if_missed(samples.times(), samples.max() < f64::from(target_s) * 1e3))
+}
+
+fn repeat(arguments: &Arguments, once: impl Fn() -> Result<Duration>) -> Result<Samples> {
+    let runs = (0..arguments.saturation_runs).map(|_| Ok(once()?.as_secs_f64() * 1e3));
+    runs.collect::<Result<_>>().map(Samples::new)
+}
+
+/// Runs a measurement on a new cluster whose nodes have hosts of their own.
+fn on_hosts<T: Send>(options: Options, run: impl AsyncFnOnce(LocalCluster) -> Result<T> + Send) -> Result<T> {
+    let mut result = None;
+    create_on_hosts(options, async |cluster| {
+        result = Some(Box::pin(run(cluster)).await?);
+        Ok(())
+    })?;
+    result.context("nothing was measured")
+}
+
+fn site_switchovers(options: &Options) -> Result<Samples> {
+    on_hosts(with_sites(options.clone()), async |cluster| {
+        let sites = TwoSites::begin(cluster).await?;
+        let mut pauses = Samples::default();
+        for number in 1..=SWITCHOVERS {
+            pauses.push(sites.switch_to(number % 2).await?.as_secs_f64() * 1e3);
+        }
+        sites.end().await?;
+        Ok(pauses)
+    })
+}
+
+fn commit_latency(options: &Options) -> Result<(String, String)> {
+    on_hosts(with_sites(options.clone()), async |cluster| {
+        cluster.serve(RECOVERS).await?;
+        let primary = cluster.wait_for_standby_site(RECOVERS).await?.value;
+        cluster.admin(primary).await?.run(TABLE, ANSWER_TIMEOUT).await?;
+        let (mut far, mut near) = (LoadResults::default(), LoadResults::default());
+        for _ in 0..LATENCY_ROUNDS {
+            for (round_trip, results) in [(ROUND_TRIP, &mut far), (Duration::ZERO, &mut near)] {
+                // Both cases use the relay, which needs CPU time.
+                let _link = link(&cluster, round_trip)?;
+                cluster.wait_for_standby_site(RECOVERS).await?;
+                results.commits(&cluster, primary, LATENCY_CLIENTS).await?;
+            }
+        }
+        let (far, near) = (far.usual_ms.median(), near.usual_ms.median());
+        Ok(("+10 %".to_owned(), bold_if_missed(format!("{far:.2} and {near:.2} ms"), far <= 1.1 * near)))
+    })
+}
+
+fn cutover(options: &Options) -> Result<Duration> {
+    on_hosts(options.clone(), async |cluster| {
+        let mut import = Import::begin(cluster, &options.base, &options.server_lines).await?;
+        import.run_from_source("start", &[])?;
+        let pause = import.cut_over().await?;
+        import.check_nodes().await?;
+        Ok(pause)
+    })
+}
+
+fn adoption(options: &Options) -> Result<Duration> {
+    on_hosts(options.clone(), async |cluster| {
+        let mut servers = Unmanaged::begin(cluster).await?;
+        servers.complete_option_files()?;
+        let pause = servers.adopt().await?;
+        servers.workload.check(&servers.cluster, RECOVERS).await?;
+        Ok(pause)
+    })
+}
+
+fn import_memory(options: &Options, mb: u32) -> Result<(String, String)> {
+    on_hosts(Options { nodes: 1, ..options.clone() }, async |cluster| {
+        let import = Import::begin(cluster, &options.base, &options.server_lines).await?;
+        crate::archive::create_table(&mut import.source_admin().await?, 0, mb, FILL_TIMEOUT).await?;
+        import.run_from_source("start", &["--no-wait"])?;
+        let has_copied = async || import.cluster.status(0).await.ok()?.import?.lag_s;
+        import.cluster.wait_until(FILL_TIMEOUT, "the node has its copy", has_copied).await?;
+        let agent = import.cluster.node(0)?.agent().context("the agent is not running")?;
+        let peak = memory_kib(&agent, "VmHWM:")? * 1024.0 / 1e6;
+        Ok(("100 MB".to_owned(), bold_if_missed(format!("{peak:.0} MB"), peak < 100.0)))
+    })
+}

@@ -1,0 +1,279 @@
+//! Imports a database from a server that has no agent, the *source* (M1 to M6).
+//!
+//! Requests and a periodic turn share one lock. Each turn acts on the record, the election and the two servers as they
+//! are, so an agent that restarts, or a new leader, continues where the last one stopped.
+
+mod abort;
+mod check;
+mod cutover;
+mod follow;
+mod record;
+mod source;
+mod start;
+mod way_back;
+
+pub(crate) use start::start_from_file;
+
+use crate::input::Input;
+use crate::io::Context;
+use record::Record;
+use source::Source;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::{Mutex, oneshot, watch};
+use xenon_api::{EventKind, ImportPhase, ImportRequest, ImportStatus, Refusal, Reply, Request, Response};
+use xenon_election::{ImportStage, NodeId, Request as Ask};
+use xenon_node::ImportView;
+use xenon_plan::SqlError;
+
+const TURN_INTERVAL: Duration = Duration::from_millis(500);
+/// The deadline of a short statement or a request to another agent.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for stopping or changing replication.
+const CHANNEL_TIMEOUT: Duration = Duration::from_secs(30);
+const SEE_STATUS: &str = "see xenoncli import status";
+
+/// This node's import, if it has one.
+#[derive(Default)]
+pub(crate) struct Importer {
+    import: Mutex<Option<Import>>,
+    status: watch::Sender<Option<ImportStatus>>,
+}
+
+/// An import that is not finished.
+struct Import {
+    record: Record,
+    source: Source,
+    follower: follow::Follower,
+    leader: way_back::Leader,
+    /// The stage at the last turn.
+    stage: Option<ImportStage>,
+    problem: Option<String>,
+}
+
+impl Importer {
+    /// Loads the import that an earlier agent has left.
+    pub(crate) fn open(dir: &Path) -> anyhow::Result<Importer> {
+        let import = Record::load(dir)?.map(Import::new);
+        let status = watch::Sender::new(import.as_ref().map(Import::status));
+        Ok(Importer { import: Mutex::new(import), status })
+    }
+
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<ImportStatus>> {
+        let mut receiver = self.status.subscribe();
+        receiver.mark_changed();
+        receiver
+    }
+
+    fn publish(&self, import: Option<&Import>) {
+        self.status.send_replace(import.map(Import::status));
+    }
+}
+
+impl Import {
+    fn new(record: Record) -> Import {
+        Import {
+            source: Source::new(&record.plan.source),
+            record,
+            follower: follow::Follower::default(),
+            leader: way_back::Leader::default(),
+            stage: None,
+            problem: None,
+        }
+    }
+
+    fn status(&self) -> ImportStatus {
+        let plan = &self.record.plan;
+        let phase = match self.stage {
+            Some(ImportStage::CutOver) => ImportPhase::CutOver,
+            Some(ImportStage::Closing | ImportStage::Reverting) => ImportPhase::Reverting,
+            Some(ImportStage::Reverted) => ImportPhase::Reverted,
+            None if !self.record.is_copied => ImportPhase::Copying,
+            None if self.follower.is_busy() => ImportPhase::Verifying,
+            None => ImportPhase::Following,
+        };
+        ImportStatus {
+            id: plan.id,
+            source: self.source.to_string(),
+            nodes: plan.nodes.clone(),
+            phase,
+            bytes_done: self.follower.bytes_done(),
+            bytes_total: plan.row_bytes,
+            lag_s: self.follower.lag_s.filter(|_| phase == ImportPhase::Following),
+            problem: self.problem.clone(),
+            divergence: self.leader.divergence.clone(),
+            has_way_back: plan.has_way_back,
+            is_source_current: self.leader.is_source_current,
+            verification: self.record.verification.clone(),
+            notes: self.record.notes.clone(),
+        }
+    }
+
+    /// Saves a changed record. The record in memory changes only if that succeeds.
+    async fn update(&mut self, cx: &Context, change: impl FnOnce(&mut Record)) -> Result<(), Refusal> {
+        let mut next = self.record.clone();
+        change(&mut next);
+        if next != self.record {
+            next.save(cx.meta_dir()).await?;
+            self.record = next;
+        }
+        Ok(())
+    }
+
+    async fn take_turn(&mut self, cx: &Arc<Context>, view: &ImportView) -> Result<(), Refusal> {
+        if view.cluster.is_none() {
+            self.reopen_after_failed_cutover(cx).await?;
+            return self.copy_or_follow(cx).await;
+        }
+        self.update(cx, |record| (record.closes_source, record.is_copied) = (false, true)).await?;
+        self.lead(cx, view).await
+    }
+
+    fn report(&mut self, cx: &Context, problem: Option<String>) {
+        if let Some(text) = problem.as_ref().filter(|_| problem != self.problem) {
+            cx.events.push(EventKind::Warning, format!("import: {text}"));
+        }
+        self.problem = problem;
+    }
+}
+
+/// Takes turns for as long as the node has an import.
+pub(crate) async fn run(cx: Arc<Context>) {
+    let mut status = cx.importer.subscribe();
+    while status.wait_for(Option::is_some).await.is_ok() {
+        if Box::pin(take_turn(&cx)).await.is_err() {
+            return;
+        }
+        tokio::time::sleep(TURN_INTERVAL).await;
+    }
+}
+
+/// Fails only when the agent stops.
+async fn take_turn(cx: &Arc<Context>) -> Result<(), Refusal> {
+    let mut slot = cx.importer.import.lock().await;
+    let Some(import) = slot.as_mut() else { return Ok(()) };
+    let view = ask_node(cx, None).await?;
+    import.stage = view.stage;
+    let is_finished = view.cluster.is_some() && view.stage.is_none();
+    let result =
+        if is_finished { Record::remove(cx.meta_dir()).await } else { import.take_turn(cx, &view).await };
+    if is_finished && result.is_ok() {
+        *slot = None;
+    } else {
+        import.report(cx, result.err().map(|refusal| refusal.to_string()));
+    }
+    cx.importer.publish(slot.as_ref());
+    Ok(())
+}
+
+/// Carries out a request.
+pub(crate) async fn answer(cx: Arc<Context>, request: ImportRequest, who: String) -> Reply {
+    use ImportRequest as R;
+    let is_command =
+        matches!(request, R::Start { .. } | R::CutOver { dry_run: false } | R::Abort | R::Revert | R::Finish);
+    if is_command && !who.is_empty() {
+        let who = xenon_node::printable(&who);
+        cx.events.push(EventKind::Config, format!("{} was requested by {who}", request.name()));
+    }
+    let result = match request {
+        R::Check { source, nodes } => check::all(&cx, source, nodes).await.map(|it| checked(it.check)),
+        R::CheckNode { source } => check::this_node(&cx, &source).await.map(|(check, _)| checked(check)),
+        request => {
+            let mut slot = cx.importer.import.lock().await;
+            let result = Box::pin(change(&cx, &mut slot, request)).await;
+            cx.importer.publish(slot.as_ref());
+            // The caller's next request for the status must see the change.
+            ask_node(&cx, None).await.and(result)
+        }
+    };
+    result.map_or_else(Reply::Refused, Reply::Ok)
+}
+
+async fn change(
+    cx: &Arc<Context>,
+    slot: &mut Option<Import>,
+    request: ImportRequest,
+) -> Result<Response, Refusal> {
+    use ImportRequest as R;
+    let message = match (request, slot.as_mut()) {
+        (R::Start { source, nodes, throttle_mib_s }, _) => {
+            start::start(cx, slot, source, nodes, throttle_mib_s).await?
+        }
+        (R::Join { plan, may_begin }, _) => start::join(cx, slot, *plan, may_begin).await?,
+        (R::Leave { id }, _) => abort::leave(cx, slot, id).await?,
+        (R::Abort, Some(_)) => abort::abort(cx, slot).await?,
+        (R::Finish, import) => way_back::finish(cx, import).await?,
+        (R::Verify, Some(import)) => import.begin_verification(cx).await?,
+        (R::Reach { id, set, is_final }, Some(import)) if id == import.record.plan.id => {
+            return Ok(Response::ImportPosition { executed: import.reach(cx, &set, is_final).await? });
+        }
+        (R::Resume, Some(import)) => import.follower.resume(),
+        (R::CutOver { dry_run }, Some(import)) => import.cut_over(cx, dry_run).await?,
+        (R::Revert, Some(import)) => import.revert(cx).await?,
+        _ => return Err(no_import(cx)),
+    };
+    Ok(Response::Done { message, target: None })
+}
+
+fn checked(check: xenon_api::ImportCheck) -> Response {
+    Response::ImportCheck(Box::new(check))
+}
+
+fn no_import(cx: &Context) -> Refusal {
+    Refusal::new(
+        format!("{} takes no part in this import, or there is none", cx.me),
+        "see xenoncli import --help",
+    )
+}
+
+/// Lets the node see the published status, passes it a request for the election core, and returns its state afterwards.
+async fn ask_node(cx: &Context, ask: Option<Ask>) -> Result<ImportView, Refusal> {
+    let (reply, view) = oneshot::channel();
+    // If sending fails, so does the wait.
+    let _ = cx.inputs.send(Input::Import { ask: ask.map(Box::new), reply }).await;
+    view.await.map_err(|_| Refusal::new("the agent is stopping", "repeat the command"))
+}
+
+/// Sends a request to another agent.
+async fn ask_agent(
+    cx: &Context,
+    node: &NodeId,
+    request: Request,
+    timeout: Duration,
+) -> Result<Response, Refusal> {
+    match cx.ask(node, request, timeout).await {
+        Ok(Reply::Ok(response)) => Ok(response),
+        Ok(Reply::Refused(refusal)) => {
+            Err(Refusal { what: format!("{node}: {}", refusal.what), ask: None, ..refusal })
+        }
+        Err(error) => Err(Refusal::new(
+            format!("{node} does not answer: {error}"),
+            "start its agent, with the same version and secret, and repeat the command",
+        )),
+    }
+}
+
+/// Sends a step to the other nodes at once, and returns their answers in order.
+async fn ask_others(
+    cx: &Context,
+    nodes: &[NodeId],
+    request: ImportRequest,
+    timeout: Duration,
+) -> Vec<(NodeId, Result<Response, Refusal>)> {
+    let ask = |node: NodeId| {
+        let request = Request::Import(request.clone());
+        async move { (node.clone(), ask_agent(cx, &node, request, timeout).await) }
+    };
+    let others = nodes.iter().filter(|node| **node != cx.me).cloned();
+    futures_util::future::join_all(others.map(ask).collect::<Vec<_>>()).await
+}
+
+/// Describes a failure of this node's own server.
+fn local_failure(error: SqlError) -> Refusal {
+    Refusal::new(format!("this node's server: {error}"), "see xenoncli status there")
+}
+
+fn is_due(at: Option<Instant>) -> bool {
+    at.is_none_or(|at| at <= Instant::now())
+}

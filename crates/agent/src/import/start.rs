@@ -1,0 +1,158 @@
+//! Begins an import on all nodes. Repeating the request continues an interrupted start.
+
+use super::check::{self, CHECK_TIMEOUT, Checked, require_none};
+use super::record::Record;
+use super::source::{Source, settle_tls};
+use super::{Import, TIMEOUT, answer, ask_node, ask_others, no_import};
+use crate::io::Context;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use xenon_api::{EventKind, ImportPlan, ImportRequest, Refusal, Reply, SourceLogin};
+use xenon_dialect::Dialect;
+use xenon_election::NodeId;
+use xenon_gtid::Uuid;
+use xenon_node::SINGLE_ACK_VOTERS_MAX;
+
+/// The survey repeats twice a second, which would flood the source with checks.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+
+/// Starts the import of `bootstrap.import-from`, and returns what a self-forming node is waiting for.
+pub(crate) async fn start_from_file(cx: &Arc<Context>, path: &Path) -> String {
+    let login = match tokio::fs::read(path).await {
+        Ok(file) => SourceLogin::parse(&file).map_err(|error| error.to_string()),
+        Err(error) => Err(error.to_string()),
+    };
+    let source = match login {
+        Ok(source) => source,
+        Err(error) => return format!("bootstrap.import-from, {}, is not usable: {error}", path.display()),
+    };
+    let request = ImportRequest::Start { source, nodes: Vec::new(), throttle_mib_s: 0 };
+    match Box::pin(answer(Arc::clone(cx), request, String::new())).await {
+        Reply::Ok(_) => "the import has begun".to_owned(),
+        Reply::Refused(refusal) => {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            format!("the import of bootstrap.import-from cannot begin: {refusal}")
+        }
+    }
+}
+
+pub(super) async fn start(
+    cx: &Arc<Context>,
+    slot: &mut Option<Import>,
+    login: SourceLogin,
+    named: Vec<NodeId>,
+    throttle_mib_s: u32,
+) -> Result<String, Refusal> {
+    let has_cluster = ask_node(cx, None).await?.cluster.is_some();
+    let repeated = slot.as_ref().filter(|it| !has_cluster && it.source.address == login.address());
+    let plan = match repeated.map(|import| import.record.plan.clone()) {
+        Some(plan) => {
+            require_same_nodes(cx, &plan, named)?;
+            // A changed password must not replace one that works.
+            let source = settle_tls(login).await;
+            Source::new(&source).state().await?;
+            ImportPlan { source, throttle_mib_s, ..plan }
+        }
+        None => {
+            let checked = check::all(cx, login, named).await?;
+            require_none(&checked.check.obstacles)?;
+            plan_of(cx, checked, throttle_mib_s)
+        }
+    };
+    join(cx, slot, plan.clone(), true).await?;
+    let request = ImportRequest::Join { plan: Box::new(plan.clone()), may_begin: true };
+    for (_, answer) in ask_others(cx, &plan.nodes, request, CHECK_TIMEOUT).await {
+        answer?;
+    }
+    Ok(format!("{} node(s) import from {}", plan.nodes.len(), plan.source.address()))
+}
+
+fn require_same_nodes(cx: &Context, plan: &ImportPlan, named: Vec<NodeId>) -> Result<(), Refusal> {
+    if named.is_empty()
+        || check::all_nodes(cx, named) == plan.nodes.iter().chain(&plan.witnesses).cloned().collect()
+    {
+        return Ok(());
+    }
+    Err(Refusal::new(
+        "this source is being imported into other nodes",
+        "add nodes after the cutover, or give the import up first: xenoncli import abort",
+    ))
+}
+
+fn plan_of(cx: &Context, Checked { check, login, nodes }: Checked, throttle_mib_s: u32) -> ImportPlan {
+    let (witnesses, mut nodes): (Vec<_>, Vec<_>) =
+        nodes.into_iter().partition(|node| node.facts.wish.witness);
+    nodes.sort_by_key(|node| node.status.id != cx.me);
+    let waits_for_many =
+        |version: &str| Dialect::parse(version).is_some_and(|it| it.has_semi_sync_wait_count());
+    let is_unlimited = nodes.iter().all(|node| waits_for_many(&node.status.mysql.version));
+    // G1, L4: the leader gives the others their standing.
+    let voters = nodes
+        .iter()
+        .filter(|node| !node.facts.wish.idle && node.status.site == cx.config.server.site)
+        .take(if is_unlimited { usize::MAX } else { SINGLE_ACK_VOTERS_MAX });
+    ImportPlan {
+        id: Uuid::from_bytes(uuid::Builder::from_random_bytes(rand::random()).into_uuid().into_bytes()),
+        source: login,
+        founder: cx.me.clone(),
+        voters: voters.map(|node| node.status.id.clone()).collect(),
+        nodes: nodes.into_iter().map(|node| node.status.id).collect(),
+        witnesses: witnesses.into_iter().map(|node| node.status.id).collect(),
+        throttle_mib_s,
+        row_bytes: check.row_bytes,
+        is_controllable: check.is_controllable,
+        has_way_back: check.has_way_back,
+        tasks: None,
+    }
+}
+
+/// Stores a plan. Any member may become the leader, so later members get it too.
+pub(super) async fn join(
+    cx: &Context,
+    slot: &mut Option<Import>,
+    plan: ImportPlan,
+    may_begin: bool,
+) -> Result<String, Refusal> {
+    let view = ask_node(cx, None).await?;
+    match slot {
+        Some(import) if import.record.plan.id == plan.id => {
+            if import.record.plan.source != plan.source {
+                import.source = Source::new(&plan.source);
+                import.follower.reconnect();
+            }
+            import.update(cx, |record| record.plan = plan).await?;
+        }
+        None if view.cluster == Some(plan.id) && view.stage.is_some() => {
+            let record = Record::new(plan, Default::default(), true);
+            record.save(cx.meta_dir()).await?;
+            *slot = Some(Import { stage: view.stage, ..Import::new(record) });
+        }
+        None if view.cluster.is_none() && may_begin => *slot = Some(begin(cx, plan).await?),
+        _ => return Err(no_import(cx)),
+    }
+    Ok("the plan is stored".to_owned())
+}
+
+async fn begin(cx: &Context, plan: ImportPlan) -> Result<Import, Refusal> {
+    let (check, own) = check::this_node(cx, &plan.source).await?;
+    require_none(&check.obstacles)?;
+    let kept_accounts = own.accounts.into_iter().map(|account| (account.user, account.host)).collect();
+    let import = Import::new(Record::new(plan, kept_accounts, !own.databases.is_empty()));
+    // M1: from here on the node refuses other clusters.
+    cx.importer.publish(Some(&import));
+    if ask_node(cx, None).await?.cluster.is_some() {
+        return Err(no_import(cx));
+    }
+    import.record.save(cx.meta_dir()).await?;
+    cx.events.push(EventKind::Job, format!("import: this node imports from {}", import.source));
+    Ok(import)
+}
+
+impl Import {
+    /// Sends the plan to nodes that take part already.
+    pub(super) async fn share_plan(&self, cx: &Context, nodes: &[NodeId]) -> Result<(), Refusal> {
+        let request = ImportRequest::Join { plan: Box::new(self.record.plan.clone()), may_begin: false };
+        ask_others(cx, nodes, request, TIMEOUT).await.into_iter().try_for_each(|(_, answer)| answer.map(drop))
+    }
+}

@@ -1,0 +1,164 @@
+//! Copies accounts as statements, because the grant tables of two release series differ.
+
+use std::collections::BTreeSet;
+
+use xenon_mysql::OWN_ACCOUNTS;
+use xenon_mysql::literal::{identifier, quoted};
+use xenon_plan::SqlError;
+
+use super::connection::{Connection, bytes, strings};
+use super::definition::find;
+
+/// The server keeps the grants on a table, column or routine that was dropped, but does not accept new ones.
+const NO_SUCH_OBJECT: [u16; 3] = [1146, 1054, 1305];
+/// The agent's account may not pass `PROXY` on.
+const NO_PROXY_GRANT: u16 = 1698;
+/// The privileges that replace `SET_USER_ID` from MySQL 8.2 on.
+const DEFINER_PRIVILEGES: [&str; 2] = ["SET_ANY_DEFINER", "ALLOW_NONEXISTENT_DEFINER"];
+
+/// An account's user and host.
+pub type AccountName = (String, String);
+
+/// An account or a role of the source.
+#[derive(Debug)]
+pub(super) struct Account {
+    name: AccountName,
+    create: Option<Vec<u8>>,
+    grants: Vec<Vec<u8>>,
+}
+
+/// Lists the accounts and roles, without the server's own.
+pub(super) async fn names(connection: &mut Connection) -> Result<Vec<AccountName>, SqlError> {
+    Ok(connection.rows(OWN_ACCOUNTS).await?.iter().map(|row| strings::<2>(row).into()).collect())
+}
+
+fn is_mariadb_role(connection: &Connection, (_, host): &AccountName) -> bool {
+    connection.dialect.is_mariadb() && host.is_empty()
+}
+
+/// Every MariaDB has this role.
+fn is_public(connection: &Connection, name: &AccountName) -> bool {
+    is_mariadb_role(connection, name) && name.0 == "PUBLIC"
+}
+
+fn in_sql(connection: &Connection, name: &AccountName) -> String {
+    if is_public(connection, name) {
+        name.0.clone()
+    } else if is_mariadb_role(connection, name) {
+        identifier(&name.0)
+    } else {
+        format!("{}@{}", quoted(&name.0), quoted(&name.1))
+    }
+}
+
+pub(super) async fn read(connection: &mut Connection) -> Result<Vec<Account>, SqlError> {
+    if connection.dialect.prints_hashes_as_hex() {
+        connection.run("SET print_identified_with_as_hex = ON").await?;
+    }
+    let mut accounts = Vec::new();
+    for name in names(connection).await? {
+        let account = in_sql(connection, &name);
+        let create = if is_public(connection, &name) {
+            None
+        } else if is_mariadb_role(connection, &name) {
+            Some(format!("CREATE ROLE {account}").into())
+        } else {
+            bytes(&connection.row(format!("SHOW CREATE USER {account}")).await?, 0).map(<[u8]>::to_vec)
+        };
+        let rows = connection.rows(format!("SHOW GRANTS FOR {account}")).await?;
+        let grants = rows.iter().filter_map(|row| bytes(row, 0)).map(<[u8]>::to_vec).collect();
+        accounts.push(Account { name, create, grants });
+    }
+    // A default role must exist before its users.
+    accounts.sort_by_key(|it| it.create.as_ref().is_some_and(|sql| find(sql, b" DEFAULT ROLE ").is_some()));
+    Ok(accounts)
+}
+
+/// Drops the accounts that an earlier attempt has created.
+pub(super) async fn drop_others(
+    target: &mut Connection,
+    kept: &BTreeSet<AccountName>,
+) -> Result<(), SqlError> {
+    for name in names(target).await? {
+        if kept.contains(&name) || is_public(target, &name) {
+            continue;
+        }
+        let kind = if is_mariadb_role(target, &name) { "ROLE" } else { "USER" };
+        target.run(format!("DROP {kind} {}", in_sql(target, &name))).await?;
+    }
+    Ok(())
+}
+
+impl Account {
+    pub(super) fn is_in(&self, kept: &BTreeSet<AccountName>) -> bool {
+        kept.contains(&self.name)
+    }
+
+    pub(super) async fn create(&self, target: &mut Connection) -> Result<(), SqlError> {
+        target.what = format!("creating the account {}", in_sql(target, &self.name));
+        match &self.create {
+            Some(sql) => target.run(sql).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Grants the privileges once their objects exist, and returns a note on those that were left out.
+    pub(super) async fn grant(&self, target: &mut Connection) -> Result<Option<String>, SqlError> {
+        let account = in_sql(target, &self.name);
+        target.what = format!("granting the privileges of {account}");
+        let mut left_out = Vec::new();
+        for grant in &self.grants {
+            let mut grant = grant.clone();
+            if target.dialect.has_dynamic_privileges() && find(&grant, b" ON *.* TO ").is_some() {
+                let rows = target.rows("SHOW PRIVILEGES").await?;
+                let known = rows.iter().map(|row| strings::<1>(row).concat().to_uppercase()).collect();
+                grant = with_known_privileges(&String::from_utf8_lossy(&grant), &known, &mut left_out).into();
+            }
+            match target.run(&grant).await {
+                Err(error) if NO_SUCH_OBJECT.iter().any(|code| error.is_code(*code)) => {
+                    left_out.push("a grant on a missing object".to_owned());
+                }
+                Err(error) if error.is_code(NO_PROXY_GRANT) => left_out.push("PROXY".to_owned()),
+                result => result?,
+            }
+        }
+        Ok((!left_out.is_empty()).then(|| format!("{account} was copied without: {}", left_out.join(", "))))
+    }
+}
+
+/// Rewrites a global grant for a server that knows other privileges.
+fn with_known_privileges(grant: &str, known: &BTreeSet<String>, left_out: &mut Vec<String>) -> String {
+    let Some((list, rest)) = grant.strip_prefix("GRANT ").and_then(|it| it.split_once(" ON *.* TO ")) else {
+        return grant.to_owned();
+    };
+    let mut privileges = Vec::new();
+    for name in list.split(',').map(str::trim) {
+        if known.contains(name) || name == "ALL PRIVILEGES" {
+            privileges.push(name);
+        } else if name == "SET_USER_ID" {
+            privileges.extend(DEFINER_PRIVILEGES);
+        } else {
+            left_out.push(name.to_owned());
+        }
+    }
+    if privileges.is_empty() {
+        privileges.push("USAGE");
+    }
+    format!("GRANT {} ON *.* TO {rest}", privileges.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_global_grant_keeps_the_privileges_that_the_target_has() {
+        let known = ["SELECT".to_owned()].into();
+        let mut left_out = Vec::new();
+        assert_eq!(
+            with_known_privileges("GRANT SELECT, SET_USER_ID,AWS_X ON *.* TO `a`@`%`", &known, &mut left_out),
+            "GRANT SELECT, SET_ANY_DEFINER, ALLOW_NONEXISTENT_DEFINER ON *.* TO `a`@`%`"
+        );
+        assert_eq!(left_out, ["AWS_X"]);
+    }
+}

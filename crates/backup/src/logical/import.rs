@@ -1,0 +1,217 @@
+//! Copies an outside server's databases and accounts into a running server, and compares the two later (M1).
+//!
+//! The copy is the ordinary logical export without the system schemas, so it also crosses release series. Nothing is
+//! written to the target's binary log, and the position is set last. A target with GTIDs therefore has a whole copy.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use xenon_gtid::GtidSet;
+use xenon_mysql::MysqlClient;
+use xenon_mysql::literal::{identifier, quoted};
+
+use super::accounts::{self, AccountName};
+use super::catalog::{self, Access, Scope, Table};
+use super::connection::{Connection, Server, strings};
+use super::definition::Definition;
+use super::export::{Output, send_snapshot};
+use super::load::{load, stale_view_note};
+use super::rows::{RowFormat, TableCheck};
+use super::snapshot::DonorSnapshot;
+use super::worker::Worker;
+use crate::CopyError;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const TRUST: &str = "GLOBAL log_bin_trust_function_creators";
+
+/// The options of an import's copy.
+#[derive(Debug)]
+pub struct ImportCopy {
+    /// The target's own accounts, which are neither replaced nor dropped.
+    pub kept_accounts: BTreeSet<AccountName>,
+    /// The limit in MiB a second; 0 means none.
+    pub throttle_mib_s: u32,
+    /// Receives the number of loaded bytes.
+    pub progress: watch::Sender<u64>,
+}
+
+/// Replaces all databases of `target` with those of `source`, verifies the rows, and sets the position. Returns notes
+/// for the operator. Clients cannot write to the target meanwhile.
+pub async fn import_data(
+    source: &MysqlClient,
+    target: &MysqlClient,
+    options: ImportCopy,
+) -> Result<Vec<String>, CopyError> {
+    target.control(TIMEOUT).await?.allow_own_writes(TIMEOUT).await?;
+    let from = Server::of(source).await?;
+    let to = Server::of(target).await?;
+    let has_gtid_sets = to.dialect.has_gtid_sets();
+    let (position, notes) = Worker::spawn(move || copy(from, to, options))?.join().await?;
+    if !has_gtid_sets {
+        target.control(TIMEOUT).await?.continue_log(&position, TIMEOUT).await?;
+    } else if !position.is_empty() {
+        let sql = format!("SET GLOBAL gtid_purged = {}", quoted(&position.to_string()));
+        target.query_once("setting the position of the copy", |_| sql, TIMEOUT).await?;
+    }
+    Ok(notes)
+}
+
+/// Removes an incomplete copy.
+pub async fn remove_import(
+    target: &MysqlClient,
+    kept_accounts: BTreeSet<AccountName>,
+) -> Result<(), CopyError> {
+    target.control(TIMEOUT).await?.allow_own_writes(TIMEOUT).await?;
+    let to = Server::of(target).await?;
+    let remove = move || async move { clear(&mut unlogged(&to).await?, &kept_accounts).await };
+    Worker::spawn(remove)?.join().await
+}
+
+async fn unlogged(target: &Server) -> Result<Connection, CopyError> {
+    let mut connection = target.connect().await?;
+    connection.run("SET sql_log_bin = 0, foreign_key_checks = 0, lock_wait_timeout = 300").await?;
+    Ok(connection)
+}
+
+async fn copy(
+    source: Server,
+    target: Server,
+    options: ImportCopy,
+) -> Result<(GtidSet, Vec<String>), CopyError> {
+    let mut connection = unlogged(&target).await?;
+    clear(&mut connection, &options.kept_accounts).await?;
+    // An older server omits a collation that is its own default.
+    if source.dialect.is_mysql57() && !target.dialect.is_mysql57() {
+        connection.run("SET default_collation_for_utf8mb4 = utf8mb4_general_ci").await?;
+    }
+    connection.run("SET @xenon = 0 /*M!110202 , character_set_collations = '' */").await?;
+    // The source may have accepted functions that are not declared deterministic.
+    let [trust] = strings(&connection.row("SELECT @@global.log_bin_trust_function_creators").await?);
+    connection.run(format!("SET {TRUST} = 1")).await?;
+    let copied = transfer(&source, &mut connection, &options).await;
+    target.connect().await?.run(format!("SET {TRUST} = {trust}")).await?;
+    copied
+}
+
+async fn transfer(
+    source: &Server,
+    target: &mut Connection,
+    options: &ImportCopy,
+) -> Result<(GtidSet, Vec<String>), CopyError> {
+    let mut snapshot = DonorSnapshot::open(source, Scope::Application).await?;
+    let position = snapshot.position.clone();
+    let mut accounts = std::mem::take(&mut snapshot.objects.accounts);
+    accounts.retain(|account| !account.is_in(&options.kept_accounts));
+    for account in &accounts {
+        account.create(target).await?;
+    }
+    let (mut output, chunks) = Output::open();
+    let export = async {
+        send_snapshot(snapshot, &mut output, options.throttle_mib_s).await?;
+        output.finish().await
+    };
+    let on_chunk = |bytes: usize| options.progress.send_modify(|done| *done += bytes as u64);
+    let ((), stale_views) = tokio::try_join!(Box::pin(export), Box::pin(load(target, chunks, on_chunk)))?;
+    let mut notes: Vec<String> = stale_views.iter().map(|view| stale_view_note(view)).collect();
+    for account in &accounts {
+        notes.extend(account.grant(target).await?);
+    }
+    Ok((position, notes))
+}
+
+/// Drops what an earlier attempt has left.
+async fn clear(target: &mut Connection, kept_accounts: &BTreeSet<AccountName>) -> Result<(), CopyError> {
+    "removing an incomplete copy".clone_into(&mut target.what);
+    for row in target.rows("SELECT SCHEMA_NAME FROM information_schema.SCHEMATA").await? {
+        let [name] = strings(&row);
+        if !Scope::Application.has_schema(&name) {
+            continue;
+        }
+        let schema = identifier(&name);
+        if target.dialect.has_read_only_schemas() {
+            target.run(format!("ALTER DATABASE {schema} READ ONLY = 0")).await?;
+        }
+        target.run(format!("DROP DATABASE {schema}")).await?;
+    }
+    for [name, ..] in super::objects::tablespaces(target).await? {
+        target.run(format!("DROP TABLESPACE {}", identifier(&name))).await?;
+    }
+    Ok(accounts::drop_others(target, kept_accounts).await?)
+}
+
+/// The checksums of an outside server's tables at one position.
+#[derive(Debug)]
+pub struct Checksums {
+    /// The position.
+    pub position: GtidSet,
+    tables: Vec<(String, TableCheck)>,
+}
+
+impl Checksums {
+    /// Reads all tables in one snapshot.
+    pub async fn of(source: &MysqlClient) -> Result<Checksums, CopyError> {
+        let server = Server::of(source).await?;
+        Worker::spawn(move || Self::read(server))?.join().await
+    }
+
+    async fn read(server: Server) -> Result<Checksums, CopyError> {
+        let DonorSnapshot { position, mut locked, mut transaction, .. } =
+            DonorSnapshot::open(&server, Scope::Application).await?;
+        let mut tables = Vec::new();
+        for table in &locked.tables {
+            tables.push(checksum(&mut locked.connection, table).await?);
+        }
+        locked.connection.run("UNLOCK TABLES").await?;
+        let read = async {
+            for (index, table) in transaction.tables.iter().enumerate() {
+                tables.push(checksum(&mut transaction.connection, table).await?);
+                transaction.connection.run(format!("ROLLBACK TO SAVEPOINT t{index}")).await?;
+            }
+            Ok::<(), CopyError>(())
+        };
+        tokio::select! {
+            result = read => result?,
+            result = super::export::watch_clients(locked.connection) => result?,
+        }
+        Ok(Checksums { position, tables })
+    }
+
+    /// Returns the number of tables.
+    pub fn tables(&self) -> usize {
+        self.tables.len()
+    }
+
+    /// Describes each table that differs on a server which stands still at the same position.
+    pub async fn compare(self, target: &MysqlClient) -> Result<Vec<String>, CopyError> {
+        let server = Server::of(target).await?;
+        Worker::spawn(move || self.differences(server))?.join().await
+    }
+
+    async fn differences(self, server: Server) -> Result<Vec<String>, CopyError> {
+        let mut connection = unlogged(&server).await?;
+        let found = catalog::in_scope(&mut connection, Scope::Application).await?;
+        let mut others: BTreeSet<String> = found.into_iter().map(|table| table.name).collect();
+        let mut differences = Vec::new();
+        for (name, check) in &self.tables {
+            connection.what = format!("comparing {name}");
+            if !others.remove(name) {
+                differences.push(format!("{name}: the table is missing"));
+            } else if let Some(difference) = check.difference(&mut connection).await? {
+                differences.push(format!("{name}: {difference}"));
+            }
+        }
+        differences.extend(others.iter().map(|name| format!("{name}: the source has no such table")));
+        Ok(differences)
+    }
+}
+
+async fn checksum(connection: &mut Connection, table: &Table) -> Result<(String, TableCheck), CopyError> {
+    connection.what = format!("reading {} for a comparison", table.name);
+    let definition = Definition::read(connection, &table.name).await?;
+    let rows =
+        if table.access == Access::NoRows { format!("{} LIMIT 0", table.name) } else { table.name.clone() };
+    let format = RowFormat::of(&rows, &definition, connection.dialect);
+    let checksum = format.checksum(connection).await?;
+    Ok((table.name.clone(), TableCheck { format, checksum }))
+}

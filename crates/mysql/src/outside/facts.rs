@@ -1,0 +1,114 @@
+//! Collects the facts by which an import is judged.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use mysql_async::Row;
+use xenon_dialect::Dialect;
+use xenon_gtid::GtidSet;
+use xenon_plan::SqlError;
+use xenon_plan::import::{ImportAccount, ImportFacts};
+
+use super::{channel_of, decode_set, executed_sql};
+use crate::MysqlClient;
+use crate::databases::SYSTEM;
+use crate::link::{named, text};
+use crate::observe::{UNLOGGED, describe_filters};
+
+const WHAT: &str = "checking a server for an import";
+const DATABASES_MAX: usize = 20;
+
+/// Selects the user, host and plugin of the accounts and roles that the server has not created itself.
+pub const OWN_ACCOUNTS: &str = "SELECT User, Host, plugin FROM mysql.user \
+     WHERE User NOT IN ('mysql.sys', 'mysql.session', 'mysql.infoschema', 'mariadb.sys') ORDER BY 1, 2";
+const PLUGINS: &str = "SELECT PLUGIN_NAME FROM information_schema.PLUGINS \
+     WHERE PLUGIN_TYPE = 'AUTHENTICATION' AND PLUGIN_STATUS = 'ACTIVE'";
+
+fn statements(dialect: &Dialect) -> String {
+    let keywords = dialect.keywords();
+    let (purged, channels) = if dialect.is_mariadb() {
+        ("SELECT ''", "SHOW ALL SLAVES STATUS".to_owned())
+    } else {
+        ("SELECT @@global.gtid_purged", format!("SHOW {} STATUS", keywords.replica))
+    };
+    let definers =
+        [("ROUTINES", "ROUTINE"), ("TRIGGERS", "TRIGGER"), ("EVENTS", "EVENT"), ("VIEWS", "TABLE")].map(
+            |(table, kind)| {
+                format!(
+                    "SELECT DEFINER FROM information_schema.{table} WHERE {kind}_SCHEMA NOT IN ({SYSTEM})"
+                )
+            },
+        );
+    format!(
+        "{}; {purged}; {}; {channels}; SHOW GLOBAL STATUS LIKE 'wsrep_cluster_size'; {OWN_ACCOUNTS}; {PLUGINS}; {}; \
+         SELECT SUM(DATA_LENGTH), SUM(INDEX_LENGTH) FROM information_schema.TABLES WHERE TABLE_SCHEMA NOT IN ({SYSTEM})",
+        executed_sql(dialect),
+        keywords.binlog_status,
+        definers.join(" UNION "),
+    )
+}
+
+fn global_privileges(grants: &[String]) -> BTreeSet<String> {
+    let global = grants.iter().filter_map(|grant| grant.strip_prefix("GRANT ")?.split_once(" ON *.* TO "));
+    global.flat_map(|(list, _)| list.split(',')).map(|name| name.trim().to_owned()).collect()
+}
+
+fn account_of(row: &Row) -> ImportAccount {
+    let [user, host, plugin] = [0, 1, 2].map(|column| text(row, column).unwrap_or_default());
+    ImportAccount { user, host, plugin }
+}
+
+/// A channel counts unless both of its threads are stopped.
+fn is_started(row: &&Row) -> bool {
+    let threads = [["Replica_IO_Running", "Slave_IO_Running"], ["Replica_SQL_Running", "Slave_SQL_Running"]];
+    threads.iter().any(|names| named(row, names).is_some_and(|state| state != "No"))
+}
+
+impl MysqlClient {
+    /// Describes this server as the source or the target of an import. If the account lacks privileges, only those and
+    /// the variables are filled in.
+    pub async fn import_facts(&self, deadline: Duration) -> Result<ImportFacts, SqlError> {
+        let settings = self.settings(deadline).await?;
+        let mut facts = ImportFacts {
+            dialect: settings.dialect(),
+            executed: GtidSet::new(),
+            purged: GtidSet::new(),
+            privileges: global_privileges(&settings.grants),
+            filters: String::new(),
+            replicates_from: None,
+            galera_nodes: 0,
+            accounts: Vec::new(),
+            plugins: BTreeSet::new(),
+            missing_definers: Vec::new(),
+            unbound: settings.unbound,
+            databases: Vec::new(),
+            row_bytes: 0,
+            index_bytes: 0,
+            variables: settings.variables,
+        };
+        if !facts.missing_privileges().is_empty() {
+            return Ok(facts);
+        }
+        let sets = self.query_once(WHAT, statements, deadline).await?;
+        let rows = |index: usize| sets.get(index).into_iter().flatten();
+        let number = |index: usize, column: usize| -> u64 {
+            rows(index).next().and_then(|row| text(row, column)?.parse().ok()).unwrap_or(0)
+        };
+        facts.executed = decode_set(rows(0).next())?;
+        facts.purged = decode_set(rows(1).next())?;
+        if let Some(row) = rows(2).next() {
+            facts.filters = describe_filters(|name| named(row, &[name]), &UNLOGGED);
+        }
+        facts.replicates_from = rows(3).find(is_started).map(|row| channel_of(row).from.to_string());
+        facts.galera_nodes = u32::try_from(number(4, 1)).unwrap_or(u32::MAX);
+        facts.accounts = rows(5).map(account_of).collect();
+        facts.plugins = rows(6).filter_map(|row| text(row, 0)).collect();
+        let exists =
+            |definer: &String| facts.accounts.iter().any(|it| format!("{}@{}", it.user, it.host) == *definer);
+        facts.missing_definers = rows(7).filter_map(|row| text(row, 0)).filter(|it| !exists(it)).collect();
+        facts.row_bytes = number(8, 0);
+        facts.index_bytes = number(8, 1);
+        facts.databases = self.databases(DATABASES_MAX, deadline).await?.names;
+        Ok(facts)
+    }
+}

@@ -1,0 +1,494 @@
+//! Decides whether a source can be imported into one node, before anything changes.
+
+use crate::brief;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use xenon_dialect::{Dialect, Series};
+use xenon_gtid::mariadb::server_of;
+use xenon_gtid::{GtidSet, Uuid};
+
+/// The source must keep its binary logs at least until a copy has ended.
+const RETENTION_MIN_S: u64 = 3_600;
+const RETENTION_ADVISED_S: u64 = 86_400;
+const LISTED_MAX: usize = 10;
+
+/// Without some of these, the server hides objects instead of reporting an error.
+const TO_COPY: [&str; 8] =
+    ["SELECT", "RELOAD", "PROCESS", "LOCK TABLES", "SHOW VIEW", "EVENT", "TRIGGER", "REPLICATION SLAVE"];
+/// Settings that change what an application sees, or whether a statement replicates.
+const COMPARED: [&str; 6] = [
+    "sql_mode",
+    "time_zone",
+    "character_set_server",
+    "collation_server",
+    "max_allowed_packet",
+    "log_bin_trust_function_creators",
+];
+
+/// What a source or a node's server says about itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImportFacts {
+    /// The family and version.
+    pub dialect: Dialect,
+    /// The global variables, with names in lower case.
+    pub variables: BTreeMap<String, String>,
+    /// The executed GTIDs.
+    pub executed: GtidSet,
+    /// The GTIDs whose binary logs are gone. MariaDB does not report them.
+    pub purged: GtidSet,
+    /// The global privileges of the account that has asked.
+    pub privileges: BTreeSet<String>,
+    /// The filters of the binary log; empty without any.
+    pub filters: String,
+    /// The server from which it replicates, if a channel runs.
+    pub replicates_from: Option<String>,
+    /// The number of nodes in its Galera cluster; 0 without Galera.
+    pub galera_nodes: u32,
+    /// The accounts and roles, without the server's own.
+    pub accounts: Vec<ImportAccount>,
+    /// The active authentication plugins.
+    pub plugins: BTreeSet<String>,
+    /// The definers of views and stored programs that are no account.
+    pub missing_definers: Vec<String>,
+    /// MariaDB: the accounts that can write in spite of `read_only`.
+    pub unbound: Vec<String>,
+    /// The databases that have content, or the first of them.
+    pub databases: Vec<String>,
+    /// The estimated size of the rows, in bytes.
+    pub row_bytes: u64,
+    /// The estimated size of the secondary indexes, in bytes.
+    pub index_bytes: u64,
+}
+
+/// An account or a role.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImportAccount {
+    /// The user name.
+    pub user: String,
+    /// The host pattern. It is empty for a MariaDB role.
+    pub host: String,
+    /// The authentication plugin.
+    pub plugin: String,
+}
+
+/// A reason for refusing an import.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Obstacle {
+    /// The problem.
+    pub what: String,
+    /// The way to remove it.
+    pub remedy: String,
+}
+
+/// The verdict on a source and one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Assessment {
+    /// The reasons for a refusal.
+    pub obstacles: Vec<Obstacle>,
+    /// What the operator should know.
+    pub notes: Vec<String>,
+    /// M2: the account can close and open the source.
+    pub is_controllable: bool,
+    /// M5: the source can follow the cluster.
+    pub has_way_back: bool,
+}
+
+impl ImportFacts {
+    /// Returns a variable's value, or an empty text if the server lacks it.
+    pub fn variable(&self, name: &str) -> &str {
+        self.variables.get(name).map_or("", String::as_str)
+    }
+
+    fn series(&self) -> Series {
+        let (major, minor) = self.dialect.version.series();
+        Series { mariadb: self.dialect.is_mariadb(), major, minor }
+    }
+
+    fn lacks<'a>(&self, wanted: &[&'a str]) -> Vec<&'a str> {
+        if self.privileges.contains("ALL PRIVILEGES") {
+            return Vec::new();
+        }
+        wanted.iter().copied().filter(|name| !self.privileges.contains(*name)).collect()
+    }
+
+    /// Returns the privileges that the import needs and the account lacks.
+    pub fn missing_privileges(&self) -> Vec<&'static str> {
+        let mut wanted = TO_COPY.to_vec();
+        if self.dialect.is_mariadb() {
+            wanted.extend(["BINLOG MONITOR", "SLAVE MONITOR"]);
+        } else {
+            wanted.push("REPLICATION CLIENT");
+        }
+        if self.dialect.has_dynamic_privileges() {
+            wanted.push("XA_RECOVER_ADMIN");
+        }
+        self.lacks(&wanted)
+    }
+
+    /// Returns the privileges that closing the server and changing its source would still need.
+    fn missing_for_control(&self) -> Vec<&'static str> {
+        if self.dialect.is_mariadb() {
+            return self.lacks(&["SUPER", "READ_ONLY ADMIN", "CONNECTION ADMIN", "REPLICATION SLAVE ADMIN"]);
+        }
+        let narrow = self.lacks(&["SYSTEM_VARIABLES_ADMIN", "CONNECTION_ADMIN", "REPLICATION_SLAVE_ADMIN"]);
+        if narrow.is_empty() { narrow } else { self.lacks(&["SUPER"]) }
+    }
+
+    /// Returns the age at which binary logs expire, or 0 if they never do.
+    fn retention_s(&self) -> u64 {
+        let seconds = self.variable("binlog_expire_logs_seconds").parse().unwrap_or(0);
+        let days: u64 = self.variable("expire_logs_days").parse().unwrap_or(0);
+        if seconds > 0 { seconds } else { days * 86_400 }
+    }
+
+    fn has_account(&self, account: &ImportAccount) -> bool {
+        self.accounts.iter().any(|own| own.user == account.user && own.host == account.host)
+    }
+}
+
+/// Judges the import of `source` into the server of one node. `agent_user` is that node's `mysql.admin`.
+pub fn assess(source: &ImportFacts, node: &ImportFacts, agent_user: &str) -> Assessment {
+    let mut found = Assessment::default();
+    found.check_versions(source, node);
+    found.check_privileges(source);
+    // Without these, the other facts are incomplete or cannot be compared.
+    if !found.obstacles.is_empty() {
+        return found;
+    }
+    found.check_binary_log(source);
+    found.check_identity(source, node);
+    found.check_accounts(source, node, agent_user);
+    found.check_data(source, node);
+    found.check_control(source, node);
+    found.compare_settings(source, node);
+    found
+}
+
+impl Assessment {
+    /// Adds an obstacle.
+    pub fn refuse(&mut self, what: impl Into<String>, remedy: impl Into<String>) {
+        self.obstacles.push(Obstacle { what: what.into(), remedy: remedy.into() });
+    }
+
+    fn check_versions(&mut self, source: &ImportFacts, node: &ImportFacts) {
+        let (old, new) = (source.series(), node.series());
+        let what = format!("the source runs {old}, and the node {new}");
+        if old.mariadb != new.mariadb {
+            self.refuse(what, "MySQL and MariaDB cannot follow each other; load a dump instead");
+        } else if new.is_too_old_for(old) {
+            self.refuse(what, format!("install {old} or the next series on the nodes"));
+        } else if let Some(between) = old.skipped_before(new) {
+            self.refuse(
+                what,
+                format!("replication cannot skip a series; import into {between}, and upgrade"),
+            );
+        }
+    }
+
+    fn check_privileges(&mut self, source: &ImportFacts) {
+        let missing = source.missing_privileges().join(", ");
+        if !missing.is_empty() {
+            self.refuse(
+                format!("the source's account lacks {missing}"),
+                format!("on the source: GRANT {missing} ON *.* TO that account"),
+            );
+        }
+    }
+
+    fn check_binary_log(&mut self, source: &ImportFacts) {
+        if source.variable("log_bin") != "ON" {
+            return self
+                .refuse("the source has no binary log", "set log_bin in its option file, and restart it");
+        }
+        if source.dialect.has_gtid_sets() && source.variable("gtid_mode") != "ON" {
+            self.refuse(
+                format!("the source's gtid_mode is {}", source.variable("gtid_mode")),
+                "run these on the source and its replicas, each on all before the next, and add both settings to \
+                 their option files: SET GLOBAL enforce_gtid_consistency = ON; SET GLOBAL gtid_mode = OFF_PERMISSIVE; \
+                 SET GLOBAL gtid_mode = ON_PERMISSIVE; SET GLOBAL gtid_mode = ON;",
+            );
+        }
+        if source.variable("binlog_format") != "ROW" {
+            self.refuse(
+                format!("the source's binlog_format is {}", source.variable("binlog_format")),
+                "on the source: SET GLOBAL binlog_format = ROW, also in its option file, and let its clients reconnect",
+            );
+        }
+        if !source.filters.is_empty() {
+            self.refuse(
+                format!("the source's binary log leaves out databases ({})", source.filters),
+                "remove binlog-do-db and binlog-ignore-db from its option file, and restart it",
+            );
+        }
+        let logs_applied = ["log_slave_updates", "log_replica_updates"].map(|name| source.variable(name));
+        if source.galera_nodes > 0
+            && (source.variable("wsrep_gtid_mode") != "ON" || !logs_applied.contains(&"ON"))
+        {
+            self.refuse(
+                "the source is a Galera node that does not log all transactions with the same GTIDs as the others",
+                "set wsrep_gtid_mode = ON and log_slave_updates = ON on its nodes, and restart them one by one",
+            );
+        }
+        let retention_s = source.retention_s();
+        let expiry = format!("the source deletes binary logs after {retention_s} s");
+        if (1..RETENTION_MIN_S).contains(&retention_s) {
+            self.refuse(
+                expiry,
+                format!("on the source: SET GLOBAL binlog_expire_logs_seconds = {RETENTION_ADVISED_S}"),
+            );
+        } else if (1..RETENTION_ADVISED_S).contains(&retention_s) {
+            self.notes.push(format!("{expiry}, so the copy must end within that time"));
+        }
+        if let Some(upstream) = &source.replicates_from {
+            self.refuse(
+                format!("the source replicates from {upstream}, and would go on writing after the cutover"),
+                "name the server that takes the writes, or stop that replication",
+            );
+        }
+    }
+
+    fn check_identity(&mut self, source: &ImportFacts, node: &ImportFacts) {
+        let id = node.variable("server_id");
+        // A MariaDB replica skips the transactions that carry its own server_id.
+        let has_written = |uuid: Uuid| server_of(&uuid).is_some_and(|(_, writer)| writer.to_string() == id);
+        if source.variable("server_id") == id || source.executed.uuids().any(has_written) {
+            self.refuse(
+                format!("the node's server_id, {id}, is the source's or occurs in its history"),
+                "check that the login names the old server. Then give the node another server_id, and restart its mysqld",
+            );
+        } else if source.dialect.has_gtid_sets()
+            && source.variable("server_uuid") == node.variable("server_uuid")
+        {
+            self.refuse(
+                "the node has the source's server_uuid",
+                "delete auto.cnf in the node's data directory, and restart its mysqld",
+            );
+        }
+        let name = "lower_case_table_names";
+        if source.variable(name) != node.variable(name) {
+            self.refuse(
+                format!(
+                    "{name} is {} on the source, and {} on the node",
+                    source.variable(name),
+                    node.variable(name)
+                ),
+                "initialize the node's data directory again with the source's value",
+            );
+        }
+    }
+
+    fn check_accounts(&mut self, source: &ImportFacts, node: &ImportFacts, agent_user: &str) {
+        let (kept, copied): (Vec<_>, Vec<_>) = source.accounts.iter().partition(|it| node.has_account(it));
+        let lacks_plugin = |it: &&ImportAccount| !it.plugin.is_empty() && !node.plugins.contains(&it.plugin);
+        let locked_out: Vec<_> = copied.iter().copied().filter(lacks_plugin).collect();
+        if let Some(first) = locked_out.first() {
+            self.refuse(
+                format!("the node lacks the authentication plugin of {}", names(&locked_out)),
+                format!(
+                    "load {} on the nodes (MySQL 8.4: mysql_native_password = ON), or give these accounts another \
+                     plugin on the source with ALTER USER … IDENTIFIED WITH",
+                    first.plugin
+                ),
+            );
+        }
+        let rivals: Vec<_> = copied.iter().copied().filter(|it| it.user == agent_user).collect();
+        if !rivals.is_empty() {
+            self.refuse(
+                format!("the source's {} could be taken for the agent's account", names(&rivals)),
+                "give the agents an account with a name that the source does not use (mysql.admin)",
+            );
+        }
+        if !kept.is_empty() && node.databases.is_empty() {
+            self.notes.push(format!(
+                "these accounts exist on the nodes, and keep their passwords and privileges there: {}",
+                names(&kept)
+            ));
+        }
+        if !source.missing_definers.is_empty() {
+            self.notes.push(format!(
+                "views or stored programs have definers that do not exist, and will fail as on the source: {}",
+                listed(source.missing_definers.iter().cloned())
+            ));
+        }
+    }
+
+    fn check_data(&mut self, source: &ImportFacts, node: &ImportFacts) {
+        let reset = node.dialect.keywords().reset_binlog;
+        if node.databases.is_empty() {
+            if !node.executed.is_empty() {
+                self.refuse(
+                    format!("the node has no databases, but GTIDs: {}", brief(&node.executed)),
+                    format!("on its server: {reset}"),
+                );
+            }
+            return;
+        }
+        let is_part = !node.executed.is_empty() && source.executed.contains_set(&node.executed);
+        if is_part && node.executed.contains_set(&source.purged) {
+            return self.notes.push(
+                "a node that has data at a position of the source follows without a copy; compare it with: xenoncli \
+                 import verify"
+                    .to_owned(),
+            );
+        }
+        let cause = if is_part {
+            "the source has purged the transactions that follow"
+        } else {
+            "its GTIDs are not the source's"
+        };
+        self.refuse(
+            format!("the node has databases ({}), and {cause}", listed(node.databases.iter().cloned())),
+            format!(
+                "use an empty node. If this data is not needed, drop the databases there, and run {reset}"
+            ),
+        );
+    }
+
+    fn check_control(&mut self, source: &ImportFacts, node: &ImportFacts) {
+        let missing = source.missing_for_control().join(", ");
+        let by_hand = "you will set read_only at the cutover, and there is no way back";
+        let (old, new) = (source.series(), node.series());
+        if source.galera_nodes > 1 {
+            self.notes.push(format!("the source has {} Galera nodes: {by_hand}", source.galera_nodes));
+        } else if !missing.is_empty() {
+            self.notes.push(format!("the source's account lacks {missing}: {by_hand}"));
+        } else {
+            self.is_controllable = true;
+            self.has_way_back = !old.is_too_old_for(new) || old.is_way_back_from(new);
+            if !self.has_way_back {
+                self.notes.push(format!("{old} cannot replicate from {new}, so there is no way back"));
+            }
+        }
+        if !source.unbound.is_empty() {
+            self.notes.push(format!(
+                "these accounts can write to the source in spite of read_only; no application may use them: {}",
+                listed(source.unbound.iter().cloned())
+            ));
+        }
+    }
+
+    fn compare_settings(&mut self, source: &ImportFacts, node: &ImportFacts) {
+        for name in COMPARED.into_iter().filter(|name| source.variable(name) != node.variable(name)) {
+            self.notes.push(format!(
+                "{name} is '{}' on the source, and '{}' on a node",
+                source.variable(name),
+                node.variable(name)
+            ));
+        }
+    }
+}
+
+fn names(accounts: &[&ImportAccount]) -> String {
+    listed(accounts.iter().map(|account| format!("'{}'@'{}'", account.user, account.host)))
+}
+
+fn listed(names: impl Iterator<Item = String>) -> String {
+    let mut names: Vec<String> = names.collect();
+    let more = names.len().saturating_sub(LISTED_MAX);
+    names.truncate(LISTED_MAX);
+    if more > 0 {
+        names.push(format!("{more} more"));
+    }
+    names.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn server(version: &str, server_id: &str) -> ImportFacts {
+        let variables = [
+            ("log_bin", "ON"),
+            ("gtid_mode", "ON"),
+            ("binlog_format", "ROW"),
+            ("server_id", server_id),
+            ("server_uuid", server_id),
+        ];
+        ImportFacts {
+            dialect: Dialect::parse(version).expect("a version"),
+            variables: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            executed: GtidSet::new(),
+            purged: GtidSet::new(),
+            privileges: ["ALL PRIVILEGES".to_owned()].into(),
+            filters: String::new(),
+            replicates_from: None,
+            galera_nodes: 0,
+            accounts: Vec::new(),
+            plugins: ["caching_sha2_password".to_owned()].into(),
+            missing_definers: Vec::new(),
+            unbound: Vec::new(),
+            databases: Vec::new(),
+            row_bytes: 0,
+            index_bytes: 0,
+        }
+    }
+
+    fn set(numbers: &str) -> GtidSet {
+        format!("3e11fa47-71ca-11e1-9e33-c80aa9429562:{numbers}").parse().expect("a set")
+    }
+
+    fn account(user: &str, plugin: &str) -> Vec<ImportAccount> {
+        vec![ImportAccount { user: user.to_owned(), host: "%".to_owned(), plugin: plugin.to_owned() }]
+    }
+
+    fn assign(facts: &mut ImportFacts, name: &str, value: &str) {
+        facts.variables.insert(name.to_owned(), value.to_owned());
+    }
+
+    #[test]
+    fn the_series_decide_on_the_import_and_on_the_way_back() {
+        for (source, node, verdict) in [
+            ("8.0.33", "8.0.20", Some(true)),
+            ("8.0.33", "8.4.2", Some(true)),
+            ("5.7.20", "8.0.33", Some(false)),
+            ("10.11.9-MariaDB", "11.8.2-MariaDB", Some(true)),
+            ("5.7.20", "8.4.2", None),
+            ("8.4.2", "8.0.33", None),
+            ("10.11.9-MariaDB", "8.4.2", None),
+        ] {
+            let found = assess(&server(source, "9"), &server(node, "1"), "xenon");
+            assert_eq!(
+                found.obstacles.is_empty().then_some(found.has_way_back),
+                verdict,
+                "{source} into {node}"
+            );
+        }
+    }
+
+    #[test]
+    fn each_obstacle_is_named() {
+        type Change = fn(&mut ImportFacts, &mut ImportFacts);
+        let cases: [(Change, &str); 13] = [
+            (|source, _| assign(source, "log_bin", "OFF"), "no binary log"),
+            (|source, _| assign(source, "gtid_mode", "OFF"), "gtid_mode is OFF"),
+            (|source, _| assign(source, "binlog_format", "MIXED"), "binlog_format is MIXED"),
+            (|source, _| assign(source, "binlog_expire_logs_seconds", "60"), "after 60 s"),
+            (|source, _| assign(source, "server_id", "1"), "server_id, 1"),
+            (|source, _| assign(source, "lower_case_table_names", "1"), "lower_case_table_names"),
+            (|source, _| source.filters = "Binlog_Do_DB=a".to_owned(), "leaves out"),
+            (|source, _| source.replicates_from = Some("a:1".to_owned()), "replicates from a:1"),
+            (|source, _| source.privileges.clear(), "lacks SELECT"),
+            (|source, _| source.accounts = account("old", "mysql_native_password"), "plugin of 'old'@'%'"),
+            (|source, _| source.accounts = account("xenon", ""), "the agent's account"),
+            (|_, node| node.executed = set("1"), "no databases, but GTIDs"),
+            (|_, node| node.databases = vec!["shop".to_owned()], "has databases (shop)"),
+        ];
+        for (change, wanted) in cases {
+            let mut source = server("8.0.33", "9");
+            let mut node = server("8.4.2", "1");
+            change(&mut source, &mut node);
+            let found = assess(&source, &node, "xenon").obstacles;
+            assert!(matches!(&found[..], [only] if only.what.contains(wanted)), "{wanted}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn restored_data_must_be_continued_by_the_binary_logs() {
+        let source = ImportFacts { executed: set("1-9"), purged: set("1-4"), ..server("8.4.2", "9") };
+        for (restored, is_accepted) in [("1-5", true), ("1-3", false), ("1-10", false)] {
+            let databases = vec!["shop".to_owned()];
+            let node = ImportFacts { executed: set(restored), databases, ..server("8.4.2", "1") };
+            assert_eq!(assess(&source, &node, "xenon").obstacles.is_empty(), is_accepted, "{restored}");
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! New nodes beside a server without an agent, which serves the transfer workload.
+
+use crate::sites::{RECOVERS, ROUND_TRIP};
+use crate::workload::{Servers, Workload};
+use crate::{COMES_UP, HEALS, make_private, xenoncli};
+use anyhow::Result;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+use xenon_api::{ImportPhase, ImportStatus};
+use xenon_testkit::{Account, Installation, LocalCluster, Node, OUTSIDE_INDEX, SlowLink, Sql};
+
+/// An import's source and nodes, with a slow link between them.
+pub struct Import {
+    /// The new nodes.
+    pub cluster: LocalCluster,
+    /// The application, whose clients write to whichever server accepts that.
+    pub workload: Workload,
+    source: (Node, Account),
+    _link: SlowLink,
+}
+
+impl Import {
+    /// Starts the source with these additional options, its clients, and the agents of a cluster that is on hosts.
+    ///
+    /// # Errors
+    /// A server does not start.
+    pub async fn begin(cluster: LocalCluster, base: &Installation, lines: &[String]) -> Result<Self> {
+        let source = cluster.start_outside(base, lines)?;
+        let nodes = 0..cluster.nodes().len();
+        let link = cluster.slow_link(vec![nodes.clone().collect(), vec![OUTSIDE_INDEX]], ROUND_TRIP)?;
+        cluster.start_agents()?;
+        for node in nodes.clone() {
+            let answers = async || cluster.status(node).await.ok().filter(|status| status.mysql.alive);
+            cluster.wait_until(COMES_UP, "the node's server answers", answers).await?;
+        }
+        let workload = Workload::start(&Servers::of(&cluster, nodes).and(source.clone()), 48).await?;
+        let import = Self { cluster, workload, source, _link: link };
+        import.log_in_as(&import.source.1)?;
+        import.wait_for_writes().await?;
+        Ok(import)
+    }
+
+    fn login(&self) -> PathBuf {
+        self.cluster.dir().join("old.cnf")
+    }
+
+    /// Chooses the account with which the agents log in at the source.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn log_in_as(&self, Account { user, password }: &Account) -> Result<()> {
+        let Node { address, mysql_port, .. } = &self.source.0;
+        let text = format!("[client]\nhost={address}\nport={mysql_port}\nuser={user}\npassword={password}\n");
+        std::fs::write(self.login(), text)?;
+        make_private(&self.login())
+    }
+
+    /// Connects to the source as its administrator.
+    ///
+    /// # Errors
+    /// The source does not answer.
+    pub async fn source_admin(&self) -> Result<Sql> {
+        Sql::connect(&self.source.0, &self.source.1).await
+    }
+
+    /// Compares the source with the clients' journal, and leaves the clients stopped.
+    ///
+    /// # Errors
+    /// The data is wrong.
+    pub async fn check_source(&mut self) -> Result<String> {
+        let source = Servers::of(&self.cluster, []).and(self.source.clone());
+        self.workload.check(&source, HEALS).await
+    }
+
+    /// The source alone.
+    pub fn source(&self) -> Servers<'_> {
+        Servers::of(&self.cluster, []).and(self.source.clone())
+    }
+
+    /// Runs `xenoncli import STEP --from FILE NODES` with more words.
+    ///
+    /// # Errors
+    /// The command fails.
+    pub fn run_from_source(&self, step: &str, more: &[&str]) -> Result<String> {
+        let others: Vec<String> =
+            self.cluster.nodes().into_iter().skip(1).map(|node| node.endpoint).collect();
+        let (login, others) = (self.login().display().to_string(), others.join(","));
+        let mut words = vec!["import", step, "--from", &login];
+        words.extend(more);
+        words.extend((!others.is_empty()).then_some(others.as_str()));
+        xenoncli(&self.cluster, 0, &words)
+    }
+
+    /// Waits until a node's import satisfies a condition.
+    ///
+    /// # Errors
+    /// The wait times out.
+    pub async fn wait_for(
+        &self,
+        node: usize,
+        what: &str,
+        holds: impl Fn(&ImportStatus) -> bool,
+    ) -> Result<()> {
+        let observed = async || self.cluster.status(node).await.ok()?.import.filter(|import| holds(import));
+        self.cluster.wait_until(RECOVERS, &format!("node{} {what}", node + 1), observed).await.map(drop)
+    }
+
+    /// Waits until all nodes replicate from the source.
+    ///
+    /// # Errors
+    /// The wait times out.
+    pub async fn wait_until_following(&self) -> Result<()> {
+        let follows = |import: &ImportStatus| {
+            import.phase == ImportPhase::Following && import.problem.is_none() && import.lag_s == Some(0)
+        };
+        for node in 0..self.cluster.nodes().len() {
+            self.wait_for(node, "follows the source", follows).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until all clients commit.
+    ///
+    /// # Errors
+    /// The wait times out.
+    pub async fn wait_for_writes(&self) -> Result<()> {
+        self.workload.wait_for_progress(&self.cluster, HEALS).await
+    }
+
+    /// Cuts over, and returns the longest write pause.
+    ///
+    /// # Errors
+    /// The command fails.
+    pub async fn cut_over(&self) -> Result<Duration> {
+        let begun = SystemTime::now();
+        xenoncli(&self.cluster, 0, &["import", "cutover", "--yes"])?;
+        self.wait_for_writes().await?;
+        Ok(self.workload.longest_pause_since(begun))
+    }
+
+    /// Compares the nodes with the clients' journal, and lets the clients go on.
+    ///
+    /// # Errors
+    /// The data is wrong.
+    pub async fn check_nodes(&mut self) -> Result<String> {
+        let summary = self.workload.check(&self.cluster, RECOVERS).await?;
+        self.workload.resume();
+        Ok(summary)
+    }
+}

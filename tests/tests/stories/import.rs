@@ -1,0 +1,204 @@
+//! M1 to M6: a server without an agent is imported while it serves.
+
+use anyhow::{Context, Result, ensure};
+use std::time::SystemTime;
+use xenon_api::{Code, ImportPhase};
+use xenon_testkit::{Account, Flavor, Installation, Options, random_text};
+use xenon_tests::import::Import;
+use xenon_tests::sites::RECOVERS;
+use xenon_tests::workload::Job;
+use xenon_tests::{
+    HEALS, STATEMENT_TIMEOUT, create_on_hosts, options_of, options_of_release, spawn_xenoncli,
+    wait_for_success, xenoncli,
+};
+
+fn importing(
+    source: &Installation,
+    lines: &[String],
+    nodes: Options,
+    story: impl AsyncFnOnce(Import) -> Result<()> + Send,
+) -> Result<()> {
+    create_on_hosts(nodes, async |cluster| story(Import::begin(cluster, source, lines).await?).await)
+}
+
+fn crash(import: &Import, node: usize) -> Result<()> {
+    import.cluster.kill_node(node)?;
+    import.cluster.start_agent(node)
+}
+
+/// Copies and verifies the source. One node crashes in its copy, and another while it follows.
+async fn copy_despite_crashes(import: &mut Import) -> Result<()> {
+    import.workload.begin(Job::LargeTransaction);
+    import.workload.wait_for_coverage(&import.cluster).await?;
+    println!("{}", import.run_from_source("check", &[])?);
+    import.run_from_source("start", &["--no-wait", "--throttle", "1"])?;
+    import.wait_for(1, "copies", |it| it.phase == ImportPhase::Copying && it.bytes_done > 0).await?;
+    crash(import, 1)?;
+    import.wait_until_following().await?;
+    crash(import, 0)?;
+    import.wait_until_following().await?;
+    println!("{}", xenoncli(&import.cluster, 0, &["import", "verify"])?);
+    import.wait_until_following().await
+}
+
+/// The agent that has closed the source crashes, and the operator repeats the command.
+async fn cut_over_despite_crash(import: &mut Import) -> Result<()> {
+    let command = spawn_xenoncli(&import.cluster, 0, &["import", "cutover", "--yes"])?;
+    let is_closed = async || import.source().writable().await.is_empty().then_some(());
+    import.cluster.wait_until(HEALS, "the source is closed", is_closed).await?;
+    crash(import, 0)?;
+    drop(command);
+    let repeated = async || match import.cluster.leader().await {
+        Some(_) => Ok(()),
+        None => import.cut_over().await.map(drop),
+    };
+    wait_for_success(&import.cluster, RECOVERS, "the cutover ends", repeated).await?;
+    ensure!(import.source().writable().await.is_empty(), "the source is open beside the cluster");
+    import.wait_for_writes().await?;
+    println!("{}", import.check_nodes().await?);
+    Ok(())
+}
+
+async fn fail_over_and_revert(mut import: Import) -> Result<()> {
+    let leader = import.cluster.wait_until_settled(RECOVERS).await?;
+    import.cluster.kill_node(leader)?;
+    import.wait_for_writes().await?;
+    import.cluster.start_agent(leader)?;
+    let leader = import.cluster.wait_until_settled(RECOVERS).await?;
+    import.wait_for(leader, "keeps the source current", |it| it.is_source_current).await?;
+
+    let begun = SystemTime::now();
+    println!("{}", xenoncli(&import.cluster, leader, &["import", "revert", "--yes"])?);
+    import.wait_for_writes().await?;
+    println!("longest write pause of the revert: {:.2?}", import.workload.longest_pause_since(begun));
+
+    // M6: no later leader opens.
+    import.cluster.kill_node(leader)?;
+    let other = (leader + 1) % 3;
+    let old = import.cluster.node(leader)?.id();
+    let has_successor = async || import.cluster.status(other).await.ok()?.leader.filter(|it| *it != old);
+    import.cluster.wait_until(HEALS, "another node leads", has_successor).await?;
+    import.wait_for_writes().await?;
+    ensure!(import.cluster.leader().await.is_none(), "the reverted cluster accepts writes");
+    println!("{}", import.check_source().await?);
+    import.cluster.end()
+}
+
+async fn there_and_back(mut import: Import) -> Result<()> {
+    copy_despite_crashes(&mut import).await?;
+    cut_over_despite_crash(&mut import).await?;
+    fail_over_and_revert(import).await
+}
+
+#[test]
+fn nightly_mariadb_there_and_back() -> Result<()> {
+    let nodes = options_of(Flavor::MariaDb, 3)?;
+    importing(&nodes.base.clone(), &[], nodes, there_and_back)
+}
+
+#[test]
+fn nightly_mysql_from_8_0_to_8_4_and_back() -> Result<()> {
+    importing(&options_of_release("8.0", 1)?.base, &[], options_of_release("8.4", 3)?, there_and_back)
+}
+
+#[test]
+fn nightly_galera_there_and_back() -> Result<()> {
+    xenon_skip::require("galera");
+    let lines = [
+        "wsrep-on=ON",
+        "wsrep-provider=/usr/lib/galera/libgalera_smm.so",
+        "wsrep-provider-options=gcache.size=16M",
+        "wsrep-cluster-address=gcomm://",
+        "wsrep-gtid-mode=ON",
+        "innodb-autoinc-lock-mode=2",
+    ];
+    let nodes = options_of(Flavor::MariaDb, 3)?;
+    importing(&nodes.base.clone(), &lines.map(str::to_owned), nodes, there_and_back)
+}
+
+#[test]
+fn nightly_mysql_from_5_7_to_8_0() -> Result<()> {
+    let source = options_of_release("5.7.20", 1)?.base;
+    importing(&source, &[], options_of_release("8.0", 3)?, async |mut import| {
+        copy_despite_crashes(&mut import).await?;
+        cut_over_despite_crash(&mut import).await?;
+        let refusal = xenoncli(&import.cluster, 0, &["import", "revert", "--yes"]).err();
+        println!("{}", refusal.context("the import is reverted to 5.7")?);
+        xenoncli(&import.cluster, 0, &["import", "finish", "--yes"])?;
+        import.wait_for_writes().await?;
+        import.cluster.end()
+    })
+}
+
+#[test]
+fn nightly_mysql_without_super() -> Result<()> {
+    let nodes = options_of(Flavor::MySql, 3)?;
+    importing(&nodes.base.clone(), &[], nodes, async |mut import| {
+        let account = Account { user: "mover".to_owned(), password: random_text(20) };
+        let mut source = import.source_admin().await?;
+        let create = format!("CREATE USER mover IDENTIFIED BY '{}'", account.password);
+        source.run(&create, STATEMENT_TIMEOUT).await?;
+        import.log_in_as(&account)?;
+        let refusal = import.run_from_source("start", &[]).err().context("no privilege is needed")?;
+        ensure!(refusal.to_string().contains("GRANT "), "{refusal}");
+        ensure!(import.cluster.status(0).await?.import.is_none(), "a refused import has begun");
+
+        let grant = "GRANT SELECT, RELOAD, PROCESS, LOCK TABLES, SHOW VIEW, EVENT, TRIGGER, REPLICATION SLAVE, \
+                     REPLICATION CLIENT, XA_RECOVER_ADMIN ON *.* TO mover";
+        source.run(grant, STATEMENT_TIMEOUT).await?;
+        copy_despite_crashes(&mut import).await?;
+        let early = xenoncli(&import.cluster, 0, &["import", "cutover", "--yes", "--wait", "2"]).err();
+        let early = early.context("the cluster opens beside a writable source")?;
+        ensure!(early.to_string().contains("read_only"), "{early}");
+
+        // The operator stops the application, which ends its XA transactions, and closes the source.
+        import.check_source().await?;
+        source.run("SET GLOBAL super_read_only = ON", STATEMENT_TIMEOUT).await?;
+        import.workload.resume();
+        println!("cutover: {:.2?}", import.cut_over().await?);
+        println!("{}", import.check_nodes().await?);
+        import.cluster.end()
+    })
+}
+
+#[test]
+fn nightly_mariadb_reports_a_stray_write() -> Result<()> {
+    stray_write(options_of(Flavor::MariaDb, 3)?)
+}
+
+#[test]
+fn nightly_mysql_reports_a_stray_write() -> Result<()> {
+    stray_write(options_of(Flavor::MySql, 3)?)
+}
+
+fn stray_write(nodes: Options) -> Result<()> {
+    importing(&nodes.base.clone(), &[], nodes, async |import| {
+        import.run_from_source("start", &[])?;
+        xenoncli(&import.cluster, 0, &["import", "abort", "--yes"])?;
+        import.wait_for_writes().await?;
+        println!("{}", import.run_from_source("start", &[])?);
+        println!("longest write pause of the cutover: {:.2?}", import.cut_over().await?);
+        let leader = import.cluster.wait_until_settled(RECOVERS).await?;
+        import.wait_for(leader, "keeps the source current", |it| it.is_source_current).await?;
+
+        let stray = async || {
+            let mut source = import.source_admin().await?;
+            source.run("SET GLOBAL read_only = OFF", STATEMENT_TIMEOUT).await?;
+            source.run("CREATE DATABASE stray", STATEMENT_TIMEOUT).await
+        };
+        wait_for_success(&import.cluster, HEALS, "the source takes a write", stray).await?;
+        let warns = async || {
+            import.cluster.status(leader).await.ok().filter(|it| it.warns_of(&[Code::ImportDiverged]))
+        };
+        import.cluster.wait_until(HEALS, "the leader reports the write", warns).await?;
+        let refusal = xenoncli(&import.cluster, leader, &["import", "revert", "--yes"]).err();
+        println!("{}", refusal.context("the import is reverted to a source that differs")?);
+
+        xenoncli(&import.cluster, leader, &["import", "finish", "--yes"])?;
+        for node in 0..3 {
+            let forgot = async || import.cluster.status(node).await.ok().filter(|it| it.import.is_none());
+            import.cluster.wait_until(HEALS, "the node forgets the source", forgot).await?;
+        }
+        import.cluster.end()
+    })
+}

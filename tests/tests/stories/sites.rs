@@ -1,0 +1,253 @@
+//! G1 to G7: two sites with 60 ms between them, under the transfer workload.
+
+use anyhow::{Context, Result, ensure};
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+use xenon_api::{Code, NodeStatus};
+use xenon_election::Standing;
+use xenon_testkit::{Flavor, LocalCluster, Options, SITES};
+use xenon_tests::sites::{RECOVERS, TwoSites, nodes_of, with_sites};
+use xenon_tests::{
+    HEALS, STATEMENT_TIMEOUT, configure, create_on_hosts, options_of, options_of_release, spawn_xenoncli,
+    wait_for_success, xenoncli,
+};
+
+const EAST: usize = 0;
+const WEST: usize = 1;
+
+fn on_two_sites(options: Options, story: impl AsyncFnOnce(TwoSites) -> Result<()> + Send) -> Result<()> {
+    create_on_hosts(with_sites(options), async |cluster| story(TwoSites::begin(cluster).await?).await)
+}
+
+/// Defines a story for both families.
+macro_rules! on_both {
+    ($($story:ident: $mysql:ident, $mariadb:ident;)*) => {$(
+        #[test]
+        fn $mysql() -> Result<()> {
+            on_two_sites(options_of(Flavor::MySql, 0)?, $story)
+        }
+
+        #[test]
+        fn $mariadb() -> Result<()> {
+            on_two_sites(options_of(Flavor::MariaDb, 0)?, $story)
+        }
+    )*};
+}
+
+on_both! {
+    ten_switchovers: nightly_mysql_switches_ten_times, nightly_mariadb_switches_ten_times;
+    interrupted_switchovers: nightly_mysql_is_interrupted_at_each_step, nightly_mariadb_is_interrupted_at_each_step;
+    disaster: nightly_mysql_loses_a_site, nightly_mariadb_loses_a_site;
+    fifty_crashes: nightly_mysql_crashes_fifty_times, nightly_mariadb_crashes_fifty_times;
+}
+
+async fn expect_no_copy(cluster: &LocalCluster, nodes: impl Iterator<Item = usize>) -> Result<()> {
+    for node in nodes {
+        let job = cluster.status(node).await?.job;
+        ensure!(job.is_none(), "node{} has had a job: {job:?}\n{}", node + 1, cluster.diagnostics().await);
+    }
+    Ok(())
+}
+
+async fn wait_for_finding(cluster: &LocalCluster, node: usize, code: Code) -> Result<NodeStatus> {
+    let warns = async || cluster.status(node).await.ok().filter(|status| status.warns_of(&[code]));
+    Ok(cluster.wait_until(RECOVERS, &format!("node{} reports {code:?}", node + 1), warns).await?.value)
+}
+
+async fn ten_switchovers(sites: TwoSites) -> Result<()> {
+    for site in [WEST, EAST].repeat(5) {
+        println!("to {}: longest write pause {:.2?}", SITES[site], sites.switch_to(site).await?);
+    }
+    expect_no_copy(&sites.cluster, 0..6).await?;
+    sites.end().await
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Interruption {
+    LeaderCrash,
+    LinkCut,
+}
+
+/// Begins a switchover, and interrupts it when the target site has this many votes. Then finishes it.
+async fn interrupt(sites: &TwoSites, target: usize, votes: usize, how: Interruption) -> Result<()> {
+    let TwoSites { cluster, link, .. } = sites;
+    let words = ["switchover", "--site", SITES[target], "--yes"];
+    let command = spawn_xenoncli(cluster, nodes_of(target).start, &words)?;
+    let has_votes = |status: &NodeStatus| {
+        let voters = status.members.iter().filter(|member| member.standing == Standing::Voter);
+        let is_begun = status.sites.as_ref().is_some_and(|sites| sites.active == SITES[target]);
+        is_begun && voters.filter(|member| member.site.as_deref() == Some(SITES[target])).count() >= votes
+    };
+    let leader = async || {
+        let statuses = cluster.statuses().await;
+        statuses.iter().position(|status| status.as_ref().is_some_and(|it| it.leads() && has_votes(it)))
+    };
+    let leader = cluster.wait_until(HEALS, "the votes move", leader).await?.value;
+    println!("{how:?} with {votes} vote(s) in {}; node{} leads", SITES[target], leader + 1);
+    match how {
+        Interruption::LeaderCrash => cluster.kill_node(leader)?,
+        Interruption::LinkCut => link.cut(),
+    }
+    drop(command);
+    // The fault lasts for several election timeouts.
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    match how {
+        Interruption::LeaderCrash => cluster.start_agent(leader)?,
+        Interruption::LinkCut => link.mend()?,
+    }
+    // G2: the next leader continues without another command.
+    sites.wait_for_active(target).await.map(drop)
+}
+
+async fn interrupted_switchovers(sites: TwoSites) -> Result<()> {
+    for votes in 0..=3 {
+        interrupt(&sites, WEST, votes, Interruption::LeaderCrash).await?;
+        interrupt(&sites, EAST, votes, Interruption::LinkCut).await?;
+    }
+    sites.end().await
+}
+
+async fn disaster(mut sites: TwoSites) -> Result<()> {
+    // G7: commits go on behind a cut link, and the leader reports it.
+    let leader = sites.wait_for_active(EAST).await?;
+    println!("{}", sites.workload.check(&sites.cluster, HEALS).await?);
+    let cut = SystemTime::now();
+    sites.link.cut();
+    sites.workload.resume();
+    wait_for_finding(&sites.cluster, leader, Code::SiteBehind).await?;
+    sites.workload.wait_for_progress(&sites.cluster, HEALS).await?;
+    println!("behind the cut: {}", sites.workload.disruption());
+
+    // G4: one command promotes the standby, and its primary may be lost at once.
+    nodes_of(EAST).try_for_each(|node| sites.cluster.kill_node(node))?;
+    let operator = nodes_of(WEST).start;
+    println!("{}", xenoncli(&sites.cluster, operator, &["site", "promote", "west", "--dry-run"])?);
+    let endangered = sites.workload.write_off(cut);
+    println!("{}", xenoncli(&sites.cluster, operator, &["site", "promote", "west", "--confirm", "west"])?);
+    sites.workload.wait_for_progress(&sites.cluster, HEALS).await?;
+    let leader = sites.cluster.wait_for_leader(HEALS).await?.value;
+    sites.cluster.kill_node(leader)?;
+    sites.workload.wait_for_progress(&sites.cluster, HEALS).await?;
+    sites.cluster.start_agent(leader)?;
+
+    // G5: the old site restarts behind the cut, and stays closed.
+    nodes_of(EAST).try_for_each(|node| sites.cluster.start_agent(node))?;
+    for node in nodes_of(EAST) {
+        let restarted = async || sites.cluster.status(node).await.ok().filter(|status| status.mysql.alive);
+        sites.cluster.wait_until(HEALS, "the old site's server runs", restarted).await?;
+    }
+    wait_for_finding(&sites.cluster, 0, Code::SiteUnconfirmed).await?;
+    sites.workload.wait_for_progress(&sites.cluster, HEALS).await?;
+    ensure!(sites.servers(EAST).writable().await.is_empty(), "the old site has opened");
+
+    sites.link.mend()?;
+    let rejoin = async || {
+        let said = xenoncli(&sites.cluster, operator, &["site", "rejoin", "east"])?;
+        ensure!(!said.contains("Not added"), "{said}");
+        Ok(said)
+    };
+    println!("{}", wait_for_success(&sites.cluster, HEALS, "the old site answers", rejoin).await?);
+    sites.wait_for_active(WEST).await?;
+    println!("{}", sites.workload.check(&sites.cluster, RECOVERS).await?);
+
+    let lost: Vec<usize> = endangered.into_iter().filter(|id| !sites.workload.has_kept(*id)).collect();
+    let quarantined = quarantined_rows(&sites.cluster)?;
+    let missing: Vec<&usize> =
+        lost.iter().filter(|id| !quarantined.contains(&format!("@2={id}\n"))).collect();
+    ensure!(
+        !lost.is_empty() && missing.is_empty(),
+        "of {} lost transfers, {missing:?} are in no quarantine",
+        lost.len()
+    );
+    println!("all {} lost transfers are in the quarantine", lost.len());
+    sites.cluster.end()
+}
+
+/// Returns the first two columns of the ledger rows in the old site's quarantine directories.
+fn quarantined_rows(cluster: &LocalCluster) -> Result<String> {
+    let decoder = match cluster.base().flavor {
+        Flavor::MySql => cluster.base().dir.join("bin/mysqlbinlog"),
+        Flavor::MariaDb => cluster.base().dir.join("bin/mariadb-binlog"),
+    };
+    let mut rows = String::new();
+    for node in nodes_of(EAST) {
+        for incident in std::fs::read_dir(cluster.node(node)?.meta().join("quarantine"))? {
+            let mut command = Command::new(&decoder);
+            command.args(["--no-defaults", "--verbose", "--base64-output=decode-rows"]);
+            let decoded = command.arg(incident?.path().join("binlog.000001")).output()?;
+            let text = String::from_utf8_lossy(&decoded.stdout);
+            for row in text.split("### INSERT INTO `bank`.`ledger`\n").skip(1) {
+                rows.extend(row.split_inclusive('\n').take(3));
+            }
+        }
+    }
+    Ok(rows)
+}
+
+async fn fifty_crashes(sites: TwoSites) -> Result<()> {
+    for _ in 0..50 {
+        let leader = sites.wait_for_active(EAST).await?;
+        sites.cluster.kill_node(leader)?;
+        sites.workload.wait_for_progress(&sites.cluster, HEALS).await?;
+        sites.cluster.start_agent(leader)?;
+        expect_no_copy(&sites.cluster, nodes_of(WEST)).await?;
+    }
+    sites.wait_for_active(EAST).await?;
+    expect_no_copy(&sites.cluster, nodes_of(WEST)).await?;
+    sites.end().await
+}
+
+#[test]
+fn nightly_mysql_goes_from_8_0_to_8_4_and_back() -> Result<()> {
+    let (old, newer) = (options_of_release("8.0", 0)?, options_of_release("8.4", 0)?.base);
+    let directories = [old.base.dir.display().to_string(), newer.dir.display().to_string()];
+    on_two_sites(old, async |sites| {
+        let cluster = &sites.cluster;
+        let mut primary = cluster.admin(sites.wait_for_active(EAST).await?).await?;
+        primary
+            .run("CREATE USER legacy IDENTIFIED WITH mysql_native_password BY 'x'", STATEMENT_TIMEOUT)
+            .await?;
+        for node in nodes_of(WEST) {
+            upgrade_despite_crash(cluster, node, &directories).await?;
+            sites.wait_for_active(EAST).await?;
+        }
+        let refusal = sites.switch_to(WEST).await.err().context("an account is locked out")?;
+        ensure!(refusal.to_string().contains("legacy"), "{refusal}");
+        primary.run("DROP USER legacy", STATEMENT_TIMEOUT).await?;
+        let is_free = async || {
+            let plan = xenoncli(cluster, 0, &["switchover", "--site", "west", "--dry-run"])?;
+            ensure!(!plan.contains("legacy"), "{plan}");
+            Ok(())
+        };
+        wait_for_success(cluster, RECOVERS, "no account blocks the switchover", is_free).await?;
+        for votes in 0..=3 {
+            interrupt(&sites, WEST, votes, Interruption::LeaderCrash).await?;
+            interrupt(&sites, EAST, votes, Interruption::LeaderCrash).await?;
+        }
+        sites.end().await
+    })
+}
+
+/// Restarts a node of the standby site with the second of these installations, and crashes it while it upgrades.
+async fn upgrade_despite_crash(cluster: &LocalCluster, node: usize, directories: &[String; 2]) -> Result<()> {
+    xenoncli(cluster, node, &["mysql", "shutdown"])?;
+    let has_ended = async || cluster.status(node).await.ok().filter(|status| !status.mysqld.running);
+    cluster.wait_until(HEALS, "its server has ended", has_ended).await?;
+    let is_upgraded = |index: usize| (nodes_of(WEST).start..=node).contains(&index);
+    configure(cluster, "mysql.basedir", |index, _| {
+        directories[usize::from(is_upgraded(index))].clone().into()
+    })?;
+    cluster.set_server_option(node, "basedir", Some(&directories[1]))?;
+    cluster.kill_agent(node)?;
+    cluster.start_agent(node)?;
+    wait_for_success(cluster, HEALS, "the agent starts its server", async || {
+        xenoncli(cluster, node, &["mysql", "start"])
+    })
+    .await?;
+    let log = cluster.node(node)?.server_log();
+    let upgrades =
+        async || std::fs::read_to_string(&log).ok().filter(|text| text.contains("Server upgrade from"));
+    cluster.wait_until(HEALS, "the server upgrades its tables", upgrades).await?;
+    cluster.kill_node(node)?;
+    cluster.start_agent(node)
+}
