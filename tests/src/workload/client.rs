@@ -37,11 +37,18 @@ pub(super) struct Shared {
     account: Account,
     journal: Mutex<Journal>,
     pub(super) stopping: AtomicBool,
+    pub(super) migrates: AtomicBool,
 }
 
 impl Shared {
     pub(super) fn new(nodes: Vec<SocketAddr>, account: Account) -> Self {
-        Self { nodes, account, journal: Mutex::default(), stopping: AtomicBool::new(false) }
+        Self {
+            nodes,
+            account,
+            journal: Mutex::default(),
+            stopping: AtomicBool::new(false),
+            migrates: AtomicBool::new(true),
+        }
     }
 
     pub(super) fn journal(&self) -> MutexGuard<'_, Journal> {
@@ -80,7 +87,9 @@ impl Client {
                 _ if self.random.random_bool(0.5) => Operation::Create(Object::Table),
                 _ => Operation::Create(Object::ColumnOf("accounts")),
             };
-            self.attempt(operation).await;
+            if self.shared.migrates.load(Ordering::Relaxed) {
+                self.attempt(operation).await;
+            }
             self.pause(500..3_000).await;
         }
     }

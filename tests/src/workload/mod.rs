@@ -84,6 +84,11 @@ impl Workload {
         self.clients.spawn(Client::new(&self.shared, self.random.random()).run_migrations());
     }
 
+    /// Suspends or continues the schema changes.
+    pub fn set_migrations(&self, are_on: bool) {
+        self.shared.migrates.store(are_on, Ordering::Relaxed);
+    }
+
     /// Starts a long operation in the background, which is retried until it is acknowledged or a check begins.
     pub fn begin(&mut self, job: Job) {
         self.clients.spawn(Client::new(&self.shared, self.random.random()).run_job(job));

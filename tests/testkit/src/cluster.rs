@@ -13,7 +13,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use xenon_api::{NodeStatus, Request};
+use xenon_api::{NodeStatus, Reply, Request};
 use xenon_playground::volume::{Volume, mounts_below};
 use xenon_playground::{
     Account, AddressBlock, Cluster, Executables, Installation, Node, Process, Settings, Signal, random_text,
@@ -318,7 +318,16 @@ impl LocalCluster {
         let nodes = self.nodes();
         let Some((first, others)) = nodes.split_first() else { return Ok(()) };
         let request = Request::ClusterAdd { nodes: others.iter().map(Node::id).collect(), idle: false };
-        self.caller().demand(&first.endpoint, request, MEMBERSHIP_TIMEOUT).await.map(drop)
+        let until = Instant::now() + MEMBERSHIP_TIMEOUT;
+        loop {
+            match self.caller().call(&first.endpoint, request.clone(), MEMBERSHIP_TIMEOUT).await? {
+                Reply::Ok(_) => return Ok(()),
+                Reply::Refused(refusal) if refusal.is_transient() && Instant::now() < until => {
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                }
+                Reply::Refused(refusal) => bail!("{} refuses `cluster add`: {refusal}", first.endpoint),
+            }
+        }
     }
 
     /// Starts the agents, forms the cluster and waits until it has settled. Returns the leader's index.

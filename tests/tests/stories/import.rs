@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::time::SystemTime;
-use xenon_api::{Code, ImportPhase};
+use xenon_api::{Code, ImportPhase, ImportStatus};
 use xenon_testkit::{Account, Flavor, Installation, Options, random_text};
 use xenon_tests::import::Import;
 use xenon_tests::sites::RECOVERS;
@@ -31,10 +31,23 @@ async fn copy_despite_crashes(import: &mut Import) -> Result<()> {
     import.workload.begin(Job::LargeTransaction);
     import.workload.wait_for_coverage(&import.cluster).await?;
     println!("{}", import.run_from_source("check", &[])?);
-    import.run_from_source("start", &["--no-wait", "--throttle", "1"])?;
+    let start = ["--no-wait", "--throttle", "1"];
+    import.run_from_source("start", &start)?;
+    // A schema change waits for the slow copies, which make way.
+    for node in 0..3 {
+        let has_made_way =
+            |it: &ImportStatus| it.problem.as_ref().is_some_and(|text| text.contains("made way"));
+        import
+            .wait_for(node, "has made way", |it| has_made_way(it) || it.phase == ImportPhase::Following)
+            .await?;
+    }
+    import.workload.set_migrations(false);
+    import.wait_for_writes().await?;
+    import.run_from_source("start", &start)?;
     import.wait_for(1, "copies", |it| it.phase == ImportPhase::Copying && it.bytes_done > 0).await?;
     crash(import, 1)?;
     import.wait_until_following().await?;
+    import.workload.set_migrations(true);
     crash(import, 0)?;
     import.wait_until_following().await?;
     println!("{}", xenoncli(&import.cluster, 0, &["import", "verify"])?);

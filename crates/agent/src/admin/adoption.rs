@@ -20,12 +20,10 @@ pub(super) async fn answer(context: &Context, request: AdoptRequest) -> Reply {
         }
         AdoptRequest::Change(change) => {
             let changed = async {
-                context
-                    .mysql_client
-                    .control(QUERY_TIMEOUT)
-                    .await?
-                    .prepare_for_adoption(&change, CHANGE_TIMEOUT)
-                    .await
+                let channel = context.mysql_client.observe(QUERY_TIMEOUT).await?.replication;
+                let uses_gtids = channel.is_some_and(|channel| channel.auto_position);
+                let mut control = context.mysql_client.control(QUERY_TIMEOUT).await?;
+                control.prepare_for_adoption(&change, uses_gtids, CHANGE_TIMEOUT).await
             };
             changed
                 .await

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use xenon_api::{EventKind, Refusal, Verification};
+use xenon_backup::CopyError;
 use xenon_backup::{Checksums, ImportCopy, import_data};
 use xenon_gtid::GtidSet;
 use xenon_mysql::{Applied, Control};
@@ -17,6 +18,8 @@ use xenon_plan::observation::{ReceiverState, Replication};
 
 /// The least pause after a failed copy. A longer attempt is followed by a pause of its own length, to spare the source.
 const COPY_PAUSE_MIN: Duration = Duration::from_secs(3);
+/// The pause after a copy that has made the source's clients wait.
+const BUSY_SOURCE_PAUSE: Duration = Duration::from_secs(600);
 const RESTART_INTERVAL: Duration = Duration::from_secs(3);
 /// A node may need this long for the source's position at a cutover.
 const REACH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,6 +61,12 @@ impl Follower {
         "the node follows the source".to_owned()
     }
 
+    /// Forgets a failure, so that the next attempt begins at once.
+    pub(super) fn retry(&mut self) {
+        self.failure = None;
+        self.retry_at = None;
+    }
+
     pub(super) fn reconnect(&mut self) {
         self.must_reconnect = true;
         self.retry_at = None;
@@ -78,6 +87,7 @@ impl Import {
             return if is_free { self.follow(cx).await } else { Ok(()) };
         }
         if !self.follower.is_busy() && is_due(self.follower.retry_at) {
+            cx.mysql_client.observe(TIMEOUT).await.map_err(local_failure)?;
             self.begin_copy(cx);
         }
         // The failure stays visible until the next attempt has loaded something.
@@ -108,9 +118,9 @@ impl Import {
             }
             Outcome::Copied(Err(error), took) => {
                 self.follower.progress.send_replace(0);
-                self.follower.retry_at = Some(Instant::now() + took.max(COPY_PAUSE_MIN));
-                let hint = "remove the cause, and the agent repeats the copy; or: xenoncli import abort";
-                self.follower.failure = Some(Refusal::new(format!("the copy has failed: {error:#}"), hint));
+                let (failure, pause) = copy_failure(&error);
+                self.follower.retry_at = Some(Instant::now() + took.max(pause));
+                self.follower.failure = Some(failure);
                 Ok(())
             }
             Outcome::Verified(result) => self.update(cx, |record| record.verification = Some(result)).await,
@@ -239,6 +249,20 @@ pub(super) async fn own_control(cx: &Context) -> Result<Control, Refusal> {
         return Err(Refusal::new("the cutover is over", "see xenoncli status"));
     }
     Ok(control)
+}
+
+/// Returns the report of a failed copy, and the least pause before the next one.
+fn copy_failure(error: &anyhow::Error) -> (Refusal, Duration) {
+    if let Some(CopyError::DonorBusy { cause, .. }) = error.downcast_ref() {
+        let hint = "suspend schema changes and long statements on the source, and repeat xenoncli import start; \
+                    otherwise the agent tries again in ten minutes";
+        return (
+            Refusal::new(format!("the copy has made way for the source's clients: {cause}"), hint),
+            BUSY_SOURCE_PAUSE,
+        );
+    }
+    let hint = "remove the cause, and the agent repeats the copy; or: xenoncli import abort";
+    (Refusal::new(format!("the copy has failed: {error:#}"), hint), COPY_PAUSE_MIN)
 }
 
 async fn copy(cx: &Context, source: &Source, options: ImportCopy) -> Result<Vec<String>> {

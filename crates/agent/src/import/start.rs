@@ -121,6 +121,9 @@ pub(super) async fn join(
                 import.source = Source::new(&plan.source);
                 import.follower.reconnect();
             }
+            if may_begin {
+                import.follower.retry();
+            }
             import.update(cx, |record| record.plan = plan).await?;
         }
         None if view.cluster == Some(plan.id) && view.stage.is_some() => {

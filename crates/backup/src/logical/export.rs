@@ -105,10 +105,8 @@ pub(super) async fn watch_clients(mut connection: Connection) -> Result<(), Copy
         sleep(WATCH_INTERVAL).await;
         if let Some(row) = connection.rows(BLOCKED_CLIENTS).await?.first() {
             let [session] = strings(row);
-            let cause = format!(
-                "session {session} on the primary waits for a metadata lock, so the copy was aborted to release \
-                     it"
-            );
+            let cause =
+                format!("session {session} waits for a metadata lock, so the copy was aborted to release it");
             return Err(CopyError::DonorBusy { what: WHAT.to_owned(), cause });
         }
     }
