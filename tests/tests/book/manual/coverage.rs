@@ -81,6 +81,12 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("xenoncli backup drill", "needs a backup store: tests/tests/stories/replay.rs runs it"),
     ("xenoncli restore --from s3://", "needs a backup store: tests/tests/stories/recovery.rs runs it"),
     ("xenoncli mysql restore", "is an alias of `xenoncli restore`, which the guides run"),
+    ("xenoncli adopt", "needs servers without agents: tests/tests/stories/adoption.rs runs it"),
+    ("xenoncli import", "needs a server without an agent: tests/tests/stories/import.rs runs it"),
+    ("xenoncli site", "needs two sites: tests/tests/stories/sites.rs runs it"),
+    ("xenoncli switchover --site", "needs two sites: tests/tests/stories/sites.rs runs it"),
+    ("xenoncli playground --sites", "tests/tests/stories/playground.rs runs it"),
+    ("xenoncli playground --outside", "tests/tests/stories/playground.rs runs it"),
     ("xenoncli playground --nodes", "tests/tests/stories/playground.rs runs it"),
     ("xenoncli playground stop --remove", "tests/tests/stories/playground.rs runs it"),
 ];
