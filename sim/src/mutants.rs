@@ -53,13 +53,19 @@ pub(crate) enum Mutant {
     TrustLogins,
     /// L3: the marker is written although no replica is connected, and puts a leader that cannot open ahead.
     MarkerBeforeReplicas,
+    /// M3: the cluster is founded although a node lacks transactions of the source.
+    FoundBeforeFinalSet,
+    /// M4: the founder opens the source although it has saved the first config.
+    ReopenAfterFounding,
+    /// M6: the source opens without the primary's last transactions.
+    RevertBeforeFinalSet,
     /// L4, MariaDB: a fourth and a fifth node with data vote, though commits wait for one of them only.
     FourthVoter,
 }
 
 impl Mutant {
     /// All mutants except [`Mutant::FourthVoter`], which also disables an election rule.
-    pub(crate) const ALL: [Mutant; 24] = [
+    pub(crate) const ALL: [Mutant; 27] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::OpenBeforeTheMarker,
         Mutant::DropRelayLogs,
@@ -84,6 +90,9 @@ impl Mutant {
         Mutant::ExpireNeededBackup,
         Mutant::TrustLogins,
         Mutant::MarkerBeforeReplicas,
+        Mutant::FoundBeforeFinalSet,
+        Mutant::ReopenAfterFounding,
+        Mutant::RevertBeforeFinalSet,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -112,6 +121,9 @@ impl Mutant {
             Mutant::ExpireNeededBackup => "expire-needed-backup",
             Mutant::TrustLogins => "trust-logins",
             Mutant::MarkerBeforeReplicas => "marker-before-replicas",
+            Mutant::FoundBeforeFinalSet => "found-before-final-set",
+            Mutant::ReopenAfterFounding => "reopen-after-founding",
+            Mutant::RevertBeforeFinalSet => "revert-before-final-set",
             Mutant::FourthVoter => "fourth-voter",
         }
     }

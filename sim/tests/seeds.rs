@@ -27,6 +27,14 @@ fn the_invariants_hold_with_two_sites() {
 }
 
 #[test]
+fn the_invariants_hold_in_imports() {
+    let wanted = Constraints { import: true, ..Constraints::default() };
+    let summary = Batch { wanted, ..batch(1, SEEDS / 5, Subject::real()) }.run(&|line| println!("{line}"));
+    assert_eq!(summary.failures, []);
+    assert!(summary.elections > SEEDS / 5, "{summary:?}");
+}
+
+#[test]
 fn runs_are_deterministic() {
     for seed in [3, 7, 53] {
         let schedule = schedule_of(seed, Constraints::default());
@@ -125,6 +133,11 @@ const CLOSED_SUCCESSOR: &str = "seed 1 nodes 3 mariadb 1 length 60000
 const SITE_SWITCHOVER: &str = "seed 1 nodes 6 standby 3 mariadb 1 length 35000
     15000 switch-site n4";
 
+/// The nodes lag at the cutover, and the source lags at the revert.
+const IMPORT: &str = "seed 1 nodes 3 length 20000
+    4000 cutover
+    12000 revert";
+
 /// The active site is lost, and restarts behind the cut link after the other has been promoted.
 const LOST_SITE: &str = "seed 1 nodes 6 standby 3 length 45000
     15000 split n1+n2+n3 all 30000
@@ -191,6 +204,9 @@ fn fixed_schedules_catch_rare_mutants() {
         ("kill-hard", CUT_OFF, "I2"),
         ("site-majority-first", SITE_SWITCHOVER, "G2"),
         ("wait-during-site-move", SITE_SWITCHOVER, "G3"),
+        ("found-before-final-set", IMPORT, "I2"),
+        ("reopen-after-founding", IMPORT, "I14"),
+        ("revert-before-final-set", IMPORT, "I14"),
         ("promoted-site-votes", LOST_SITE, "G4"),
         ("confirm-site-after-restart", LOST_SITE, "I3"),
         ("pass-over-own", CUT_OFF, "I6"),

@@ -11,7 +11,7 @@ use xenon_testkit::{Account, Flavor, LocalCluster, Node};
 
 /// The options that such servers have. All others have the server's defaults, which include neither GTIDs before
 /// MySQL 9.5 nor the logging of replicated transactions on MariaDB.
-const KEPT_OPTIONS: [&str; 15] = [
+const KEPT_OPTIONS: [&str; 16] = [
     "datadir",
     "socket",
     "pid-file",
@@ -22,6 +22,7 @@ const KEPT_OPTIONS: [&str; 15] = [
     "report-host",
     "innodb-buffer-pool-size",
     "log-bin",
+    "relay-log",
     "tmpdir",
     "loose-mysqlx",
     "user",

@@ -31,11 +31,10 @@ impl MysqlClient {
 }
 
 impl Control {
-    /// Makes one change of an adoption. Relay logs may be discarded only if the channel uses GTIDs.
+    /// Makes one change of an adoption.
     pub async fn prepare_for_adoption(
         &mut self,
         change: &ServerChange,
-        may_discard_relay_logs: bool,
         deadline: Duration,
     ) -> Result<(), SqlError> {
         let what = &change.to_string();
@@ -52,14 +51,7 @@ impl Control {
         };
         let sql = match change {
             ServerChange::Set { name, value } => set_sql(dialect, name, value)?,
-            ServerChange::StartReplication => {
-                let Err(error) = link.run(what, start.clone(), until).await else { return Ok(()) };
-                if !may_discard_relay_logs {
-                    return Err(error);
-                }
-                // A restart may have changed the relay logs' name.
-                format!("RESET {} FOR CHANNEL ''; {use_gtids}; {start}", keywords.replica)
-            }
+            ServerChange::StartReplication => start,
             ServerChange::UseGtids => format!("{stop}; {use_gtids}; {start}"),
             ServerChange::ForgetLocalGtids => {
                 // Assigning the variable itself hangs the server (seen on 10.11).

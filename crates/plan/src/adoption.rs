@@ -38,6 +38,8 @@ pub struct ServerFacts {
     pub option_file: String,
     /// The lines for those variables that the option file lacks.
     pub missing_lines: Vec<String>,
+    /// The option file gives the relay logs another name than the running server does.
+    pub renames_relay_logs: bool,
     /// The agent starts its server.
     pub can_restart: bool,
 }
@@ -215,6 +217,11 @@ fn setup_obstacles(server: &ServerFacts) -> Vec<Obstacle> {
     if !missing_lines.is_empty() {
         let remedy = format!("add below [mysqld], and restart nothing: {}", missing_lines.join("; "));
         found.push(obstacle(format!("{node}: {option_file} lacks settings that a member needs"), remedy));
+    }
+    if !at_restart.is_empty() && server.renames_relay_logs {
+        let what =
+            format!("{node}: {option_file} changes relay_log, so replication would fail after the restart");
+        found.push(obstacle(what, "give relay_log the value that the server runs with, or remove the line"));
     }
     if !at_restart.is_empty() && !server.can_restart {
         let what = format!(

@@ -134,6 +134,7 @@ impl World {
             self.history.violate("T1", format!("a restart of its agent has lost this: {scheduled}"));
         }
         node.watch_commits();
+        node.set_import(self.import_status());
         let agent = Agent {
             number,
             led: node.core().state() == State::Leader,

@@ -62,7 +62,7 @@ impl World {
     }
 
     /// Returns whether the network works in both directions and the target agent responds.
-    pub(super) fn reaches(&self, from: usize, to: usize) -> bool {
+    pub(crate) fn reaches(&self, from: usize, to: usize) -> bool {
         let (Some(there), here) = (self.nodes.get(to), &self.nodes[from]) else { return false };
         let open = !self.network.agents_cut(from, to) && !self.network.agents_cut(to, from);
         here.host_up && there.host_up && open && there.agent.as_ref().is_some_and(|agent| !agent.hung)

@@ -71,6 +71,10 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.hung && self.saving.is_none() && self.inbox.is_empty()
+    }
+
     pub(crate) fn core(&self) -> &Election {
         self.node.core()
     }

@@ -50,6 +50,7 @@ impl World {
             self.history.forced += 1;
             return;
         }
+        self.check_source_is_closed(at, tx);
         self.history.acknowledged.entry(tx.term).or_default().insert(tx.gtid);
         let lacking = self
             .history

@@ -12,7 +12,8 @@ const POLL_INTERVAL: Us = 250 * MS;
 impl World {
     pub(crate) fn inspect(&mut self) {
         let Some(healed) = self.healed else { return };
-        match self.convergence_problem() {
+        let problem = if self.is_reverted() { None } else { self.convergence_problem() };
+        match problem {
             _ if self.awaits_primary.is_some() => self.check_no_dead_end(healed),
             None if self.now > healed + 3 * SECOND => {
                 self.settled = Some(self.now);

@@ -13,7 +13,7 @@ impl World {
         let has_progress =
             self.awaits_primary.replace(acknowledged).is_some_and(|before| acknowledged > before);
         let is_open = self.leader().is_some_and(|at| self.nodes[at].mysqld.takes_writes());
-        if has_progress && is_open || !self.survivors_suffice() {
+        if has_progress && is_open || self.is_reverted() || !self.survivors_suffice() {
             self.awaits_primary = None;
             self.return_lost_hosts();
         } else if self.now > healed + RECOVERY_TIMEOUT {

@@ -4,6 +4,7 @@ mod i10_one_cluster;
 mod i11_no_harm;
 mod i12_healthy;
 mod i13_restorable;
+mod i14_import;
 mod i1_one_leader;
 mod i2_i3_acknowledged;
 mod i4_identity;
@@ -33,7 +34,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I13, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I14, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,

@@ -11,7 +11,8 @@ impl World {
         if self.healed.is_some() {
             return;
         }
-        let serves = (0..self.nodes.len()).any(|at| self.serves_new_clients(at));
+        let serves =
+            self.is_closed_by_import() || (0..self.nodes.len()).any(|at| self.serves_new_clients(at));
         self.check_no_harm(serves);
         self.check_healthy(serves);
         self.use_store();

@@ -81,6 +81,9 @@ pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     let mut rng = Rng::of(seed, STREAM);
     let nodes = wanted.nodes.unwrap_or_else(|| [3, 3, 3, 3, 5, 5, 5, 4, 2, 2, 1][rng.index(11)]);
     let mariadb = wanted.mariadb.unwrap_or_else(|| Rng::of(seed, SERVER_STREAM).percent(MARIADB_PERCENT));
+    if wanted.import {
+        return Schedule { mariadb, ..super::import::schedule(seed, &mut rng) };
+    }
     if wanted.sites {
         return Schedule { mariadb, ..super::sites::schedule(seed, &mut rng) };
     }

@@ -3,6 +3,7 @@
 mod correlated;
 pub(crate) mod generate;
 mod half_working;
+mod import;
 pub(crate) mod shrink;
 mod sites;
 pub(crate) mod text;
@@ -45,6 +46,8 @@ pub struct Constraints {
     pub mariadb: Option<bool>,
     /// The cluster has two sites.
     pub sites: bool,
+    /// The cluster begins with an import.
+    pub import: bool,
 }
 
 /// A fault and its start time.
@@ -169,6 +172,10 @@ pub(crate) enum Fault {
     SwitchSite { node: usize },
     /// An operator promotes the site of this node (G4).
     Promote { node: usize },
+    /// An operator cuts an import over (M2). With this entry, the run begins with an import.
+    CutOver,
+    /// An operator reverts the import (M6).
+    Revert,
 }
 
 impl Fault {
@@ -223,6 +230,8 @@ impl Fault {
             | F::Disable { node, .. } => Some(node),
             F::HandOver { target } | F::Switchover { target, .. } => target,
             F::LeaderLost
+            | F::CutOver
+            | F::Revert
             | F::Split { .. }
             | F::Loss { .. }
             | F::Delay { .. }
@@ -246,6 +255,8 @@ impl Fault {
             | F::DropRelayLogs { .. }
             | F::ResetBinlog { .. }
             | F::LeaderLost
+            | F::CutOver
+            | F::Revert
             | F::Prefer { .. }
             | F::HandOver { .. }
             | F::Switchover { .. }

@@ -106,6 +106,8 @@ impl fmt::Display for Fault {
             F::LongStatement { node, for_ms } => write!(f, "long-statement {} {for_ms}", name(node)),
             F::HugeStatement { node, for_ms } => write!(f, "huge-statement {} {for_ms}", name(node)),
             F::DropRelayLogs { node } => write!(f, "drop-relay-logs {}", name(node)),
+            F::CutOver => write!(f, "cutover"),
+            F::Revert => write!(f, "revert"),
             F::LeaderLost => write!(f, "leader-lost"),
             F::HostLost { node } => write!(f, "host-lost {}", name(node)),
             F::RelaxSync { node } => write!(f, "relax-sync {}", name(node)),
@@ -271,6 +273,8 @@ fn fault_of(tokens: &mut Tokens<'_>) -> Result<Fault, String> {
         "long-statement" => F::LongStatement { node: tokens.node()?, for_ms: tokens.number()? },
         "huge-statement" => F::HugeStatement { node: tokens.node()?, for_ms: tokens.number()? },
         "drop-relay-logs" => F::DropRelayLogs { node: tokens.node()? },
+        "cutover" => F::CutOver,
+        "revert" => F::Revert,
         "leader-lost" => F::LeaderLost,
         "host-lost" => F::HostLost { node: tokens.node()? },
         "relax-sync" => F::RelaxSync { node: tokens.node()? },
@@ -303,8 +307,10 @@ mod tests {
     #[test]
     fn text_round_trips() {
         for seed in 0..300 {
-            let schedule =
-                generate::schedule(seed, Constraints { sites: seed % 4 == 0, ..Constraints::default() });
+            let schedule = generate::schedule(
+                seed,
+                Constraints { sites: seed % 4 == 0, import: seed % 4 == 1, ..Constraints::default() },
+            );
             assert_eq!(schedule.to_string().parse::<Schedule>(), Ok(schedule));
         }
     }

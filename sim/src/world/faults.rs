@@ -115,6 +115,8 @@ impl World {
             F::Remove { node } => self.ask_remove(node),
             F::SwitchSite { node } => self.ask_switch_site(node),
             F::Promote { node } => self.ask_promotion(node),
+            F::CutOver => self.ask_cutover(),
+            F::Revert => self.ask_revert(),
             F::Disable { node, .. } => self.ask_disable(node, true),
         }
     }

@@ -3,6 +3,7 @@
 pub(crate) mod clients;
 pub(crate) mod coverage;
 pub(crate) mod faults;
+pub(crate) mod import;
 pub(crate) mod network;
 pub(crate) mod operator;
 pub(crate) mod queue;
@@ -19,7 +20,7 @@ use crate::mysqld::link::Link;
 use crate::mysqld::mariadb;
 use crate::mysqld::{Data, Mysqld};
 use crate::rng::Rng;
-use crate::schedule::{Schedule, text};
+use crate::schedule::{Fault, Schedule, text};
 use crate::store::Store;
 use clients::Client;
 use coverage::Coverage;
@@ -155,6 +156,7 @@ pub(crate) struct World {
     pub(crate) writers: Writers,
     pub(crate) history: History,
     pub(crate) store: Store,
+    pub(crate) import: Option<import::Import>,
     pub(crate) log: Log,
     /// The coverage, if this is a soak run.
     pub(crate) coverage: Option<Coverage>,
@@ -186,6 +188,7 @@ impl World {
         let clients = (0..setup.clients).map(|_| Client::default()).collect();
         let mut world = World {
             store: Store::new(setup.seed),
+            import: None,
             now: 0,
             queue: Queue::default(),
             rng,
@@ -240,7 +243,9 @@ impl World {
             }
         }
         self.queue.enqueue(self.schedule.length_ms * MS, Event::Heal);
-        if !self.schedule.listed {
+        if self.schedule.entries.iter().any(|entry| entry.fault == Fault::CutOver) {
+            self.begin_import();
+        } else if !self.schedule.listed {
             self.enqueue(self.setup.forms_at_us, Event::Form);
         }
     }
@@ -312,6 +317,7 @@ impl World {
             E::Watch => self.watch_service(),
             E::Inspect => self.inspect(),
             E::Form => self.form(),
+            E::Import => self.on_import(),
             E::AgentStarts { at } => self.on_agent_starts(at),
             E::AgentBooted { at, agent } => self.on_agent_booted(at, agent),
             E::AgentWakes { at, agent } => self.on_agent_wakes(at, agent),

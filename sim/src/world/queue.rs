@@ -26,6 +26,8 @@ pub(crate) enum Event {
     Heal,
     /// An operator forms the cluster.
     Form,
+    /// The source and the agents of an import take a step.
+    Import,
     /// The service to clients is sampled (I11, I12).
     Watch,
     /// The convergence check runs.

@@ -23,6 +23,12 @@ fn adopt(options: Options) -> Result<()> {
         ensure!(refusal.to_string().contains("lacks settings that a member needs"), "{refusal}");
 
         servers.complete_option_files()?;
+        if servers.cluster.base().flavor == Flavor::MariaDb {
+            servers.cluster.set_server_option(1, "relay-log", Some("renamed"))?;
+            let refusal = servers.run("--yes").err().context("a restart renames the relay logs")?;
+            ensure!(refusal.to_string().contains("changes relay_log"), "{refusal}");
+            servers.complete_option_files()?;
+        }
         let steps = servers.run("--dry-run")?;
         println!("{steps}");
         ensure!(steps.contains("replicate by GTIDs") && steps.matches("switch over").count() <= 1, "{steps}");

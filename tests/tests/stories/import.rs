@@ -31,19 +31,8 @@ async fn copy_despite_crashes(import: &mut Import) -> Result<()> {
     import.workload.begin(Job::LargeTransaction);
     import.workload.wait_for_coverage(&import.cluster).await?;
     println!("{}", import.run_from_source("check", &[])?);
-    let start = ["--no-wait", "--throttle", "1"];
-    import.run_from_source("start", &start)?;
-    // A schema change waits for the slow copies, which make way.
-    for node in 0..3 {
-        let has_made_way =
-            |it: &ImportStatus| it.problem.as_ref().is_some_and(|text| text.contains("made way"));
-        import
-            .wait_for(node, "has made way", |it| has_made_way(it) || it.phase == ImportPhase::Following)
-            .await?;
-    }
     import.workload.set_migrations(false);
-    import.wait_for_writes().await?;
-    import.run_from_source("start", &start)?;
+    import.run_from_source("start", &["--no-wait", "--throttle", "1"])?;
     import.wait_for(1, "copies", |it| it.phase == ImportPhase::Copying && it.bytes_done > 0).await?;
     crash(import, 1)?;
     import.wait_until_following().await?;
@@ -184,9 +173,22 @@ fn nightly_mysql_reports_a_stray_write() -> Result<()> {
     stray_write(options_of(Flavor::MySql, 3)?)
 }
 
+/// A slow copy makes way for a schema change at the source.
+async fn hold_up_a_schema_change(import: &Import) -> Result<()> {
+    import.workload.set_migrations(false);
+    let mut source = import.source_admin().await?;
+    let rows = "CREATE TABLE app.bulk (id INT PRIMARY KEY, body TEXT) SELECT id, REPEAT('x', 15000) AS body FROM bank.documents";
+    source.run(rows, STATEMENT_TIMEOUT).await?;
+    import.run_from_source("start", &["--no-wait", "--throttle", "1"])?;
+    import.wait_for(0, "copies", |it| it.bytes_done > 0).await?;
+    source.run("DROP TABLE app.bulk", STATEMENT_TIMEOUT).await?;
+    let has_made_way = |it: &ImportStatus| it.problem.as_ref().is_some_and(|text| text.contains("made way"));
+    import.wait_for(0, "reports the schema change", has_made_way).await
+}
+
 fn stray_write(nodes: Options) -> Result<()> {
     importing(&nodes.base.clone(), &[], nodes, async |import| {
-        import.run_from_source("start", &[])?;
+        hold_up_a_schema_change(&import).await?;
         xenoncli(&import.cluster, 0, &["import", "abort", "--yes"])?;
         import.wait_for_writes().await?;
         println!("{}", import.run_from_source("start", &[])?);

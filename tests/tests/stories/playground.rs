@@ -179,3 +179,41 @@ fn foreground(signal: Signal) -> Result<(String, bool)> {
     let removed = until("the directory is removed", || (!dir.exists()).then_some(()));
     Ok((text(), removed.is_err()))
 }
+
+/// Runs `xenoncli` in the directory of a playground, and returns its output.
+fn run_in(options: &Options, dir: &Path, words: &[&str]) -> String {
+    let mut command = Command::new(&options.bins.xenoncli);
+    command.current_dir(dir).env("XENON_CONFIG", "node1/xenon.json").args(words).timeout(BOUND);
+    String::from_utf8_lossy(&command.assert().success().get_output().stdout).into_owned()
+}
+
+#[test]
+fn nightly_starts_two_sites() -> Result<()> {
+    let options = options(3)?;
+    let parent = tempfile::tempdir()?;
+    let dir = parent.path().join("playground");
+    let _ends = StopGuard(&options, &dir);
+    playground(&options, &dir, &["--sites", "--detach"]).assert().success();
+    run_in(&options, &dir, &["switchover", "--site", "west", "--yes"]);
+    let status = run_in(&options, &dir, &["status"]);
+    assert!(status.contains("site west: active") && status.contains("site east: standby"), "{status}");
+    Ok(())
+}
+
+#[test]
+fn nightly_starts_an_outside_server() -> Result<()> {
+    let options = options(3)?;
+    let parent = tempfile::tempdir()?;
+    let dir = parent.path().join("playground");
+    let _ends = StopGuard(&options, &dir);
+    playground(&options, &dir, &["--outside", "--detach"]).assert().success();
+    let state = State::read(&dir)?.context("the playground's state")?;
+    let source = state.outside.as_ref().context("no outside server")?;
+    let server = source.mysqld().context("the outside server does not run")?;
+    let others: Vec<&str> = state.nodes.iter().skip(1).map(|node| node.endpoint.as_str()).collect();
+    run_in(&options, &dir, &["import", "start", "--from", "outside/admin.cnf", &others.join(",")]);
+    run_in(&options, &dir, &["import", "cutover", "--yes"]);
+    playground(&options, &dir, &["stop"]).assert().success();
+    assert!(!server.is_alive(), "the outside server outlives the playground");
+    Ok(())
+}

@@ -20,10 +20,12 @@ pub(super) async fn answer(context: &Context, request: AdoptRequest) -> Reply {
         }
         AdoptRequest::Change(change) => {
             let changed = async {
-                let channel = context.mysql_client.observe(QUERY_TIMEOUT).await?.replication;
-                let uses_gtids = channel.is_some_and(|channel| channel.auto_position);
-                let mut control = context.mysql_client.control(QUERY_TIMEOUT).await?;
-                control.prepare_for_adoption(&change, uses_gtids, CHANGE_TIMEOUT).await
+                context
+                    .mysql_client
+                    .control(QUERY_TIMEOUT)
+                    .await?
+                    .prepare_for_adoption(&change, CHANGE_TIMEOUT)
+                    .await
             };
             changed
                 .await
@@ -68,6 +70,9 @@ async fn facts(context: &Context) -> Result<ServerFacts> {
     }
     let file = tokio::task::spawn_blocking(move || Defaults::of(&options)).await?;
     let file = file.with_context(|| format!("mysqld cannot read {}", facts.option_file))?;
+    let relay_log = file.value("relay_log");
+    facts.renames_relay_logs =
+        relay_log.is_some() && relay_log != settings.variables.get("relay_log").map(String::as_str);
     for (name, setting) in wrong {
         if setting.changes_online() {
             facts.online.push((name.to_owned(), setting.value.to_owned()));
