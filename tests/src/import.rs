@@ -9,6 +9,9 @@ use std::time::{Duration, SystemTime};
 use xenon_api::{ImportPhase, ImportStatus};
 use xenon_testkit::{Account, Installation, LocalCluster, Node, OUTSIDE_INDEX, SlowLink, Sql};
 
+/// The option that makes a MariaDB server a Galera node.
+pub const GALERA_ON: &str = "wsrep-on=ON";
+
 /// An import's source and nodes, with a slow link between them.
 pub struct Import {
     /// The new nodes.
@@ -28,31 +31,28 @@ impl Import {
         let source = cluster.start_outside(base, lines)?;
         let nodes = 0..cluster.nodes().len();
         let link = cluster.slow_link(vec![nodes.clone().collect(), vec![OUTSIDE_INDEX]], ROUND_TRIP)?;
+        write_login(&cluster, &source.0, &source.1)?;
         cluster.start_agents()?;
         for node in nodes.clone() {
             let answers = async || cluster.status(node).await.ok().filter(|status| status.mysql.alive);
             cluster.wait_until(COMES_UP, "the node's server answers", answers).await?;
         }
-        let workload = Workload::start(&Servers::of(&cluster, nodes).and(source.clone()), 48).await?;
+        let servers = Servers::of(&cluster, nodes).and(source.clone());
+        let workload = match lines.iter().any(|line| line == GALERA_ON) {
+            true => Workload::start_without_xa(&servers, 48).await?,
+            false => Workload::start(&servers, 48).await?,
+        };
         let import = Self { cluster, workload, source, _link: link };
-        import.log_in_as(&import.source.1)?;
         import.wait_for_writes().await?;
         Ok(import)
-    }
-
-    fn login(&self) -> PathBuf {
-        self.cluster.dir().join("old.cnf")
     }
 
     /// Chooses the account with which the agents log in at the source.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn log_in_as(&self, Account { user, password }: &Account) -> Result<()> {
-        let Node { address, mysql_port, .. } = &self.source.0;
-        let text = format!("[client]\nhost={address}\nport={mysql_port}\nuser={user}\npassword={password}\n");
-        std::fs::write(self.login(), text)?;
-        make_private(&self.login())
+    pub fn log_in_as(&self, account: &Account) -> Result<()> {
+        write_login(&self.cluster, &self.source.0, account)
     }
 
     /// Connects to the source as its administrator.
@@ -84,7 +84,7 @@ impl Import {
     pub fn run_from_source(&self, step: &str, more: &[&str]) -> Result<String> {
         let others: Vec<String> =
             self.cluster.nodes().into_iter().skip(1).map(|node| node.endpoint).collect();
-        let (login, others) = (self.login().display().to_string(), others.join(","));
+        let (login, others) = (login_file(&self.cluster).display().to_string(), others.join(","));
         let mut words = vec!["import", step, "--from", &login];
         words.extend(more);
         words.extend((!others.is_empty()).then_some(others.as_str()));
@@ -147,4 +147,16 @@ impl Import {
         self.workload.resume();
         Ok(summary)
     }
+}
+
+/// Returns the path of the login at the source.
+pub fn login_file(cluster: &LocalCluster) -> PathBuf {
+    cluster.dir().join("old.cnf")
+}
+
+fn write_login(cluster: &LocalCluster, source: &Node, Account { user, password }: &Account) -> Result<()> {
+    let Node { address, mysql_port, .. } = source;
+    let text = format!("[client]\nhost={address}\nport={mysql_port}\nuser={user}\npassword={password}\n");
+    std::fs::write(login_file(cluster), text)?;
+    make_private(&login_file(cluster))
 }

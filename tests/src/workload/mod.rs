@@ -44,6 +44,7 @@ const TELLERS: [Method; 7] = [
 pub struct Workload {
     shared: Arc<Shared>,
     random: StdRng,
+    tellers: Vec<Method>,
     clients: JoinSet<()>,
     resumed: SystemTime,
     /// The primary's ledger at the last check.
@@ -57,6 +58,19 @@ impl Workload {
     /// # Errors
     /// There is no primary, or it refuses the schema.
     pub async fn start(cluster: &impl Deployment, seed: u64) -> Result<Self> {
+        Self::start_tellers(cluster, seed, TELLERS.to_vec()).await
+    }
+
+    /// Like [`Workload::start`], for Galera, which refuses XA.
+    ///
+    /// # Errors
+    /// See [`Workload::start`].
+    pub async fn start_without_xa(cluster: &impl Deployment, seed: u64) -> Result<Self> {
+        let tellers = TELLERS.into_iter().filter(|method| !matches!(method, Method::Xa | Method::XaOnePhase));
+        Self::start_tellers(cluster, seed, tellers.collect()).await
+    }
+
+    async fn start_tellers(cluster: &impl Deployment, seed: u64, tellers: Vec<Method>) -> Result<Self> {
         let account = Account { user: "bank".to_owned(), password: random_text(20) };
         schema::create(cluster, &account).await.context("creating the workload's schema")?;
         let shared = Arc::new(Shared::new(cluster.client_addresses(), account));
@@ -65,6 +79,7 @@ impl Workload {
         let mut workload = Self {
             shared,
             random,
+            tellers,
             clients: JoinSet::new(),
             resumed: SystemTime::now(),
             ledger: snapshot::Entries::new(),
@@ -78,7 +93,7 @@ impl Workload {
     pub fn resume(&mut self) {
         self.resumed = SystemTime::now();
         self.shared.stopping.store(false, Ordering::Relaxed);
-        for method in TELLERS {
+        for method in self.tellers.iter().copied() {
             self.clients.spawn(Client::new(&self.shared, self.random.random()).run_transfers(method));
         }
         self.clients.spawn(Client::new(&self.shared, self.random.random()).run_migrations());
@@ -102,7 +117,7 @@ impl Workload {
         let first = self.shared.journal().next_id();
         let progressed = async || {
             let journal = self.shared.journal();
-            TELLERS
+            self.tellers
                 .iter()
                 .all(|method| journal.has_acknowledged(*method, first))
                 .then_some(())

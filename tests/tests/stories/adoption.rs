@@ -7,7 +7,7 @@ use xenon_tests::sites::RECOVERS;
 use xenon_tests::{HEALS, create_on_hosts, options_of, options_of_release};
 
 #[test]
-fn nightly_mariadb_is_adopted_while_it_serves() -> Result<()> {
+fn mariadb_is_adopted_while_it_serves() -> Result<()> {
     adopt(options_of(Flavor::MariaDb, 3)?)
 }
 

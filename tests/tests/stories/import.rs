@@ -4,11 +4,11 @@ use anyhow::{Context, Result, ensure};
 use std::time::SystemTime;
 use xenon_api::{Code, ImportPhase, ImportStatus};
 use xenon_testkit::{Account, Flavor, Installation, Options, random_text};
-use xenon_tests::import::Import;
+use xenon_tests::import::{GALERA_ON, Import, login_file};
 use xenon_tests::sites::RECOVERS;
 use xenon_tests::workload::Job;
 use xenon_tests::{
-    HEALS, STATEMENT_TIMEOUT, create_on_hosts, options_of, options_of_release, spawn_xenoncli,
+    HEALS, STATEMENT_TIMEOUT, configure, create_on_hosts, options_of, options_of_release, spawn_xenoncli,
     wait_for_success, xenoncli,
 };
 
@@ -36,10 +36,10 @@ async fn copy_despite_crashes(import: &mut Import) -> Result<()> {
     import.wait_for(1, "copies", |it| it.phase == ImportPhase::Copying && it.bytes_done > 0).await?;
     crash(import, 1)?;
     import.wait_until_following().await?;
-    import.workload.set_migrations(true);
     crash(import, 0)?;
     import.wait_until_following().await?;
     println!("{}", xenoncli(&import.cluster, 0, &["import", "verify"])?);
+    import.workload.set_migrations(true);
     import.wait_until_following().await
 }
 
@@ -107,7 +107,7 @@ fn nightly_mysql_from_8_0_to_8_4_and_back() -> Result<()> {
 fn nightly_galera_there_and_back() -> Result<()> {
     xenon_skip::require("galera");
     let lines = [
-        "wsrep-on=ON",
+        GALERA_ON,
         "wsrep-provider=/usr/lib/galera/libgalera_smm.so",
         "wsrep-provider-options=gcache.size=16M",
         "wsrep-cluster-address=gcomm://",
@@ -164,7 +164,7 @@ fn nightly_mysql_without_super() -> Result<()> {
 }
 
 #[test]
-fn nightly_mariadb_reports_a_stray_write() -> Result<()> {
+fn mariadb_reports_a_stray_write() -> Result<()> {
     stray_write(options_of(Flavor::MariaDb, 3)?)
 }
 
@@ -214,6 +214,42 @@ fn stray_write(nodes: Options) -> Result<()> {
             let forgot = async || import.cluster.status(node).await.ok().filter(|it| it.import.is_none());
             import.cluster.wait_until(HEALS, "the node forgets the source", forgot).await?;
         }
+        import.cluster.end()
+    })
+}
+
+#[test]
+fn nightly_mariadb_imports_from_the_configuration_and_moves_the_events() -> Result<()> {
+    let mut nodes = options_of(Flavor::MariaDb, 3)?;
+    nodes.server_lines.push("event-scheduler=ON".to_owned());
+    nodes.agent_keys.push(("bootstrap".to_owned(), "import-from".to_owned(), "".into()));
+    let (base, lines) = (nodes.base.clone(), nodes.server_lines.clone());
+    create_on_hosts(nodes, async |cluster| {
+        let members: Vec<String> = cluster.nodes().into_iter().map(|node| node.endpoint).collect();
+        configure(&cluster, "raft.members", |_, _| members.clone().into())?;
+        configure(&cluster, "bootstrap.import-from", |_, _| {
+            login_file(&cluster).display().to_string().into()
+        })?;
+        let mut import = Import::begin(cluster, &base, &lines).await?;
+        import.wait_until_following().await?;
+        let mut source = import.source_admin().await?;
+        source
+            .run("CREATE TABLE app.ticks (id INT AUTO_INCREMENT PRIMARY KEY, server INT)", STATEMENT_TIMEOUT)
+            .await?;
+        let event = "CREATE EVENT app.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO app.ticks (server) VALUES (@@server_id)";
+        source.run(event, STATEMENT_TIMEOUT).await?;
+        import.cut_over().await?;
+
+        let leader = import.cluster.wait_until_settled(RECOVERS).await?;
+        let query = "SELECT id FROM app.ticks WHERE server = @@server_id LIMIT 1";
+        let ticks = async || import.cluster.admin(leader).await?.row::<u32>(query, STATEMENT_TIMEOUT).await;
+        wait_for_success(&import.cluster, HEALS, "the event runs on the primary", ticks).await?;
+        import
+            .wait_for(leader, "keeps the source current", |it| {
+                it.is_source_current && it.divergence.is_none()
+            })
+            .await?;
+        println!("{}", import.check_nodes().await?);
         import.cluster.end()
     })
 }

@@ -196,7 +196,7 @@ fn nightly_starts_two_sites() -> Result<()> {
     playground(&options, &dir, &["--sites", "--detach"]).assert().success();
     run_in(&options, &dir, &["switchover", "--site", "west", "--yes"]);
     let status = run_in(&options, &dir, &["status"]);
-    assert!(status.contains("site west: active") && status.contains("site east: standby"), "{status}");
+    assert!(status.contains("Site west: active") && status.contains("Site east: standby"), "{status}");
     Ok(())
 }
 

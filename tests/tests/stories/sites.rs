@@ -151,34 +151,35 @@ async fn disaster(mut sites: TwoSites) -> Result<()> {
     println!("{}", sites.workload.check(&sites.cluster, RECOVERS).await?);
 
     let lost: Vec<usize> = endangered.into_iter().filter(|id| !sites.workload.has_kept(*id)).collect();
-    let quarantined = quarantined_rows(&sites.cluster)?;
+    ensure!(!lost.is_empty(), "no transfer was lost");
+    for node in nodes_of(EAST) {
+        // A rebuild fills the quarantine when it removes the old data.
+        let is_filled = async || {
+            (!quarantined_rows(&sites.cluster, node)?.is_empty()).then_some(()).context("it has no rows")
+        };
+        wait_for_success(&sites.cluster, HEALS, "the node has a quarantine", is_filled).await?;
+    }
+    let quarantined =
+        nodes_of(EAST).map(|node| quarantined_rows(&sites.cluster, node)).collect::<Result<String>>()?;
     let missing: Vec<&usize> =
         lost.iter().filter(|id| !quarantined.contains(&format!("@2={id}\n"))).collect();
-    ensure!(
-        !lost.is_empty() && missing.is_empty(),
-        "of {} lost transfers, {missing:?} are in no quarantine",
-        lost.len()
-    );
+    ensure!(missing.is_empty(), "of {} lost transfers, {missing:?} are in no quarantine", lost.len());
     println!("all {} lost transfers are in the quarantine", lost.len());
     sites.cluster.end()
 }
 
-/// Returns the first two columns of the ledger rows in the old site's quarantine directories.
-fn quarantined_rows(cluster: &LocalCluster) -> Result<String> {
-    let decoder = match cluster.base().flavor {
-        Flavor::MySql => cluster.base().dir.join("bin/mysqlbinlog"),
-        Flavor::MariaDb => cluster.base().dir.join("bin/mariadb-binlog"),
-    };
+/// Returns the first two columns of the ledger rows in a node's quarantine.
+fn quarantined_rows(cluster: &LocalCluster, node: usize) -> Result<String> {
     let mut rows = String::new();
-    for node in nodes_of(EAST) {
-        for incident in std::fs::read_dir(cluster.node(node)?.meta().join("quarantine"))? {
-            let mut command = Command::new(&decoder);
-            command.args(["--no-defaults", "--verbose", "--base64-output=decode-rows"]);
-            let decoded = command.arg(incident?.path().join("binlog.000001")).output()?;
-            let text = String::from_utf8_lossy(&decoded.stdout);
-            for row in text.split("### INSERT INTO `bank`.`ledger`\n").skip(1) {
-                rows.extend(row.split_inclusive('\n').take(3));
-            }
+    for incident in std::fs::read_dir(cluster.node(node)?.meta().join("quarantine"))? {
+        let incident = incident?.path();
+        ensure!(incident.join("summary.json").exists(), "{} is incomplete", incident.display());
+        let mut command = Command::new(cluster.base().client("mysqlbinlog"));
+        command.args(["--no-defaults", "--verbose", "--base64-output=decode-rows"]);
+        let decoded = command.arg(incident.join("binlog.000001")).output()?;
+        for row in String::from_utf8_lossy(&decoded.stdout).split("### INSERT INTO `bank`.`ledger`\n").skip(1)
+        {
+            rows.extend(row.split_inclusive('\n').take(3));
         }
     }
     Ok(rows)
@@ -213,6 +214,7 @@ fn nightly_mysql_goes_from_8_0_to_8_4_and_back() -> Result<()> {
         }
         let refusal = sites.switch_to(WEST).await.err().context("an account is locked out")?;
         ensure!(refusal.to_string().contains("legacy"), "{refusal}");
+        let mut primary = cluster.admin(sites.wait_for_active(EAST).await?).await?;
         primary.run("DROP USER legacy", STATEMENT_TIMEOUT).await?;
         let is_free = async || {
             let plan = xenoncli(cluster, 0, &["switchover", "--site", "west", "--dry-run"])?;

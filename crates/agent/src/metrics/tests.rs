@@ -38,6 +38,7 @@ pub(crate) fn full() -> AgentMetrics {
     };
     let executed: GtidSet = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5".parse().expect("a set");
     let status = NodeStatus {
+        import: None,
         id: id.clone(),
         name: Some("db1".to_owned()),
         cluster_name: Some("shop".to_owned()),

@@ -22,6 +22,7 @@ fn voter(id: &str) -> MemberStatus {
 
 pub(crate) fn primary() -> NodeStatus {
     NodeStatus {
+        import: None,
         id: NodeId::from("10.0.0.1:8801"),
         name: None,
         cluster_name: None,

@@ -368,7 +368,9 @@ impl Assessment {
     }
 
     fn compare_settings(&mut self, source: &ImportFacts, node: &ImportFacts) {
-        for name in COMPARED.into_iter().filter(|name| source.variable(name) != node.variable(name)) {
+        // Older servers call utf8mb3 by its alias.
+        let value = |facts: &ImportFacts, name| facts.variable(name).replace("utf8mb3", "utf8");
+        for name in COMPARED.into_iter().filter(|name| value(source, name) != value(node, name)) {
             self.notes.push(format!(
                 "{name} is '{}' on the source, and '{}' on a node",
                 source.variable(name),

@@ -320,6 +320,7 @@ pub(crate) fn run(command: &mut Command) -> Outcome {
 /// A node of no cluster with a server that runs.
 fn fresh(id: &NodeId) -> NodeStatus {
     NodeStatus {
+        import: None,
         id: id.clone(),
         name: None,
         cluster_name: None,

@@ -132,7 +132,7 @@ async fn returns_from_its_store(flavor: Flavor) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_returns_from_its_store() -> Result<()> {
+async fn nightly_mysql_returns_from_its_store() -> Result<()> {
     returns_from_its_store(Flavor::MySql).await
 }
 

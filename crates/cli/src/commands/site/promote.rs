@@ -9,6 +9,7 @@ use crate::session::{Answer, REQUEST_TIMEOUT, Session, unexpected_response};
 use crate::table::wrap_text;
 use crate::views::Object;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use xenon_api::{Code, NodeStatus, PromotionPlan, Request, Response};
 use xenon_election::Standing;
@@ -58,7 +59,8 @@ fn waiting_voter<'a>(answers: &'a [Answer], site: &str) -> Option<&'a NodeStatus
 
 async fn promote(session: &Session, options: &PromoteArguments, output: Output) -> Outcome {
     let site = options.site.as_str();
-    let node = session.entry().await?.id.to_string();
+    let entry = session.entry().await?;
+    let node = entry.id.to_string();
     let request = Request::PlanPromotion { site: site.to_owned() };
     let Response::Promotion(PromotionPlan { plan, replicas }) =
         ask_for_plan(session, &node, &request).await?
@@ -95,12 +97,15 @@ async fn promote(session: &Session, options: &PromoteArguments, output: Output) 
     ask_for_name(options, &preview)?;
     let begun = Instant::now();
     force(session, plan.keep.as_str(), plan.lost()).await?;
+    let lost = entry.members.iter().filter(|member| plan.lost().contains(&member.id));
+    let lost_sites: BTreeSet<&String> = lost.filter_map(|member| member.site.as_ref()).collect();
+    let rejoin: Vec<String> = lost_sites.iter().map(|site| format!("xenoncli site rejoin {site}")).collect();
     let message = format!(
-        "site {site} is active, and {} is the primary, after {} ms; removed: {}. When they are back: xenoncli site \
-         rejoin SITE",
+        "site {site} is active, and {} is the primary, after {} ms; removed: {}. When they are back: {}",
         plan.keep,
         begun.elapsed().as_millis(),
-        names(&plan.lost())
+        names(&plan.lost()),
+        rejoin.join("; ")
     );
     output::done(output, plan.keep.as_str(), &known.substitute(&message))
 }
