@@ -209,6 +209,7 @@ fn every_key_can_be_given() {
         "raft.candidate-wait-for-2nodes",
         "mysql.passwd-file",
         "bootstrap.admin-passwd-file",
+        "bootstrap.import-from",
         "replication.passwd-file",
         "replication.ssl-ca",
         "replication.ssl-fallback",

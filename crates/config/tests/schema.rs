@@ -164,6 +164,7 @@ bootstrap.restore-from=
 bootstrap.restore-until=
 bootstrap.restore-history=
 bootstrap.restore-key-file=
+bootstrap.import-from=
 replication.user=repl
 replication.passwd=***
 replication.passwd-file=

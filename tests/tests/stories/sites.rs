@@ -187,7 +187,8 @@ fn quarantined_rows(cluster: &LocalCluster, node: usize) -> Result<String> {
 
 async fn fifty_crashes(sites: TwoSites) -> Result<()> {
     for _ in 0..50 {
-        let leader = sites.wait_for_active(EAST).await?;
+        // S3: the last crashed primary must have caught up, or this is a double failure.
+        let leader = sites.cluster.wait_until_settled(RECOVERS).await?;
         sites.cluster.kill_node(leader)?;
         sites.workload.wait_for_progress(&sites.cluster, HEALS).await?;
         sites.cluster.start_agent(leader)?;

@@ -202,7 +202,20 @@ fn shape(sample: &str) -> (String, Vec<String>) {
 
 #[test]
 fn a_page_has_every_metric_of_the_list_and_no_other() {
-    let page = render(&full(), Format::Prometheus);
+    let mut measured = full();
+    let status = &mut measured.node.status;
+    status.site = Some("east".to_owned());
+    for (member, site) in status.members.iter_mut().zip(["east", "west"]) {
+        member.site = Some(site.to_owned());
+        member.standby = site == "west";
+    }
+    status.sites = Some(Box::new(xenon_api::SitesStatus {
+        active: "east".to_owned(),
+        from: None,
+        lag_ms: [("west".to_owned(), 200)].into(),
+        lost: BTreeMap::new(),
+    }));
+    let page = render(&measured, Format::Prometheus);
     let samples: Vec<&str> = page.lines().filter(|line| !line.starts_with('#')).collect();
     let mut seen = BTreeSet::new();
     for sample in &samples {

@@ -54,6 +54,15 @@ groups:
         annotations:
           summary: "The rebuild of {{ $labels.member }} is blocked; xenoncli status shows the cause"
 
+      - alert: XenonSiteBehind
+        expr: xenon_cluster_findings{code=~"site-behind|site-lost"} > 0 and on (instance) xenon_is_leader == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A standby site of {{ $labels.instance }} is behind, unreachable or lost"
+          description: "The loss of the active site would cost commits. xenon_site_lag_seconds says how many seconds of them."
+
       - alert: XenonDegraded
         expr: xenon_degraded == 1
         for: 1m
