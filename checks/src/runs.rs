@@ -278,7 +278,7 @@ pub(crate) fn cutover() -> Cluster {
 
 /// M6: n1 may revert the import, and n2 may replace it meanwhile.
 pub(crate) fn revert() -> Cluster {
-    let cluster = three().once().only_candidates(&[1]).only_links(&[(0, 2), (2, 0), (1, 2), (2, 1)]);
+    let cluster = three().once().only_candidates(&[1]).only_links(&[(0, 1), (1, 0), (1, 2), (2, 1)]);
     Cluster { import: Some(ImportStart::CutOver), ..cluster }
 }
 
@@ -416,7 +416,7 @@ fn usual() -> Vec<Named> {
         ("a move, the first vote", moving(&[0, 1, 2]).only_links(&[(0, 2), (2, 0), (1, 2), (2, 1)])),
         ("a move, two voters", pair_across_sites()),
         ("a move, two voters and a beat", moving(&[0, 2]).only_links(&[(0, 2), (2, 0)]).beats(1)),
-        ("a move, the handover", moving(&[0, 2, 3]).only_links(&[(0, 2), (2, 0), (2, 3), (3, 2)])),
+        ("a move, the handover", moving(&[0, 2, 3]).only_links(&[(0, 2), (2, 0)])),
         (
             "a move goes back",
             moving(&[0, 2])

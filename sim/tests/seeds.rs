@@ -134,7 +134,7 @@ const SITE_SWITCHOVER: &str = "seed 1 nodes 6 standby 3 mariadb 1 length 35000
     15000 switch-site n4";
 
 /// The nodes lag at the cutover, and the source lags at the revert.
-const IMPORT: &str = "seed 1 nodes 3 length 20000
+const IMPORT: &str = "seed 11 nodes 3 length 20000
     4000 cutover
     12000 revert";
 

@@ -104,7 +104,7 @@ fn nightly_mysql_from_8_0_to_8_4_and_back() -> Result<()> {
 }
 
 #[test]
-fn nightly_galera_there_and_back() -> Result<()> {
+fn nightly_galera_is_imported() -> Result<()> {
     xenon_skip::require("galera");
     let lines = [
         GALERA_ON,
@@ -115,21 +115,24 @@ fn nightly_galera_there_and_back() -> Result<()> {
         "innodb-autoinc-lock-mode=2",
     ];
     let nodes = options_of(Flavor::MariaDb, 3)?;
-    importing(&nodes.base.clone(), &lines.map(str::to_owned), nodes, there_and_back)
+    importing(&nodes.base.clone(), &lines.map(str::to_owned), nodes, one_way)
 }
 
 #[test]
 fn nightly_mysql_from_5_7_to_8_0() -> Result<()> {
     let source = options_of_release("5.7.20", 1)?.base;
-    importing(&source, &[], options_of_release("8.0", 3)?, async |mut import| {
-        copy_despite_crashes(&mut import).await?;
-        cut_over_despite_crash(&mut import).await?;
-        let refusal = xenoncli(&import.cluster, 0, &["import", "revert", "--yes"]).err();
-        println!("{}", refusal.context("the import is reverted to 5.7")?);
-        xenoncli(&import.cluster, 0, &["import", "finish", "--yes"])?;
-        import.wait_for_writes().await?;
-        import.cluster.end()
-    })
+    importing(&source, &[], options_of_release("8.0", 3)?, one_way)
+}
+
+async fn one_way(mut import: Import) -> Result<()> {
+    copy_despite_crashes(&mut import).await?;
+    cut_over_despite_crash(&mut import).await?;
+    let refusal = xenoncli(&import.cluster, 0, &["import", "revert", "--yes"]).err();
+    let refusal = refusal.context("the import is reverted")?;
+    ensure!(refusal.to_string().contains("there is no way back"), "{refusal}");
+    xenoncli(&import.cluster, 0, &["import", "finish", "--yes"])?;
+    import.wait_for_writes().await?;
+    import.cluster.end()
 }
 
 #[test]

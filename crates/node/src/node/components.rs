@@ -68,7 +68,7 @@ impl Node {
             Some(StopAction::KillSessions(steps)) => {
                 self.server.start_steps(&server_context!(self), &mut self.out, steps)
             }
-            Some(StopAction::StepDown(event)) => self.step(event),
+            Some(StopAction::StepDown(event)) => self.step(*event),
             None => {}
         }
     }

@@ -47,7 +47,7 @@ pub(crate) enum StopAction {
     /// These steps are to be run at the server.
     KillSessions(Vec<Planned>),
     /// Report to the election core that this leader cannot serve.
-    StepDown(Event),
+    StepDown(Box<Event>),
 }
 
 impl Switchover {
@@ -190,5 +190,5 @@ fn step_down(cx: &Context, out: &mut Out, why: &str) -> StopAction {
     let reason = format!("the agent is asked to stop, and still leads: {why}");
     out.begin_trace(CauseCode::Other, None, &reason);
     let term = cx.core.record().term;
-    StopAction::StepDown(Event::CannotServe { term, reason })
+    StopAction::StepDown(Box::new(Event::CannotServe { term, reason }))
 }

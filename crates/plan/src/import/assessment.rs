@@ -354,9 +354,15 @@ impl Assessment {
             self.notes.push(format!("the source's account lacks {missing}: {by_hand}"));
         } else {
             self.is_controllable = true;
-            self.has_way_back = !old.is_too_old_for(new) || old.is_way_back_from(new);
-            if !self.has_way_back {
+            if source.galera_nodes > 0 {
+                // Galera would go on with its own, lower sequence number, and then commit nothing (seen on 10.11).
+                self.notes.push(
+                    "a Galera node cannot continue the cluster's GTIDs, so there is no way back".to_owned(),
+                );
+            } else if old.is_too_old_for(new) && !old.is_way_back_from(new) {
                 self.notes.push(format!("{old} cannot replicate from {new}, so there is no way back"));
+            } else {
+                self.has_way_back = true;
             }
         }
         if !source.unbound.is_empty() {
