@@ -19,26 +19,44 @@ fn on_two_sites(options: Options, story: impl AsyncFnOnce(TwoSites) -> Result<()
     create_on_hosts(with_sites(options), async |cluster| story(TwoSites::begin(cluster).await?).await)
 }
 
-/// Defines a story for both families.
-macro_rules! on_both {
-    ($($story:ident: $mysql:ident, $mariadb:ident;)*) => {$(
-        #[test]
-        fn $mysql() -> Result<()> {
-            on_two_sites(options_of(Flavor::MySql, 0)?, $story)
-        }
-
-        #[test]
-        fn $mariadb() -> Result<()> {
-            on_two_sites(options_of(Flavor::MariaDb, 0)?, $story)
-        }
-    )*};
+#[test]
+fn nightly_mysql_switches_ten_times() -> Result<()> {
+    on_two_sites(options_of(Flavor::MySql, 0)?, ten_switchovers)
 }
 
-on_both! {
-    ten_switchovers: nightly_mysql_switches_ten_times, nightly_mariadb_switches_ten_times;
-    interrupted_switchovers: nightly_mysql_is_interrupted_at_each_step, nightly_mariadb_is_interrupted_at_each_step;
-    disaster: nightly_mysql_loses_a_site, nightly_mariadb_loses_a_site;
-    fifty_crashes: nightly_mysql_crashes_fifty_times, nightly_mariadb_crashes_fifty_times;
+#[test]
+fn nightly_mariadb_switches_ten_times() -> Result<()> {
+    on_two_sites(options_of(Flavor::MariaDb, 0)?, ten_switchovers)
+}
+
+#[test]
+fn nightly_mysql_is_interrupted_at_each_step() -> Result<()> {
+    on_two_sites(options_of(Flavor::MySql, 0)?, interrupted_switchovers)
+}
+
+#[test]
+fn nightly_mariadb_is_interrupted_at_each_step() -> Result<()> {
+    on_two_sites(options_of(Flavor::MariaDb, 0)?, interrupted_switchovers)
+}
+
+#[test]
+fn nightly_mysql_loses_a_site() -> Result<()> {
+    on_two_sites(options_of(Flavor::MySql, 0)?, disaster)
+}
+
+#[test]
+fn nightly_mariadb_loses_a_site() -> Result<()> {
+    on_two_sites(options_of(Flavor::MariaDb, 0)?, disaster)
+}
+
+#[test]
+fn nightly_mysql_crashes_fifty_times() -> Result<()> {
+    on_two_sites(options_of(Flavor::MySql, 0)?, fifty_crashes)
+}
+
+#[test]
+fn nightly_mariadb_crashes_fifty_times() -> Result<()> {
+    on_two_sites(options_of(Flavor::MariaDb, 0)?, fifty_crashes)
 }
 
 async fn expect_no_copy(cluster: &LocalCluster, nodes: impl Iterator<Item = usize>) -> Result<()> {
