@@ -70,7 +70,7 @@ pub(crate) struct History {
     pub(crate) forced: u64,
     /// The hosts that a fencing command has powered off, in order.
     pub(crate) fenced: Vec<usize>,
-    /// G4: the plan of a promotion has named a replica.
+    /// G4: the plan of a promotion has named a replica, and no client has written since.
     pub(crate) promoted_with_replica: bool,
     pub(crate) violation: Option<Violation>,
 }

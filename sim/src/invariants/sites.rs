@@ -11,7 +11,13 @@ impl World {
         else {
             return;
         };
-        let Some(config) = core.config().filter(|config| config.is_moving()) else { return };
+        let Some(config) = core.config() else { return };
+        // G4 is about the first write, because the promoted site may have all votes by then.
+        let is_first_write =
+            config.forced.is_some() && std::mem::take(&mut self.history.promoted_with_replica);
+        if !config.is_moving() && !is_first_write {
+            return;
+        }
         let faults = || self.schedule.entries.iter().map(|entry| entry.fault);
         // After a removal or an earlier move, the move may begin with commits that do not wait (C5).
         let changes =
@@ -19,7 +25,7 @@ impl World {
         let began_strict =
             changes == 1 && self.schedule.nodes - self.schedule.standby >= 3 && self.schedule.standby > 1;
         let waits = node.mysqld.source_on && !node.mysqld.only_while_connected;
-        let (rule, problem) = if !waits && config.forced.is_some() && self.history.promoted_with_replica {
+        let (rule, problem) = if is_first_write && !node.mysqld.source_on {
             ("G4", "its commits do not wait for the other servers of the promoted site")
         } else if !waits && config.forced.is_none() && began_strict {
             ("G3", "its commits need not wait for a replica while the votes move")
