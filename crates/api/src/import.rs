@@ -85,7 +85,7 @@ impl ImportRequest {
     }
 }
 
-/// What all nodes of an import agree on.
+/// The plan that all nodes of an import share.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportPlan {
     /// The import, and the UUID of its cluster.
@@ -123,7 +123,7 @@ pub struct ImportCheck {
     pub row_bytes: u64,
     /// The reasons for a refusal.
     pub obstacles: Vec<Obstacle>,
-    /// What the operator should know.
+    /// Notes for the operator.
     pub notes: Vec<String>,
     /// The account can close and open the source.
     pub is_controllable: bool,

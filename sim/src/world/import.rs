@@ -24,7 +24,7 @@ const STEP_TIMEOUT: Us = 2 * SECOND;
 /// The source, and the progress of the agents.
 #[derive(Debug, Default)]
 pub(crate) struct Import {
-    /// What the source's own clients have committed.
+    /// The transactions that the source's own clients have committed.
     written: Vec<Tx>,
     source: SourceState,
     /// The source has been opened by a revert.

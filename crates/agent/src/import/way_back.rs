@@ -26,7 +26,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const FINISH: &str = "repair that; or give up the way back: xenoncli import finish";
 
-/// What the leader of one term knows about the source.
+/// A leader's knowledge of the source during one term.
 #[derive(Default)]
 pub(super) struct Leader {
     term: Option<u64>,

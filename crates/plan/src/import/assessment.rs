@@ -25,7 +25,7 @@ const COMPARED: [&str; 6] = [
     "log_bin_trust_function_creators",
 ];
 
-/// What a source or a node's server says about itself.
+/// The settings and contents of a source, or of a node's server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportFacts {
     /// The family and version.
@@ -85,7 +85,7 @@ pub struct Obstacle {
 pub struct Assessment {
     /// The reasons for a refusal.
     pub obstacles: Vec<Obstacle>,
-    /// What the operator should know.
+    /// Notes for the operator.
     pub notes: Vec<String>,
     /// M2: the account can close and open the source.
     pub is_controllable: bool,
