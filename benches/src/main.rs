@@ -67,7 +67,7 @@ struct Arguments {
     /// The agent of the previous release, whose outages are the targets of `killed`, `hung` and `host-lost`.
     #[arg(long)]
     previous: Option<PathBuf>,
-    /// The Markdown output file (default: docs/bench.md for a full run, otherwise target/bench.md).
+    /// The Markdown output file (default: docs/learn/benchmarks.md for a full run, otherwise target/bench.md).
     #[arg(long)]
     out: Option<PathBuf>,
     /// Run only these faults and sections (see --list). Add `group-replication` to measure the faults on it too.
@@ -138,7 +138,7 @@ fn main() -> Result<()> {
         );
     }
     let options = Options::new(3, xenon_testkit::require_server(Flavor::MySql)?, Executables::find()?);
-    let usual = if arguments.only.is_empty() { "docs/bench.md" } else { "target/bench.md" };
+    let usual = if arguments.only.is_empty() { "docs/learn/benchmarks.md" } else { "target/bench.md" };
     let out = arguments.out.clone().unwrap_or_else(|| usual.into());
     // The clients under measurement have runtimes of their own.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;

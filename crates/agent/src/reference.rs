@@ -64,7 +64,10 @@ fn every_doctor_check_is_described() {
     checks.extend(xenon_options::SETTINGS.iter().map(|setting| setting.check));
     checks.extend(["rebuild", "backup"]);
 
-    let rows = include_str!("../../../docs/reference/doctor-checks.md").lines();
-    let described = rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
+    let rows = include_str!("../../../docs/repair/findings.md").lines();
+    // The second column names the commands that report the finding.
+    let is_doctors = |row: &&str| row.split('|').nth(2).is_some_and(|cell| cell.contains("doctor"));
+    let described =
+        rows.filter(is_doctors).filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
     assert_eq!(checks.symmetric_difference(&described).copied().collect::<Vec<_>>(), [""; 0]);
 }

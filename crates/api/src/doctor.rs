@@ -59,7 +59,7 @@ pub struct Finding {
     /// The node concerned; `None` for the whole cluster.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub node: Option<NodeId>,
-    /// The stable name of the check. `docs/reference/doctor-checks.md` lists them.
+    /// The stable name of the check. `docs/repair/findings.md` lists them.
     pub check: String,
     /// The severity.
     pub level: Level,

@@ -4,28 +4,28 @@ use clap::{Arg, Command};
 
 /// Commands whose notes `--help` prints and the manual has in a section of its own: the page links there instead.
 const GUIDES: &[(&str, &str)] = &[
-    ("status", "../status.md"),
-    ("switchover", "../switchover.md"),
-    ("backup", "../backup.md"),
-    ("backup dump", "../recover-table.md"),
-    ("restore", "../restore.md"),
-    ("rebuild", "../rebuild.md"),
-    ("rolling restart", "../rolling.md"),
-    ("rolling set", "../rolling.md"),
-    ("maintenance", "../maintenance.md"),
-    ("setup", "../install.md"),
-    ("cluster add", "../install-existing.md#servers-that-have-data"),
-    ("cluster force-majority", "../quorum-loss.md"),
-    ("cluster pause", "../pause.md"),
-    ("cluster compare", "../rebuild.md#compare-the-replicas-with-the-primary"),
-    ("cluster resume", "../pause.md"),
-    ("raft trytoleader", "../switchover.md"),
-    ("mysql createuser", "../accounts.md"),
-    ("mysql createsuperuser", "../accounts.md"),
-    ("raft enablepurgebinlog", "../binary-logs.md"),
+    ("status", "../monitor/status.md"),
+    ("switchover", "../operate/switchover.md"),
+    ("backup", "../backups/back-up.md#back-up-a-server"),
+    ("backup dump", "../backups/restore.md#recover-a-table"),
+    ("restore", "../backups/restore.md#restore-a-backup"),
+    ("rebuild", "../repair/rebuild.md"),
+    ("rolling restart", "../operate/maintenance.md#restart-or-reconfigure-all-servers"),
+    ("rolling set", "../operate/maintenance.md#restart-or-reconfigure-all-servers"),
+    ("maintenance", "../operate/maintenance.md#take-a-node-out-of-service"),
+    ("setup", "../install/install.md"),
+    ("cluster add", "../install/install.md#servers-that-have-data"),
+    ("cluster force-majority", "../repair/no-primary.md#recover-from-quorum-loss"),
+    ("cluster pause", "../operate/maintenance.md#pause-elections"),
+    ("cluster compare", "../repair/rebuild.md#compare-the-replicas-with-the-primary"),
+    ("cluster resume", "../operate/maintenance.md#pause-elections"),
+    ("raft trytoleader", "../operate/switchover.md"),
+    ("mysql createuser", "../clients/connect.md#manage-accounts"),
+    ("mysql createsuperuser", "../clients/connect.md#manage-accounts"),
+    ("raft enablepurgebinlog", "../operate/binary-logs.md"),
     ("cluster log", "http-api.md#storage"),
-    ("context add", "../contexts.md"),
-    ("context export", "../contexts.md"),
+    ("context add", "../monitor/status.md#manage-other-nodes-and-clusters"),
+    ("context export", "../monitor/status.md#manage-other-nodes-and-clusters"),
 ];
 
 /// Aliases and their documented commands. A test compares their arguments.
@@ -45,7 +45,7 @@ const INTRODUCTION: &str = "\
 `xenoncli reference` generates this page. Each command's `--help` has examples.
 
 Every command takes `-c FILE` (the configuration), `--context CONTEXT` and `--on NODE` \
-([another cluster or node](../contexts.md)), and `-o table|json`. \
+([another cluster or node](../monitor/status.md#manage-other-nodes-and-clusters)), and `-o table|json`. \
 Arguments in brackets are optional.
 
 See also [Exit codes](http-api.md#exit-codes-of-xenoncli).

@@ -124,7 +124,7 @@ impl Cluster<'_> {
             true => {
                 "no primary: no node may lead, because every applier has stopped on an error (see below) that no command \
                  can repair. Bring back the old primary, or correct the \
-                     cause on one node, with sql_log_bin=0, and do not skip the transaction (docs/stopped-applier.md)"
+                     cause on one node, with sql_log_bin=0, and do not skip the transaction (docs/repair/node.md)"
             }
             false => "no primary: no node may lead; the reasons and remedies are below",
         }))

@@ -173,11 +173,11 @@ fn a_warning_from_a_newer_agent_counts_by_its_severity() {
 fn the_manual_explains_every_code_and_state() {
     let page =
         |name| std::fs::read_to_string(format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    let (troubleshooting, status) = (page("troubleshooting.md"), page("status.md"));
+    let (findings, status) = (page("repair/findings.md"), page("monitor/status.md"));
     for code in Code::ALL.iter().map(|code| code.name()) {
         assert!(
-            troubleshooting.contains(&format!("\n| `{code}` |")),
-            "troubleshooting.md has no row for {code}"
+            findings.contains(&format!("\n| `{code}` |")),
+            "findings.md has no row for {code}"
         );
     }
     for word in State::ALL.map(State::word) {

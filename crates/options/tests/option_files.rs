@@ -8,8 +8,7 @@ const MYSQL: &str = include_str!("../../../docs/samples/mysql.cnf");
 #[test]
 fn guides_and_samples_use_the_recommended_files() {
     for (name, text, templates) in [
-        ("install-existing.md", include_str!("../../../docs/install-existing.md"), &[MySql][..]),
-        ("mariadb.md", include_str!("../../../docs/mariadb.md"), &[MariaDb]),
+        ("install.md", include_str!("../../../docs/install/install.md"), &[MySql, MariaDb][..]),
         ("mysql.cnf", MYSQL, &[MySql]),
         ("mysql-5.7.cnf", include_str!("../../../docs/samples/mysql-5.7.cnf"), &[MySql57]),
         ("mariadb.cnf", include_str!("../../../docs/samples/mariadb.cnf"), &[MariaDb]),

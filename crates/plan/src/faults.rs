@@ -164,7 +164,7 @@ impl Faults {
             Some(LockedOut::Refused(why)) => warnings.push(Code::AgentLockedOut.warning(format!(
                 "mysqld does not let this agent in, so the agent cannot monitor or manage it: {why}. Reset the \
                  password of the mysql.admin account to mysql.passwd (ALTER USER), or correct xenon.json and \
-                 restart the agent. For a lost password, see docs/secrets.md"
+                 restart the agent. For a lost password, see docs/install/security.md"
             )).about("login")),
             Some(LockedOut::Unsupported(why)) => warnings.push(
                 Code::AgentLockedOut.warning(format!("this agent cannot manage mysqld: {why}")).about("version"),

@@ -409,7 +409,7 @@ pub(crate) fn warn_held_applier(seen: &Seen, plan: &mut Plan) {
     if is_applier_held(seen) {
         plan.warnings.push(Code::ApplierHeld.warning(
             "an operator holds the applier with START REPLICA UNTIL, so the agent does not start it and this node may \
-             not lead. To continue, run START REPLICA there after the applier has stopped. See docs/delayed-replica.md",
+             not lead. To continue, run START REPLICA there after the applier has stopped. See docs/backups/restore.md",
         ));
     }
 }
@@ -426,7 +426,7 @@ pub(crate) fn warn_broken_applier(seen: &Seen, plan: &mut Plan) {
     if let Some(error) = broken_applier(seen) {
         plan.warnings.push(Code::ApplierStopped.warning(format!(
             "the applier has stopped: {error}. This node falls behind and may not lead until the cause is repaired \
-             (the applier is tried again every few seconds) or the node is rebuilt. See docs/stopped-applier.md"
+             (the applier is tried again every few seconds) or the node is rebuilt. See docs/repair/node.md"
         )));
     }
 }

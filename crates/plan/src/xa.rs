@@ -39,7 +39,7 @@ pub fn undecided_reason(xids: &BTreeSet<String>) -> Option<String> {
         format!(
             "a crash left XA branches prepared that may be logged one-phase commits: {}. If no other node can lead, run on \
              this server: SET sql_log_bin = 0; {} (this also commits an interrupted XA PREPARE, so afterwards rebuild \
-             every other node that has kept its data; see docs/forced-repair.md)",
+             every other node that has kept its data; see docs/repair/no-primary.md)",
             list_xids(xids),
             commits.join(" ")
         )

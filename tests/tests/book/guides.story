@@ -13,19 +13,19 @@
 1! xenoncli -c /etc/xenon/xenon.json doctor || true
 1! xenoncli doctor --nodes 10.0.0.2:8801,10.0.0.3:8801 || true
 1! xenoncli cluster add 10.0.0.2:8801,10.0.0.3:8801
-  = install-existing.md
+  = install/install.md
 1$ xenoncli raft trytoleader
 1$ xenoncli cluster status
 
 # ---- Inspect the cluster
 
 1$ xenoncli status
-  = status.md
+  = monitor/status.md
 1$ xenoncli explain node2
 1$ xenoncli --on node3 mysql status
 2$ mysql --defaults-file=admin.cnf -e 'SET GLOBAL sync_relay_log = 1'
 2! xenoncli doctor || true
-  = doctor.md
+  = install/install.md
 2! mysql --defaults-file=admin.cnf -e 'SET GLOBAL sync_relay_log = DEFAULT'
 1$ xenoncli status --watch
 # This machine's disk may have little room.
@@ -62,7 +62,7 @@
 
 1$ xenoncli context export shop.context
 1$ xenoncli context add shop --from shop.context
-  = contexts.md
+  = monitor/status.md
 1$ xenoncli --context shop status
 1$ jq -r .secret shop.context > shop.secret
 1$ rm shop.context
@@ -76,7 +76,7 @@
 
 2! echo a-password-of-our-own > app.pwd
 2$ xenoncli mysql createuserwithgrants --user=app --host='10.0.0.%' --database=shop --privs=SELECT,INSERT,UPDATE,DELETE --ssl=YES --passwd-file app.pwd
-  = accounts.md
+  = clients/connect.md
 2$ xenoncli mysql changepassword app '10.0.0.%'
   > another-password
   > another-password
@@ -96,9 +96,9 @@
 1$ xenoncli raft trytoleader
 1$ xenoncli cluster switchover --dry-run
 1$ xenoncli switchover node2 --dry-run
-  = switchover.md
+  = operate/switchover.md
 1$ xenoncli switchover node2 --yes
-  = switchover.md
+  = operate/switchover.md
 1$ xenoncli cluster switchover
 1$ xenoncli raft trytoleader
 1$ xenoncli cluster switchover 192.168.0.12:8801 --at 'tomorrow 04:00' --wait 600
@@ -107,7 +107,7 @@
 1$ xenoncli switchover --dry-run
 1$ xenoncli switchover 192.168.0.11:8801 --wait 60
 1$ xenoncli switchover --at 'tomorrow 04:00'
-  = switchover.md
+  = operate/switchover.md
 1$ xenoncli switchover --cancel
 1$ xenoncli cluster switchover 192.168.0.12:8801 --wait 60
 1$ xenoncli cluster switchover --at 'tomorrow 04:00'
@@ -121,7 +121,7 @@
 1$ xenoncli failover list
 1$ xenoncli failover list --limit 5 --output json
 1$ xenoncli failover show
-  = failover.md
+  = monitor/status.md
 1$ xenoncli failover show --verbose
 1$ xenoncli failover show --mha
 1$ xenoncli explain
@@ -131,13 +131,13 @@
 
 1$ xenoncli rolling restart --dry-run
 1$ xenoncli rolling restart
-  = rolling.md
+  = operate/maintenance.md
 1$ xenoncli rolling restart 192.168.0.13:8801
 1$ xenoncli rolling upgrade --dry-run
 1$ xenoncli rolling upgrade
 1$ xenoncli rolling set max_connections=500 --dry-run
 1$ xenoncli rolling set max_connections=500 innodb_io_capacity=2000
-  = rolling.md
+  = operate/maintenance.md
 1$ xenoncli raft trytoleader
 
 # ---- Pause, priorities, agent upgrade
@@ -145,11 +145,11 @@
 1$ xenoncli cluster pause
 1! xenoncli cluster resume
 1$ xenoncli cluster pause --for 2h
-  = pause.md
+  = operate/maintenance.md
 1! xenoncli cluster resume
-  = pause.md
+  = operate/maintenance.md
 1$ xenoncli cluster set node1 --priority 10
-  = priorities.md
+  = operate/members.md
 1$ xenoncli cluster set 10.0.0.3:8801 --priority 0
 1$ xenoncli cluster set 192.168.0.13:8801 --priority 10
 1$ xenoncli cluster set 10.0.0.3:8801 --priority default
@@ -162,15 +162,15 @@
 # ---- Maintenance of one node
 
 2$ xenoncli maintenance --for 1h
-  = maintenance.md
+  = operate/maintenance.md
 2$ xenoncli mysql shutdown
-  = maintenance.md
+  = operate/maintenance.md
 2! until xenoncli mysql status | jq -e '.mysqld_running == false'; do sleep 0.1; done
 2! xenoncli status
-  = maintenance.md
+  = operate/maintenance.md
 2! xenoncli mysql start
 2$ xenoncli maintenance --end
-  = maintenance.md
+  = operate/maintenance.md
 2$ xenoncli maintenance node3 --for 2h
 2! xenoncli maintenance node3 --end
 2$ xenoncli maintenance --until 15:00
@@ -178,7 +178,7 @@
 2$ xenoncli mysql shutdown
 2! until xenoncli mysql status | jq -e '.mysqld_running == false'; do sleep 0.1; done
 1! xenoncli status
-  = status.md
+  = monitor/status.md
 2! xenoncli mysql start
 2$ old=$(cat mysqld.pid); xenoncli mysql restart; until [[ $(cat mysqld.pid || echo "$old") != "$old" ]]; do sleep 0.1; done
 2$ xenoncli mysql stopmonitor
@@ -188,23 +188,23 @@
 2$ xenoncli raft disablechecksemisync
 2$ xenoncli raft enablechecksemisync
 2$ xenoncli raft disablepurgebinlog
-  = binary-logs.md
+  = operate/binary-logs.md
 2$ xenoncli raft enablepurgebinlog
-  = binary-logs.md
+  = operate/binary-logs.md
 2$ mysqlbinlog --defaults-file=admin.cnf --read-from-remote-server --raw --stop-never binlog.000001 & sleep 0.3; kill $!
 
 # ---- Backup, restore and membership
 
 3$ xenoncli backup --to=/backup/2026-11-28
-  = backup.md
+  = backups/back-up.md
 3$ cd /backup/2026-11-28 && sha256sum -c manifest.json.sha256
 4! cp -a ../node3/backup .
 4! xenoncli restore --from=/backup/2026-11-28 --yes
-  = restore.md
+  = backups/restore.md
 1$ xenoncli cluster add 10.0.0.4:8801
-  = membership.md
+  = operate/members.md
 1$ xenoncli cluster remove node3
-  = membership.md
+  = operate/members.md
 1$ xenoncli raft add 192.168.0.13:8801
 1$ xenoncli raft remove 192.168.0.13:8801
 1$ xenoncli cluster addidle 192.168.0.13:8801
@@ -218,12 +218,12 @@
 4! until mysql --defaults-file=admin.cnf -e 'SET GLOBAL super_read_only = 0; CREATE TABLE app.by_hand (id INT); SET GLOBAL super_read_only = 1'; do sleep 0.1; done
 4! until xenoncli cluster status 2>&1 | grep INVALID; do sleep 0.1; done
 4! xenoncli status
-  = errant-transactions.md
+  = repair/node.md
 4! xenoncli rebuild --dry-run
-  = rebuild.md
+  = repair/rebuild.md
 4! xenoncli mysql rebuildme --dry-run --from=192.168.0.11:8801 || true
 4! xenoncli rebuild --yes
-  = rebuild.md
+  = repair/rebuild.md
 # The warning about the writable replica stays for some minutes.
 2! xenoncli cluster set --rejoin auto
 4! cd meta/quarantine/*/ && mysqlbinlog --verbose --base64-output=decode-rows binlog.000001
@@ -234,4 +234,4 @@
 24! kill -9 "$(pidof xenon)" "$(cat mysqld.pid)"
 1! until xenoncli cluster force-majority --dry-run; do sleep 0.5; done
 1! xenoncli cluster force-majority --dry-run
-  = quorum-loss.md
+  = repair/no-primary.md

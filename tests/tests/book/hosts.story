@@ -1,4 +1,4 @@
-# Sets up three hosts from scratch by following docs/install-existing.md. guides.story explains the format.
+# Sets up three hosts from scratch by following docs/install/install.md. guides.story explains the format.
 
 # ---- The hosts share one machine, so each keeps its own paths and address
 
@@ -7,10 +7,10 @@
 
 # ---- 1. The server
 
-123! (cat own.cnf; sed -n '/^```ini/,/^```$/{/^```$/q;/^```/d;p}' "$BOOK/install-existing.md" | sed "s/^server_id .*/server_id = $HOST/; /^bind_address/d; /^report_host/d") > my.cnf
+123! (cat own.cnf; sed -n '/^```ini/,/^```$/{/^```$/q;/^```/d;p}' "$BOOK/install/install.md" | sed "s/^server_id .*/server_id = $HOST/; /^bind_address/d; /^report_host/d") > my.cnf
 123! mysqld --defaults-file=/etc/my.cnf --initialize-insecure
 123! (setsid mysqld --defaults-file=/etc/my.cnf </dev/null >/dev/null 2>&1 &); until mysqladmin --socket=mysqld.sock -uroot ping 2>/dev/null; do sleep 0.1; done
-123! sed -n '/^```sql/,/^```$/{/^```sql/d;/^```$/q;p}' "$BOOK/install-existing.md" | sed "s/BY '.*'/BY 'a-password-of-our-own'/" | mysql --socket=mysqld.sock -uroot
+123! sed -n '/^```sql/,/^```$/{/^```sql/d;/^```$/q;p}' "$BOOK/install/install.md" | sed "s/BY '.*'/BY 'a-password-of-our-own'/" | mysql --socket=mysqld.sock -uroot
 123! (echo '[client]'; echo 'password=a-password-of-our-own') > root.cnf; chmod 600 root.cnf; mysqladmin --defaults-file=root.cnf --socket=mysqld.sock -uroot shutdown; while [ -e mysqld.pid ]; do sleep 0.1; done
 
 # ---- 2. The agent

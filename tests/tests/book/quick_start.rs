@@ -6,7 +6,7 @@ use crate::{root, shell};
 use anyhow::{Context, Result};
 use std::path::Path;
 
-pub(crate) const PAGE: &str = "docs/start.md";
+pub(crate) const PAGE: &str = "docs/learn/quick-start.md";
 
 pub(crate) fn commands() -> Result<Vec<CommandLine>> {
     let mut page = Document::parse(&std::fs::read_to_string(root().join(PAGE))?);

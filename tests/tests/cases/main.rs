@@ -2,7 +2,7 @@
 //! inserts all the time; at the end nothing that was acknowledged to it is missing, and the replicas follow the primary.
 //!
 //! A row is one entry of a table below: it becomes a test of its own name, and a row of the manual on settings and habits
-//! (the end of `docs/pitfalls.md`, written again by `XENON_UPDATE=1 cargo nextest run -p xenon-tests --test cases manual`).
+//! (the end of `docs/operate/pitfalls.md`, written again by `XENON_UPDATE=1 cargo nextest run -p xenon-tests --test cases manual`).
 
 mod duties;
 mod locks;

@@ -1,4 +1,4 @@
-//! Generates the end of docs/pitfalls.md from the tables of cases.
+//! Generates the end of docs/operate/pitfalls.md from the tables of cases.
 
 use crate::Case;
 use anyhow::{Context, Result, ensure};
@@ -37,7 +37,7 @@ fn manual_is_made_of_the_tables() -> Result<()> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
         .context("the workspace's directory")?
-        .join("docs/pitfalls.md");
+        .join("docs/operate/pitfalls.md");
     let there = std::fs::read_to_string(&path)?;
     let (by_hand, _) = there.split_once(MARK).with_context(|| format!("{} lacks {MARK}", path.display()))?;
     let page = format!("{by_hand}{MARK}{}", tables()?);

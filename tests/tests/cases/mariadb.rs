@@ -16,7 +16,7 @@ cases! {
     },
     a_row_written_on_a_replica: Case {
         setting: "An account with `READ_ONLY ADMIN` writes on a replica",
-        outcome: "The node is [INVALID](errant-transactions.md) within seconds.",
+        outcome: "The node is [INVALID](../repair/node.md#resolve-errant-transactions) within seconds.",
         options: &[],
         steps: &[
             Only(MariaDb),

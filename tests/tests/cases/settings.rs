@@ -110,7 +110,7 @@ cases! {
     },
     binary_logs_not_synced: Case {
         setting: "`sync_binlog` or `innodb_flush_log_at_trx_commit` other than 1",
-        outcome: "A [loss of power](crash-recovery.md#loss-of-power) costs a rebuild. `xenoncli doctor` reports an error on the primary.",
+        outcome: "A [loss of power](../repair/node.md#loss-of-power) costs a rebuild. `xenoncli doctor` reports an error on the primary.",
         options: &["sync-binlog=0"],
         steps: &[DoctorError(On::Primary, "sync_binlog is 0"), Kill(On::Primary), Served],
     },

@@ -15,9 +15,9 @@ const CONTENTS: &str = "SELECT (SELECT COUNT(*) FROM shop.orders), \
 
 /// Returns the command of a step in the manual's section on imports.
 fn manual_step(step: &str) -> Result<String> {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/import.md"))?;
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/migrate/move-in.md"))?;
     let command = page.lines().find_map(|line| line.strip_prefix(step)?.split('`').nth(1));
-    command.map(str::to_owned).with_context(|| format!("import.md has no step {step}"))
+    command.map(str::to_owned).with_context(|| format!("move-in.md has no step {step}"))
 }
 
 /// A cluster, and a server outside of it that has the database `shop`.

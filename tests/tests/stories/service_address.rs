@@ -199,7 +199,7 @@ fn nightly_survives_agent_restart_with_two_nodes() -> Result<()> {
     })
 }
 
-/// As docs/service-address.md has it.
+/// As docs/clients/connect.md has it.
 #[test]
 fn nightly_hooks_receive_environment() -> Result<()> {
     let both = |options: &mut xenon_testkit::Options| {

@@ -46,7 +46,7 @@ pub(super) async fn check(config: &Config, is_member: bool) -> (Findings, Option
             CHECK,
             Level::Error,
             error.to_string(),
-            "check backup.to, backup.key-file and the credentials; see docs/backup-store.md",
+            "check backup.to, backup.key-file and the credentials; see docs/backups/store.md",
         ),
     }
     (found, probed.ok().map(|(id, _)| id))
@@ -67,7 +67,7 @@ fn check_key(config: &Config, found: &mut Findings) {
             CHECK,
             Level::Warn,
             "the backups are not encrypted, so everybody with access to the bucket can read the data",
-            "set backup.key-file together with a new backup.to; see docs/backup-store.md",
+            "set backup.key-file together with a new backup.to; see docs/backups/store.md",
         ),
         _ => {}
     }

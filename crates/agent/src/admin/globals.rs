@@ -65,7 +65,7 @@ fn fails_doctor(value: &GlobalAssignment) -> Option<Reply> {
     let setting = xenon_options::error_for(&value.name, to)?;
     Some(Reply::refused(
         format!("with this value of {}, {}", value.name, setting.risk),
-        "keep the recommended value (docs/install-existing.md); xenoncli doctor reports this one as an error",
+        "keep the recommended value (docs/install/install.md); xenoncli doctor reports this one as an error",
     ))
 }
 

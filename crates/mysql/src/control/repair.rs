@@ -167,5 +167,5 @@ impl Control {
 }
 
 fn needs_sql(cause: impl std::fmt::Display) -> SqlError {
-    SqlError::unsupported(WHAT, format!("{cause}. See docs/stopped-applier.md"))
+    SqlError::unsupported(WHAT, format!("{cause}. See docs/repair/node.md"))
 }

@@ -1,4 +1,4 @@
-//! Stable codes of warnings and findings. Each code has a row in `docs/troubleshooting.md`.
+//! Stable codes of warnings and findings. Each code has a row in `docs/repair/findings.md`.
 
 use super::Severity;
 use serde::{Deserialize, Serialize};

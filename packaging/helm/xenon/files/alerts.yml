@@ -162,7 +162,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} transactions that the leader does not have"
-          description: "xenoncli cluster gtid names them; docs/errant-transactions.md says what to do."
+          description: "xenoncli cluster gtid names them; docs/repair/node.md says what to do."
 
       - alert: XenonTroubles
         expr: xenon_troubles > 0

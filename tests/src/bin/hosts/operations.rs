@@ -13,7 +13,7 @@ use xenon_tests::workload::Deployment;
 const LOCAL_CLIENT: &str = "mysql --defaults-file=/etc/mysql/xenon-local.cnf";
 
 pub(crate) async fn rotate(cluster: &mut Cluster) -> Result<()> {
-    let rotate = documented("secrets.md", "xenoncli rotate --secret-file")?;
+    let rotate = documented("install/security.md", "xenoncli rotate --secret-file")?;
     let [first, second, last] = cluster.hosts[..].try_into()?;
     for host in &cluster.hosts {
         host.run("echo 0d6b8e3f1a9c47d2b5e8f7a6c4193d20 >new.secret; cp /etc/xenon/admin.cnf old.cnf")
@@ -37,7 +37,7 @@ pub(crate) async fn rotate(cluster: &mut Cluster) -> Result<()> {
 }
 
 pub(crate) async fn upgrade_minor(cluster: &mut Cluster) -> Result<()> {
-    let upgrade = documented("upgrade-server.md", "xenoncli rolling upgrade")?;
+    let upgrade = documented("operate/upgrade.md", "xenoncli rolling upgrade")?;
     let first = cluster.hosts[0];
     first.expect(&upgrade, 0, "all servers run the installed version").await?;
     install(cluster, Release::Minor, &cluster.hosts).await?;
@@ -51,7 +51,7 @@ pub(crate) async fn upgrade_minor(cluster: &mut Cluster) -> Result<()> {
 }
 
 pub(crate) async fn upgrade_major(cluster: &mut Cluster) -> Result<()> {
-    let upgrade = documented("upgrade-server.md", "xenoncli rolling upgrade")?;
+    let upgrade = documented("operate/upgrade.md", "xenoncli rolling upgrade")?;
     let first = cluster.hosts[0];
     install(cluster, Release::Major, &cluster.hosts[..1]).await?;
     first.expect(&upgrade, 1, "different series installed").await?;
@@ -98,7 +98,7 @@ async fn install(cluster: &Cluster, release: Release, hosts: &[Host]) -> Result<
 
 /// Replaces the third host, which loses its power as a replica.
 pub(crate) async fn replace_host(cluster: &mut Cluster) -> Result<()> {
-    let replace = documented("membership.md", "xenoncli setup --members")?;
+    let replace = documented("operate/members.md", "xenoncli setup --members")?;
     let without_flag = replace.split(" --replace").next().context("the command")?;
     let first = cluster.hosts[0];
     let lost = cluster.hosts[2];
@@ -159,7 +159,7 @@ pub(crate) async fn reboot(cluster: &Cluster) -> Result<()> {
 
 /// Takes the primary out twice, and then the last member.
 pub(crate) async fn remove_all(cluster: &mut Cluster) -> Result<()> {
-    let uninstall = documented("uninstall.md", "xenoncli uninstall")?;
+    let uninstall = documented("install/install.md", "xenoncli uninstall")?;
     for step in ["the primary in place of", "has left the cluster"] {
         let host = cluster.primary_host().await?;
         host.interrupt(&uninstall, step).await?;

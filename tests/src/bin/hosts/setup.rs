@@ -1,4 +1,4 @@
-//! `xenoncli setup` as docs/install.md has it, and the server that it leaves.
+//! `xenoncli setup` as docs/install/install.md has it, and the server that it leaves.
 
 use crate::cluster::{Cluster, SETTLES, administrator, documented};
 use crate::host::Host;
@@ -26,7 +26,7 @@ const OVERRIDE: &str = r"printf '[Service]\nEnvironment=XENON_BACKUP__S3_REGION=
     install -D -m 644 /dev/stdin /etc/systemd/system/xenon.service.d/override.conf; systemctl daemon-reload";
 
 pub(crate) fn setup_command() -> Result<String> {
-    documented("install.md", "xenoncli setup --members")
+    documented("install/install.md", "xenoncli setup --members")
 }
 
 pub(crate) async fn form_cluster(server: Server) -> Result<Cluster> {
@@ -117,7 +117,7 @@ async fn is_a_production_server(cluster: &Cluster) -> Result<()> {
         let found: (u64, u64, String) = cluster.admin(node).await?.row(query, STATEMENT_TIMEOUT).await?;
         ensure!(found == (1 << 30, redo, "2030-07-01 14:00:00".to_owned()), "{found:?}");
     }
-    let login = documented("install.md", "mysql --defaults-file=")?;
+    let login = documented("install/install.md", "mysql --defaults-file=")?;
     DB1.run(&format!("{login} -e \"CREATE USER app@'10.0.0.%' IDENTIFIED BY 'secret' REQUIRE SSL\"")).await?;
     let tls = if cluster.server == Server::Mariadb { "--ssl" } else { "--ssl-mode=REQUIRED" };
     for (host, port) in [("db2", 3306), ("db2", 6446), ("db2", 6447), ("db3", 6446), ("db3", 6447)] {

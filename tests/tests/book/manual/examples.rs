@@ -4,17 +4,16 @@ use crate::markdown::{Document, documents};
 use crate::{comparison, quick_start, root, story};
 
 /// These pages must show output.
-const TASK_PAGES: [&str; 10] = [
-    "start",
-    "status",
-    "doctor",
-    "switchover",
-    "failover",
-    "maintenance",
-    "membership",
-    "backup",
-    "restore",
-    "rebuild",
+const TASK_PAGES: [&str; 9] = [
+    "learn/quick-start",
+    "install/install",
+    "operate/switchover",
+    "operate/maintenance",
+    "operate/members",
+    "backups/back-up",
+    "backups/restore",
+    "monitor/status",
+    "repair/rebuild",
 ];
 
 #[test]

@@ -54,8 +54,7 @@ fn quoted_messages_exist_in_source() {
     for dir in std::fs::read_dir(root().join("crates")).unwrap() {
         sources(&dir.unwrap().path().join("src"), &mut source).unwrap();
     }
-    for page in ["troubleshooting", "node-not-back", "damaged-record", "failover"]
-        .map(|name| format!("docs/{name}.md"))
+    for page in ["repair/troubleshooting", "repair/node"].map(|name| format!("docs/{name}.md"))
     {
         let text = std::fs::read_to_string(root().join(&page)).unwrap();
         let wrong = missing_quotes(&text, &source);

@@ -13,7 +13,7 @@ fn chinese_commands_match_the_english_ones() {
             .into_iter()
             .map(|command| command.words)
     };
-    let originals = ["README.md", "docs/start.md", "docs/migrate-go.md"];
+    let originals = ["README.md", "docs/learn/quick-start.md", "docs/migrate/go-tool.md"];
 
     let english: Vec<_> = originals.into_iter().flat_map(blocks).collect();
     assert!(english.len() > 10, "only {} commands were found", english.len());

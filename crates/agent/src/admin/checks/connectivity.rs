@@ -61,7 +61,7 @@ pub(in crate::admin) fn server_unreachable(
              accepts the account"
                 .to_owned()
         }
-        SqlError::Unsupported { .. } => "check the version and the TLS setup of that server; see docs/tls.md".to_owned(),
+        SqlError::Unsupported { .. } => "check the version and the TLS setup of that server; see docs/install/security.md".to_owned(),
         _ => "check the error log of that server, and run xenoncli doctor again".to_owned(),
     };
     let text = format!(

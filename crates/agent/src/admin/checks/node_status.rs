@@ -50,7 +50,7 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
             check,
             Level::Error,
             text,
-            "correct the replication error above; docs/troubleshooting.md lists common causes",
+            "correct the replication error above; docs/repair/troubleshooting.md lists common causes",
         );
     } else if replication.is_some() {
         found.ok(check, "it replicates, and has no errant transactions");
@@ -73,7 +73,7 @@ pub(in crate::admin) fn warnings(status: &NodeStatus, found: &mut Findings) {
         let is_duplicate = matches!(warning.code, Code::UnsafeSetting | Code::ForeignReplica)
             && found.0.iter().any(|(check, level, ..)| *level != Level::Ok && *check == warning.subject);
         if !is_duplicate {
-            let hint = format!("see {} in docs/troubleshooting.md", warning.code.name());
+            let hint = format!("see {} in docs/repair/findings.md", warning.code.name());
             found.add("trouble", Level::Warn, &warning.message, hint);
         }
     }

@@ -1,4 +1,4 @@
-//! Warns of a server series on which the tests have not been run. `docs/versions.md` lists the same series.
+//! Warns of a server series on which the tests have not been run. `docs/learn/limits.md` lists the same series.
 
 use super::Findings;
 use xenon_api::Level;

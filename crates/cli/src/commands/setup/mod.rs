@@ -27,7 +27,7 @@ use xenon_config::{DEFAULT_PATH, Endpoint, Name, Secret, Vip};
 
 const STATE_DIR: &str = "/var/lib/xenon";
 const MANUAL_INSTALLATION: &str =
-    "to keep it, follow install-existing.md in the manual, which uses xenoncli init";
+    "to keep it, follow install/install.md in the manual, which uses xenoncli init";
 
 /// Arguments of `xenoncli setup`.
 #[derive(Debug, clap::Args)]
@@ -153,7 +153,7 @@ async fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Ou
         Some((key, _)) => Err(Failure::new(format!(
             "{DEFAULT_PATH} exists with another value of {key}; nothing was changed"
         ))
-        .hint("install.md in the manual explains how to change a setting or start over")),
+        .hint("install/install.md in the manual explains how to change a setting or start over")),
     }
 }
 

@@ -118,7 +118,7 @@ async fn require_same_secret(session: &Session, answers: &[Answer]) -> Outcome {
             session.call(&answer.id, Request::Ping, REQUEST_TIMEOUT).await
         {
             return Err(Failure::new(format!("{peer} has another cluster secret than this host")).hint(
-                "compare the secret files; install.md in the manual explains how to start over on the host with the \
+                "compare the secret files; install/install.md in the manual explains how to start over on the host with the \
                  wrong one",
             ));
         }

@@ -157,7 +157,7 @@ pub(super) async fn require_agent_unit() -> Outcome {
         Err(error) => format!("setup needs systemd: {error:#}"),
     };
     Err(Failure::new(what)
-        .hint("install Xenon's package; without systemd, follow shared-configuration.md in the manual"))
+        .hint("install Xenon's package; without systemd, follow install/automation.md in the manual"))
 }
 
 pub(super) async fn start_agent() -> Outcome {

@@ -53,7 +53,7 @@ pub(crate) async fn run(
             || config.raft.meta_datadir != Path::new(STATE_DIR)
         {
             return Err(Failure::new("xenoncli setup did not configure this host")
-                .hint("follow uninstall.md in the manual"));
+                .hint("follow install/install.md in the manual"));
         }
         if arguments.asks() {
             prompt::confirm("Take this host out of its cluster, and restart mysqld without Xenon?")?;
