@@ -41,7 +41,7 @@ released = { ! scripts/setup --find $(1)-release || scripts/released $(1); } >/d
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: help build install play check test test-hosts test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play check test test-hosts test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint manual deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -128,6 +128,7 @@ nightly: ## Run nightly-packages, test-hosts, nightly-bare, nightly-tests, serve
 	for part in nightly-packages test-hosts nightly-bare nightly-tests servers; do \
 		$(MAKE) --no-print-directory $$part ARGS= || failed="$$failed $$part"; \
 	done; \
+	$(MAKE) --no-print-directory test-hosts ARGS=--import || failed="$$failed hosts-import"; \
 	$(MAKE) --no-print-directory chaos MINUTES=$(if $(filter file,$(origin MINUTES)),50,$(MINUTES)) || failed="$$failed chaos"; \
 	$(MAKE) --no-print-directory chaos MINUTES=5 ARGS=--archive || failed="$$failed chaos-archive"; \
 	$(MAKE) --no-print-directory chaos MINUTES=10 ARGS=--sites || failed="$$failed chaos-sites"; \
@@ -163,12 +164,13 @@ api-fuzz: ## Send generated requests to a real agent's HTTP API, and validate th
 	@cargo build --profile $(PROFILE) -p xenon --bin xenon && \
 	scripts/schemathesis $(ARGS)
 
-lint: ## Lint the Rust code, scripts, Helm chart, dashboard and driver tests, and check that the pure crates do no IO
+lint: ## Lint the Rust code, scripts, Helm chart, manual, dashboard and driver tests, and check that the pure crates do no IO
 	@scripts/setup lint
 	cargo fmt --all --check
 	shellcheck scripts/prerequisites $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/bare/* scripts/hosts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
 	scripts/check-purity --self-test
 	scripts/check-purity
+	scripts/manual
 	scripts/weblint
 	scripts/drivers lint
 	scripts/applications lint
@@ -176,6 +178,10 @@ lint: ## Lint the Rust code, scripts, Helm chart, dashboard and driver tests, an
 		"$$helm" lint --strict --quiet packaging/helm/xenon --values "$$values" || exit; \
 	done
 	cargo clippy --workspace --all-targets -- -D warnings
+
+manual: ## Build the manual into target/manual, and check its links
+	@scripts/setup manual
+	@scripts/manual
 
 deb: ## Build the Debian package (PROFILE=dev: quickly, not optimised)
 	@scripts/setup deb
@@ -223,4 +229,4 @@ clean-cache: ## Remove the downloaded servers and tools, and the builds of earli
 	@scripts/weblint clean
 	@scripts/drivers clean
 	@scripts/applications clean
-	rm -rf '$(CACHE)/tools' '$(CACHE)/promtool' '$(CACHE)/azurite' '$(CACHE)'/data-* '$(CACHE)'/released-* '$(CACHE)'/kubernetes-* '$(CACHE)'/helm-* '$(CACHE)'/minio-*
+	rm -rf '$(CACHE)/tools' '$(CACHE)/promtool' '$(CACHE)/azurite' '$(CACHE)'/data-* '$(CACHE)'/released-* '$(CACHE)'/kubernetes-* '$(CACHE)'/helm-* '$(CACHE)'/minio-* '$(CACHE)'/mdbook-*

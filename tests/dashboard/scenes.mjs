@@ -327,7 +327,7 @@ export function troubled() {
   third.status.mysql.executed += `,${UUIDS[2]}:1-3`;
   third.status.unfit = 'it has 3 errant transactions';
   third.status.troubles = [
-    `this node has transactions that the leader does not have: ${UUIDS[2]}:1-3; look at them with mysqlbinlog, then: xenoncli mysql rebuildme`,
+    `this node has transactions that the leader does not have: ${UUIDS[2]}:1-3; look at them with mysqlbinlog, then: xenoncli rebuild`,
   ];
   Object.assign(third.status.mysql.replication, {
     io_running: false,

@@ -6,6 +6,7 @@ mod cluster;
 mod daily;
 mod mysql;
 mod rolling;
+pub(crate) mod time;
 
 pub(crate) use admin::{
     DoctorArguments, GrantArguments, NewAccountArguments, PasswordArguments, PerfCommand, Shell,
@@ -35,6 +36,7 @@ use crate::commands::explain::ExplainArguments;
 use crate::commands::failover::FailoverCommand;
 use crate::commands::import::ImportCommand;
 use crate::commands::init::InitArguments;
+use crate::commands::repair::RepairArguments;
 use crate::commands::rotate::RotateArguments;
 use crate::commands::setup::SetupArguments;
 use crate::commands::setup::uninstall::UninstallArguments;
@@ -104,6 +106,16 @@ pub(crate) enum Command {
         Long transactions and statements, DDL and LOCK TABLES on the primary are blockers. If the switchover fails, \
         the old primary accepts writes again and no data is lost.")]
     Switchover(Confirmed<SwitchoverArguments>),
+    /// Show the step that status recommends and what it risks, and take it after a confirmation.
+    #[command(after_help = "Examples:\n  \
+        xenoncli repair --dry-run\n  \
+        xenoncli repair\n\n\
+        Each run takes one step, for the most serious problem. A step that can lose commits needs the name of its node \
+        or site, typed or given with --confirm. Any other step needs a yes, typed or given with --yes.\n\n\
+        JSON of --dry-run: {\"ok\":true,\"problem\":\u{2026},\"manual\":[{node, command, run}],\"step\":{node, \
+        command, run} or null,\"risk\":\u{2026},\"confirm\":name or null}. A step that forces a primary adds keep, \
+        lost, nodes and losses.")]
+    Repair(RepairArguments),
     /// Promote a standby site after a disaster, or let a lost site rejoin.
     Site {
         #[command(subcommand)]
@@ -131,18 +143,26 @@ pub(crate) enum Command {
     #[command(after_help = "Example:\n  \
         xenoncli backup --to=/backup/2026-11-28\n\n\
         The server stays online. DIR must be outside the data directory, and be new, empty or an older backup of this \
-        cluster. Details: xenoncli mysql backup --help")]
+        cluster, which is replaced only when the new one is verified. The agent starts a temporary mysqld on the copy, \
+        and stores a checksum of every file. Until the backup is complete, its name is DIR.incomplete.")]
     Backup(Box<BackupGroup>),
     /// Replace this host's data with a backup, or with a point in time from the backup store.
     #[command(after_help = "Example:\n  \
         xenoncli restore --from=/backup/2026-11-28\n\n\
-        Restore on a fresh node, then add it with xenoncli cluster add. Details: xenoncli mysql restore --help")]
+        Restore on a fresh node, then add it with xenoncli cluster add. The backup's checksums are verified before this \
+        host's own data is touched. A leader is refused, and so is a node with data of its own unless --force is given. \
+        With --force it is still refused while too few other nodes are healthy, unless this node is disabled \
+        (xenoncli raft disable).")]
     Restore(Confirmed<RestoreArguments>),
     /// Rebuild a node's server from another member's data.
     #[command(after_help = "Examples:\n  \
         xenoncli rebuild --dry-run\n  \
         xenoncli rebuild 192.168.0.13:8801\n\n\
-        The old data stays until the copy is verified and the node replicates. More: xenoncli mysql rebuildme --help")]
+        The copy is made beside the data directory, and verified before the old data is touched. The old data is then \
+        moved aside, put back if the copy does not start, and removed once the node replicates again. The leader is \
+        refused. Ctrl-C leaves the rebuild running.\n\n\
+        --output json: one object at the end, {\"ok\":true,\"message\":\u{2026},\"node\":\u{2026}}; progress as \
+        lines on standard error")]
     Rebuild(Confirmed<RebuildNodeArguments>),
     /// Restart or upgrade all servers, or set a variable on all, node by node.
     Rolling {
@@ -173,7 +193,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: RaftCommand,
     },
-    /// Manage this host's MySQL server: start, stop, rebuild, backups and accounts.
+    /// Manage this host's MySQL server: start, stop, variables and accounts.
     Mysql {
         #[command(subcommand)]
         command: MysqlCommand,
@@ -208,7 +228,8 @@ pub(crate) enum Command {
         xenoncli doctor\n  \
         xenoncli doctor --nodes 192.168.0.12:8801,192.168.0.13:8801   before the cluster is formed\n  \
         xenoncli doctor --output json | jq '.findings[] | select(.level == \"error\")'\n\n\
-        Nothing is changed. Exit code 1 when there is an error. JSON: \
+        The checks change no data and no setting. They may load a plugin that the agent needs, and they write a test \
+        object to the backup store. Exit code 1 when there is an error. JSON: \
         {\"ok\":\u{2026},\"errors\":N,\"warnings\":N,\"unknown\":N,\
         \"findings\":[{node, check, level, text, cure}]}, node null for the cluster as a whole")]
     Doctor(DoctorArguments),
@@ -289,10 +310,8 @@ pub(crate) enum RaftCommand {
     /// List the members of the cluster.
     #[command(after_help = "Example:\n  xenoncli raft nodes")]
     Nodes,
-    /// Make this node the leader, and its server the primary.
-    #[command(after_help = "Example:\n  \
-        xenoncli raft trytoleader\n\n\
-        Nothing is lost: the old primary stops writes, this node applies everything, then takes writes.")]
+    /// The older form of xenoncli switchover --force: make this node the leader, and its server the primary.
+    #[command(hide = true)]
     Trytoleader {
         /// Return when the request is accepted, without waiting for the promotion.
         #[arg(long)]
@@ -308,17 +327,17 @@ pub(crate) enum RaftCommand {
     /// Stop this node from voting and leading until it is enabled. A leader hands over first.
     #[command(after_help = "Example:\n  xenoncli raft disable")]
     Disable,
-    /// Add nodes to the cluster (alias of cluster add).
-    #[command(after_help = "Example:\n  xenoncli raft add 192.168.0.13:8801")]
+    /// The older name of xenoncli cluster add.
+    #[command(hide = true)]
     Add(AddArguments),
-    /// Remove nodes from the cluster (alias of cluster remove).
-    #[command(after_help = "Example:\n  xenoncli raft remove 192.168.0.13:8801")]
+    /// The older name of xenoncli cluster remove.
+    #[command(hide = true)]
     Remove(ChangeArguments),
     /// Do nothing (kept for Go tool scripts): the agent always manages semi-sync.
-    #[command(after_help = "Example:\n  xenoncli raft enablechecksemisync")]
+    #[command(hide = true)]
     Enablechecksemisync,
     /// Do nothing (kept for Go tool scripts): commits still wait for their acknowledgement.
-    #[command(after_help = "Example:\n  xenoncli raft disablechecksemisync")]
+    #[command(hide = true)]
     Disablechecksemisync,
     /// Purge binary logs on this node as soon as no member can need them.
     #[command(after_help = "Example:\n  \
@@ -350,6 +369,28 @@ mod tests {
         Arguments::command().debug_assert();
     }
 
+    /// clap finds a value parser of the wrong type only when it reads the value.
+    #[test]
+    fn every_timeout_takes_a_number_or_a_duration() {
+        for command in [
+            "adopt",
+            "import cutover",
+            "rotate --secret-file s",
+            "setup --members a --secret-file s",
+            "uninstall",
+            "switchover",
+            "maintenance --end",
+            "rolling restart",
+            "cluster resize a",
+        ] {
+            for wait in ["", "--wait 60", "--wait 1m"] {
+                let line = format!("xenoncli {command} {wait}");
+                assert!(Arguments::try_parse_from(line.split_whitespace()).is_ok(), "{line}");
+            }
+        }
+        assert!(Arguments::try_parse_from(["xenoncli", "top", "--interval", "5s"]).is_ok());
+    }
+
     proptest::proptest! {
         /// Any command line is either parsed, or refused with exit code 2 and a message.
         #[test]
@@ -375,7 +416,8 @@ mod tests {
         /// The same for the texts inside of arguments.
         #[test]
         fn arbitrary_values_never_panic(text in "\\PC{0,40}") {
-            let _ = crate::start_time::parse(&text);
+            let _ = crate::arguments::time::future(&text);
+            let _ = crate::arguments::time::past(&text);
             let _ = xenon_api::parse_set(&text);
             let _ = xenon_api::parse_set(&format!("SET GLOBAL {text}"));
             let _ = xenon_api::check_privileges(&text, "*", "*");

@@ -7,7 +7,7 @@ use clap::{Command, CommandFactory, FromArgMatches};
 /// The commands of the first page, in the order in which it shows them.
 const GROUPS: [(&str, &[&str]); 4] = [
     ("Look", &["status", "primary", "events", "failover", "explain", "top", "doctor"]),
-    ("Act", &["switchover", "rolling", "maintenance", "rebuild", "backup", "restore", "site"]),
+    ("Act", &["repair", "switchover", "rolling", "maintenance", "rebuild", "backup", "restore", "site"]),
     (
         "Set up",
         &["playground", "setup", "init", "adopt", "import", "rotate", "cluster", "context", "uninstall"],

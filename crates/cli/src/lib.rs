@@ -12,6 +12,7 @@ mod help;
 mod local_time;
 mod master_secret;
 mod names;
+mod older_commands;
 mod output;
 mod page;
 mod paint;
@@ -23,7 +24,6 @@ mod prompt;
 mod reference;
 mod screen;
 mod session;
-mod start_time;
 mod status_text;
 mod suggestions;
 mod table;
@@ -104,6 +104,7 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
             let asks = it.asks();
             commands::switchover::run(it.command, asks, access, output).await
         }
+        Command::Repair(options) => Box::pin(commands::repair::run(options, access, output)).await,
         Command::Site { command } => commands::site::run(command, access, output).await,
         Command::Import { command } => Box::pin(commands::import::run(command, access, output)).await,
         Command::Adopt(it) => {

@@ -1,5 +1,6 @@
 //! The reference of all commands (`docs/reference/xenoncli.md`), generated from the command line's own description.
 
+use crate::older_commands::OLDER;
 use clap::{Arg, Command};
 
 /// Commands whose notes `--help` prints and the manual has in a section of its own: the page links there instead.
@@ -15,28 +16,16 @@ const GUIDES: &[(&str, &str)] = &[
     ("maintenance", "../operate/maintenance.md#take-a-node-out-of-service"),
     ("setup", "../install/install.md"),
     ("cluster add", "../install/install.md#servers-that-have-data"),
-    ("cluster force-majority", "../repair/no-primary.md#recover-from-quorum-loss"),
+    ("repair", "../repair/no-primary.md"),
     ("cluster pause", "../operate/maintenance.md#pause-elections"),
     ("cluster compare", "../repair/rebuild.md#compare-the-replicas-with-the-primary"),
     ("cluster resume", "../operate/maintenance.md#pause-elections"),
-    ("raft trytoleader", "../operate/switchover.md"),
     ("mysql createuser", "../clients/connect.md#manage-accounts"),
     ("mysql createsuperuser", "../clients/connect.md#manage-accounts"),
     ("raft enablepurgebinlog", "../operate/binary-logs.md"),
     ("cluster log", "http-api.md#storage"),
     ("context add", "../monitor/status.md#manage-other-nodes-and-clusters"),
     ("context export", "../monitor/status.md#manage-other-nodes-and-clusters"),
-];
-
-/// Aliases and their documented commands. A test compares their arguments.
-const ALIASES: &[(&str, &str)] = &[
-    ("cluster switchover", "switchover"),
-    ("cluster events", "events"),
-    ("raft add", "cluster add"),
-    ("raft remove", "cluster remove"),
-    ("mysql rebuildme", "rebuild"),
-    ("mysql backup", "backup"),
-    ("mysql restore", "restore"),
 ];
 
 const INTRODUCTION: &str = "\
@@ -51,6 +40,32 @@ Arguments in brackets are optional.
 See also [Exit codes](http-api.md#exit-codes-of-xenoncli).
 ";
 
+const TIMES: &str = "\
+## Times and durations
+
+A duration has its unit: `500ms`, `90s`, `10m`, `1h 30m` or `2d`. A day has 24 hours. Where an option shows SECONDS, a bare number counts
+seconds. The [configuration](config.md) accepts the same durations.
+
+| A time | Meaning |
+|---|---|
+| `04:00`, `04:00:30` | The next such time for `switchover --at` and for the end of a pause or maintenance; otherwise the last one |
+| `'yesterday 04:00'`, `'today 04:00'`, `'tomorrow 04:00'`, `'2026-11-28 10:30'`, `2026-11-28` | That time in this host's zone |
+| `'10:30 UTC'`, `2026-11-28T10:30:00+01:00`, `'2026-11-28 10:30 Europe/Berlin'`, the output of `date`, `@1795858200` | That time in the given zone |
+| `10m`, `+10m` | That long from now where `04:00` means the next such time; otherwise that long ago |
+
+A restore point needs its zone or must be an age, because the wrong zone would restore other data without an error. The refusal shows the
+time with this host's zone added. A local time that a clock change skips or repeats is refused, except in a search.
+";
+
+const OLDER_HEAD: &str = "\
+## Older commands
+
+These commands of the Go tool and of earlier versions keep working, with their options and output. Help does not list them.
+
+| Older command | Current command | Difference of the older one |
+|---|---|---|
+";
+
 /// The whole document.
 pub(crate) fn document(command: &Command) -> String {
     let mut command = command.clone().disable_help_subcommand(true);
@@ -60,7 +75,13 @@ pub(crate) fn document(command: &Command) -> String {
         page.paragraph(&note);
     }
     for sub in shown(&command) {
-        page.section(&command, sub, sub.get_name());
+        page.section(sub, sub.get_name());
+    }
+    page.paragraph(TIMES.trim_end());
+    page.paragraph(OLDER_HEAD.trim_end());
+    for (older, current, difference) in OLDER {
+        let current = if current.is_empty() { "none".to_owned() } else { format!("`{current}`") };
+        page.text.push_str(&format!("| `{older}` | {current} | {difference} |\n"));
     }
     page.text
 }
@@ -76,7 +97,7 @@ impl Page {
         }
     }
 
-    fn section(&mut self, root: &Command, command: &Command, name: &str) {
+    fn section(&mut self, command: &Command, name: &str) {
         let depth = name.split(' ').count() + 1;
         self.paragraph(&format!("{} `xenoncli {name}`", "#".repeat(depth)));
         let guide = lookup(GUIDES, name);
@@ -95,28 +116,20 @@ impl Page {
         let (mut brief, mut long) = (Vec::new(), Vec::new());
         for sub in shown(command) {
             let name = format!("{name} {}", sub.get_name());
-            match summary(root, sub, &name) {
+            match summary(sub, &name) {
                 Some(summary) => brief.push(format!("- `{name}`: {summary}")),
                 None => long.push((sub, name)),
             }
         }
         self.paragraph(&brief.join("\n"));
         for (sub, name) in long {
-            self.section(root, sub, &name);
+            self.section(sub, &name);
         }
     }
 }
 
-/// Returns a one-line entry for an alias or a command without arguments.
-fn summary(root: &Command, command: &Command, name: &str) -> Option<String> {
-    if let Some(first) = lookup(ALIASES, name) {
-        let taken: Vec<String> = own(command).map(spelled).collect();
-        let all = own(find(root, first)?).map(spelled);
-        let lacking: Vec<String> = all.filter(|argument| !taken.contains(argument)).collect();
-        let without =
-            if lacking.is_empty() { String::new() } else { format!(", without {}", lacking.join(" and ")) };
-        return Some(format!("The same as {}{without}.", link(first)));
-    }
+/// Returns a one-line entry for a command without arguments.
+fn summary(command: &Command, name: &str) -> Option<String> {
     if own(command).next().is_some() {
         return None;
     }
@@ -129,14 +142,6 @@ fn summary(root: &Command, command: &Command, name: &str) -> Option<String> {
 
 fn lookup(table: &[(&str, &'static str)], name: &str) -> Option<&'static str> {
     table.iter().find(|(command, _)| *command == name).map(|(_, value)| *value)
-}
-
-fn find<'a>(root: &'a Command, name: &str) -> Option<&'a Command> {
-    name.split(' ').try_fold(root, |command, word| command.find_subcommand(word))
-}
-
-fn link(name: &str) -> String {
-    format!("[`{name}`](#xenoncli-{})", name.replace(' ', "-"))
 }
 
 fn shown(command: &Command) -> impl Iterator<Item = &Command> {
@@ -248,15 +253,11 @@ mod tests {
     }
 
     #[test]
-    fn aliases_and_guides_match_the_commands() {
-        let mut root = Arguments::command();
-        root.build();
-        let arguments = |name| own(find(&root, name).expect(name)).map(|one| (spelled(one), meaning(one)));
-        for (second, first) in ALIASES {
-            let described: Vec<_> = arguments(first).collect();
-            assert!(arguments(second).all(|argument| described.contains(&argument)), "{second}");
+    fn every_guide_belongs_to_a_command() {
+        let root = Arguments::command();
+        for (name, _) in GUIDES {
+            assert!(name.split(' ').try_fold(&root, |it, word| it.find_subcommand(word)).is_some(), "{name}");
         }
-        assert!(GUIDES.iter().all(|(name, _)| find(&root, name).is_some()));
     }
 
     /// Help is broken at 100 columns: an example that is longer cannot be copied.

@@ -1,6 +1,7 @@
 //! Adds suggestions to usage errors: a subcommand without its group (`xenoncli gtid`), or a node passed as an option.
 
 use crate::arguments::Arguments;
+use crate::older_commands::current_form;
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory};
@@ -39,10 +40,13 @@ fn suggest_positional_node(error: &mut clap::Error) {
 fn full_commands(word: &str, root: &Command) -> Vec<String> {
     let families = root.get_subcommands().filter(|family| !family.is_hide_set());
     let within = families.filter(|family| family.get_subcommands().any(|sub| sub.get_name() == word));
-    let mut found: Vec<String> = within.map(|family| format!("{} {word}", family.get_name())).collect();
+    let full = within.map(|family| format!("{} {word}", family.get_name()));
+    let mut found: Vec<String> = full.map(|name| current_form(&name).map_or(name, str::to_owned)).collect();
     if root.get_subcommands().any(|sub| sub.get_name() == word) {
         found.push(word.to_owned());
     }
+    found.sort();
+    found.dedup();
     found
 }
 
@@ -55,7 +59,7 @@ mod tests {
     fn usage_errors_suggest_the_right_command() {
         for (line, tip) in [
             (&["xenoncli", "gtid"][..], "'cluster gtid'"),
-            (&["xenoncli", "rebuildme"], "'mysql rebuildme'"),
+            (&["xenoncli", "rebuildme"], "'rebuild'"),
             (&["xenoncli", "maintenance", "db2"], "--for <TIME>|--until <TIME>|--end"),
             (&["xenoncli", "nodes"], "'raft nodes'"),
             (&["xenoncli", "mysql", "explain"], "'explain'"),

@@ -2,7 +2,7 @@
 
 use crate::address::{Endpoint, ListenAddress};
 use crate::keywords::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
-use crate::period::{Period, TimeOfDay};
+use crate::period::{Milliseconds, Period, TimeOfDay};
 use crate::secret::{self, ClusterSecret, ClusterSecretSource, Secret, SecretNotRead};
 use crate::section::{Section, section};
 use crate::sysvars::SysVars;
@@ -67,20 +67,20 @@ section! {
         "meta-datadir" meta_datadir: PathBuf = PathBuf::from("."),
         /// Interval between the leader's heartbeats, milliseconds. When only `election-timeout` is given: a fifth of
         /// it, at most 200.
-        "heartbeat-timeout" heartbeat_timeout_ms: u64 = 200,
+        "heartbeat-timeout" heartbeat_timeout_ms: u64 as Milliseconds = 200,
         /// A node campaigns after one to two times this timeout without a leader, milliseconds. When only
         /// `heartbeat-timeout` is given: three times that, at least 1000.
-        "election-timeout" election_timeout_ms: u64 = 1000,
+        "election-timeout" election_timeout_ms: u64 as Milliseconds = 1000,
         /// Accepted from files of the Go tool; the leader's lease replaces it.
         "admit-defeat-hearbeat-count" admit_defeat_hearbeat_count: u32 = 10,
         /// Interval between binary log purges, milliseconds.
-        "purge-binlog-interval" purge_binlog_interval_ms: u64 = 300_000,
+        "purge-binlog-interval" purge_binlog_interval_ms: u64 as Milliseconds = 300_000,
         /// Leave binlogs to the server's own expiry by age, which ignores lagging replicas. Otherwise the agent switches that
         /// off, and purges them.
         "purge-binlog-disabled" purge_binlog_disabled: bool = false,
         /// How long binlogs are kept for a silent member, or an unfinished rebuild or backup, milliseconds. A warning
         /// appears at half that time. Afterwards the member needs a rebuild.
-        "purge-binlog-wait" purge_binlog_wait_ms: u64 = 86_400_000,
+        "purge-binlog-wait" purge_binlog_wait_ms: u64 as Milliseconds = 86_400_000,
         /// Make this node a permanent replica that does not vote, lead or acknowledge commits.
         "super-idle" super_idle: bool = false,
         /// This node has no mysqld, and only votes.
@@ -90,9 +90,9 @@ section! {
         /// Run with `bash -c` when this node stops being the primary; `nop` for nothing.
         "leader-stop-command" leader_stop_command: Hook = Hook::Nothing,
         /// Accepted from files of the Go tool; not needed any longer, milliseconds.
-        "candidate-wait-for-2nodes" candidate_wait_for_2nodes_ms: u64 = 60_000,
+        "candidate-wait-for-2nodes" candidate_wait_for_2nodes_ms: u64 as Milliseconds = 60_000,
         /// How long either command may run before it is killed as failed, milliseconds.
-        "hook-timeout" hook_timeout_ms: u64 = 10_000,
+        "hook-timeout" hook_timeout_ms: u64 as Milliseconds = 10_000,
         /// Election preference among equally up-to-date nodes, from 0 to 100 (preferred). A node with 0 leads only
         /// while no other node has all acknowledged transactions.
         "priority" priority: u32 = 1,
@@ -138,12 +138,12 @@ section! {
         /// The server's option file.
         "defaults-file" defaults_file: PathBuf = PathBuf::from("/etc/my3306.cnf"),
         /// Interval between probes of mysqld, milliseconds. It is also a probe's timeout, with a minimum of one second.
-        "ping-timeout" ping_timeout_ms: u64 = 250,
+        "ping-timeout" ping_timeout_ms: u64 as Milliseconds = 250,
         /// Number of consecutive failed probes after which mysqld counts as dead.
         "admit-defeat-ping-count" admit_defeat_ping_count: u32 = 2,
         /// Accepted from files of the Go tool, not used: a primary of two nodes goes on without the other when that
         /// has missed its heartbeats, after about a second.
-        "semi-sync-timeout-for-two-nodes" semi_sync_timeout_for_two_nodes_ms: u64 = 10_000,
+        "semi-sync-timeout-for-two-nodes" semi_sync_timeout_for_two_nodes_ms: u64 as Milliseconds = 10_000,
         /// Global variables of a primary: `a=1;b=default`. Those that make a server writable are left to the agent.
         "master-sysvars" master_sysvars: SysVars = SysVars::default(),
         /// Global variables of a replica: `a=1;b=default`. Those that make a server read-only are left to the agent.
@@ -220,7 +220,7 @@ section! {
         /// Slow writes down when the primary's successor cannot apply them fast enough.
         "enabled" enabled: bool = true,
         /// The longest time that a successor should need to apply its backlog, milliseconds; at least 500.
-        "target" target_ms: u64 = 1000,
+        "target" target_ms: u64 as Milliseconds = 1000,
     }
 }
 
@@ -232,15 +232,15 @@ section! {
         /// Where clients reach a replica for reads. The port falls back to the primary if all replicas lag.
         "read-listen" read_listen: Option<ListenAddress> = None,
         /// Maximum lag of a replica that serves the read port, milliseconds.
-        "read-lag" read_lag_ms: u64 = 5000,
+        "read-lag" read_lag_ms: u64 as Milliseconds = 5000,
         /// How long a client waits for a primary, milliseconds.
-        "wait" wait_ms: u64 = 10_000,
+        "wait" wait_ms: u64 as Milliseconds = 10_000,
         /// How long a planned switchover or a stopping agent waits for open transactions at the client ports,
         /// milliseconds, at most 5000. New transactions are held meanwhile. A switchover uses the leader's value.
-        "drain" drain_ms: u64 = 2000,
+        "drain" drain_ms: u64 as Milliseconds = 2000,
         /// How long a stopping agent reports that it is not ready but still accepts clients, so that load balancers
         /// notice, milliseconds, at most 60000.
-        "stop-delay" stop_delay_ms: u64 = 0,
+        "stop-delay" stop_delay_ms: u64 as Milliseconds = 0,
         /// While this node knows no leader, its read port uses the local server and `/ready` keeps passing. A node that is
         /// cut off from a working cluster then serves ever older data.
         "read-without-primary" read_without_primary: bool = false,
@@ -291,7 +291,7 @@ section! {
         /// A file with the key that encrypts the store. Keep a copy elsewhere: nothing can be restored without it.
         "key-file" key_file: Option<PathBuf> = None,
         /// Milliseconds between two uploads of committed transactions.
-        "archive-interval" archive_interval_ms: u64 = 5000,
+        "archive-interval" archive_interval_ms: u64 as Milliseconds = 5000,
         /// The period between scheduled backups, with the unit `s`, `m`, `h` or `d`.
         "every" every: Period = Period::days(1),
         /// The time of day in UTC from which `every` counts, such as `03:00`. Without it, it counts from the last backup.
@@ -329,7 +329,7 @@ section! {
         /// The URL of that account's blob service, if it is not in Azure's public cloud.
         "azure-endpoint" azure_endpoint: Option<String> = None,
         /// Accepted from files of the Go tool, not used: the kernel reports the end of mysqld at once.
-        "mysqld-monitor-interval" mysqld_monitor_interval_ms: u64 = 1000,
+        "mysqld-monitor-interval" mysqld_monitor_interval_ms: u64 as Milliseconds = 1000,
         /// Accepted from files of the Go tool, not used: a node's errant transactions are kept aside before it is
         /// rebuilt. To have an operator decide instead: `xenoncli cluster set --rejoin ask`.
         "max-allowed-local-trx-count" max_allowed_local_trx_count: u64 = 0,
@@ -340,7 +340,7 @@ section! {
     /// Requests between agents.
     Rpc = "rpc" {
         /// Accepted from files of the Go tool, not used: each request has its own deadline.
-        "request-timeout" request_timeout_ms: u64 = 1000,
+        "request-timeout" request_timeout_ms: u64 as Milliseconds = 1000,
     }
 }
 
@@ -385,13 +385,13 @@ section! {
         /// Run with `bash -c` on a new leader, before it accepts writes, if the old primary's agent is unreachable.
         "fence-command" fence_command: Hook = Hook::Nothing,
         /// How long one fencing attempt may run before it is killed as failed, milliseconds.
-        "fence-timeout" fence_timeout_ms: u64 = 30_000,
+        "fence-timeout" fence_timeout_ms: u64 as Milliseconds = 30_000,
         /// The policy when fencing fails: `continue` accepts writes anyway, `wait` stays read-only and retries.
         "on-fence-failure" on_fence_failure: FencePolicy = FencePolicy::Continue,
         /// Run with `bash -c` for each report of this node, with the report as JSON on standard input.
         "report-command" report_command: Hook = Hook::Nothing,
         /// How long `report-command` or `mha.report-script` may run, milliseconds.
-        "report-timeout" report_timeout_ms: u64 = 60_000,
+        "report-timeout" report_timeout_ms: u64 as Milliseconds = 60_000,
     }
 }
 

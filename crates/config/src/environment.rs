@@ -66,7 +66,9 @@ fn typed_value(key: &str, default: &serde_json::Value, text: &str) -> Result<Val
     let trimmed = text.trim();
     match default {
         Bool(_) => trimmed.to_ascii_lowercase().parse().map(Value::Bool).or(Err("must be true or false")),
-        Number(_) => trimmed.parse().map(Value::Whole).or(Err("must be a whole number without a unit")),
+        // The key decides whether it accepts a duration.
+        Number(_) if crate::period::parse_ms(trimmed).is_some() => Ok(Value::Text(trimmed.to_owned())),
+        Number(_) => trimmed.parse().map(Value::Whole).or(Err("must be a whole number, or a duration")),
         // A comma-separated list may also begin with a bracket: [fd00::1]:8801.
         Array(_) if trimmed.starts_with('[') && (trimmed.ends_with(']') || !trimmed.contains("]:")) => {
             json(trimmed)

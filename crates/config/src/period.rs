@@ -1,13 +1,38 @@
-//! The periods and the time of day of the backup schedule.
+//! Durations, and the time of day of the backup schedule.
 
 use crate::field::{Field, Mismatch, text};
-use crate::tree::Node;
+use crate::tree::{Node, Value};
 use schemars::JsonSchema;
 use std::time::Duration;
 
-const UNITS: [(char, u64); 4] = [('d', 86_400_000), ('h', 3_600_000), ('m', 60_000), ('s', 1_000)];
+const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
-/// A positive whole number of seconds, minutes, hours or days, such as `14d`.
+/// Parses a duration with its unit.
+pub(crate) fn parse_ms(text: &str) -> Option<u64> {
+    xenon_duration::parse(text)?.as_millis().try_into().ok()
+}
+
+/// The unit of a key that takes a number of milliseconds, or a duration such as `"5s"`.
+pub(crate) struct Milliseconds;
+
+impl Milliseconds {
+    pub(crate) fn read(node: &Node) -> Result<u64, Vec<Mismatch>> {
+        match &node.value {
+            Value::Text(text) if text.trim().parse::<u64>().is_err() => parse_ms(text).ok_or_else(|| {
+                Mismatch::new("is not a duration", "write a number of milliseconds, or a text such as \"5s\"")
+            }),
+            _ => u64::read(node),
+        }
+    }
+
+    /// Adds the form with a unit to the key's schema.
+    pub(crate) fn allow_text(schema: &mut schemars::Schema) {
+        schema.insert("type".to_owned(), serde_json::json!(["integer", "string"]));
+        schema.insert("pattern".to_owned(), "[0-9] ?[A-Za-z]".into());
+    }
+}
+
+/// A duration of at least a second, such as `14d`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
 #[schemars(inline, with = "String")]
 pub struct Period {
@@ -28,13 +53,13 @@ impl Period {
 
 impl Field for Period {
     fn read(node: &Node) -> Result<Self, Vec<Mismatch>> {
-        let text = text(node).unwrap_or_default().trim();
-        let ms = UNITS
-            .iter()
-            .find_map(|(unit, ms)| Some(u64::from(text.strip_suffix(*unit)?.parse::<u32>().ok()?) * ms));
-        ms.filter(|ms| *ms > 0).map(|ms| Period { ms }).ok_or_else(|| {
-            Mismatch::new("is not a period", "write a whole number above 0 and s, m, h or d, such as \"14d\"")
-        })
+        match parse_ms(text(node).unwrap_or_default()) {
+            Some(ms @ 1_000..) => Ok(Period { ms }),
+            _ => Err(Mismatch::new(
+                "is not a period",
+                "write at least a second, with its unit, such as \"14d\"",
+            )),
+        }
     }
 
     fn show(&self) -> serde_json::Value {

@@ -22,14 +22,19 @@ macro_rules! section {
     (
         $(#[$meta:meta])*
         $name:ident = $section:literal {
-            $( $(#[$field_meta:meta])* $key:literal $field:ident: $type:ty = $default:expr, )*
+            $( $(#[$field_meta:meta])* $key:literal $field:ident: $type:ty $(as $unit:ident)? = $default:expr, )*
         }
     ) => {
         $(#[$meta])*
         #[derive(Debug, Clone, PartialEq, schemars::JsonSchema)]
         #[schemars(deny_unknown_fields)]
         pub struct $name {
-            $( $(#[$field_meta])* #[schemars(rename = $key)] pub $field: $type, )*
+            $(
+                $(#[$field_meta])*
+                #[schemars(rename = $key)]
+                $( #[schemars(transform = $unit::allow_text)] )?
+                pub $field: $type,
+            )*
         }
 
         impl Default for $name {
@@ -48,7 +53,7 @@ macro_rules! section {
                 node: &$crate::tree::Node,
             ) -> Result<(), Vec<$crate::field::Mismatch>> {
                 match key {
-                    $( $key => self.$field = $crate::field::Field::read(node)?, )*
+                    $( $key => self.$field = $crate::section::read_field!(node $(, $unit)?)?, )*
                     _ => {}
                 }
                 Ok(())
@@ -61,4 +66,14 @@ macro_rules! section {
     };
 }
 
-pub(crate) use section;
+/// Reads a value by its field's type, or by the unit that the field names.
+macro_rules! read_field {
+    ($node:ident) => {
+        $crate::field::Field::read($node)
+    };
+    ($node:ident, $unit:ident) => {
+        $unit::read($node)
+    };
+}
+
+pub(crate) use {read_field, section};

@@ -171,8 +171,8 @@ fn values_of_the_wrong_type() {
         ),
         (
             "raft",
-            r#""election-timeout": "3s""#,
-            "6:21: raft.election-timeout: expected a whole number, found text; write digits without quotes",
+            r#""election-timeout": "soon""#,
+            r#"6:21: raft.election-timeout: is not a duration; write a number of milliseconds, or a text such as "5s""#,
         ),
         (
             "raft",

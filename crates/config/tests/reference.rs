@@ -73,7 +73,8 @@ and unquoted keys. The encoding is UTF-8, or UTF-16 with a byte order mark. No k
 The file holds passwords, so give it to the agent's user with mode 0600. Changes take effect when the agent restarts. `xenon --check FILE`
 validates a file without changing anything. [Environment variables](../install/automation.md#one-configuration-for-all-nodes) can override every key.
 
-Each value has the type of its default. Keys without a default take a string, except for `webhook.body`. Files that the sections `server`, `client`
+Each value has the type of its default, but a key in milliseconds also takes [a duration](xenoncli.md#times-and-durations) such as
+`\"5s\"`. Keys without a default take a string, except for `webhook.body`. Files that the sections `server`, `client`
 and `webhook` name are relative to the directory of `xenon.json`.
 
 <!-- Written from crates/config: XENON_UPDATE=1 cargo test -p xenon-config reference:: -->

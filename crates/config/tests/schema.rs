@@ -43,7 +43,7 @@ fn editors_accept_good_files_and_underline_mistakes() {
         assert_eq!(violations(good), [""; 0], "{good}");
     }
     for (good, planted, where_) in [
-        ("\"heartbeat-timeout\": 200", "\"heartbeat-timeout\": \"200\"", "/raft/heartbeat-timeout: type"),
+        ("\"heartbeat-timeout\": 200", "\"heartbeat-timeout\": \"200\"", "/raft/heartbeat-timeout: pattern"),
         ("\"heartbeat-timeout\"", "\"heartbeat-timeuot\"", "/raft: additionalProperties"),
         ("\"port\": 3306", "\"port\": 33060000", "/mysql/port: maximum"),
         ("\"level\": \"INFO\"", "\"level\": \"LOUD\"", "/log/level: enum"),
@@ -82,7 +82,7 @@ fn the_schema_says_types_defaults_and_that_nothing_is_required() {
     let of = |name: &str| keys.iter().find(|(key, _)| key == name).map(|(_, value)| value).unwrap();
     assert_eq!(of("server.endpoint")["default"], "127.0.0.1:8080");
     assert_eq!(of("raft.election-timeout")["default"], 1000);
-    assert_eq!(of("raft.election-timeout")["type"], "integer");
+    assert_eq!(of("raft.election-timeout")["type"], serde_json::json!(["integer", "string"]));
     assert_eq!(of("raft.leader-start-command")["default"], "nop");
     assert_eq!(
         of("log.level")["enum"],

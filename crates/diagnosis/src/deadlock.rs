@@ -55,7 +55,7 @@ impl Cluster<'_> {
         }
         let Some(node) = survivors.best(None) else {
             return Some(NoPrimary::because(
-                "no primary: the data of the nodes has diverged; for the choices: xenoncli cluster force-majority --dry-run",
+                "no primary: the data of the nodes has diverged; for the choices: xenoncli repair --dry-run",
             ));
         };
         let (facts, status) = (survivors.facts.get(node)?, self.status(node.as_str())?);
@@ -137,8 +137,8 @@ impl Cluster<'_> {
 
 fn lead_with_errant(best: &NodeStatus) -> NoPrimary {
     let text = format!(
-        "no primary: no node that answers may lead. Bring the missing nodes back. If they are lost for good, run on \
-         {}: xenoncli raft trytoleader --with-errant (its {} errant transaction(s) become the cluster's). Then \
+        "no primary: no node that answers may lead. Bring the missing nodes back. If they are lost for good, let \
+         {} lead: xenoncli repair (its {} errant transaction(s) become the cluster's). Then \
          remove the lost nodes (xenoncli cluster remove); the others are rebuilt from it",
         best.id,
         best.errant.count()

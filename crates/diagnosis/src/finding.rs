@@ -47,7 +47,7 @@ pub struct Finding {
     pub nodes: Vec<String>,
     /// The message, including the command. Its wording may change.
     pub text: String,
-    /// The stable code; the troubleshooting page lists them.
+    /// The stable code; the manual lists them under Findings.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub code: Code,
     /// The urgency.

@@ -37,10 +37,10 @@ impl Cluster<'_> {
         {
             return None;
         }
-        let all = voters(own).count();
-        let heard = voters(own).filter(|voter| !is_silent(&voter.id)).count();
-        let needed = all / 2 + 1;
-        if heard < needed {
+        if !self.has_quorum(own) {
+            let all = voters(own).count();
+            let heard = self.answering_voters(own);
+            let needed = all / 2 + 1;
             let advice = match own.warns_of(&[Code::EndpointChanged]) {
                 true => "this node's endpoint has changed, see below",
                 false => "start the missing agents, or repair the network",
@@ -87,6 +87,15 @@ impl Cluster<'_> {
         }
         let undecided = "no primary: no leader is elected; if it stays so, xenoncli explain says why";
         Some(self.deadlock().unwrap_or_else(|| NoPrimary::because(undecided)))
+    }
+
+    /// Returns whether a majority of the voters answers.
+    pub(crate) fn has_quorum(&self, own: &NodeStatus) -> bool {
+        self.answering_voters(own) > voters(own).count() / 2
+    }
+
+    fn answering_voters(&self, own: &NodeStatus) -> usize {
+        voters(own).filter(|voter| self.status(voter.id.as_str()).is_some()).count()
     }
 
     /// Describes how many servers must run for commits to be acknowledged (L4), or returns `None` if enough do. In a

@@ -130,8 +130,8 @@ impl Cluster<'_> {
             Symptom::Repair(text) => (State::Repairing, repair(status, text, outage)),
             // Only a leader can add a member.
             Symptom::Removed if self.leader().is_none() => {
-                let text = "is not in the member list: it was removed, or server.endpoint has changed (see \"New \
-                            addresses\" in the troubleshooting guide)";
+                let text = "is not in the member list: it was removed, or server.endpoint has changed (see \
+                            docs/operate/members.md)";
                 (State::Attention, Code::Removed.warning(text))
             }
             Symptom::Removed => {

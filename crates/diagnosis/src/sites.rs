@@ -88,13 +88,17 @@ impl<'a> Cluster<'a> {
         Site { name: name.to_owned(), role, nodes, answering, voters, lag_ms, text }
     }
 
-    /// Returns the advice for an active site without a majority, if a standby site answers.
-    pub(crate) fn promotion_advice(&self) -> Option<String> {
+    /// Returns a site that answers, and could take over from an active site without a majority.
+    pub(crate) fn promotable_site(&self) -> Option<&'a String> {
         let (newest, known) = self.with_sites()?;
         let answers = |member: &&MemberStatus| self.status(member.id.as_str()).is_some();
         let could_take_over = |member: &&MemberStatus| member.standby || known.from.is_some();
-        let site =
-            newest.members.iter().filter(answers).filter(could_take_over).find_map(|it| it.site.as_ref())?;
+        newest.members.iter().filter(answers).filter(could_take_over).find_map(|it| it.site.as_ref())
+    }
+
+    /// Returns the advice for an active site without a majority, if a standby site answers.
+    pub(crate) fn promotion_advice(&self) -> Option<String> {
+        let site = self.promotable_site()?;
         Some(format!(". Only if the other site is lost: xenoncli site promote {site} --dry-run"))
     }
 

@@ -21,7 +21,7 @@ pub fn planned(status: &NodeStatus) -> Option<String> {
         true => "has started, and waits for blockers",
         false => "is pending",
     };
-    Some(format!("{planned} {how}; to cancel it: xenoncli cluster switchover --cancel"))
+    Some(format!("{planned} {how}; to cancel it: xenoncli switchover --cancel"))
 }
 
 /// Describes the copy that this node is serving as a donor, if any.

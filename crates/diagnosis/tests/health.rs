@@ -4,9 +4,9 @@
 use serde_json::json;
 use xenon_api::{
     BackupStatus, Code, Command, Counters, JobStatus, MysqlStatus, MysqldStatus, NodeStatus,
-    ReplicationStatus,
+    ReplicationStatus, SitesStatus,
 };
-use xenon_diagnosis::{Cluster, Failover, Health, Node, Silence, State};
+use xenon_diagnosis::{Cluster, Failover, Health, Node, RepairStep, Silence, State};
 
 const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
 
@@ -175,10 +175,7 @@ fn the_manual_explains_every_code_and_state() {
         |name| std::fs::read_to_string(format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     let (findings, status) = (page("repair/findings.md"), page("monitor/status.md"));
     for code in Code::ALL.iter().map(|code| code.name()) {
-        assert!(
-            findings.contains(&format!("\n| `{code}` |")),
-            "findings.md has no row for {code}"
-        );
+        assert!(findings.contains(&format!("\n| `{code}` |")), "findings.md has no row for {code}");
     }
     for word in State::ALL.map(State::word) {
         assert!(status.contains(&format!("\n| {word} |")), "status.md has no row for {word}");
@@ -219,4 +216,81 @@ fn advice_for_containers_does_not_use_systemd() {
     let health = Cluster::new("n0:1", nodes).in_containers(true).health();
     assert!(health.findings[0].text.ends_with("start or restart its container"), "{health:?}");
     assert_eq!(health.remedies().count(), 0);
+}
+
+/// Returns two sites of three nodes each. The first node is the primary, in site east.
+fn two_sites() -> Vec<NodeStatus> {
+    let mut statuses = cluster(6);
+    let site_of = |at: usize| Some(if at < 3 { "east" } else { "west" }.to_owned());
+    for (at, status) in statuses.iter_mut().enumerate() {
+        status.site = site_of(at);
+        let sites = SitesStatus {
+            active: "east".to_owned(),
+            from: None,
+            lag_ms: [("west".to_owned(), 300)].into(),
+            lost: Default::default(),
+        };
+        status.sites = Some(Box::new(sites));
+        for (at, member) in status.members.iter_mut().enumerate() {
+            member.site = site_of(at);
+            if at >= 3 {
+                member.standby = true;
+                member.standing = serde_json::from_value(json!("idle")).unwrap();
+            }
+        }
+    }
+    statuses
+}
+
+fn repair_step(statuses: &[NodeStatus]) -> Option<RepairStep> {
+    let nodes = statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect();
+    Cluster::new(statuses[0].id.as_str(), nodes).repair()?.step
+}
+
+#[test]
+fn each_site_is_described_with_its_lag() {
+    let statuses = two_sites();
+    let texts = |statuses| health(statuses).sites.into_iter().map(|site| site.text).collect::<Vec<_>>();
+    assert_eq!(texts(&statuses), ["active, 3 voters", "standby, 3 nodes; has everything up to 0.3 s ago"]);
+    assert!(texts(&statuses[..4])[1].starts_with("standby, 3 nodes, 2 not answering"));
+    assert!(health(&statuses).ok);
+}
+
+#[test]
+fn a_site_setting_without_effect_is_reported() {
+    type Change = fn(&mut [NodeStatus]);
+    let table: [(Change, &str); 4] = [
+        (|all| all[1].site = None, "has no server.site"),
+        (|all| all[0].sites = None, "has no effect"),
+        (|all| all[0].members[3].standing = all[0].members[0].standing, "keeps its vote"),
+        (|all| all[0].members.iter_mut().for_each(|member| member.standby = false), "only idle nodes"),
+    ];
+    for (change, words) in table {
+        let mut statuses = two_sites();
+        change(&mut statuses);
+        let findings = health(&statuses).findings;
+        assert!(
+            findings.iter().any(|it| it.code == Code::SiteSetup && it.text.contains(words)),
+            "{findings:?}"
+        );
+    }
+}
+
+#[test]
+fn without_a_quorum_the_repair_prefers_a_standby_site_to_a_lone_voter() {
+    let mut statuses = two_sites();
+    statuses.iter_mut().for_each(|status| status.leader = None);
+    let Some(RepairStep::Run(remedy)) = repair_step(&statuses[2..]) else { panic!("no site is promoted") };
+    assert_eq!(remedy.command, Command::PromoteSite { site: "west".to_owned() });
+    assert_eq!(repair_step(&statuses[2..3]), Some(RepairStep::ForcePrimary));
+}
+
+#[test]
+fn with_a_quorum_the_repair_starts_a_server_before_it_forces_a_primary() {
+    let mut statuses = cluster(3).split_off(1);
+    statuses.iter_mut().for_each(|status| status.leader = None);
+    statuses[1].mysqld = MysqldStatus::default();
+    statuses[1].mysql.alive = false;
+    let Some(RepairStep::Run(remedy)) = repair_step(&statuses) else { panic!("no server is started") };
+    assert_eq!((remedy.node.as_str(), remedy.command), ("n2:1", Command::StartServer));
 }

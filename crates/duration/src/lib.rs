@@ -1,4 +1,8 @@
-//! The duration syntax of the command line and the HTTP API.
+//! The syntax of durations and points in time, for the command line, the configuration and the HTTP API.
+
+mod time;
+
+pub use time::{Direction, Moment, TimeError, parse_instant, parse_time};
 
 use jiff::SignedDuration;
 use std::time::Duration;

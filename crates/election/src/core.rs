@@ -435,7 +435,7 @@ impl Election {
         if self.state() == State::Leader {
             return out.refuse(
                 "this node leads, and disabling it would leave the primary unmonitored",
-                "hand over first: xenoncli raft trytoleader on another node",
+                "hand over first: xenoncli switchover",
             );
         }
         self.enabled = false;

@@ -11,7 +11,7 @@ impl Election {
     pub(crate) fn lead_with_errant(&mut self, out: &mut Out) {
         if let Some(leader) = self.leader() {
             let what = format!("{leader} leads");
-            return out.refuse(what, "rebuild this node from it: xenoncli mysql rebuildme");
+            return out.refuse(what, "rebuild this node from it: xenoncli rebuild");
         }
         if self.record.errant.is_empty() {
             let why = self.unfit().map_or_else(String::new, |why| format!(", and may not lead: {why}"));

@@ -250,7 +250,7 @@ impl Election {
         if !self.record.errant.is_empty() && self.leader().is_none() {
             why.push(
                 "if all other candidates are permanently lost, you can promote it, and its errant transactions \
-                 become the cluster's: xenoncli raft trytoleader --with-errant"
+                 become the cluster's: xenoncli repair"
                     .to_owned(),
             );
         }

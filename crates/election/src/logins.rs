@@ -83,7 +83,7 @@ impl Election {
             Some(voter) if self.needs_logins() => Err(Refused::new(
                 format!("{voter} could not replicate from {target}, because its logins there fail"),
                 format!(
-                    "see why: xenoncli doctor; or switch over without this check: xenoncli raft trytoleader on {target}"
+                    "see why: xenoncli doctor; or switch over without this check: xenoncli switchover {target} --force"
                 ),
             )),
             _ => Ok(()),

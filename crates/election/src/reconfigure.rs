@@ -84,10 +84,7 @@ impl Election {
             return out.refuse("this node belongs to no cluster", "nothing to remove");
         };
         if nodes.contains(&self.id) {
-            return out.refuse(
-                format!("{} leads", self.id),
-                "hand over first: xenoncli raft trytoleader on another node",
-            );
+            return out.refuse(format!("{} leads", self.id), "hand over first: xenoncli switchover");
         }
         let voters: Vec<_> = nodes.iter().filter(|id| next.is_voter(id)).cloned().collect();
         // C6: a lost member gets notices until it is removed explicitly.

@@ -237,7 +237,7 @@ fn refuse_maintenance(cx: &Context, until_unix_ms: u64, rebuild: Option<Phase>) 
     let phase = rebuild?;
     Some(Reply::refused(
         format!("this node's data is being replaced (phase {phase})"),
-        "wait until that is done, or cancel it: xenoncli mysql cancelrebuild",
+        "wait until that is done, or cancel it: xenoncli rebuild --cancel",
     ))
 }
 

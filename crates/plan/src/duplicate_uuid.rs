@@ -24,7 +24,7 @@ impl DuplicateUuid {
         let (uuid, node) = self.0.as_ref()?;
         Some(format!(
             "its server_uuid, {uuid}, is that of the server of {node}, too (a copied data directory), so its GTIDs are \
-             unreliable. Run xenoncli mysql rebuildme --force there to give it consistent data and a server_uuid of \
+             unreliable. Run xenoncli rebuild --force there to give it consistent data and a server_uuid of \
              its own"
         ))
     }

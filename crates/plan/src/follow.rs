@@ -12,7 +12,7 @@ use xenon_dialect::Dialect;
 use xenon_gtid::GtidSet;
 
 pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan: &mut Plan) {
-    let why = format!("{source} is the primary");
+    let why = format!("{source} is its source");
     let Some(server) = depose::plan(&why, seen, plan) else { return };
     if seen.clients_first || is_left_to_operator(source, server, seen) {
         return;
@@ -255,7 +255,7 @@ fn repoint(
                 } else if reconnect {
                     format!("it cannot reach {source}: {}", replication.receiver_error)
                 } else if elsewhere {
-                    format!("it follows {}, but {source} is the primary", replication.source)
+                    format!("it follows {}, but {source} is its source", replication.source)
                 } else {
                     "so that the semi-sync setting takes effect".to_owned()
                 },
@@ -264,7 +264,7 @@ fn repoint(
         if elsewhere {
             plan.push(Step::Repoint { source: source.clone() }, "relay logs are kept");
         }
-        plan.push(Step::StartReceiver, format!("{source} is the primary"));
+        plan.push(Step::StartReceiver, format!("{source} is its source"));
     } else if replication.receiver == ReceiverState::Stopped {
         if replication.receiver_error.is_empty() || seen.retry_due {
             plan.push(Step::StartReceiver, "the receiver does not run");
@@ -303,7 +303,7 @@ fn receiver_warning(error: &str) -> Warning {
     if lacks_purged(error) {
         let message = format!(
             "this node needs a rebuild: the primary has purged binlogs that this node has not received (it was gone \
-             for too long, see raft.purge-binlog-wait); rebuild it: xenoncli mysql rebuildme. The receiver: {error}"
+             for too long, see raft.purge-binlog-wait); rebuild it: xenoncli rebuild. The receiver: {error}"
         );
         return Code::ReceiverStopped.warning(message).about("purged").with_command(Command::RebuildMe);
     }
@@ -353,12 +353,12 @@ fn reset_source(
         }
         plan.push(Step::StopReplication, "its replication is configured differently");
     }
-    plan.push(Step::ResetSource { source: source.clone() }, format!("{source} is the primary"));
+    plan.push(Step::ResetSource { source: source.clone() }, format!("{source} is its source"));
     // The receiver first, as when re-pointing.
-    plan.push(Step::StartReceiver, format!("{source} is the primary"));
+    plan.push(Step::StartReceiver, format!("{source} is its source"));
     semi_sync_source_off(server, seen, plan);
     if !applier_can_wait(server, seen) && seen.applier_hold != ApplierHold::Until {
-        plan.push(Step::StartApplier, format!("{source} is the primary"));
+        plan.push(Step::StartApplier, format!("{source} is its source"));
     }
     true
 }

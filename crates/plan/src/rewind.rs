@@ -230,7 +230,7 @@ pub enum Decision {
 
 /// The advice for a node that cannot be rewound.
 pub const HINT: &str = "review the transactions with mysqlbinlog, replay those that you need on the primary, then rebuild this node: \
-     xenoncli mysql rebuildme";
+     xenoncli rebuild";
 
 /// Checks each condition of W1 for a safe rewind.
 pub fn decide(facts: &Facts) -> Decision {

@@ -23,7 +23,7 @@ fn f1_configures_server_without_source() {
     ];
     assert_eq!(steps(&follow("new"), &seen), expected);
     let plan = plan(&follow("new"), &seen);
-    assert_eq!(why(&plan, "point-anew"), "new:3306 is the primary");
+    assert_eq!(why(&plan, "point-anew"), "new:3306 is its source");
     assert!(why(&plan, "semi-sync-replica").contains("voters acknowledge"));
 }
 
@@ -95,7 +95,7 @@ fn s3_a_follower_is_pointed_elsewhere_with_its_applier_running() {
         [Step::StopReceiver, Step::Repoint { source: address("new") }, Step::StartReceiver]
     );
     let plan = plan(&follow("new"), &seen);
-    assert_eq!(why(&plan, "stop-receiver"), "it follows old:3306, but new:3306 is the primary");
+    assert_eq!(why(&plan, "stop-receiver"), "it follows old:3306, but new:3306 is its source");
     assert!(why(&plan, "repoint").contains("relay logs are kept"));
     // As after a vote, with transactions still to be applied.
     let mut seen = replica_of("old");

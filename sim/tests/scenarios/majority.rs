@@ -74,9 +74,8 @@ fn c6_suggests_force_majority_after_five_minutes() {
         let (one, two) = others(leader);
         cluster.fault(&format!("power-loss n{one} 400000"));
         cluster.fault(&format!("power-loss n{two} 400000"));
-        let is_named = |it: &Scenario| {
-            status(it, leader).warnings.iter().any(|text| text.contains("xenoncli cluster force-majority"))
-        };
+        let is_named =
+            |it: &Scenario| status(it, leader).warnings.iter().any(|text| text.contains("xenoncli repair"));
         cluster.run_for(290 * SECOND);
         assert!(!is_named(cluster));
         cluster.run_for(20 * SECOND);

@@ -14,7 +14,7 @@
 1! xenoncli doctor --nodes 10.0.0.2:8801,10.0.0.3:8801 || true
 1! xenoncli cluster add 10.0.0.2:8801,10.0.0.3:8801
   = install/install.md
-1$ xenoncli raft trytoleader
+1$ xenoncli switchover node1 --force --yes
 1$ xenoncli cluster status
 
 # ---- Inspect the cluster
@@ -36,8 +36,7 @@
 1$ xenoncli cluster mysql
 1$ xenoncli cluster raft
 1$ xenoncli cluster xenon
-1$ xenoncli cluster events --since 1h --kind trouble --kind operator
-1$ timeout --signal=INT 0.3 xenoncli cluster events --follow || true
+1$ xenoncli events --since 1h --kind trouble --kind operator
 1$ xenoncli events --since 1h --kind trouble
 1$ timeout --signal=INT 0.3 xenoncli events --follow || true
 1$ xenoncli cluster log --start-datetime '2020-01-01 10:00:00' --stop-datetime '2020-01-01 11:00:00' --grep disk
@@ -93,25 +92,22 @@
 
 # ---- Switchover
 
-1$ xenoncli raft trytoleader
-1$ xenoncli cluster switchover --dry-run
+1$ xenoncli switchover node1 --force --yes
 1$ xenoncli switchover node2 --dry-run
   = operate/switchover.md
 1$ xenoncli switchover node2 --yes
   = operate/switchover.md
-1$ xenoncli cluster switchover
-1$ xenoncli raft trytoleader
-1$ xenoncli cluster switchover 192.168.0.12:8801 --at 'tomorrow 04:00' --wait 600
+1$ xenoncli switchover
+1$ xenoncli switchover node1 --force --yes
+1$ xenoncli switchover 192.168.0.12:8801 --at 'tomorrow 04:00' --wait 600
 1$ xenoncli cluster status
-1$ xenoncli cluster switchover --cancel
+1$ xenoncli switchover --cancel
 1$ xenoncli switchover --dry-run
 1$ xenoncli switchover 192.168.0.11:8801 --wait 60
 1$ xenoncli switchover --at 'tomorrow 04:00'
   = operate/switchover.md
 1$ xenoncli switchover --cancel
-1$ xenoncli cluster switchover 192.168.0.12:8801 --wait 60
-1$ xenoncli cluster switchover --at 'tomorrow 04:00'
-1$ xenoncli cluster switchover --cancel
+1$ xenoncli switchover 192.168.0.12:8801 --wait 60
 
 # ---- Failover
 
@@ -125,7 +121,7 @@
 1$ xenoncli failover show --verbose
 1$ xenoncli failover show --mha
 1$ xenoncli explain
-1$ xenoncli raft trytoleader
+1$ xenoncli switchover node1 --force --yes
 
 # ---- Rolling operations
 
@@ -138,7 +134,7 @@
 1$ xenoncli rolling set max_connections=500 --dry-run
 1$ xenoncli rolling set max_connections=500 innodb_io_capacity=2000
   = operate/maintenance.md
-1$ xenoncli raft trytoleader
+1$ xenoncli switchover node1 --force --yes
 
 # ---- Pause, priorities, agent upgrade
 
@@ -157,7 +153,7 @@
 1$ kill -KILL "$(pidof xenon)"
 1! xenon -c /etc/xenon/xenon.json
 # Another node may have been elected meanwhile.
-1$ xenoncli raft trytoleader
+1$ xenoncli switchover node1 --force --yes
 
 # ---- Maintenance of one node
 
@@ -179,7 +175,8 @@
 2! until xenoncli mysql status | jq -e '.mysqld_running == false'; do sleep 0.1; done
 1! xenoncli status
   = monitor/status.md
-2! xenoncli mysql start
+1! xenoncli repair
+  > yes
 2$ old=$(cat mysqld.pid); xenoncli mysql restart; until [[ $(cat mysqld.pid || echo "$old") != "$old" ]]; do sleep 0.1; done
 2$ xenoncli mysql stopmonitor
 2! xenoncli mysql startmonitor
@@ -221,7 +218,7 @@
   = repair/node.md
 4! xenoncli rebuild --dry-run
   = repair/rebuild.md
-4! xenoncli mysql rebuildme --dry-run --from=192.168.0.11:8801 || true
+4! xenoncli rebuild --dry-run --from=192.168.0.11:8801 || true
 4! xenoncli rebuild --yes
   = repair/rebuild.md
 # The warning about the writable replica stays for some minutes.
@@ -232,6 +229,7 @@
 # ---- Quorum loss
 
 24! kill -9 "$(pidof xenon)" "$(cat mysqld.pid)"
-1! until xenoncli cluster force-majority --dry-run; do sleep 0.5; done
-1! xenoncli cluster force-majority --dry-run
+1! until xenoncli repair --dry-run | grep 'What may be lost'; do sleep 0.5; done
+1! xenoncli repair --dry-run
   = repair/no-primary.md
+1! xenoncli repair --confirm node1

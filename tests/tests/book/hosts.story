@@ -57,10 +57,10 @@
 3$ rm -rf data
 3! until xenoncli cluster status 2>&1 | grep 'deleted'; do sleep 0.1; done
 2$ xenoncli mysql kill
-2! until xenoncli cluster events --since 10s | grep 'mysqld answers'; do sleep 0.1; done
+2! until xenoncli events --since 10s | grep 'mysqld answers'; do sleep 0.1; done
 2$ kill -TERM "$(pidof xenon)"; while xenoncli xenon ping; do sleep 0.1; done
 2! xenon -c /etc/xenon/xenon.json
 1$ xenoncli raft trytoleader
-2$ xenoncli mysql backup --to=/backup/2026-11-28 --throttle=100
-2$ xenoncli backup --to=/backup/2026-11-29 --detach && xenoncli mysql cancelbackup
-2$ xenoncli mysql rebuildme --detach && xenoncli mysql cancelrebuild
+2$ xenoncli backup --to=/backup/2026-11-28 --throttle=100
+2$ xenoncli backup --to=/backup/2026-11-29 --detach && xenoncli backup --cancel
+2$ xenoncli rebuild --detach --yes && xenoncli rebuild --cancel

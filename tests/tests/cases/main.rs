@@ -51,7 +51,7 @@ pub(crate) enum Step {
     Hold(On, &'static str),
     /// The server is killed (SIGKILL).
     Kill(On),
-    /// `xenoncli cluster switchover` succeeds.
+    /// `xenoncli switchover` succeeds.
     Switchover,
     /// The client is served, after the last fault if there was one.
     Served,

@@ -181,7 +181,7 @@ async fn recovers_when_one_of_two_appliers_is_repaired(flavor: Flavor) -> Result
     let lost = commit_and_lose_primary(&story, primary, repaired).await?;
     let names_the_repair = async || {
         let status = String::from_utf8(story.xenoncli(broken, &["status"]).await.ok()?.stdout).ok()?;
-        ["NO PRIMARY", "1032", "force-majority"].iter().all(|text| status.contains(text)).then_some(())
+        ["NO PRIMARY", "1032", "repair"].iter().all(|text| status.contains(text)).then_some(())
     };
     story.unfit(repaired, "1032", lost, HEALS).await?;
     cluster.wait_until(HEALS, "status names the error and the repair", names_the_repair).await?;

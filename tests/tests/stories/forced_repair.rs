@@ -43,7 +43,7 @@ pub(crate) async fn run_printed_command(story: &Story, node: usize, effect: &str
         words.windows(5).find(|it| it[0] == "xenoncli" && it[3] == "--confirm").map(|it| it[1..].to_vec())
     };
     let command = story.cluster.wait_until(HEALS, "status prints a command", printed).await?.value;
-    let plan = xenoncli(&story.cluster, node, &["cluster", "force-majority", "--dry-run"])?;
+    let plan = xenoncli(&story.cluster, node, &["repair", "--dry-run"])?;
     println!("{plan}");
     ensure!(plan.split_whitespace().collect::<Vec<_>>().join(" ").contains(effect), "{plan}");
     xenoncli(&story.cluster, node, &command.iter().map(String::as_str).collect::<Vec<_>>()).map(drop)
@@ -152,7 +152,7 @@ async fn skips_only_announced_changes(cluster: LocalCluster, flavor: Flavor, exp
 
     let status = story.wait_for_output(replicas[0], &["status"], "no command can repair").await?;
     ensure!(!status.contains("--confirm"), "{status}");
-    story.wait_for_output(replicas[0], &["cluster", "force-majority", "--dry-run"], "app.dropped").await?;
+    story.wait_for_output(replicas[0], &["repair", "--dry-run"], "app.dropped").await?;
     for node in replicas {
         story
             .write_on_replica(node, &format!("{unlogged}; CREATE TABLE app.dropped (id INT PRIMARY KEY)"))

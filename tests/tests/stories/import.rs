@@ -38,9 +38,31 @@ async fn copy_despite_crashes(import: &mut Import) -> Result<()> {
     import.wait_until_following().await?;
     crash(import, 0)?;
     import.wait_until_following().await?;
+    crash_while_verifying(import).await?;
     println!("{}", xenoncli(&import.cluster, 0, &["import", "verify"])?);
     import.workload.set_migrations(true);
     import.wait_until_following().await
+}
+
+/// A comparison stops the node's replication, which must go on after the crash.
+async fn crash_while_verifying(import: &Import) -> Result<()> {
+    let command = spawn_xenoncli(&import.cluster, 0, &["import", "verify"])?;
+    import.wait_for(2, "compares its tables", |it| it.phase == ImportPhase::Verifying).await?;
+    crash(import, 2)?;
+    drop(command);
+    import.wait_until_following().await
+}
+
+/// After an abort, the nodes have old data with one of the source's positions, as after a restore.
+async fn continue_from_existing_data(import: &Import) -> Result<()> {
+    xenoncli(&import.cluster, 0, &["import", "abort", "--yes"])?;
+    import.wait_for_writes().await?;
+    println!("{}", import.run_from_source("start", &[])?);
+    import.wait_until_following().await?;
+    for node in 0..3 {
+        import.wait_for(node, "has copied nothing", |it| it.bytes_done == 0).await?;
+    }
+    Ok(())
 }
 
 /// The agent that has closed the source crashes, and the operator repeats the command.
@@ -61,6 +83,28 @@ async fn cut_over_despite_crash(import: &mut Import) -> Result<()> {
     Ok(())
 }
 
+/// The leader crashes in its revert, and the operator repeats the command. Returns the leader that has ended it.
+async fn revert_despite_crash(import: &Import, leader: usize) -> Result<usize> {
+    let command = spawn_xenoncli(&import.cluster, leader, &["import", "revert", "--yes"])?;
+    let has_begun = |it: &ImportStatus| matches!(it.phase, ImportPhase::Reverting | ImportPhase::Reverted);
+    import.wait_for(leader, "reverts", has_begun).await?;
+    crash(import, leader)?;
+    drop(command);
+    let other = (leader + 1) % 3;
+    let repeated = async || xenoncli(&import.cluster, other, &["import", "revert", "--yes"]);
+    println!("{}", wait_for_success(&import.cluster, RECOVERS, "the revert ends", repeated).await?);
+    let leads = async || {
+        let mut leaders = Vec::new();
+        for node in 0..3 {
+            if import.cluster.status(node).await.ok()?.leads() {
+                leaders.push(node);
+            }
+        }
+        if leaders.len() == 1 { leaders.pop() } else { None }
+    };
+    Ok(import.cluster.wait_until(RECOVERS, "all agents answer, and one leads", leads).await?.value)
+}
+
 async fn fail_over_and_revert(mut import: Import) -> Result<()> {
     let leader = import.cluster.wait_until_settled(RECOVERS).await?;
     import.cluster.kill_node(leader)?;
@@ -70,7 +114,7 @@ async fn fail_over_and_revert(mut import: Import) -> Result<()> {
     import.wait_for(leader, "keeps the source current", |it| it.is_source_current).await?;
 
     let begun = SystemTime::now();
-    println!("{}", xenoncli(&import.cluster, leader, &["import", "revert", "--yes"])?);
+    let leader = revert_despite_crash(&import, leader).await?;
     import.wait_for_writes().await?;
     println!("longest write pause of the revert: {:.2?}", import.workload.longest_pause_since(begun));
 
@@ -88,6 +132,7 @@ async fn fail_over_and_revert(mut import: Import) -> Result<()> {
 
 async fn there_and_back(mut import: Import) -> Result<()> {
     copy_despite_crashes(&mut import).await?;
+    continue_from_existing_data(&import).await?;
     cut_over_despite_crash(&mut import).await?;
     fail_over_and_revert(import).await
 }
@@ -189,12 +234,57 @@ async fn hold_up_a_schema_change(import: &Import) -> Result<()> {
     import.wait_for(0, "reports the schema change", has_made_way).await
 }
 
+/// Each view needs the privileges of another definer, which the copy must grant in between.
+async fn create_nested_views(import: &Import) -> Result<()> {
+    let mut source = import.source_admin().await?;
+    for sql in [
+        "CREATE DATABASE nested",
+        "CREATE TABLE nested.t (id INT PRIMARY KEY) SELECT 7 AS id",
+        "CREATE USER first, second",
+        "GRANT SELECT, EXECUTE ON nested.* TO first",
+        "CREATE DEFINER = first FUNCTION nested.same(x INT) RETURNS INT DETERMINISTIC RETURN x",
+        "CREATE DEFINER = first VIEW nested.low AS SELECT nested.same(id) AS id FROM nested.t",
+        "GRANT SELECT ON nested.low TO second",
+        "CREATE DEFINER = second VIEW nested.middle AS SELECT id FROM nested.low",
+        "CREATE VIEW nested.high AS SELECT id FROM nested.middle",
+        "CREATE TABLE nested.gone (id INT)",
+        "CREATE VIEW nested.broken AS SELECT id FROM nested.gone",
+        "DROP TABLE nested.gone",
+    ] {
+        source.run(sql, STATEMENT_TIMEOUT).await?;
+    }
+    Ok(())
+}
+
+/// The views work on a node, and `verify` notices when one is missing there.
+async fn check_nested_views(import: &Import) -> Result<()> {
+    let mut node = import.cluster.admin(1).await?;
+    ensure!(node.row::<u32>("SELECT id FROM nested.high", STATEMENT_TIMEOUT).await? == 7);
+    let change = async |sql: &str| {
+        let unlogged = format!("SET sql_log_bin = 0; {sql}");
+        // The agent may close the server again between the two statements.
+        let attempt = async || {
+            let mut node = import.cluster.admin(1).await?;
+            node.run("SET GLOBAL read_only = OFF", STATEMENT_TIMEOUT).await?;
+            node.run(&unlogged, STATEMENT_TIMEOUT).await
+        };
+        wait_for_success(&import.cluster, HEALS, "the node takes the change", attempt).await.map(drop)
+    };
+    change("DROP VIEW nested.high").await?;
+    let refusal = xenoncli(&import.cluster, 0, &["import", "verify"]).err().context("a view is missed")?;
+    ensure!(format!("{refusal:#}").contains("the view `nested`.`high` is missing"), "{refusal:#}");
+    change("CREATE VIEW nested.high AS SELECT id FROM nested.middle").await?;
+    xenoncli(&import.cluster, 0, &["import", "verify"]).map(drop)
+}
+
 fn stray_write(nodes: Options) -> Result<()> {
     importing(&nodes.base.clone(), &[], nodes, async |import| {
         hold_up_a_schema_change(&import).await?;
         xenoncli(&import.cluster, 0, &["import", "abort", "--yes"])?;
         import.wait_for_writes().await?;
+        create_nested_views(&import).await?;
         println!("{}", import.run_from_source("start", &[])?);
+        check_nested_views(&import).await?;
         println!("longest write pause of the cutover: {:.2?}", import.cut_over().await?);
         let leader = import.cluster.wait_until_settled(RECOVERS).await?;
         import.wait_for(leader, "keeps the source current", |it| it.is_source_current).await?;

@@ -22,7 +22,7 @@ async fn force_majority(cluster: &LocalCluster, left: usize) -> Result<String> {
         (status.leader.is_none() && status.mysql.alive).then_some(())
     };
     cluster.wait_until(HEALS, "the server answers, and no leader is heard", is_alone).await?;
-    let said = xenoncli(cluster, left, &["cluster", "force-majority", "--confirm", &name])?;
+    let said = xenoncli(cluster, left, &["repair", "--confirm", &name])?;
     println!("{said}");
     Ok(said)
 }
@@ -96,9 +96,9 @@ async fn removes_mistyped_founding_member() -> Result<()> {
     cluster.start_agent(0)?;
     cluster.wait_until(COMES_UP, "the agent answers", async || cluster.status(0).await.ok()).await?;
     let said = xenoncli(&cluster, 0, &["cluster", "add", &wrong])?;
-    ensure!(said.contains("xenoncli cluster force-majority"), "{said}");
+    ensure!(said.contains("xenoncli repair"), "{said}");
     let refused = xenoncli(&cluster, 0, &["cluster", "remove", &wrong]).expect_err("nobody leads");
-    ensure!(format!("{refused:#}").contains("xenoncli cluster force-majority"), "{refused:#}");
+    ensure!(format!("{refused:#}").contains("xenoncli repair"), "{refused:#}");
     let said = force_majority(&cluster, 0).await?;
     ensure!(said.contains(&format!("removed: {wrong}")), "{said}");
     let mut sql = cluster.admin(0).await?;

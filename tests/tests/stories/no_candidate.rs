@@ -29,14 +29,15 @@ async fn recovers_when_all_survivors_are_invalid() -> Result<()> {
     let begun = Instant::now();
     story.strike(Fault::Kill(lost, FaultTarget::Both)).await?;
 
-    let text = wait_for_advice(&story, left[0], "--with-errant").await?;
+    let text = wait_for_advice(&story, left[0], "errant transaction(s) become the cluster").await?;
     let is_named = |node: &usize| {
         let node = story.cluster.node(*node).map(|node| node.endpoint).unwrap_or_default();
-        text.contains(&format!("run on {node}: xenoncli raft trytoleader --with-errant"))
+        text.contains(&format!("let {node} lead: xenoncli repair"))
     };
     let named = left.into_iter().find(is_named).with_context(|| text.clone())?;
-    story.wait_for_output(named, &["explain"], "trytoleader --with-errant").await?;
-    xenoncli(&story.cluster, named, &["raft", "trytoleader", "--with-errant"])?;
+    story.wait_for_output(named, &["explain"], "xenoncli repair").await?;
+    let name = story.cluster.node(named)?.endpoint;
+    xenoncli(&story.cluster, left[0], &["repair", "--confirm", &name])?;
     story.taken_over(begun, HEALS).await?;
 
     // The lost one goes, and the other one is rebuilt.

@@ -45,7 +45,7 @@ async fn reports_failover_and_switchover() -> Result<()> {
         report.head.by.as_ref().is_some_and(|by| by.contains('@') && by.contains("127.0.0.1")),
         "{report:?}"
     );
-    ensure!(report.head.cause.contains("hands over: cluster switchover to"), "{report:?}");
+    ensure!(report.head.cause.contains("hands over: switchover to"), "{report:?}");
     ensure!(sums_up(&report), "{report:?}");
     let events = story.events(leader).await?;
     let asked = |words: &str| {

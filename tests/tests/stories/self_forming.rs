@@ -82,11 +82,11 @@ async fn heals_one_lost_volume_and_asks_after_two() -> Result<()> {
 
     cluster.start_agent(survivor)?;
     for node in [leader, replica, survivor] {
-        status_says(&story, node, "xenoncli cluster force-majority --confirm").await?;
+        status_says(&story, node, "xenoncli repair --confirm").await?;
     }
-    let plan = xenoncli(cluster, survivor, &["cluster", "force-majority", "--dry-run"])?;
+    let plan = xenoncli(cluster, survivor, &["repair", "--dry-run"])?;
     ensure!(plan.contains("an unknown number of transactions"), "{plan}");
-    xenoncli(cluster, survivor, &["cluster", "force-majority", "--confirm", &name])?;
+    xenoncli(cluster, survivor, &["repair", "--confirm", &name])?;
     wait_for_voters(cluster, 3).await?;
     story.end(2, Vec::new()).await.map(drop)
 }

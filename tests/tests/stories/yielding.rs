@@ -131,7 +131,8 @@ impl Backlogged {
         let cluster = &self.story.cluster;
         self.story.wait_for_output(leader, &["status"], "now in app.keyless").await?;
         let other = 3 - leader - self.primary;
-        self.story.wait_for_output(other, &["raft", "trytoleader"], "still applying, too").await?;
+        let name = self.story.cluster.node(other)?.endpoint;
+        self.story.wait_for_output(other, &["switchover", &name, "--force"], "still applying, too").await?;
         let node = cluster.node(leader)?;
         let has_metric = async || {
             let page = http::ask(&node, None, "GET", "/metrics", "", HEALS).await.ok()?;

@@ -14,7 +14,7 @@ use xenon_node::{Host, admission};
 use xenon_plan::rebuild::Recipient;
 
 const TIMEOUT: Duration = Duration::from_secs(8);
-const DRY_RUN: &str = "run on a replica: xenoncli mysql rebuildme --dry-run";
+const DRY_RUN: &str = "run on a replica: xenoncli rebuild --dry-run";
 const RETRY: &str = "run xenoncli doctor again when mysqld is less busy";
 
 /// The level, text and hint of a finding.

@@ -9,8 +9,7 @@ use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication};
 
 const CHECK: &str = "replication-tls";
-const ENABLE_TLS: &str =
-    "give every server a certificate (ssl_cert, ssl_key) and set replication.ssl; see docs/install/security.md";
+const ENABLE_TLS: &str = "give every server a certificate (ssl_cert, ssl_key) and set replication.ssl; see docs/install/security.md";
 
 pub(super) async fn check(context: &Context, settings: &ServerSettings) -> Findings {
     let mut found = Findings::default();

@@ -201,7 +201,7 @@ impl Import {
     ) -> Result<GtidSet, Refusal> {
         self.require_following()?;
         if let Some(Verification::Different { differences }) = &self.record.verification {
-            let what = format!("{} table(s) differ from the source's", differences.len());
+            let what = format!("{} table(s) or other object(s) differ from the source's", differences.len());
             return Err(Refusal::new(
                 what,
                 "repair them and repeat xenoncli import verify, or: xenoncli import abort",

@@ -9,8 +9,7 @@ use xenon_election::{ImportStage, Request as Ask};
 use xenon_gtid::GtidSet;
 use xenon_mysql::{Applied, PeerTls};
 use xenon_node::ImportView;
-use xenon_plan::brief;
-use xenon_plan::import::{SourceState, StrayWatch, may_take_over, reaches};
+use xenon_plan::import::{SourceState, StrayWatch, describe_stray, may_take_over, reaches};
 use xenon_plan::observation::SourceAddress;
 
 /// Members that have joined or lost their files get the plan within this.
@@ -25,6 +24,8 @@ const REACH_TIMEOUT: Duration = Duration::from_secs(5);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const FINISH: &str = "repair that; or give up the way back: xenoncli import finish";
+const EVENTS_UNKNOWN: &str = "the leader changed during the revert, and this node does not know which scheduled events \
+                              ran; enable them on the source with ALTER EVENT";
 
 /// A leader's knowledge of the source during one term.
 #[derive(Default)]
@@ -106,7 +107,7 @@ impl Import {
                 "{}, the source of the import, has transactions that the cluster lacks: {}. A client may still write \
                  there. Read them in its binary log; the import cannot be reverted",
                 self.source,
-                brief(stray)
+                describe_stray(stray)
             ))
         } else if !source.is_closed {
             Some(format!("{}, the source of the import, accepts writes; set read_only there", self.source))
@@ -168,7 +169,7 @@ impl Import {
             self.check_way_back(cx).await?;
             let tasks = tasks_of(&cx.mysql_client).await.map_err(local_failure)?;
             self.update(cx, |record| record.plan.tasks = Some(tasks)).await?;
-            // Without the list, a successor would leave the source's events disabled. That is no reason to refuse.
+            // A successor without the list reports that. A silent member is no reason to refuse.
             let _ = self.share_plan(cx, &view.members).await;
             view = self.set_stage(cx, ImportStage::Closing).await?;
         }
@@ -179,7 +180,12 @@ impl Import {
         if view.stage == Some(ImportStage::Reverting) {
             self.hand_back(cx, &view).await?;
         }
-        Ok(format!("{} has all transactions and accepts writes; this cluster stays closed", self.source))
+        let mut message =
+            format!("{} has all transactions and accepts writes; this cluster stays closed", self.source);
+        if self.record.plan.tasks.is_none() {
+            message += &format!("\nWarning: {EVENTS_UNKNOWN}");
+        }
+        Ok(message)
     }
 
     /// Refuses a revert that would fail, before clients notice it.
@@ -261,6 +267,9 @@ impl Import {
             removed.map_err(|error| self.source.failure(error))?;
         }
         self.source.open(cx, self.record.plan.tasks.as_ref()).await?;
+        if self.record.plan.tasks.is_none() {
+            cx.events.push(EventKind::Warning, format!("import: {EVENTS_UNKNOWN}"));
+        }
         self.set_stage(cx, ImportStage::Reverted).await?;
         // Clients that stay connected would go on reading old data.
         let mut control = cx.mysql_client.control(TIMEOUT).await.map_err(local_failure)?;

@@ -165,9 +165,8 @@ impl WebhookSender {
         }
         let dropped = std::mem::take(&mut self.dropped);
         if dropped > 0 {
-            let text = format!(
-                "messages dropped: {dropped}, which {url} did not accept; see xenoncli cluster events"
-            );
+            let text =
+                format!("messages dropped: {dropped}, which {url} did not accept; see xenoncli events");
             self.events.push(EventKind::Warning, text);
         }
     }

@@ -341,7 +341,7 @@ fn classify_error(what: String, error: SqlError) -> CopyError {
         code if INCOMPATIBLE.contains(&code) => CopyError::impossible(
             &what,
             format!(
-                "{cause} (error {code}); try a streamed copy (xenoncli mysql rebuildme --method xtrabackup, with \
+                "{cause} (error {code}); try a streamed copy (xenoncli rebuild --method xtrabackup, with \
                  Percona XtraBackup on both hosts), or another donor"
             ),
         ),

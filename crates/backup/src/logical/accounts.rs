@@ -94,6 +94,10 @@ impl Account {
         kept.contains(&self.name)
     }
 
+    pub(super) fn describe(&self) -> String {
+        format!("the account {}@{}", quoted(&self.name.0), quoted(&self.name.1))
+    }
+
     pub(super) async fn create(&self, target: &mut Connection) -> Result<(), SqlError> {
         target.what = format!("creating the account {}", in_sql(target, &self.name));
         match &self.create {

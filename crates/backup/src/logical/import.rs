@@ -10,13 +10,16 @@ use tokio::sync::watch;
 use xenon_gtid::GtidSet;
 use xenon_mysql::MysqlClient;
 use xenon_mysql::literal::{identifier, quoted};
+use xenon_plan::SqlError;
 
+use super::WHAT;
 use super::accounts::{self, AccountName};
 use super::catalog::{self, Access, Scope, Table};
 use super::connection::{Connection, Server, strings};
 use super::definition::Definition;
 use super::export::{Output, send_snapshot};
 use super::load::{load, stale_view_note};
+use super::objects::Objects;
 use super::rows::{RowFormat, TableCheck};
 use super::snapshot::DonorSnapshot;
 use super::worker::Worker;
@@ -112,12 +115,33 @@ async fn transfer(
         output.finish().await
     };
     let on_chunk = |bytes: usize| options.progress.send_modify(|done| *done += bytes as u64);
-    let ((), stale_views) = tokio::try_join!(Box::pin(export), Box::pin(load(target, chunks, on_chunk)))?;
+    let ((), stale_views) =
+        tokio::try_join!(Box::pin(export), Box::pin(load(target, chunks, &accounts, on_chunk)))?;
+    require_invalid(source, &stale_views).await?;
     let mut notes: Vec<String> = stale_views.iter().map(|view| stale_view_note(view)).collect();
     for account in &accounts {
         notes.extend(account.grant(target).await?);
     }
     Ok((position, notes))
+}
+
+/// A placeholder may replace only a view that does not work on the source either.
+async fn require_invalid(source: &Server, views: &[String]) -> Result<(), CopyError> {
+    let mut connection = source.connect().await?;
+    for view in views {
+        match connection.rows(format!("SELECT 1 FROM {view} LIMIT 0")).await {
+            Err(SqlError::Server { .. } | SqlError::AccessDenied { .. }) => {}
+            Err(error) => return Err(error.into()),
+            Ok(_) => {
+                let cause = format!(
+                    "the view {view} works on the source, but cannot be created here; check that the definers of \
+                     what it uses have their privileges on the nodes"
+                );
+                return Err(CopyError::impossible(WHAT, cause));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Drops what an earlier attempt has left.
@@ -146,6 +170,8 @@ pub struct Checksums {
     /// The position.
     pub position: GtidSet,
     tables: Vec<(String, TableCheck)>,
+    /// Definitions differ between release series, so other objects are compared by their names.
+    objects: BTreeSet<String>,
 }
 
 impl Checksums {
@@ -156,7 +182,7 @@ impl Checksums {
     }
 
     async fn read(server: Server) -> Result<Checksums, CopyError> {
-        let DonorSnapshot { position, mut locked, mut transaction, .. } =
+        let DonorSnapshot { position, objects, mut locked, mut transaction } =
             DonorSnapshot::open(&server, Scope::Application).await?;
         let mut tables = Vec::new();
         for table in &locked.tables {
@@ -174,7 +200,7 @@ impl Checksums {
             result = read => result?,
             result = super::export::watch_clients(locked.connection) => result?,
         }
-        Ok(Checksums { position, tables })
+        Ok(Checksums { position, tables, objects: objects.names })
     }
 
     /// Returns the number of tables.
@@ -182,7 +208,7 @@ impl Checksums {
         self.tables.len()
     }
 
-    /// Describes each table that differs on a server which stands still at the same position.
+    /// Describes each table that differs, and each other object that is missing, on a server which stands still at the same position.
     pub async fn compare(self, target: &MysqlClient) -> Result<Vec<String>, CopyError> {
         let server = Server::of(target).await?;
         Worker::spawn(move || self.differences(server))?.join().await
@@ -202,6 +228,9 @@ impl Checksums {
             }
         }
         differences.extend(others.iter().map(|name| format!("{name}: the source has no such table")));
+        "listing the stored programs, views and accounts".clone_into(&mut connection.what);
+        let own = Objects::read(&mut connection, Scope::Application).await?.names;
+        differences.extend(self.objects.difference(&own).map(|name| format!("{name} is missing")));
         Ok(differences)
     }
 }

@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 use xenon_plan::SqlError;
 
 use super::WHAT;
+use super::accounts::Account;
 use super::connection::{Connection, SESSION, Server};
 use super::frame::{Frame, Kind, malformed};
 use super::rows::TableCheck;
@@ -19,6 +20,8 @@ const QUEUED_CHUNKS_MAX: usize = 16;
 const NO_SUCH_TABLE: u16 = 1146;
 /// The errors of a view that refers to a missing table, a missing column or another such view.
 const STALE_VIEW: [u16; 3] = [NO_SUCH_TABLE, 1054, 1356];
+/// The errors of a view on a function or a view whose definer lacks a privilege, or does not exist.
+const DEFINER_DENIED: [u16; 4] = [1142, 1143, 1370, 1449];
 /// The donor's tables are accepted as they are, and in any order.
 const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, lock_wait_timeout = 300 \
      /*M! , check_constraint_checks = 0 */";
@@ -79,18 +82,22 @@ async fn load_into_scratch(
         // Under another collation, the views of `sys` cannot be created (seen on MariaDB 11.8).
         connection.run("CREATE DATABASE IF NOT EXISTS performance_schema COLLATE utf8mb3_general_ci").await?;
     }
-    load(&mut connection, chunks, drop).await
+    load(&mut connection, chunks, &[], drop).await
 }
 
-/// Runs a stream and verifies its tables. Returns the views that are invalid on the donor.
+/// Runs a stream and verifies its tables. Returns the views that could not be created.
+///
+/// `accounts` exist on a server that checks privileges, but have none yet.
 pub(super) async fn load(
     connection: &mut Connection,
     mut chunks: mpsc::Receiver<Vec<u8>>,
+    accounts: &[Account],
     on_chunk: impl Fn(usize),
 ) -> Result<Vec<String>, CopyError> {
     connection.run(NO_CHECKS).await?;
     let mut loader = Loader {
         connection,
+        accounts,
         name: String::new(),
         settings: Vec::new(),
         views: Vec::new(),
@@ -121,6 +128,7 @@ struct Definition {
 
 struct Loader<'a> {
     connection: &'a mut Connection,
+    accounts: &'a [Account],
     name: String,
     settings: Vec<u8>,
     views: Vec<Definition>,
@@ -169,24 +177,39 @@ impl Loader<'_> {
         result
     }
 
-    /// Creates the views in rounds, because a view needs those that it selects from.
+    /// Creates the views in rounds, because a view needs those that it selects from. It also needs the privileges of their
+    /// definers, and a privilege on a view needs that view.
     async fn create_views(&mut self) -> Result<(), SqlError> {
         while !self.views.is_empty() {
-            let round = std::mem::take(&mut self.views);
-            let count = round.len();
-            for view in round {
-                match self.create(&view).await {
-                    Err(error) if STALE_VIEW.iter().any(|code| error.is_code(*code)) => self.views.push(view),
-                    result => result?,
-                }
+            if self.create_possible_views().await? {
+                continue;
             }
-            if self.views.len() == count {
-                for view in std::mem::take(&mut self.views) {
-                    self.create_placeholder(view).await?;
-                }
+            for account in self.accounts {
+                account.grant(self.connection).await?;
+            }
+            if self.create_possible_views().await? {
+                continue;
+            }
+            for view in std::mem::take(&mut self.views) {
+                self.create_placeholder(view).await?;
             }
         }
         Ok(())
+    }
+
+    /// Tries each remaining view once, and returns whether any was created.
+    async fn create_possible_views(&mut self) -> Result<bool, SqlError> {
+        let round = std::mem::take(&mut self.views);
+        let count = round.len();
+        for view in round {
+            match self.create(&view).await {
+                Err(error) if STALE_VIEW.iter().chain(&DEFINER_DENIED).any(|code| error.is_code(*code)) => {
+                    self.views.push(view);
+                }
+                result => result?,
+            }
+        }
+        Ok(self.views.len() < count)
     }
 
     /// Creates a view that is as invalid as the donor's, so that a later `DROP VIEW` or `ALTER VIEW` still replicates.

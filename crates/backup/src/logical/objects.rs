@@ -1,5 +1,7 @@
 //! Reads the definitions of everything but tables: schemas, tablespaces, routines, triggers, events and views.
 
+use std::collections::BTreeSet;
+
 use xenon_mysql::link::named;
 use xenon_mysql::literal::{identifier, quoted};
 use xenon_plan::SqlError;
@@ -44,6 +46,8 @@ pub(super) struct Objects {
     pub(super) after_tables: Vec<Frame>,
     /// The accounts, unless the grant tables are copied.
     pub(super) accounts: Vec<Account>,
+    /// The type and name of each stored program, view and account.
+    pub(super) names: BTreeSet<String>,
 }
 
 impl Objects {
@@ -65,6 +69,7 @@ impl Objects {
         objects.add_tablespaces(connection).await?;
         if scope == Scope::Application {
             objects.accounts = accounts::read(connection).await?;
+            objects.names.extend(objects.accounts.iter().map(Account::describe));
         }
         Ok(objects)
     }
@@ -83,6 +88,7 @@ impl Objects {
         }
         let schema = identifier(&schema);
         let name = format!("{schema}.{}", identifier(&name));
+        self.names.insert(format!("the {} {name}", kind.to_lowercase()));
         let row = connection.row(format!("SHOW CREATE {kind} {name}")).await?;
         let is_imported_event = kind == "EVENT" && scope == Scope::Application;
         let (kind, column) = match kind.as_str() {

@@ -102,7 +102,7 @@ pub(crate) struct DoctorArguments {
 #[derive(Debug, Args)]
 pub(crate) struct TopArguments {
     /// Seconds between two updates.
-    #[arg(long, value_name = "SECONDS", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 1, value_parser = crate::arguments::time::seconds(1..=3600))]
     pub(crate) interval: u64,
     /// Print one frame and exit.
     #[arg(long)]

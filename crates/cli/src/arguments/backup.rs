@@ -1,19 +1,23 @@
 //! `xenoncli backup`: local backups, and the commands that read the backup store.
 
 use super::BackupArguments;
+use super::time::{past, period, restore_point};
 use clap::{Args, Subcommand};
 use jiff::{Timestamp, Zoned};
 use std::path::PathBuf;
 use std::time::Duration;
 use xenon_gtid::Gtid;
 use xenon_mysqld::Table;
-use xenon_restore::{parse_gtid, parse_time};
+use xenon_restore::parse_gtid;
 
 #[derive(Debug, Args)]
 #[command(subcommand_negates_reqs = true)]
 pub(crate) struct BackupGroup {
     #[command(flatten)]
     pub(crate) local: Option<BackupArguments>,
+    /// Cancel the running backup.
+    #[arg(long, conflicts_with_all = ["to", "throttle", "detach"])]
+    pub(crate) cancel: bool,
     #[command(subcommand)]
     pub(crate) command: Option<BackupCommand>,
 }
@@ -97,7 +101,7 @@ pub(crate) struct ReadingArguments {
 #[derive(Debug, Default, PartialEq, Args)]
 pub(crate) struct PointArguments {
     /// Omit the transactions from this time on, such as 2026-11-28T10:30:00+01:00 or the age 10m. A time needs its zone.
-    #[arg(long, value_name = "TIME", value_parser = zoned_age_or_time)]
+    #[arg(long, value_name = "TIME", value_parser = restore_point)]
     pub(crate) until: Option<Zoned>,
     /// Omit this transaction and all later ones.
     #[arg(long, value_name = "GTID", value_parser = parse_gtid, conflicts_with = "until")]
@@ -153,11 +157,11 @@ pub(crate) struct DumpArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct LogArguments {
-    /// The earliest commit time: an age such as 1h, or a time with its zone.
-    #[arg(long, value_name = "TIME", value_parser = age_or_time)]
+    /// The earliest commit time: an age such as 1h, or a time.
+    #[arg(long, value_name = "TIME", value_parser = past)]
     pub(crate) since: Option<Timestamp>,
     /// Omit the transactions from this age or time on.
-    #[arg(long, value_name = "TIME", value_parser = age_or_time)]
+    #[arg(long, value_name = "TIME", value_parser = past)]
     pub(crate) until: Option<Timestamp>,
     /// Show only transactions on this table, or on 'DB.*'.
     #[arg(long, value_name = "DB.TABLE", value_parser = table)]
@@ -190,23 +194,6 @@ fn unquote(name: &str) -> String {
         Some(inner) => inner.replace("``", "`"),
         None => name.to_owned(),
     }
-}
-
-fn age_or_time(text: &str) -> Result<Timestamp, String> {
-    zoned_age_or_time(text).map(|time| time.timestamp())
-}
-
-fn zoned_age_or_time(text: &str) -> Result<Zoned, String> {
-    let Some(age) = xenon_duration::parse(text) else { return parse_time(text) };
-    Ok(Timestamp::now()
-        .checked_sub(age)
-        .unwrap_or(Timestamp::UNIX_EPOCH)
-        .to_zoned(jiff::tz::TimeZone::system()))
-}
-
-fn period(text: &str) -> Result<Duration, String> {
-    let period = xenon_duration::parse(text).filter(|period| !period.is_zero());
-    period.ok_or_else(|| "expected a period above 0 with its unit, such as 14d".to_owned())
 }
 
 fn mebibytes(text: &str) -> Result<u32, String> {

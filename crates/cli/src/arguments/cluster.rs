@@ -31,27 +31,11 @@ pub(crate) enum ClusterCommand {
         and only while the remaining members are healthy. An unlisted primary switches over first.\n\n\
         The command is safe to repeat. It needs no local agent, but one listed node must be a running member.")]
     Resize(Confirmed<ResizeArguments>),
-    /// Force a primary after a permanent loss of quorum, or when every node may lack rows.
-    #[command(after_help = "Example:\n  \
-        xenoncli cluster force-majority\n\n\
-        The command shows each node's data and the possible loss, then asks you to type the surviving node's name \
-        (in scripts, use --confirm). Unreachable nodes are removed. They must never run again with their old data \
-        where they cannot reach this cluster: that would cause split brain.\n\n\
-        The command is refused if the reachable nodes can elect a leader, or if another node has more recent data \
-        than the chosen one.\n\n\
-        JSON of --dry-run: {\"ok\":true,\"keep\":\u{2026},\"lost\":[\u{2026}],\"nodes\":[{node, is_lost, \
-        text}],\"losses\":[\u{2026}]}")]
+    /// The older form of xenoncli repair: force a primary after a permanent loss of quorum, or when every node may lack rows.
+    #[command(hide = true)]
     ForceMajority(ForceArguments),
-    /// Make another node the primary, after a check for blockers.
-    #[command(after_help = "Examples:\n  \
-        xenoncli cluster switchover --dry-run\n  \
-        xenoncli cluster switchover 192.168.0.12:8801\n  \
-        xenoncli cluster switchover 192.168.0.12:8801 --wait 60\n  \
-        xenoncli cluster switchover --at 'tomorrow 04:00' --wait 600\n  \
-        xenoncli cluster switchover --cancel\n\n\
-        Long transactions and statements, DDL and LOCK TABLES on the primary are blockers: the switchover is \
-        refused, or waits for them with --wait. If the switchover fails, the old primary accepts writes again and \
-        no data is lost.")]
+    /// The older name of xenoncli switchover.
+    #[command(hide = true)]
     Switchover(SwitchoverArguments),
     /// Suspend elections and failovers until resumed, for upgrades.
     #[command(after_help = "Examples:\n  \
@@ -106,11 +90,8 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_enum, value_name = "auto|ask", conflicts_with = "node")]
         rejoin: Option<RejoinArgument>,
     },
-    /// Show the events of all nodes in time order.
-    #[command(after_help = "Examples:\n  \
-        xenoncli cluster events --follow\n  \
-        xenoncli cluster events --since 1h --kind trouble --kind operator\n\n\
-        --output json prints one object per line: {seq, unix_ms, node, kind, text, since_start_ms}")]
+    /// The older name of xenoncli events.
+    #[command(hide = true)]
     Events(EventsArguments),
     /// Search the events that the agents have stored on disk.
     #[command(after_help = "Examples:\n  \
@@ -196,15 +177,18 @@ pub(crate) struct SwitchoverArguments {
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Wait up to this long for blockers to end.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=3600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = crate::arguments::time::seconds(0..=3600))]
     pub(crate) wait: u64,
     /// Schedule the switchover for 04:00, 'tomorrow 04:00', 2026-11-29T04:00:00+01:00 or +10m, at most 30 days ahead.
     /// The leader stores the schedule, and the command returns immediately.
-    #[arg(long, value_name = "TIME", conflicts_with = "dry_run", value_parser = crate::start_time::parse)]
-    pub(crate) at: Option<crate::start_time::When>,
+    #[arg(long, value_name = "TIME", conflicts_with = "dry_run", value_parser = crate::arguments::time::future)]
+    pub(crate) at: Option<crate::arguments::time::When>,
     /// Cancel the scheduled switchover.
     #[arg(long, conflicts_with_all = ["node", "dry_run", "wait", "at"])]
     pub(crate) cancel: bool,
+    /// Skip the checks for blockers, for data that was written with sql_log_bin=0, and for accounts that could not log in.
+    #[arg(long, requires = "node", conflicts_with_all = ["dry_run", "wait", "at", "cancel", "site"])]
+    pub(crate) force: bool,
     /// Make this site the active one: move the votes and the primary there.
     #[arg(long, value_name = "SITE", conflicts_with_all = ["node", "at", "cancel"])]
     pub(crate) site: Option<String>,
@@ -251,7 +235,7 @@ pub(crate) struct ResizeArguments {
     #[arg(long)]
     pub(crate) remove_only: bool,
     /// Timeout for the whole change, including the wait for healthy members.
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = crate::arguments::time::seconds(1..=3600))]
     pub(crate) wait: u64,
     /// For deployment tools: a file with the endpoints that are deployed now. If it is missing or lists the same nodes,
     /// the timeout is at most 10 s, and a failure is only a warning.

@@ -31,43 +31,20 @@ pub(crate) enum MysqlCommand {
     /// Turn the monitor off: do not restart mysqld when it exits.
     #[command(after_help = "Example:\n  xenoncli mysql stopmonitor")]
     Stopmonitor,
-    /// Rebuild this host's server from another member's data.
-    #[command(after_help = "Examples:\n  \
-        xenoncli mysql rebuildme --dry-run\n  \
-        xenoncli mysql rebuildme --from=192.168.0.12:8801\n\n\
-        The copy is made beside the data directory, and verified before the old data is touched. The old data is then \
-        moved aside, put back if the copy does not start, and removed once the node replicates again. The leader is \
-        refused. Ctrl-C leaves the rebuild running.\n\n\
-        --output json: one object at the end, {\"ok\":true,\"message\":\u{2026},\"node\":\u{2026}}; progress as \
-        lines on standard error")]
+    /// The older name of xenoncli rebuild.
+    #[command(hide = true)]
     Rebuildme(RebuildArguments),
-    /// Cancel the rebuild of this host's server.
-    #[command(after_help = "Example:\n  \
-        xenoncli mysql cancelrebuild\n\n\
-        During the copy the node's own data is untouched. Once the copy is in place and the node does not replicate \
-        with it (phase follow), the copy stays, and the old data is kept in the directory that is named. In between, \
-        cancelling is refused.")]
+    /// The older name of xenoncli rebuild --cancel.
+    #[command(hide = true)]
     Cancelrebuild,
-    /// Back up this host's data into a directory, and verify the backup.
-    #[command(
-        after_help = "DIR is an absolute path on this host, outside of the data directory: new, empty, or an older \
-        backup of this cluster, which is replaced only when the new one is verified. The server makes a consistent \
-        copy and keeps serving; the agent then starts a temporary mysqld on the copy, and stores a checksum of every \
-        file. Until the backup is complete, its name is DIR.incomplete.\n\n\
-        Example:  xenoncli mysql backup --to=/backup/2026-11-28 --throttle=100"
-    )]
+    /// The older name of xenoncli backup.
+    #[command(hide = true)]
     Backup(BackupArguments),
-    /// Cancel the running backup, or a restore as long as this host's own data is untouched.
-    #[command(after_help = "Example:\n  xenoncli mysql cancelbackup")]
+    /// The older name of xenoncli backup --cancel and xenoncli restore --cancel.
+    #[command(hide = true)]
     Cancelbackup,
-    /// Replace this host's data with a backup.
-    #[command(
-        after_help = "Restore on a fresh node, then add it with xenoncli cluster add. The backup's checksums are verified \
-             before this host's own data is touched. A leader is refused, and so is a node with data of its own \
-             unless --force is given: then that data is moved aside and kept. With --force it is still refused \
-             while too few other nodes are healthy, unless this node is disabled (xenoncli raft disable).\n\n\
-             Example:  xenoncli mysql restore --from=/backup/2026-11-28"
-    )]
+    /// The older name of xenoncli restore.
+    #[command(hide = true)]
     Restore(RestoreArguments),
     /// Set global variables of this host's server.
     #[command(after_help = "Examples:\n  \
@@ -151,8 +128,11 @@ pub(crate) struct BackupArguments {
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArguments {
     /// The backup's directory, or a backup store: a directory or s3://BUCKET/PREFIX.
-    #[arg(long, value_name = "DIR|URL")]
+    #[arg(long, value_name = "DIR|URL", required = true, default_value_if("cancel", "true", ""))]
     pub(crate) from: String,
+    /// Cancel the running restore, as long as this host's own data is untouched.
+    #[arg(long, conflicts_with_all = ["from", "force", "detach", "PointArguments"])]
+    pub(crate) cancel: bool,
     /// Replace existing data. The old data is moved aside and kept.
     #[arg(long)]
     pub(crate) force: bool,
@@ -171,11 +151,15 @@ pub(crate) struct RebuildNodeArguments {
     /// Name, host or endpoint of the node. The default is this host's node.
     #[arg(value_name = "NODE", value_hint = ValueHint::Other, conflicts_with = "on")]
     pub(crate) node: Option<String>,
+    /// Cancel the node's rebuild. During the copy, its own data is untouched. Once the copy is in place but does not
+    /// replicate, the copy stays, and the old data is kept. In between, cancelling is refused.
+    #[arg(long, conflicts_with = "RebuildArguments")]
+    pub(crate) cancel: bool,
     #[command(flatten)]
     pub(crate) options: RebuildArguments,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct RebuildArguments {
     /// Node to copy from. By default an up-to-date replica is preferred to the primary.
     #[arg(long, value_name = "NODE", value_hint = ValueHint::Other)]

@@ -1,7 +1,7 @@
 //! Arguments of rolling operations and maintenance windows.
 
 use super::Confirmed;
-use crate::start_time::When;
+use crate::arguments::time::When;
 use clap::{ArgGroup, Args, Subcommand, ValueHint};
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub(crate) struct RollingOptions {
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Timeout for each server to restart and catch up, and for switchover blockers to clear.
-    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = crate::arguments::time::seconds(1..=3600))]
     pub(crate) wait: u64,
 }
 
@@ -79,7 +79,7 @@ pub(crate) struct MaintenanceArguments {
     #[arg(long = "end", conflicts_with = "wait")]
     pub(crate) ends: bool,
     /// If the node is the primary, wait up to this long for switchover blockers to clear.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=3600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = crate::arguments::time::seconds(0..=3600))]
     pub(crate) wait: u64,
 }
 
@@ -87,10 +87,10 @@ pub(crate) struct MaintenanceArguments {
 #[derive(Debug, Args)]
 pub(crate) struct EndArguments {
     /// Duration, such as 30m, 2h or 1d.
-    #[arg(long = "for", value_name = "TIME", value_parser = crate::local_time::duration, conflicts_with = "until")]
+    #[arg(long = "for", value_name = "TIME", value_parser = crate::arguments::time::duration, conflicts_with = "until")]
     pub(crate) duration: Option<Duration>,
     /// End time, such as 15:00, 'tomorrow 04:00' or 2026-11-29T04:00:00+01:00, at most 30 days ahead.
-    #[arg(long, value_name = "TIME", value_parser = crate::start_time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = crate::arguments::time::future)]
     pub(crate) until: Option<When>,
 }
 

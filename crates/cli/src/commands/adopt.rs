@@ -29,7 +29,7 @@ pub(crate) struct AdoptArguments {
     #[arg(long)]
     dry_run: bool,
     /// How long each restart, and each wait for the replicas, may take.
-    #[arg(long, value_name = "SECONDS", default_value_t = 900)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 900, value_parser = crate::arguments::time::timeout)]
     wait: u32,
 }
 

@@ -27,6 +27,9 @@ pub(crate) async fn restore(
     access: &Access,
     output: Output,
 ) -> Outcome {
+    if options.cancel {
+        return cancel(JobKind::Restore, access, output).await;
+    }
     if store::reads_store(&options) {
         return Box::pin(store::restore(options, asks, access, output)).await;
     }
@@ -37,6 +40,11 @@ pub(crate) async fn restore(
     }
     let request = Request::Restore(RestoreOptions { from: absolute_if_local(session, from), force });
     begin(session, request, JobKind::Restore, detach, output).await
+}
+
+/// Cancels the node's job, if it is of this kind.
+pub(super) async fn cancel(kind: JobKind, access: &Access, output: Output) -> Outcome {
+    Session::open_node(access).await?.execute_local(Request::CancelJob { kind }, output).await
 }
 
 pub(super) async fn confirm_restore(session: &Session, from: &str) -> Outcome {
@@ -72,7 +80,7 @@ pub(super) async fn begin(
         _ = tokio::signal::ctrl_c() => {
             let word = kind.word();
             note(&format!(
-                "progress of the {word}: xenoncli top; to cancel it: xenoncli mysql cancelbackup"
+                "progress of the {word}: xenoncli top; to cancel it: xenoncli {word} --cancel"
             ));
             Err(Failure::new(format!("interrupted: the {word} continues at the agent")))
         }

@@ -284,7 +284,7 @@ fn pending_summary(silent: &[(&NodeId, &str)], answers: &[Answer]) -> String {
             let answer = if needed == 1 { "answers" } else { "answer" };
             format!(
                 "; a leader is elected, and clients can write, when {needed} more of them {answer}. If {name} is \
-                 wrong, go on without it: xenoncli cluster force-majority"
+                 wrong, go on without it: xenoncli repair"
             )
         }
     };

@@ -1,4 +1,4 @@
-//! `xenoncli cluster events` and `xenoncli cluster log`: what happened on all nodes, by time.
+//! `xenoncli events` and `xenoncli cluster log`: what happened on all nodes, by time.
 
 use crate::access::Access;
 use crate::failure::{Failure, Outcome};
@@ -32,15 +32,15 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// The file that the Go tool writes the merged log to.
 const MERGED_LOG_PATH: &str = "cluster.logs/cluster.log";
 
-/// `cluster events`.
+/// `events`.
 #[derive(Debug, Args)]
 pub(crate) struct EventsArguments {
     /// Keep printing new events until interrupted.
     #[arg(long, short = 'f')]
     pub(crate) follow: bool,
-    /// Show only events newer than this, such as 90s, 30m, 1h or 2d.
-    #[arg(long, value_name = "SPAN", value_parser = local_time::duration)]
-    pub(crate) since: Option<Duration>,
+    /// Show only events newer than this, such as 30m, 2d or 04:00.
+    #[arg(long, value_name = "TIME", value_parser = crate::arguments::time::past_ms)]
+    pub(crate) since: Option<u64>,
     /// Show only events of this kind. Can be repeated.
     #[arg(long, value_name = "KIND", value_parser = kind)]
     pub(crate) kind: Vec<EventKind>,
@@ -59,10 +59,10 @@ pub(crate) struct LogArguments {
     #[arg(long, value_name = "DIR")]
     pub(crate) logdir: Option<String>,
     /// Start of the time range, such as '2020-01-01 10:00:00', in this host's time zone.
-    #[arg(long, value_name = "TIME", value_parser = local_time::datetime)]
+    #[arg(long, value_name = "TIME", value_parser = crate::arguments::time::past_ms)]
     pub(crate) start_datetime: Option<u64>,
     /// End of the time range.
-    #[arg(long, value_name = "TIME", value_parser = local_time::datetime)]
+    #[arg(long, value_name = "TIME", value_parser = crate::arguments::time::past_ms)]
     pub(crate) stop_datetime: Option<u64>,
     /// Show only events of this kind. Can be repeated.
     #[arg(long, value_name = "KIND", value_parser = kind)]
@@ -128,8 +128,7 @@ fn merged(events: &[Event], width: usize) -> std::io::Result<()> {
 pub(crate) async fn run(options: EventsArguments, access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
     let (nodes, names) = nodes(&session, options.node.as_deref()).await?;
-    let span = options.since.map(|since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
-    let since_unix_ms = span.map_or(0, |span| local_time::now_ms().saturating_sub(span));
+    let since_unix_ms = options.since.unwrap_or(0);
     let shown = if options.follow { FOLLOW_LIMIT } else { DEFAULT_LIMIT };
     let last = options.limit.or(options.since.is_none().then_some(shown));
     let mut lines = Lines::new(output, &nodes, names);

@@ -1,4 +1,4 @@
-//! `raft trytoleader`: a planned handover to this node.
+//! `switchover --force`: a handover to one node, without a check for blockers.
 
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};

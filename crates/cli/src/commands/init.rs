@@ -347,6 +347,7 @@ fn next_steps(path: &Path, port: u16, is_new_cluster: bool) -> String {
         "\nNext:\n  1. give it to the user who runs mysqld and the agent: chown mysql {path}\n  \
          2. {others}\n  \
          3. start the agent on every node: systemctl start xenon, or: xenon -c {path}\n  \
-         4. on one node: xenoncli -c {path} cluster add OTHER_ADDRESS:{port},\u{2026}"
+         4. on one node: xenoncli -c {path} cluster add OTHER_ADDRESS:{port},\u{2026}\n     \
+         for a primary and replicas that are in service, use adopt in place of cluster add"
     )
 }

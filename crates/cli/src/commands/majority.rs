@@ -1,4 +1,4 @@
-//! `cluster force-majority`: chooses a primary when the nodes that answer cannot elect one.
+//! Forces a primary (C6): chooses a primary when the nodes that answer cannot elect one.
 
 use crate::access::Access;
 use crate::arguments::ForceArguments;
@@ -25,13 +25,9 @@ const WIDTH: usize = 100;
 
 pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
-    let node = session.entry().await?.id.to_string();
-    let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
-    let Response::Majority(plan) = ask_for_plan(&session, &node, &request).await? else {
-        return Err(unexpected_response(&node));
-    };
-    let known = session.names().await;
+    let plan = plan(&session).await?;
     if options.dry_run {
+        let known = session.names().await;
         return match output {
             Output::Json => output::json(&Object::new(json_fields(&plan))),
             Output::Table => {
@@ -39,13 +35,34 @@ pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output
             }
         };
     }
-    let node = match options.confirm {
-        Some(name) => session.node(&name).await?,
-        None => prompt_for_survivor(&plan, &known)?,
+    carry_out(&session, &plan, options.confirm.as_deref(), output).await
+}
+
+/// Returns the best surviving node, and what would be lost.
+pub(super) async fn plan(session: &Session) -> Outcome<MajorityPlan> {
+    let node = session.entry().await?.id.to_string();
+    let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
+    match ask_for_plan(session, &node, &request).await? {
+        Response::Majority(plan) => Ok(plan),
+        _ => Err(unexpected_response(&node)),
+    }
+}
+
+/// Makes the confirmed node the primary. Without one, shows the plan and asks for the node.
+pub(super) async fn carry_out(
+    session: &Session,
+    plan: &MajorityPlan,
+    confirmed: Option<&str>,
+    output: Output,
+) -> Outcome {
+    let known = session.names().await;
+    let node = match confirmed {
+        Some(name) => session.node(name).await?,
+        None => prompt_for_survivor(plan, &known)?,
     };
     let begun = Instant::now();
     let lost = plan.lost();
-    force(&session, node.as_str(), lost.clone()).await?;
+    force(session, node.as_str(), lost.clone()).await?;
     let message = format!(
         "{node} is the primary, after {} ms; removed: {}. For the report: xenoncli failover show. To add nodes: \
          xenoncli cluster add NODE,NODE",

@@ -21,6 +21,7 @@ pub(crate) mod mysql;
 pub(crate) mod perf;
 pub(crate) mod raft;
 pub(crate) mod rebuild;
+pub(crate) mod repair;
 pub(crate) mod resize;
 pub(crate) mod rolling;
 mod rollout;

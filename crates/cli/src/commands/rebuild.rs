@@ -1,4 +1,4 @@
-//! `rebuild`, `mysql rebuildme`: starts a rebuild at this host's agent, and shows its progress. The agent does the work:
+//! `rebuild`: starts a rebuild at this host's agent, and shows its progress. The agent does the work:
 //! interrupting this command ends only the display.
 
 use crate::access::Access;
@@ -56,7 +56,7 @@ pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Ou
     tokio::select! {
         outcome = watch(session, output, JobKind::Rebuild) => outcome,
         _ = tokio::signal::ctrl_c() => {
-            note("progress of the rebuild: xenoncli status; to cancel it: xenoncli mysql cancelrebuild");
+            note("progress of the rebuild: xenoncli status; to cancel it: xenoncli rebuild --cancel");
             Err(Failure::new("interrupted: the rebuild continues at the agent"))
         }
     }
@@ -69,9 +69,12 @@ pub(crate) async fn run_confirmed(
     output: Output,
 ) -> Outcome {
     let asks = arguments.asks();
-    let RebuildNodeArguments { node, options } = arguments.command;
+    let RebuildNodeArguments { node, cancel, options } = arguments.command;
     let on = node.or_else(|| access.on.clone());
     let session = &Session::open_node(&Access { on, ..access.clone() }).await?;
+    if cancel {
+        return session.execute_local(Request::CancelRebuild, output).await;
+    }
     if asks && !options.dry_run {
         let names = session.names().await;
         let node = names.full(session.local());

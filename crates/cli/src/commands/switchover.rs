@@ -2,12 +2,12 @@
 
 use crate::access::Access;
 use crate::arguments::SwitchoverArguments;
+use crate::arguments::time::When;
 use crate::commands::{cluster, rolling};
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output};
 use crate::session::{Named, Session};
-use crate::start_time::When;
 use crate::views::Object;
 use futures_util::future::join_all;
 use serde_json::json;
@@ -31,6 +31,9 @@ pub(crate) async fn run(
     if let Some(site) = &options.site {
         return super::site::switch_over(&session, site, &options, asks, output).await;
     }
+    if options.force {
+        return force(options.node, asks, access, output).await;
+    }
     let target = match &options.node {
         Some(node) => Some(session.node(node).await?),
         None => None,
@@ -40,6 +43,16 @@ pub(crate) async fn run(
         Some(at) => cluster::execute(schedule_request(target, at, options.wait), &session, output).await,
         None => now(options, target, asks, &session, output).await,
     }
+}
+
+/// Hands over without the checks of a switchover.
+async fn force(node: Option<String>, asks: bool, access: &Access, output: Output) -> Outcome {
+    let session = Session::open_node(&Access { on: node, ..access.clone() }).await?;
+    let target = session.status(session.local()).await?;
+    if asks && let Some(leader) = &target.leader {
+        confirm(&session.names_of([&*target]), target.id.as_str(), leader.as_str())?;
+    }
+    super::handover::run(&session, false, output).await
 }
 
 async fn now(

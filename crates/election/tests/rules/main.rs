@@ -24,6 +24,7 @@ mod restarted;
 mod saving;
 mod script;
 mod show;
+mod sites;
 mod suspended;
 mod votes;
 mod yielding;

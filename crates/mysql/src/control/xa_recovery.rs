@@ -18,7 +18,7 @@ use crate::client_activity::xid_of;
 use crate::link::{Link, Purpose, text};
 
 pub(super) const WHAT: &str =
-    "recovering XA transactions after a crash (if this keeps failing, run xenoncli mysql rebuildme)";
+    "recovering XA transactions after a crash (if this keeps failing, run xenoncli rebuild)";
 
 /// The file comes before the branches, and the commit counter last, so that each answer covers a concurrent commit.
 const STATE: &str = "SHOW GLOBAL STATUS LIKE 'Binlog_snapshot_file'; XA RECOVER; SELECT @@log_bin_index, @@datadir, @@log_error; \

@@ -73,8 +73,7 @@ impl Node {
                 Some(Reply::Refused(refusal)) if refusal.ask.is_none() => Reply::refused(
                     refusal.what,
                     format!(
-                        "{}. If the quorum is permanently lost, or the other nodes never started: xenoncli cluster \
-                         force-majority",
+                        "{}. If the quorum is permanently lost, or the other nodes never started: xenoncli repair",
                         refusal.hint
                     ),
                 ),

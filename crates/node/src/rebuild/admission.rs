@@ -159,7 +159,7 @@ fn denied(denial: Denial) -> BlockedRepair {
         Denial::NoLeader => (BlockCause::NoLeader, SEE_STATUS),
         Denial::CommitsWouldWait { .. } | Denial::TooFewCopies { .. } => (
             BlockCause::TooFewCopies,
-            "repair the other nodes first, or run on this node: xenoncli mysql rebuildme --force",
+            "repair the other nodes first, or run on this node: xenoncli rebuild --force",
         ),
     };
     BlockedRepair::new(cause, denial.to_string(), hint)
@@ -262,7 +262,7 @@ async fn check_disk(host: &impl Host, request: &CheckRequest) -> Result<DiskSpac
             space.kept,
             space.data.display()
         );
-        let hint = "review and delete the old data, and run: xenoncli mysql rebuildme";
+        let hint = "review and delete the old data, and run: xenoncli rebuild";
         return Err(BlockedRepair::new(BlockCause::Disk, detail, hint));
     }
     Ok(space)

@@ -15,7 +15,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// `ER_DUP_ENTRY`.
 const DUPLICATE_KEY: u32 = 1062;
-const HELD: &str = "an operator holds its applier with UNTIL; save the data that you need, then run: xenoncli mysql rebuildme";
+const HELD: &str =
+    "an operator holds its applier with UNTIL; save the data that you need, then run: xenoncli rebuild";
 
 /// Tracks whether this node needs a rebuild.
 #[derive(Default)]
@@ -169,10 +170,10 @@ fn unusable_new_data(cx: &Context) -> Option<RebuildReason> {
 /// because its attempts load a donor and block binlog purging on all nodes.
 fn manual_start_reason(policy: Rejoin, cancelled: bool, has_failed: bool) -> Option<&'static str> {
     match policy {
-        Rejoin::Ask => Some("run: xenoncli mysql rebuildme (the policy is `ask`)"),
-        Rejoin::Auto if cancelled => Some("an operator cancelled it; run: xenoncli mysql rebuildme"),
+        Rejoin::Ask => Some("run: xenoncli rebuild (the policy is `ask`)"),
+        Rejoin::Auto if cancelled => Some("an operator cancelled it; run: xenoncli rebuild"),
         Rejoin::Auto if has_failed => Some(
-            "the last rebuild was aborted; find the cause in xenoncli events, then run: xenoncli mysql rebuildme",
+            "the last rebuild was aborted; find the cause in xenoncli events, then run: xenoncli rebuild",
         ),
         Rejoin::Auto => None,
     }
@@ -189,10 +190,7 @@ mod tests {
             [(Rejoin::Auto, true, false), (Rejoin::Auto, false, true), (Rejoin::Ask, false, false)]
         {
             let message = manual_start_reason(policy, cancelled, has_failed).unwrap_or_default();
-            assert!(
-                message.contains("xenoncli mysql rebuildme"),
-                "{policy:?} {cancelled} {has_failed}: {message}"
-            );
+            assert!(message.contains("xenoncli rebuild"), "{policy:?} {cancelled} {has_failed}: {message}");
         }
     }
 }

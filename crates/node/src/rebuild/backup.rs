@@ -275,13 +275,13 @@ impl Rebuild {
             let (word, phase) = (job.journal.word(), job.journal.phase);
             return Some(Reply::refused(
                 format!("a {word} is running here (phase {phase})"),
-                "wait until it is done (xenoncli status), or cancel it: xenoncli mysql cancelrebuild",
+                "wait until it is done (xenoncli status), or cancel it: xenoncli rebuild --cancel",
             ));
         }
         let job = self.backups.job.as_ref().filter(|job| job.status.is_active())?;
         Some(Reply::refused(
             format!("a backup to {} is running here (phase {})", job.to, job.status.phase),
-            "wait until it is done, or cancel it: xenoncli mysql cancelbackup",
+            "wait until it is done, or cancel it: xenoncli backup --cancel",
         ))
     }
 }

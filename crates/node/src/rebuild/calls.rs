@@ -127,7 +127,7 @@ impl Rebuild {
         if let Some(reply) = job.reply.take() {
             out.answer(
                 reply,
-                Reply::refused("the rebuild was cancelled", "start it again: xenoncli mysql rebuildme"),
+                Reply::refused("the rebuild was cancelled", "start it again: xenoncli rebuild"),
             );
         }
         let data = match phase {
@@ -294,7 +294,7 @@ impl Rebuild {
         job.queued = true;
         let text = format!("{what}: this one begins when that is done");
         job.line(text.clone());
-        job.pending_answer = Some(format!("{text}; to stop waiting: xenoncli mysql cancelrebuild"));
+        job.pending_answer = Some(format!("{text}; to stop waiting: xenoncli rebuild --cancel"));
         self.save_journal(cx, out);
     }
 

@@ -77,7 +77,7 @@ impl MissingDataWatch {
         Some(format!(
             "this server has all transactions, and lacks what the primary has in {names}: that was created or imported \
              there without the binary log (SET sql_log_bin=0, as in many dumps), and is lost with the primary. Import \
-             it here in the same way, or run here: xenoncli mysql rebuildme"
+             it here in the same way, or run here: xenoncli rebuild"
         ))
     }
 

@@ -94,7 +94,7 @@ impl Recovery {
         self.crash.gtid_reuse = GtidReuseCheck::Settled;
         let text = format!(
             "mysqld may reuse GTIDs from before its host went down: its server_uuid could not be changed ({why}). \
-             Rebuild each node that replicates from it: xenoncli mysql rebuildme"
+             Rebuild each node that replicates from it: xenoncli rebuild"
         );
         out.log_warning(text);
     }

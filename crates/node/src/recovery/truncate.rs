@@ -167,7 +167,7 @@ impl Recovery {
                      INVALID (quarantined in {quarantine}). {HINT}"
                 )),
                 (true, false) => self.report_failure(out, format!(
-                    "rewind failed: {lost} are missing: rebuild this node (xenoncli mysql rebuildme)"
+                    "rewind failed: {lost} are missing: rebuild this node (xenoncli rebuild)"
                 )),
             }
         } else {

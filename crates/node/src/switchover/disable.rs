@@ -72,7 +72,7 @@ impl Switchover {
         if is_late {
             let refused = Reply::refused(
                 "this node still leads: leadership could not be handed over in time",
-                "list the blockers: xenoncli cluster switchover --dry-run",
+                "list the blockers: xenoncli switchover --dry-run",
             );
             self.end_disabling(out, refused);
             return None;

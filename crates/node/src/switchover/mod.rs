@@ -333,7 +333,7 @@ fn refuse_failed_login(cx: &Context, target: &NodeId, error: &SqlError) -> Refus
         }
         _ => format!(
             "check firewalls, bind_address there, and name resolution, and try again; or switch over without this \
-             check: xenoncli raft trytoleader on {target}"
+             check: xenoncli switchover {target} --force"
         ),
     };
     let why = match error {
@@ -355,7 +355,7 @@ fn blockers_of(work: Result<Vec<SessionActivity>, SqlError>) -> Vec<Refusal> {
         }
         Err(error) => vec![Refusal::new(
             format!("cannot inspect the client sessions on the primary: {error}"),
-            "to switch over without this check: xenoncli raft trytoleader on the target",
+            "to switch over without this check: xenoncli switchover NODE --force",
         )],
     }
 }

@@ -119,7 +119,7 @@ impl ScheduledSwitchover {
     /// Returns a warning if a scheduled switchover failed recently.
     pub(crate) fn warning(&self, now: Instant) -> Option<String> {
         let (why, _) = self.failed.as_ref().filter(|(_, at)| now - *at < FAILURE_WARNING_WINDOW)?;
-        Some(format!("{why} (to dismiss this: xenoncli cluster switchover --cancel)"))
+        Some(format!("{why} (to dismiss this: xenoncli switchover --cancel)"))
     }
 }
 
@@ -158,9 +158,8 @@ impl Switchover {
             Err(no) => return out.answer(reply, no),
         };
         let whom = planned.target.as_ref().map_or("the best node".to_owned(), ToString::to_string);
-        let mut message = format!(
-            "scheduled: a handover to {whom} at {at}; to cancel it: xenoncli cluster switchover --cancel"
-        );
+        let mut message =
+            format!("scheduled: a handover to {whom} at {at}; to cancel it: xenoncli switchover --cancel");
         if let Some(behind) = behind {
             message = format!("{message} (blocked now: {behind})");
         }
@@ -176,7 +175,7 @@ impl Switchover {
         if let Some(planned) = self.scheduled.planned() {
             return Err(Reply::refused(
                 format!("a switchover is already scheduled: {planned}"),
-                "cancel that one first: xenoncli cluster switchover --cancel",
+                "cancel that one first: xenoncli switchover --cancel",
             ));
         }
         let (if_past, if_far) = ("give a later time, or none to do it now", "choose an earlier time");
@@ -233,11 +232,11 @@ impl Switchover {
             Due::Over => self.drop_scheduled(out, &planned),
             Due::Missed => self.fail_scheduled(cx, out, format!(
                 "{planned} was missed: this agent was down at that time, or its node was not the primary; if it is \
-                 still wanted: xenoncli cluster switchover"
+                 still wanted: xenoncli switchover"
             )),
             Due::Interrupted => self.fail_scheduled(cx, out, format!(
                 "{planned} was interrupted when this agent stopped, and this node still leads; if it is still \
-                 wanted: xenoncli cluster switchover"
+                 wanted: xenoncli switchover"
             )),
         }
     }

@@ -112,6 +112,12 @@ impl StrayWatch {
     }
 }
 
+/// Names stray transactions. MariaDB knows only each server's last number, and the numbers before it are the cluster's.
+pub fn describe_stray(stray: &GtidSet) -> String {
+    let last: Vec<String> = last_of_domains(stray).iter().map(ToString::to_string).collect();
+    if last.is_empty() { brief(stray) } else { format!("the last one is {}", last.join(",")) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -140,6 +146,14 @@ mod tests {
         assert!(is_at(&at("0-9-50,0-2-70"), &cluster));
         assert!(!is_at(&at("0-9-50,0-1-60"), &cluster));
         assert!(!is_at(&at("0-9-71,0-2-70"), &cluster));
+    }
+
+    #[test]
+    fn a_stray_write_on_mariadb_is_named_by_its_own_gtid() {
+        let at = |text| xenon_gtid::mariadb::set_of(text).expect("positions");
+        let stray = at("0-9-1099511627790").subtract(&at("0-9-50,0-1-1099511627789"));
+        assert_eq!(describe_stray(&stray), "the last one is 0-9-1099511627790");
+        assert_eq!(describe_stray(&set("8")), "3e11fa47-71ca-11e1-9e33-c80aa9429562:8");
     }
 
     #[test]

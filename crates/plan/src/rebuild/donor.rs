@@ -83,7 +83,7 @@ impl fmt::Display for NoDonor {
         write!(
             f,
             ". A copy needs the same series on both hosts: run xenoncli mysql shutdown here, install {server}, and then \
-             run xenoncli mysql rebuildme"
+             run xenoncli rebuild"
         )
     }
 }

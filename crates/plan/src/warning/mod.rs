@@ -27,7 +27,7 @@ pub enum Severity {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Warning {
-    /// The stable code; the troubleshooting page lists them.
+    /// The stable code; the manual lists them under Findings.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub code: Code,
     /// The urgency.

@@ -369,7 +369,7 @@ fn completions_and_manual_pages() {
     let dir = tempfile::TempDir::new().unwrap();
     let outcome = run(program().arg("man").arg("--dir").arg(dir.path().join("man1")));
     assert_eq!(outcome.code, 0, "{outcome:?}");
-    for page in ["xenoncli.1", "xenoncli-cluster-switchover.1", "xenoncli-mysql-createuser.1"] {
+    for page in ["xenoncli.1", "xenoncli-switchover.1", "xenoncli-mysql-createuser.1"] {
         let text = std::fs::read_to_string(dir.path().join("man1").join(page)).unwrap();
         assert!(text.contains(".TH"), "{page}: {text}");
     }

@@ -231,7 +231,7 @@ fn a_cluster_is_formed_before_the_other_agents_run() {
         "cluster formed with 3 members; a majority of them elects a leader\n\
          {0} (cannot be reached: connection refused), {1} (cannot be reached: connection refused) are members and \
          have not answered yet. They join by themselves when their agents run; a leader is elected, and clients \
-         can write, when 1 more of them answers. If a name is wrong, go on without it: xenoncli cluster force-majority\n",
+         can write, when 1 more of them answers. If a name is wrong, go on without it: xenoncli repair\n",
         ids[1], ids[2]
     );
     assert_eq!(outcome.out, said);

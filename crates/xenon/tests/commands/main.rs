@@ -16,6 +16,7 @@ mod init;
 mod maintenance;
 mod majority;
 mod names;
+mod repair;
 mod reports;
 mod rolling;
 mod scripts;

@@ -5,7 +5,7 @@ use xenon_api::{LeftOrLost, MajorityPlan, Reply, Request, Response};
 use xenon_election::NodeId;
 
 /// Only the last of three nodes runs. All commands run on its host.
-fn last_of_three() -> (Stage, Vec<NodeId>) {
+pub(crate) fn last_of_three() -> (Stage, Vec<NodeId>) {
     let mut stage = Stage::cluster(3);
     (0..2).for_each(|place| stage.stop(place));
     let ids = stage.ids();

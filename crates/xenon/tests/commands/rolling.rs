@@ -83,7 +83,7 @@ const RESTARTS: [&str; 11] = [
     "2 maintenance",
     "2 mysql restart",
     "2 maintenance --end",
-    "0 cluster switchover",
+    "0 switchover",
     "0 maintenance",
     "0 maintenance",
     "0 mysql restart",

@@ -326,7 +326,7 @@ fn invalid() {
         status.warnings = vec![
             format!(
                 "this node must be rebuilt (it has 1 transaction(s) that the leader lacks: {errant}): run: xenoncli \
-                 mysql rebuildme (the policy is `ask`)"
+                 rebuild (the policy is `ask`)"
             ),
             format!(
                 "INVALID: the leader does not have {errant} (1 transaction(s)); this node does not replicate until it \
@@ -462,7 +462,7 @@ fn every_fault_has_a_finding() {
         });
     }
     let out = stage.run(0, "status").out;
-    assert!(out.contains("trytoleader --with-errant") && !out.contains("xenoncli rebuild"), "{out}");
+    assert!(out.contains("repair") && !out.contains("xenoncli rebuild"), "{out}");
 }
 
 /// An unknown state is a failure, with the same message as in other commands.

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod host;
+mod import;
 mod operations;
 mod server;
 mod setup;
@@ -25,6 +26,9 @@ struct Arguments {
     /// The seed of the workload
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Import a fourth host's server, instead of taking the steps
+    #[arg(long, conflicts_with = "steps")]
+    import: bool,
     /// The steps to take after the setup, in this order. The default is all of them
     steps: Vec<Step>,
 }
@@ -43,8 +47,11 @@ enum Step {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let Arguments { server, seed, mut steps } = Arguments::parse();
+    let Arguments { server, seed, import, mut steps } = Arguments::parse();
     ensure!(std::env::var_os("HOSTS_DIR").is_some(), "run this with make test-hosts");
+    if import {
+        return Box::pin(import::move_in_and_back(server)).await;
+    }
     if steps.is_empty() {
         steps = Step::value_variants().to_vec();
     }

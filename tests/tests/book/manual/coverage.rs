@@ -51,10 +51,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("xenoncli cluster compare", "tests/tests/stories/comparison.rs runs it"),
     ("xenoncli cluster resize", "tests/tests/stories/resize.rs runs it"),
     ("xenon --check", "crates/xenon/tests/commands/agent/check.rs runs it"),
-    (
-        "xenoncli cluster force-majority",
-        "is for hosts that are gone for good: tests/tests/stories/majority_lost.rs takes them away",
-    ),
+    ("xenoncli restore --cancel", "crates/xenon/tests/commands/repair.rs runs it"),
     (
         "xenoncli rebuild --method xtrabackup",
         "tests/tests/stories/rebuild_streams.rs runs it with a stand-in for the tool",
@@ -62,10 +59,6 @@ const NOT_RUN: &[(&str, &str)] = &[
     (
         "xenoncli rebuild --force",
         "is for a disk that is gone for good: tests/tests/stories/mount_point.rs takes the disk away",
-    ),
-    (
-        "xenoncli raft trytoleader --with-errant",
-        "is for a primary that is gone for good: tests/tests/stories/no_candidate.rs takes it away",
     ),
     ("xenoncli backup now", "needs a backup store: tests/tests/stories/recovery/retention.rs runs it"),
     ("xenoncli backup list", "needs a backup store: tests/tests/stories/recovery.rs runs it"),
@@ -80,7 +73,6 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("xenoncli backup extract", "needs a backup store: tests/tests/stories/replay.rs runs it"),
     ("xenoncli backup drill", "needs a backup store: tests/tests/stories/replay.rs runs it"),
     ("xenoncli restore --from s3://", "needs a backup store: tests/tests/stories/recovery.rs runs it"),
-    ("xenoncli mysql restore", "is an alias of `xenoncli restore`, which the guides run"),
     ("xenoncli adopt", "needs servers without agents: tests/tests/stories/adoption.rs runs it"),
     ("xenoncli import", "needs a server without an agent: tests/tests/stories/import.rs runs it"),
     ("xenoncli site", "needs two sites: tests/tests/stories/sites.rs runs it"),

@@ -101,7 +101,9 @@ fn every_document_is_reached_from_the_table_of_contents() {
         }
     }
     let all = documents(root()).unwrap().into_iter().map(|(path, _)| path);
-    let left: Vec<PathBuf> = all.filter(|path| path.starts_with(&docs) && !seen.contains(path)).collect();
+    let left: Vec<PathBuf> = all
+        .filter(|path| path.starts_with(&docs) && !seen.contains(path) && !path.ends_with("SUMMARY.md"))
+        .collect();
     assert!(left.is_empty(), "docs/README.md leads to none of {left:#?}");
 }
 

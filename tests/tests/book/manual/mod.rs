@@ -3,6 +3,7 @@
 mod coverage;
 mod examples;
 mod links;
+mod names;
 mod quotes;
 mod syntax;
 mod test_names;

@@ -6,6 +6,12 @@ use std::path::Path;
 
 /// Shorter fragments between placeholders are too generic to check.
 const FRAGMENT_LENGTH_MIN: usize = 14;
+/// Options and statements that the pages quote.
+const NO_MESSAGES: [&str; 3] = [
+    "--confirm NAME",
+    "replica_exec_mode = IDEMPOTENT",
+    "SET sql_log_bin = 0; XA COMMIT 'a'; XA COMMIT 'b';",
+];
 
 /// Appends all Rust source below a directory, with continued string literals joined.
 fn sources(dir: &Path, into: &mut String) -> std::io::Result<()> {
@@ -48,13 +54,20 @@ fn missing_quotes(text: &str, source: &str) -> Vec<String> {
     all
 }
 
-#[test]
-fn quoted_messages_exist_in_source() {
+/// Returns the source of all crates.
+pub(super) fn product_source() -> String {
     let mut source = String::new();
     for dir in std::fs::read_dir(root().join("crates")).unwrap() {
         sources(&dir.unwrap().path().join("src"), &mut source).unwrap();
     }
-    for page in ["repair/troubleshooting", "repair/node"].map(|name| format!("docs/{name}.md"))
+    source
+}
+
+#[test]
+fn quoted_messages_exist_in_source() {
+    let source = product_source() + &NO_MESSAGES.join("\n");
+    for page in ["repair/troubleshooting", "repair/node", "repair/no-primary", "repair/rebuild"]
+        .map(|name| format!("docs/{name}.md"))
     {
         let text = std::fs::read_to_string(root().join(&page)).unwrap();
         let wrong = missing_quotes(&text, &source);

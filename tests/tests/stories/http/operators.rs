@@ -93,7 +93,7 @@ pub(super) async fn check_operations(story: &Story, leader: usize, asked: usize,
     let found =
         get(cluster, asked, "/api/v1/events?all=true&kind=operator&since=1h&grep=ASKED%20BY%20ROOT").await?;
     let texts: Vec<_> = found.json["events"].as_array().into_iter().flatten().collect();
-    for (place, words) in [(leader, "mysql changepassword 'shop'@'127.%'"), (node, "mysql restore --from=")] {
+    for (place, words) in [(leader, "mysql changepassword 'shop'@'127.%'"), (node, "restore --from=")] {
         let is_it = |event: &&&Value| {
             Some(event["node"].as_str().unwrap_or_default()) == names.get(place).map(String::as_str)
                 && event["text"].as_str().is_some_and(|text| text.contains(words))

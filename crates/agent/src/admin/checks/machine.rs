@@ -193,7 +193,8 @@ fn cluster_secret(config: &Config, found: &mut Findings) {
              this port controls the cluster",
         ),
     };
-    let hint = "give server.secret a random text: run xenoncli rotate on every host; see docs/install/security.md";
+    let hint =
+        "give server.secret a random text: run xenoncli rotate on every host; see docs/install/security.md";
     found.is("cluster-secret", level == Level::Ok, level, text.to_owned(), hint);
 }
 

@@ -42,7 +42,7 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
             check,
             Level::Error,
             format!("{} has errant transactions: {}", status.id, status.errant),
-            "run xenoncli mysql rebuildme on that node; the errant transactions are saved in the quarantine",
+            "run xenoncli rebuild on that node; the errant transactions are saved in the quarantine",
         );
     } else if let Some(threads) = stopped {
         let text = format!("{} does not replicate: {}", status.id, threads.last_error);

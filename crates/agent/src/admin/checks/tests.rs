@@ -255,7 +255,7 @@ fn suggests_no_action_during_a_repair() {
         (level, format!("{text} | {hint}"))
     };
     let (level, text) = told(&status);
-    assert!(level == Level::Error && text.contains("xenoncli mysql rebuildme"), "{text}");
+    assert!(level == Level::Error && text.contains("xenoncli rebuild"), "{text}");
     status.repair = Some("rebuilding itself: copy, 1 of 9 MiB, about 8 s left".to_owned());
     let (level, text) = told(&status);
     assert!(level == Level::Warn && text.contains("about 8 s left | nothing: "), "{text}");

@@ -12,7 +12,7 @@ use xenon_api::{EventKind, JobState, JobStatus, Request, RestoreOptions};
 use xenon_archive::{Archive, Location};
 use xenon_backup::ScratchGuard;
 use xenon_plan::retry::pause_after;
-use xenon_restore::{Phase, Plan, Progress, RestoredServer, Selection, Target, Workspace, parse_time};
+use xenon_restore::{Phase, Plan, Progress, RestoredServer, Selection, Target, Workspace};
 
 const WORK_DIR: &str = "xenon-bootstrap";
 /// No cluster exists until the restore succeeds, so the pause stops growing after this many failures. A longer attempt
@@ -89,7 +89,7 @@ async fn build_backup(
     progress: &watch::Sender<Progress>,
 ) -> Result<()> {
     let config = &context.config;
-    let until = config.bootstrap.restore_until.as_deref().map(parse_time).transpose();
+    let until = config.bootstrap.restore_until.as_deref().map(xenon_duration::parse_instant).transpose();
     let until = until.map_err(|why| anyhow!("bootstrap.restore-until: {why}"))?;
     let target = until.map_or(Target::Latest, |time| Target::Until(time.timestamp()));
     let mut location = Location::new(from, &config.backup);

@@ -83,7 +83,7 @@ pub(crate) struct CutoverArguments {
     #[arg(long)]
     dry_run: bool,
     /// How long to wait for the nodes to catch up, and for you to close a source that the agent cannot close.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = crate::arguments::time::timeout)]
     wait: u32,
 }
 

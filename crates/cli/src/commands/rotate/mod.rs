@@ -33,7 +33,7 @@ pub(crate) struct RotateArguments {
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
     /// How long to wait for the agents, once all hosts have the new secret.
-    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = crate::arguments::time::timeout)]
     wait: u32,
 }
 

@@ -69,7 +69,7 @@ pub(crate) struct SetupArguments {
     #[arg(long)]
     open_firewall: bool,
     /// How long to wait for the server and, once all members run, for the cluster.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = crate::arguments::time::timeout)]
     wait: u32,
 }
 

@@ -36,7 +36,7 @@ pub(crate) struct UninstallArguments {
     #[arg(long)]
     force: bool,
     /// How long to wait for the server, and for the remaining members to be healthy.
-    #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = crate::arguments::time::seconds(1..=3600))]
     wait: u64,
 }
 

@@ -60,6 +60,17 @@ pub(crate) async fn run(command: SiteCommand, access: &Access, output: Output) -
     }
 }
 
+/// Promotes a site for `xenoncli repair`.
+pub(super) async fn promote(
+    session: &Session,
+    site: String,
+    dry_run: bool,
+    confirm: Option<String>,
+    output: Output,
+) -> Outcome {
+    promote::run(session, &PromoteArguments { site, dry_run, confirm, without_replica: false }, output).await
+}
+
 /// Returns the leader of the highest term among the answers.
 fn leader(answers: &[Answer]) -> Option<&NodeStatus> {
     answers
@@ -69,7 +80,7 @@ fn leader(answers: &[Answer]) -> Option<&NodeStatus> {
         .max_by_key(|status| status.view_id)
 }
 
-async fn rejoin(session: &Session, site: &str, output: Output) -> Outcome {
+pub(super) async fn rejoin(session: &Session, site: &str, output: Output) -> Outcome {
     let answers = session.cluster().await;
     // A node of the lost site may still lead, or be the one that is asked.
     let leader = leader(&answers).ok_or_else(|| {

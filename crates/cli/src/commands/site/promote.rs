@@ -92,7 +92,9 @@ async fn promote(session: &Session, options: &PromoteArguments, output: Output) 
             "only {} could vote, so commits would wait for no replica",
             plan.keep
         ))
-        .hint(format!("bring back another server of site {site}, or accept that with --without-replica")));
+        .hint(format!(
+            "bring back another server of site {site}, or accept that: xenoncli site promote {site} --without-replica"
+        )));
     }
     ask_for_name(options, &preview)?;
     let begun = Instant::now();

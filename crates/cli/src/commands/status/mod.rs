@@ -95,7 +95,7 @@ pub(crate) async fn primary(access: &Access, output: Output) -> Outcome {
 }
 
 /// Returns the local agent's error, for use when no agent answers.
-fn silence(session: &Session, answers: Vec<Answer>) -> Failure {
+pub(super) fn silence(session: &Session, answers: Vec<Answer>) -> Failure {
     let own = answers.into_iter().find(|answer| answer.id == session.local());
     own.and_then(|answer| answer.status.err()).unwrap_or_else(|| Failure::new("no agent answers"))
 }

@@ -23,13 +23,14 @@ use serde_json::{Value, json};
 use xenon_api::{JobKind, Request};
 
 pub(crate) async fn run(arguments: BackupGroup, access: &Access, output: Output) -> Outcome {
-    let command = match (arguments.local, arguments.command) {
-        (Some(local), None) => {
+    let command = match (arguments.local, arguments.command, arguments.cancel) {
+        (None, None, true) => return backup::cancel(JobKind::Backup, access, output).await,
+        (Some(local), None, false) => {
             return backup::backup(&Session::open_node(access).await?, local, output).await;
         }
-        (None, Some(command)) => command,
+        (None, Some(command), false) => command,
         _ => {
-            return Err(Failure::new("give either --to or a subcommand")
+            return Err(Failure::new("give either --to, --cancel or a subcommand")
                 .hint("xenoncli backup --help")
                 .usage());
         }

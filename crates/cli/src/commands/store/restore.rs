@@ -29,7 +29,7 @@ pub(crate) async fn restore(
     access: &Access,
     output: Output,
 ) -> Outcome {
-    let RestoreArguments { from, force, detach, reading, point } = arguments;
+    let RestoreArguments { from, force, detach, reading, point, .. } = arguments;
     if Path::new(&from).join("manifest.json").exists() {
         return Err(Failure::new(format!(
             "{from} is a single backup, and these options need a backup store"

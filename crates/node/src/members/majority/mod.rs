@@ -12,10 +12,10 @@ use plan::MemberReplies;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::{
-    Code, Envelope, LastPrimary, MajorityPlan, PromotionPlan, Refusal, Reply, Response, SurvivorFacts,
-    Warning,
+    Code, Command, Envelope, LastPrimary, MajorityPlan, PromotionPlan, Refusal, Reply, Response,
+    SurvivorFacts, Warning,
 };
-use xenon_election::{Message, NodeId, Request as Ask, Term};
+use xenon_election::{GroupConfig, Message, NodeId, Request as Ask, Term};
 use xenon_gtid::GtidSet;
 
 /// The term jumps by this much, which the lost members would reach only after eleven days of one election per second.
@@ -127,7 +127,7 @@ impl Members {
         }
         let before = self.majority.returned.insert(from.clone(), cx.now);
         if before.is_none_or(|at| cx.now - at > RETURNED_WINDOW) {
-            out.log_warning(returned(from));
+            out.log_warning(returned(from, &way_back(cx.core.config(), from)));
         }
     }
 
@@ -139,8 +139,8 @@ impl Members {
                 && config.is_some_and(|config| config.lost_members().any(|lost| lost == *id))
         };
         let back = self.majority.returned.iter().filter(runs).map(|(id, _)| {
-            let add = xenon_api::Command::AddMember { node: id.to_string() };
-            Code::LostMemberReturned.warning(returned(id)).about(id.as_str()).with_command(add)
+            let add = way_back(config, id);
+            Code::LostMemberReturned.warning(returned(id, &add)).about(id.as_str()).with_command(add)
         });
         back.chain(self.missing_majority(cx).map(|text| Code::NoQuorum.warning(text))).collect()
     }
@@ -161,7 +161,7 @@ impl Members {
             missing.iter().map(silent).min().filter(|_| voters - missing.len() < config.majority())?;
         Some(format!(
             "nobody can be elected: {} of {voters} voters are needed, and {} have not answered for {}. Start their \
-             agents, or repair the network. Only if they are gone for good: xenoncli cluster force-majority",
+             agents, or repair the network. Only if they are gone for good: xenoncli repair",
             config.majority(),
             names(&missing),
             plan::span(since)
@@ -225,10 +225,7 @@ pub(crate) fn on_survivors(
             format!("the set of reachable members has changed; now unreachable: {}", names(&plan.lost()));
         out.answer(
             caller,
-            Reply::Refused(Refusal::new(
-                what,
-                "review the new plan: xenoncli cluster force-majority --dry-run",
-            )),
+            Reply::Refused(Refusal::new(what, "review the new plan: xenoncli repair --dry-run")),
         );
         return None;
     }
@@ -241,10 +238,18 @@ pub(crate) fn on_survivors(
     ))
 }
 
-fn returned(id: &NodeId) -> String {
+/// Returns the command that adds a lost member again. The members of a site return together.
+fn way_back(config: Option<&GroupConfig>, id: &NodeId) -> Command {
+    match config.and_then(|config| config.sites.as_ref()?.lost.get(id)) {
+        Some(site) => Command::RejoinSite { site: site.to_string() },
+        None => Command::AddMember { node: id.to_string() },
+    }
+}
+
+fn returned(id: &NodeId, add: &Command) -> String {
     format!(
         "{id} was given up as lost, but is running again and is being notified of its removal. To add it again: \
-         xenoncli cluster add {id} (its errant transactions are saved)"
+         {add} (its errant transactions are saved)"
     )
 }
 

@@ -104,10 +104,7 @@ impl<'a> MemberReplies<'a> {
                 )
             },
             |refusal| Refusal {
-                hint: format!(
-                    "{}; for the choices in all sites: xenoncli cluster force-majority --dry-run",
-                    refusal.hint
-                ),
+                hint: format!("{}; for the choices in all sites: xenoncli repair --dry-run", refusal.hint),
                 ..refusal
             },
         ))
@@ -231,9 +228,7 @@ impl<'a> MemberReplies<'a> {
         let Some(best) = survivors.best(preferred) else {
             let ids: Vec<NodeId> = with_data.iter().map(|(id, ..)| (*id).clone()).collect();
             return Err(match ids.is_empty() {
-                true => {
-                    Refusal::new("no surviving node has data", "restore a backup: xenoncli mysql restore")
-                }
+                true => Refusal::new("no surviving node has data", "restore a backup: xenoncli restore"),
                 false => Refusal::new(
                     format!("each of {} has transactions that another one lacks", names(&ids)),
                     "choose the node whose data you keep, and stop the other agents so that they count as lost. \

@@ -1,0 +1,87 @@
+//! Sites: who votes, what a switchover needs, and the wait after a restart (G1 to G5).
+
+use crate::kit::*;
+use xenon_election::*;
+
+/// n1 to n3 are in the active site east. The other members are standby members in site west.
+fn two_sites(members: &str) -> GroupConfig {
+    let mut config = config(1, 4, members);
+    config.sites = Some(Box::new(Sites::with_active("east")));
+    for member in config.members.values_mut() {
+        member.standby = member.standing == Standing::Idle;
+        member.site = Some(if member.standby { "west" } else { "east" }.into());
+    }
+    config
+}
+
+fn six() -> GroupConfig {
+    two_sites("n1 n2 n3 n4* n5* n6*")
+}
+
+fn restarted(name: &str) -> Node {
+    Node::start(name, record(1, None, Some(six())), "n1:1")
+}
+
+#[test]
+fn g1_only_the_active_site_votes() {
+    let config = six();
+    assert_eq!(config.majority(), 2);
+    assert!(config.is_remote(&id("n4")) && !config.is_remote(&id("n3")));
+    assert_eq!(config.servers_of("west").count(), 3);
+}
+
+#[test]
+fn g1_an_idle_node_is_no_server_of_its_site() {
+    let mut config = six();
+    config.members.get_mut(&id("n6")).unwrap().standby = false;
+    assert_eq!(config.servers_of("west").collect::<Vec<_>>(), [&id("n4"), &id("n5")]);
+}
+
+#[test]
+fn g2_a_switchover_needs_a_known_site_whose_servers_answer() {
+    let mut node = restarted("n1");
+    node.hear("n2", Message::SiteConfirmed { by_operator: true });
+    node.hear("n2", Message::TimeoutNow { term: 1, after: None });
+    node.frozen("n1:1").hear("n2", Message::VoteReply { term: 2, refusal: None });
+    let refusal = |site| node.core.plan_site_switch(site, false).unwrap_err().what;
+    assert!(refusal("north").contains("north"));
+    assert!(refusal("west").contains("is not ready"));
+    assert!(node.core.plan_site_switch("east", false).is_ok(), "going back always works");
+}
+
+#[test]
+fn g4_a_forced_election_activates_only_a_remote_site() {
+    assert_eq!(six().site_activated_by(&id("n5")), Some("west"));
+    assert_eq!(six().site_activated_by(&id("n2")), None);
+}
+
+#[test]
+fn g5_a_restarted_voter_waits_for_a_majority_of_the_standby_site() {
+    let mut node = restarted("n1");
+    for from in ["n4", "n4", "n2"] {
+        node.hear(from, Message::SiteConfirmed { by_operator: false });
+        assert_eq!(node.core.unconfirmed_by(), ["west"], "after {from}");
+    }
+    node.hear("n6", Message::SiteConfirmed { by_operator: false });
+    assert!(node.core.unconfirmed_by().is_empty());
+}
+
+#[test]
+fn g5_an_operators_word_ends_the_wait() {
+    let mut node = restarted("n1");
+    node.hear("n2", Message::SiteConfirmed { by_operator: true });
+    assert!(node.core.unconfirmed_by().is_empty());
+}
+
+#[test]
+fn g5_a_standby_member_confirms_only_a_current_config() {
+    let confirms = |config| {
+        let mut node = restarted("n4");
+        node.hear("n1", Message::SiteCheck { config });
+        let is_confirmation =
+            |effect: &Effect| matches!(effect, Effect::Send { message: Message::SiteConfirmed { .. }, .. });
+        node.effects.iter().any(is_confirmation)
+    };
+    assert!(confirms(six().id));
+    assert!(!confirms(ConfigId { term: 1, version: 3 }));
+}

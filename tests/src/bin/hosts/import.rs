@@ -1,0 +1,62 @@
+//! `xenoncli setup --import-from`: three new hosts import the server of a fourth, as docs/migrate/move-in.md has it.
+
+use crate::cluster::{Cluster, SETTLES, administrator, documented};
+use crate::host::Host;
+use crate::server::{Release, Server};
+use crate::setup::setup_command;
+use anyhow::Result;
+use futures_util::future::try_join_all;
+use xenon_tests::workload::Deployment;
+
+const NODES: [Host; 3] = [Host(1), Host(2), Host(3)];
+const SOURCE: Host = Host(4);
+const FILES: &str = r"
+    echo 5f0c9a1e7b3d48e2a6c4f8091d2b7e35 >cluster.secret
+    printf '%s\n' '[client]' host=db4 user=mover password=a-password-of-our-own >old.cnf";
+const DATA: &str = r#"mysql -e "
+    CREATE USER mover IDENTIFIED BY 'a-password-of-our-own'; GRANT ALL ON *.* TO mover WITH GRANT OPTION;
+    CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); INSERT INTO shop.orders VALUES (1)""#;
+const ROWS: &str = "-Ne 'SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.orders'";
+const LOGIN: &str = "mysql --defaults-file=/etc/xenon/admin.cnf";
+
+pub(crate) async fn move_in_and_back(server: Server) -> Result<()> {
+    let hosts = NODES.into_iter().chain([SOURCE]);
+    try_join_all(hosts.map(async |host| server.provision(host, &host.name(), Release::First).await)).await?;
+    prepare_source(server).await?;
+    try_join_all(NODES.map(|host| host.run(FILES))).await?;
+
+    let setup = format!("{} --import-from old.cnf", setup_command()?);
+    tokio::try_join!(NODES[0].expect(&setup, 0, ""), NODES[1].expect(&setup, 0, ""))?;
+    NODES[2].expect(&setup, 0, "all members import the source").await?;
+    let administrator = administrator(NODES[0]).await?;
+    let cluster = Cluster { server, release: Release::First, hosts: NODES.to_vec(), administrator };
+    let verify = async || NODES[1].expect("xenoncli import verify", 0, "").await;
+    cluster.eventually(SETTLES, "the copies are equal", verify).await?;
+
+    SOURCE.run("mysql -e 'INSERT INTO shop.orders VALUES (2)'").await?;
+    NODES[1].expect(&documented("migrate/move-in.md", "xenoncli import cutover --dry-run")?, 0, "").await?;
+    NODES[1].expect("xenoncli import cutover", 0, "").await?;
+    NODES[2].run(&format!("{LOGIN} -e 'INSERT INTO shop.orders VALUES (3)'")).await?;
+    NODES[0].expect(&format!("{LOGIN} {ROWS}"), 0, "1,2,3").await?;
+
+    let revert = async || NODES[2].expect("xenoncli import revert", 0, "accepts writes").await;
+    cluster.eventually(SETTLES, "the import is reverted", revert).await?;
+    SOURCE.run("mysql -e 'INSERT INTO shop.orders VALUES (4)'").await?;
+    SOURCE.expect(&format!("mysql {ROWS}"), 0, "1,2,3,4").await.map(drop)
+}
+
+/// Gives the source the options of a server that has replicas, and some data.
+async fn prepare_source(server: Server) -> Result<()> {
+    let (file, own_options) = match server {
+        Server::Mariadb => ("/etc/mysql/mariadb.conf.d/99-source.cnf", ""),
+        Server::Mysql => ("/etc/mysql/my.cnf", "gtid-mode=ON enforce-gtid-consistency=ON"),
+    };
+    let options = "bind-address=0.0.0.0 server-id=99 log-bin=binlog binlog-format=ROW log-slave-updates";
+    let unit = server.unit();
+    SOURCE
+        .run(&format!(
+            "printf '%s\\n' '[mysqld]' {options} {own_options} >>{file}; sed -i /skip-log-bin/d {file}; systemctl restart {unit}"
+        ))
+        .await?;
+    SOURCE.run(DATA).await.map(drop)
+}

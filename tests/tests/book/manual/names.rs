@@ -1,0 +1,35 @@
+//! Checks that the manual and the programs' messages use only the current names of commands.
+
+use super::quotes::product_source;
+use crate::markdown::documents;
+use crate::root;
+
+/// These pages list the older names, or explain them to a user of the Go tool.
+const EXCEPTIONS: [&str; 2] = ["docs/reference/xenoncli.md", "docs/migrate/go-tool.md"];
+
+/// Returns the commands in the reference's table of older commands.
+fn older_commands() -> Vec<String> {
+    let reference = std::fs::read_to_string(root().join(EXCEPTIONS[0])).unwrap();
+    let (_, table) = reference.split_once("## Older commands").unwrap();
+    let names = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
+    let commands: Vec<String> = names.map(|name| format!("xenoncli {name}")).collect();
+    assert!(commands.len() > 10, "{commands:?}");
+    commands
+}
+
+#[test]
+fn nothing_recommends_an_older_command() {
+    let mut texts = vec![("the source".to_owned(), product_source())];
+    for (path, text) in documents(root()).unwrap() {
+        if !EXCEPTIONS.iter().any(|page| path.ends_with(page)) {
+            texts.push((path.display().to_string(), text));
+        }
+    }
+    let older = older_commands();
+    let mut found = Vec::new();
+    for (place, text) in texts {
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        found.extend(older.iter().filter(|name| text.contains(*name)).map(|name| format!("{place}: {name}")));
+    }
+    assert!(found.is_empty(), "{found:#?}");
+}
