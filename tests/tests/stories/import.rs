@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use std::time::SystemTime;
 use xenon_api::{Code, ImportPhase, ImportStatus};
-use xenon_testkit::{Account, Flavor, Installation, Options, random_text};
+use xenon_testkit::{Account, Flavor, Installation, Options, Sql, random_text};
 use xenon_tests::import::{GALERA_ON, Import, login_file};
 use xenon_tests::sites::RECOVERS;
 use xenon_tests::workload::Job;
@@ -188,6 +188,13 @@ fn nightly_mysql_without_super() -> Result<()> {
         let mut source = import.source_admin().await?;
         let create = format!("CREATE USER mover IDENTIFIED BY '{}'", account.password);
         source.run(&create, STATEMENT_TIMEOUT).await?;
+        // An application is in the middle of a password change.
+        let rotating = Account { user: "rotating".to_owned(), password: random_text(20) };
+        let create = format!("CREATE USER rotating IDENTIFIED BY '{}'", rotating.password);
+        source.run(&create, STATEMENT_TIMEOUT).await?;
+        source
+            .run("ALTER USER rotating IDENTIFIED BY 'next' RETAIN CURRENT PASSWORD", STATEMENT_TIMEOUT)
+            .await?;
         import.log_in_as(&account)?;
         let refusal = import.run_from_source("start", &[]).err().context("no privilege is needed")?;
         ensure!(refusal.to_string().contains("GRANT "), "{refusal}");
@@ -197,6 +204,7 @@ fn nightly_mysql_without_super() -> Result<()> {
                      REPLICATION CLIENT, XA_RECOVER_ADMIN ON *.* TO mover";
         source.run(grant, STATEMENT_TIMEOUT).await?;
         copy_despite_crashes(&mut import).await?;
+        Sql::connect(&import.cluster.node(1)?, &rotating).await.context("the secondary password is lost")?;
         let early = xenoncli(&import.cluster, 0, &["import", "cutover", "--yes", "--wait", "2"]).err();
         let early = early.context("the cluster opens beside a writable source")?;
         ensure!(early.to_string().contains("read_only"), "{early}");
@@ -261,12 +269,13 @@ async fn check_nested_views(import: &Import) -> Result<()> {
     let mut node = import.cluster.admin(1).await?;
     ensure!(node.row::<u32>("SELECT id FROM nested.high", STATEMENT_TIMEOUT).await? == 7);
     let change = async |sql: &str| {
-        let unlogged = format!("SET sql_log_bin = 0; {sql}");
         // The agent may close the server again between the two statements.
         let attempt = async || {
             let mut node = import.cluster.admin(1).await?;
-            node.run("SET GLOBAL read_only = OFF", STATEMENT_TIMEOUT).await?;
-            node.run(&unlogged, STATEMENT_TIMEOUT).await
+            // `read_only` stays on, or the clients would write to this node.
+            node.run("SET sql_log_bin = 0 /*!80000 , GLOBAL super_read_only = OFF */", STATEMENT_TIMEOUT)
+                .await?;
+            node.run(sql, STATEMENT_TIMEOUT).await
         };
         wait_for_success(&import.cluster, HEALS, "the node takes the change", attempt).await.map(drop)
     };

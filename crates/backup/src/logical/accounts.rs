@@ -15,6 +15,8 @@ const NO_SUCH_OBJECT: [u16; 3] = [1146, 1054, 1305];
 const NO_PROXY_GRANT: u16 = 1698;
 /// The privileges that replace `SET_USER_ID` from MySQL 8.2 on.
 const DEFINER_PRIVILEGES: [&str; 2] = ["SET_ANY_DEFINER", "ALLOW_NONEXISTENT_DEFINER"];
+/// The JSON path in `mysql.user.User_attributes`.
+const SECONDARY_PASSWORD: &str = "'$.additional_password'";
 
 /// An account's user and host.
 pub type AccountName = (String, String);
@@ -25,6 +27,8 @@ pub(super) struct Account {
     name: AccountName,
     create: Option<Vec<u8>>,
     grants: Vec<Vec<u8>>,
+    /// The hash that `RETAIN CURRENT PASSWORD` has kept, as JSON in hexadecimal digits. `SHOW CREATE USER` omits it.
+    secondary_password: Option<String>,
 }
 
 /// Lists the accounts and roles, without the server's own.
@@ -67,11 +71,31 @@ pub(super) async fn read(connection: &mut Connection) -> Result<Vec<Account>, Sq
         };
         let rows = connection.rows(format!("SHOW GRANTS FOR {account}")).await?;
         let grants = rows.iter().filter_map(|row| bytes(row, 0)).map(<[u8]>::to_vec).collect();
-        accounts.push(Account { name, create, grants });
+        let secondary_password = secondary_password(connection, &name).await?;
+        accounts.push(Account { name, create, grants, secondary_password });
     }
     // A default role must exist before its users.
     accounts.sort_by_key(|it| it.create.as_ref().is_some_and(|sql| find(sql, b" DEFAULT ROLE ").is_some()));
     Ok(accounts)
+}
+
+async fn secondary_password(
+    connection: &mut Connection,
+    name: &AccountName,
+) -> Result<Option<String>, SqlError> {
+    if !connection.dialect.has_dynamic_privileges() {
+        return Ok(None);
+    }
+    let sql = format!(
+        "SELECT HEX(JSON_EXTRACT(User_attributes, {SECONDARY_PASSWORD})) FROM mysql.user {}",
+        is_row_of(name)
+    );
+    let rows = connection.rows(sql).await?;
+    Ok(rows.first().and_then(|row| bytes(row, 0)).map(|digits| String::from_utf8_lossy(digits).into_owned()))
+}
+
+fn is_row_of((user, host): &AccountName) -> String {
+    format!("WHERE User = {} AND Host = {}", quoted(user), quoted(host))
 }
 
 /// Drops the accounts that an earlier attempt has created.
@@ -100,10 +124,18 @@ impl Account {
 
     pub(super) async fn create(&self, target: &mut Connection) -> Result<(), SqlError> {
         target.what = format!("creating the account {}", in_sql(target, &self.name));
-        match &self.create {
-            Some(sql) => target.run(sql).await,
-            None => Ok(()),
+        if let Some(sql) = &self.create {
+            target.run(sql).await?;
         }
+        let Some(digits) = &self.secondary_password else { return Ok(()) };
+        // No statement sets a secondary password from its hash.
+        let sql = format!(
+            "UPDATE mysql.user SET User_attributes = JSON_SET(COALESCE(User_attributes, JSON_OBJECT()), \
+             {SECONDARY_PASSWORD}, CAST(CONVERT(UNHEX({}) USING utf8mb4) AS JSON)) {}; FLUSH LOCAL PRIVILEGES",
+            quoted(digits),
+            is_row_of(&self.name)
+        );
+        target.run(sql).await
     }
 
     /// Grants the privileges once their objects exist, and returns a note on those that were left out.
