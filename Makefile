@@ -41,7 +41,7 @@ released = { ! scripts/setup --find $(1)-release || scripts/released $(1); } >/d
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: help build install play check test test-hosts test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint manual deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play check test test-hosts test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint advisories manual deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -164,13 +164,15 @@ api-fuzz: ## Send generated requests to a real agent's HTTP API, and validate th
 	@cargo build --profile $(PROFILE) -p xenon --bin xenon && \
 	scripts/schemathesis $(ARGS)
 
-lint: ## Lint the Rust code, scripts, Helm chart, manual, dashboard and driver tests, and check that the pure crates do no IO
+lint: ## Lint the Rust code, dependencies, scripts, workflows, Helm chart, manual, dashboard and driver tests, and check that the pure crates do no IO
 	@scripts/setup lint
 	cargo fmt --all --check
 	shellcheck scripts/prerequisites $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/bare/* scripts/hosts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
 	scripts/check-purity --self-test
 	scripts/check-purity
 	scripts/manual
+	"$$(scripts/conda-tool actionlint)"
+	"$$(scripts/conda-tool cargo-deny)" check bans licenses sources
 	scripts/weblint
 	scripts/drivers lint
 	scripts/applications lint
@@ -178,6 +180,9 @@ lint: ## Lint the Rust code, scripts, Helm chart, manual, dashboard and driver t
 		"$$helm" lint --strict --quiet packaging/helm/xenon --values "$$values" || exit; \
 	done
 	cargo clippy --workspace --all-targets -- -D warnings
+
+advisories: ## Check the dependencies against the RustSec advisories, which it downloads
+	"$$(scripts/conda-tool cargo-deny)" check advisories
 
 manual: ## Build the manual into target/manual, and check its links
 	@scripts/setup manual
@@ -229,4 +234,4 @@ clean-cache: ## Remove the downloaded servers and tools, and the builds of earli
 	@scripts/weblint clean
 	@scripts/drivers clean
 	@scripts/applications clean
-	rm -rf '$(CACHE)/tools' '$(CACHE)/promtool' '$(CACHE)/azurite' '$(CACHE)'/data-* '$(CACHE)'/released-* '$(CACHE)'/kubernetes-* '$(CACHE)'/helm-* '$(CACHE)'/minio-* '$(CACHE)'/mdbook-*
+	rm -rf '$(CACHE)/tools' '$(CACHE)/promtool' '$(CACHE)/azurite' '$(CACHE)'/data-* '$(CACHE)'/released-* '$(CACHE)'/kubernetes-* '$(CACHE)'/helm-* '$(CACHE)'/minio-* '$(CACHE)'/conda-*
