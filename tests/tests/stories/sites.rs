@@ -89,7 +89,8 @@ enum Interruption {
 /// Begins a switchover, and interrupts it when the target site has this many votes. Then finishes it.
 async fn interrupt(sites: &TwoSites, target: usize, votes: usize, how: Interruption) -> Result<()> {
     let TwoSites { cluster, link, .. } = sites;
-    let words = ["switchover", "--site", SITES[target], "--yes"];
+    // On a busy machine, a client's XA transaction can stay prepared long enough to block the switchover.
+    let words = ["switchover", "--site", SITES[target], "--yes", "--wait", "45"];
     let command = spawn_xenoncli(cluster, nodes_of(target).start, &words)?;
     let has_votes = |status: &NodeStatus| {
         let voters = status.members.iter().filter(|member| member.standing == Standing::Voter);
@@ -228,6 +229,10 @@ fn nightly_mysql_goes_from_8_0_to_8_4_and_back() -> Result<()> {
             .run("CREATE USER legacy IDENTIFIED WITH mysql_native_password BY 'x'", STATEMENT_TIMEOUT)
             .await?;
         for node in nodes_of(WEST) {
+            // 8.4 keeps such an account, but its applier cannot create one.
+            let query = "SELECT 1 FROM mysql.user WHERE user = 'legacy'";
+            let has_account = async || cluster.admin(node).await?.row::<u8>(query, STATEMENT_TIMEOUT).await;
+            wait_for_success(cluster, HEALS, "the standby member has the account", has_account).await?;
             upgrade_despite_crash(cluster, node, &directories).await?;
             sites.wait_for_active(EAST).await?;
         }

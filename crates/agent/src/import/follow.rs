@@ -254,8 +254,8 @@ pub(super) async fn own_control(cx: &Context) -> Result<Control, Refusal> {
 /// Returns the report of a failed copy, and the least pause before the next one.
 fn copy_failure(error: &anyhow::Error) -> (Refusal, Duration) {
     if let Some(CopyError::DonorBusy { cause, .. }) = error.downcast_ref() {
-        let hint = "suspend schema changes and long statements on the source, and repeat xenoncli import start; \
-                    otherwise the agent tries again in ten minutes";
+        let hint = "suspend schema changes, long statements and XA transactions on the source, and repeat xenoncli \
+                    import start; otherwise the agent tries again in ten minutes";
         return (
             Refusal::new(format!("the copy has made way for the source's clients: {cause}"), hint),
             BUSY_SOURCE_PAUSE,

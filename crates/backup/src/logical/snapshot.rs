@@ -70,8 +70,8 @@ impl DonorSnapshot {
     pub(super) async fn open(server: &Server, scope: Scope) -> Result<Self, CopyError> {
         let deadline = Instant::now() + RETRY_FOR;
         loop {
-            let started = Instant::now();
-            let obstacle = match Self::attempt(server, scope).await {
+            let mut locked_at: Option<Instant> = None;
+            let obstacle = match Self::attempt(server, scope, &mut locked_at).await {
                 Ok(snapshot) => return Ok(snapshot),
                 Err(Obstacle::Sql(error)) if !LOCK_CONFLICTS.iter().any(|code| error.is_code(*code)) => {
                     return Err(error.into());
@@ -79,7 +79,9 @@ impl DonorSnapshot {
                 Err(obstacle) => obstacle,
             };
             // Failed attempts stop the donor's commits for at most a quarter of the time.
-            let pause = RETRY_INTERVAL.max(started.elapsed() * 3);
+            // Only the lock counts: over a slow link, the logins would leave too few attempts between XA transactions.
+            let locked_for = locked_at.map_or(Duration::ZERO, |at| at.elapsed());
+            let pause = RETRY_INTERVAL.max(locked_for * 3);
             if Instant::now() + pause >= deadline {
                 return Err(CopyError::DonorBusy { what: WHAT.to_owned(), cause: obstacle.to_string() });
             }
@@ -87,8 +89,12 @@ impl DonorSnapshot {
         }
     }
 
-    /// After a failure, closing the connections releases all locks.
-    async fn attempt(server: &Server, scope: Scope) -> Result<Self, Obstacle> {
+    /// After a failure, closing the connections releases all locks. `locked_at` receives the time of the first lock.
+    async fn attempt(
+        server: &Server,
+        scope: Scope,
+        locked_at: &mut Option<Instant>,
+    ) -> Result<Self, Obstacle> {
         let mut guard = server.connect().await?;
         require_no_prepared_xa(&mut guard).await?;
         let (locked, transaction) = (server.connect().await?, server.connect().await?);
@@ -97,6 +103,7 @@ impl DonorSnapshot {
             let [session] = strings(row);
             return Err(Obstacle::LongStatement(session));
         }
+        *locked_at = Some(Instant::now());
         let capture = async {
             if !is_stalled {
                 // The server releases the lock by itself if this agent hangs.
