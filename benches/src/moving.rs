@@ -27,7 +27,10 @@ pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
         let options = options_of(flavor, 3)?;
         let mut keep = |what: &str, measured: Result<(String, String)>| {
             let name = format!("{flavor}: {what}");
-            rows.extend(page.keep(&name, measured).map(|(target, cell)| vec![name.clone(), target, cell]));
+            if let Some((target, cell)) = page.keep(&name, measured) {
+                eprintln!("{name}: {cell}");
+                rows.push(vec![name, target, cell]);
+            }
         };
         if arguments.wants_part("moving", "sites") {
             keep("site switchover, write pause", site_switchovers(&options).map(|it| pause(&it, 2)));
@@ -107,7 +110,9 @@ fn commit_latency(options: &Options) -> Result<(String, String)> {
 fn cutover(options: &Options) -> Result<Duration> {
     on_hosts(options.clone(), async |cluster| {
         let mut import = Import::begin(cluster, &options.base, &options.server_lines).await?;
+        import.workload.set_migrations(false);
         import.run_from_source("start", &[])?;
+        import.workload.set_migrations(true);
         let pause = import.cut_over().await?;
         import.check_nodes().await?;
         Ok(pause)
@@ -128,6 +133,8 @@ fn import_memory(options: &Options, mb: u32) -> Result<(String, String)> {
     on_hosts(Options { nodes: 1, ..options.clone() }, async |cluster| {
         let import = Import::begin(cluster, &options.base, &options.server_lines).await?;
         crate::archive::create_table(&mut import.source_admin().await?, 0, mb, FILL_TIMEOUT).await?;
+        // The copy would make way for a schema change.
+        import.workload.set_migrations(false);
         import.run_from_source("start", &["--no-wait"])?;
         let has_copied = async || import.cluster.status(0).await.ok()?.import?.lag_s;
         import.cluster.wait_until(FILL_TIMEOUT, "the node has its copy", has_copied).await?;
