@@ -3,29 +3,30 @@
 use super::quotes::product_source;
 use crate::markdown::documents;
 use crate::root;
+use anyhow::{Context, Result};
 
 /// These pages list the older names, or explain them to a user of the Go tool.
 const EXCEPTIONS: [&str; 2] = ["docs/reference/xenoncli.md", "docs/migrate/go-tool.md"];
 
 /// Returns the commands in the reference's table of older commands.
-fn older_commands() -> Vec<String> {
-    let reference = std::fs::read_to_string(root().join(EXCEPTIONS[0])).unwrap();
-    let (_, table) = reference.split_once("## Older commands").unwrap();
+fn older_commands() -> Result<Vec<String>> {
+    let reference = std::fs::read_to_string(root().join(EXCEPTIONS[0]))?;
+    let (_, table) = reference.split_once("## Older commands").context("the section of older commands")?;
     let names = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
     let commands: Vec<String> = names.map(|name| format!("xenoncli {name}")).collect();
     assert!(commands.len() > 10, "{commands:?}");
-    commands
+    Ok(commands)
 }
 
 #[test]
 fn nothing_recommends_an_older_command() {
-    let mut texts = vec![("the source".to_owned(), product_source())];
+    let mut texts = vec![("the source".to_owned(), product_source().unwrap())];
     for (path, text) in documents(root()).unwrap() {
         if !EXCEPTIONS.iter().any(|page| path.ends_with(page)) {
             texts.push((path.display().to_string(), text));
         }
     }
-    let older = older_commands();
+    let older = older_commands().unwrap();
     let mut found = Vec::new();
     for (place, text) in texts {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -55,17 +55,17 @@ fn missing_quotes(text: &str, source: &str) -> Vec<String> {
 }
 
 /// Returns the source of all crates.
-pub(super) fn product_source() -> String {
+pub(super) fn product_source() -> std::io::Result<String> {
     let mut source = String::new();
-    for dir in std::fs::read_dir(root().join("crates")).unwrap() {
-        sources(&dir.unwrap().path().join("src"), &mut source).unwrap();
+    for dir in std::fs::read_dir(root().join("crates"))? {
+        sources(&dir?.path().join("src"), &mut source)?;
     }
-    source
+    Ok(source)
 }
 
 #[test]
 fn quoted_messages_exist_in_source() {
-    let source = product_source() + &NO_MESSAGES.join("\n");
+    let source = product_source().unwrap() + &NO_MESSAGES.join("\n");
     for page in ["repair/troubleshooting", "repair/node", "repair/no-primary", "repair/rebuild"]
         .map(|name| format!("docs/{name}.md"))
     {
