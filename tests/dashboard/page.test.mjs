@@ -108,7 +108,7 @@ story('topology, table and node: who follows whom, how far behind, and what is w
     .waitFor();
   await card(page, third).getByRole('button', { name: third }).click();
   const sheet = page.locator('#sheet');
-  await sheet.getByText('xenoncli rebuild').waitFor();
+  await sheet.getByText('with mysqlbinlog, then: xenoncli rebuild').waitFor();
   await sheet.getByText('Why it may lead').waitFor();
   const errant = sheet.locator('.pairs > div', { hasText: 'Errant' });
   await errant.getByText('3 transactions').waitFor();
