@@ -379,7 +379,7 @@ mod tests {
             "setup --members a --secret-file s",
             "uninstall",
             "switchover",
-            "maintenance --end",
+            "maintenance --for 1h",
             "rolling restart",
             "cluster resize a",
         ] {
