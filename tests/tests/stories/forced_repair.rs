@@ -40,7 +40,7 @@ pub(crate) async fn run_printed_command(story: &Story, node: usize, effect: &str
     let printed = async || {
         let status = String::from_utf8(story.xenoncli(node, &["status"]).await.ok()?.stdout).ok()?;
         let words: Vec<String> = status.split_whitespace().map(str::to_owned).collect();
-        words.windows(5).find(|it| it[0] == "xenoncli" && it[3] == "--confirm").map(|it| it[1..].to_vec())
+        words.windows(4).find(|it| it[0] == "xenoncli" && it[2] == "--confirm").map(|it| it[1..].to_vec())
     };
     let command = story.cluster.wait_until(HEALS, "status prints a command", printed).await?.value;
     let plan = xenoncli(&story.cluster, node, &["repair", "--dry-run"])?;

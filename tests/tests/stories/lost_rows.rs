@@ -109,8 +109,8 @@ async fn status_names_the_command_when_all_nodes_may_lack_rows() -> Result<()> {
         let text = String::from_utf8(output.stdout).ok()?;
         let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
         words
-            .windows(5)
-            .find(|command| command[0] == "xenoncli" && command[3] == "--confirm")
+            .windows(4)
+            .find(|command| command[0] == "xenoncli" && command[2] == "--confirm")
             .map(<[_]>::to_vec)
     };
     let command = story.cluster.wait_until(HEALS, "the status proposes a command", proposal).await?.value;
