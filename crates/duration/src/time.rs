@@ -61,7 +61,7 @@ pub enum TimeError {
     #[error("the clocks are changed then: give the offset from UTC, as in 2026-10-25T02:30:00+01:00")]
     ClockChange(Zoned),
     /// The zone does not exist, or has another name or offset at that time.
-    #[error("{0} is not a zone, or does not apply at that time; give the offset from UTC")]
+    #[error("{0} is no zone, or that time is not one instant there; give the time with its offset from UTC")]
     Zone(String),
     /// The time cannot be represented.
     #[error("that is too far away")]
