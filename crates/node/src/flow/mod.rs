@@ -164,8 +164,8 @@ impl Flow {
 }
 
 fn mechanism(cx: &Context) -> Mechanism {
-    let is_mariadb = cx.server.observed().is_some_and(|server| server.has_ordered_gtids);
-    if is_mariadb { Mechanism::BackupLock } else { Mechanism::GroupDelay }
+    let has_ordered_gtids = cx.server.observed().is_some_and(|server| server.has_ordered_gtids);
+    if has_ordered_gtids { Mechanism::BackupLock } else { Mechanism::GroupDelay }
 }
 
 fn is_delayed(state: &ServerState) -> bool {

@@ -29,8 +29,9 @@ impl Recovery {
         if self.crash.gtid_reuse == GtidReuseCheck::NotStarted {
             let (history, boot) = (cx.server.history().last_run(), cx.agent.boot.clone());
             // MariaDB's numbers begin anew with each term.
-            let is_mariadb = paths.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());
-            if is_mariadb
+            let numbers_gtids_by_term =
+                paths.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());
+            if numbers_gtids_by_term
                 || !cx.core.has_the_only_data()
                 || !may_reuse_gtids(history.as_ref(), boot.as_deref())
             {

@@ -145,14 +145,15 @@ impl Recovery {
             let kept = state.executed.intersect(&rewind.gtids);
             // MariaDB also rolls back acknowledged transactions that its tables had not flushed. Replication restores
             // them.
-            let is_mariadb = mariadb::server_of(&state.server_uuid).is_some();
-            let lost = match is_mariadb {
-                true => GtidSet::new(),
-                false => rewind.expected.subtract(&state.executed),
+            let may_roll_back_unflushed = mariadb::server_of(&state.server_uuid).is_some();
+            let lost = if may_roll_back_unflushed {
+                GtidSet::new()
+            } else {
+                rewind.expected.subtract(&state.executed)
             };
             match (kept.is_empty(), lost.is_empty()) {
                 (true, true) => { outcome = "done";
-                    if !is_mariadb {
+                    if !may_roll_back_unflushed {
                         self.comparisons.want(rewind.quarantine.clone());
                     }
                     out.log(
