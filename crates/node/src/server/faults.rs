@@ -246,7 +246,7 @@ impl Server {
         found: &Committing,
     ) {
         self.watch.query_pending = false;
-        if began >= self.local.started {
+        if began >= self.local.started_at {
             self.watch.commits.on_sessions(&found.sessions);
             self.locks.on_locked_out(cx.now, &self.local, out, found.locked_out);
         }
@@ -323,7 +323,7 @@ impl Server {
         self.watch.cannot_hand_over = None;
         let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
         // Restart the applier before judging it, because the cause of its error may be fixed.
-        let was_tried = self.local.threads_retry.is_some_and(|at| at > cx.now);
+        let was_tried = self.local.threads_retry_at.is_some_and(|at| at > cx.now);
         let replication = self.replication();
         let stands = was_tried && replication.is_some_and(|replication| !replication.applier_running);
         let broken =

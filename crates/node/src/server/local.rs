@@ -31,9 +31,9 @@ pub(crate) struct Local {
     pub(super) observe_error: String,
     /// The last observation failed because the server rejected the agent's account.
     pub(super) access_denied: bool,
-    /// The view that the core got last.
+    /// The view that was last reported to the election core.
     pub(super) published: Option<LocalView>,
-    /// When the server was observed last.
+    /// The time of the last observation.
     pub(super) observed_at: Option<Instant>,
     /// Withholds views from the election core until an observation confirms the fence or the new acknowledgement count.
     /// The position may grow until then (F2, C1).
@@ -44,14 +44,14 @@ pub(crate) struct Local {
     /// The time of the promotion's last progress.
     pub(super) stuck_since: Instant,
     /// The time of the last change. Observations that began earlier are outdated.
-    pub(super) changed: Instant,
+    pub(super) changed_at: Instant,
     pub(super) health: Health,
     pub(super) process: ProcessState,
-    /// The ticket of the freeze that was asked for last.
+    /// The ticket of the latest freeze request.
     pub(super) freeze_ticket: Ticket,
     /// The earliest time to search for the process again.
     pub(super) find_at: Option<Instant>,
-    pub(super) started: Instant,
+    pub(super) started_at: Instant,
     /// mysqld has answered since it started.
     pub(super) has_answered: bool,
     pub(super) starts: u64,
@@ -73,16 +73,16 @@ pub(crate) struct Local {
     pub(super) corrupt_starts: u32,
     /// The number of consecutive runs that ended before the server answered.
     pub(super) failed_starts: u32,
-    pub(super) op: Option<Running>,
+    pub(super) op: Option<RunningOp>,
     pub(super) last_op: u64,
     pub(super) account: AccountWatch,
     pub(super) leader_history: HistoryWatch,
     pub(super) variables: Option<Variables>,
     pub(super) sessions_killed: bool,
     /// T1: the time when writes were stopped for a handover.
-    pub(super) handing_over: Option<Instant>,
+    pub(super) handing_over_since: Option<Instant>,
     /// Background work yields to a new primary's clients until this time.
-    pub(super) clients_first: Option<Instant>,
+    pub(super) clients_first_until: Option<Instant>,
     /// Requests an observation at the end of this turn, or after the running operation, which would invalidate it.
     pub(super) observe_soon: bool,
     /// The time of an extra observation. A connecting receiver is polled often because a handover may wait for it.
@@ -90,18 +90,20 @@ pub(crate) struct Local {
     pub(super) drain_timed_out: bool,
     /// D4: this agent enabled `offline_mode`. Assumed if the mode is already on when the agent starts.
     pub(super) offline_is_ours: bool,
-    pub(super) failures: u32,
+    /// The number of failed steps since the last role change or promotion.
+    pub(super) failed_steps: u32,
     /// D1: the time of the first attempt to make the server read-only.
     pub(super) closing_since: Option<Instant>,
     /// The stopping agent has killed mysqld to fence it, and has not started it again yet.
     pub(super) killed_while_stopping: bool,
-    /// When the primary here died or hung.
+    /// The times at which this server failed as the primary, newest first.
     failed_at: VecDeque<Instant>,
+    /// No planned step starts before this time.
     pub(super) retry_at: Option<Instant>,
-    /// A receiver or applier that stopped with an error is left alone until then.
-    pub(super) threads_retry: Option<Instant>,
+    /// A receiver or applier that stopped with an error is not restarted before this time.
+    pub(super) threads_retry_at: Option<Instant>,
     /// The term and reason of the last failed promotion.
-    pub(super) not_promoted: Option<(u64, String)>,
+    pub(super) promotion_failure: Option<(u64, String)>,
     pub(super) marker: MarkerBackoff,
     /// The term for which this server was found promoted.
     pub(super) promoted: Option<u64>,
@@ -109,10 +111,11 @@ pub(crate) struct Local {
     pub(super) primary_died: bool,
     /// This server was the primary since the agent started.
     pub(super) was_primary: bool,
-    /// An operator asked for a shutdown of the primary's mysqld: after the handover.
+    /// An operator asked to shut down the primary's mysqld. The shutdown waits for the handover.
     pub(super) shutdown_after_handover: bool,
     /// An operator asked for a restart of mysqld, which has not ended yet.
     pub(super) restart: Option<Restart>,
+    /// The pending steps, as the status shows them.
     pub(super) doing: Vec<String>,
     /// The warnings of the last plan, and of its running operation.
     pub(super) plan_warnings: Vec<Warning>,
@@ -120,8 +123,8 @@ pub(crate) struct Local {
     /// Another member's server has the `server_uuid` of this one.
     pub(super) duplicate_uuid: DuplicateUuid,
     /// When the server last answered as the primary.
-    pub(super) served: Option<Instant>,
-    /// The position that the last freeze has read.
+    pub(super) served_at: Option<Instant>,
+    /// The position that the last freeze read.
     pub(super) frozen: Option<GtidSet>,
 }
 
@@ -139,13 +142,14 @@ pub(super) enum ProcessState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Restart {
     /// The restart waits for the running operation.
-    Asked,
+    Requested,
     /// mysqld is shutting down.
-    ShutsDown,
+    ShuttingDown,
 }
 
+/// The purpose of an operation, which decides whether a role change aborts it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum OpKind {
     Plan,
     Freeze,
     Quiesce,
@@ -153,10 +157,10 @@ pub(crate) enum Kind {
     Rescue,
 }
 
-/// An operation under way.
-pub(crate) struct Running {
+/// The operation that is running on the server.
+pub(crate) struct RunningOp {
     pub(super) id: u64,
-    pub(super) kind: Kind,
+    pub(super) kind: OpKind,
     /// V3: the server whose receivers a freeze leaves alone.
     pub(super) spare: Option<Uuid>,
 }
@@ -168,22 +172,22 @@ pub(super) struct MarkerBackoff {
     /// The number of terms abandoned this way since a primary was last writable.
     failed_terms: u32,
     /// The extra waits left in this term.
-    left: u32,
+    waits_left: u32,
 }
 
 impl MarkerBackoff {
     /// Sets the number of extra waits for a new term.
     pub(super) fn begin(&mut self) {
-        self.left = self.failed_terms.min(MARKER_WAITS_MAX);
+        self.waits_left = self.failed_terms.min(MARKER_WAITS_MAX);
     }
 
     /// Returns whether to wait again after the acknowledgement timed out.
     pub(super) fn wait_again(&mut self) -> bool {
-        if self.left == 0 {
+        if self.waits_left == 0 {
             self.failed_terms += 1;
             return false;
         }
-        self.left -= 1;
+        self.waits_left -= 1;
         true
     }
 }
@@ -212,12 +216,12 @@ impl Local {
             view_withheld: false,
             stale: false,
             stuck_since: now,
-            changed: now,
+            changed_at: now,
             health,
             process: ProcessState::Absent,
             freeze_ticket: Ticket::default(),
             find_at: None,
-            started: now,
+            started_at: now,
             starts: 0,
             monitor,
             start_at: Some(now),
@@ -237,19 +241,19 @@ impl Local {
             leader_history: HistoryWatch::default(),
             variables: None,
             sessions_killed: true,
-            handing_over: None,
-            clients_first: None,
+            handing_over_since: None,
+            clients_first_until: None,
             observe_soon: false,
             observe_at: None,
             drain_timed_out: false,
             offline_is_ours: true,
-            failures: 0,
+            failed_steps: 0,
             killed_while_stopping: false,
             failed_at: VecDeque::new(),
             closing_since: None,
             retry_at: None,
-            threads_retry: None,
-            not_promoted: None,
+            threads_retry_at: None,
+            promotion_failure: None,
             marker: MarkerBackoff::default(),
             promoted: None,
             primary_died: false,
@@ -260,7 +264,7 @@ impl Local {
             plan_warnings: Vec::new(),
             warnings: Vec::new(),
             duplicate_uuid: DuplicateUuid::default(),
-            served: None,
+            served_at: None,
             frozen: None,
         }
     }
@@ -279,7 +283,7 @@ impl Local {
         self.drain_timed_out || self.closing_since.is_some_and(|since| now - since >= CLOSE_TIMEOUT)
     }
 
-    /// How often this server failed as the primary lately.
+    /// Returns how often this server has recently failed as the primary.
     pub(super) fn recent_failures(&self, now: Instant) -> u32 {
         let recent = self.failed_at.iter().filter(|at| now - **at < RECENT_FAILURE_WINDOW);
         u32::try_from(recent.count()).unwrap_or(u32::MAX)
@@ -295,8 +299,8 @@ impl Local {
         let start = self.start_at.filter(|_| self.process == ProcessState::Absent && self.monitor);
         let held = self.start_held.filter(|_| start.is_some_and(|at| at <= now) || self.start_at.is_some());
         let needed = self.start_if_needed_at.filter(|_| start.is_some());
-        let sessions = self.handing_over.map(|at| at + SESSIONS_GRACE);
-        [start, needed, held, self.retry_at, sessions, self.observe_at, self.clients_first]
+        let sessions = self.handing_over_since.map(|at| at + SESSIONS_GRACE);
+        [start, needed, held, self.retry_at, sessions, self.observe_at, self.clients_first_until]
             .into_iter()
             .flatten()
             .filter(|at| *at > now)
@@ -349,17 +353,17 @@ impl Local {
 
     /// Lists the planned steps in the status, the running step first.
     pub(super) fn show_steps(&mut self, steps: &[Planned]) {
-        self.doing = steps.iter().map(sentence).collect();
+        self.doing = steps.iter().map(describe_step).collect();
     }
 
     /// Removes a finished step from the status.
     pub(super) fn show_done(&mut self, planned: &Planned) {
-        if self.doing.first().is_some_and(|published| *published == sentence(planned)) {
+        if self.doing.first().is_some_and(|published| *published == describe_step(planned)) {
             self.doing.remove(0);
         }
     }
 
-    /// The server as it was observed last, if it answers.
+    /// Returns the last observation, or `None` if the server does not answer.
     pub(super) fn server(&self) -> Option<&ServerState> {
         self.server.as_deref()
     }
@@ -374,6 +378,6 @@ impl Local {
     }
 }
 
-fn sentence(planned: &Planned) -> String {
+fn describe_step(planned: &Planned) -> String {
     format!("{} ({})", planned.step, planned.why)
 }

@@ -230,7 +230,7 @@ impl Server {
 
     /// Returns when writes were stopped for a handover.
     pub(crate) fn handing_over_since(&self) -> Option<Instant> {
-        self.local.handing_over
+        self.local.handing_over_since
     }
 
     pub(crate) fn doing(&self) -> &[String] {
@@ -247,7 +247,7 @@ impl Server {
 
     /// When the server last answered as the primary.
     pub(crate) fn served_at(&self) -> Option<Instant> {
-        self.local.served
+        self.local.served_at
     }
 
     /// The position that the last freeze has read.

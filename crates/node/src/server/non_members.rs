@@ -69,7 +69,7 @@ impl NonMemberWatch {
     ) -> bool {
         self.query_pending = false;
         let Ok(mut list) = result else { return false };
-        if began < local.started || !local.role_is_primary() {
+        if began < local.started_at || !local.role_is_primary() {
             return false;
         }
         list.now_ms = cx.now_ms();

@@ -88,7 +88,7 @@ impl Server {
     /// Returns whether an observation that started at `began` is still valid. An overlapping operation invalidates it
     /// and supplies its own.
     pub(crate) fn is_current(&self, began: Instant) -> bool {
-        began >= self.local.changed && self.local.op.is_none()
+        began >= self.local.changed_at && self.local.op.is_none()
     }
 
     pub(crate) fn on_observation_ok(&mut self, cx: &ServerContext, out: &mut Out) {
@@ -180,7 +180,7 @@ impl Server {
         });
         let is_on_trial = self.watch.applier.is_unproven()
             && state.replication.as_ref().is_some_and(|it| it.applier_running);
-        let soon = (connecting || is_on_trial) && cx.now - self.local.changed < FAST_POLL_WINDOW;
+        let soon = (connecting || is_on_trial) && cx.now - self.local.changed_at < FAST_POLL_WINDOW;
         self.local.observe_at = soon.then(|| cx.now + FAST_POLL_INTERVAL);
         self.await_lagging_leader(cx, &state);
         let leader = cx.core.followed().filter(|(_, leader)| leader.observation > 0);
@@ -211,9 +211,9 @@ impl Server {
         if !state.has_ordered_gtids || cx.core.followed().is_none_or(|(_, leader)| !may_lag(leader)) {
             return;
         }
-        let retry_at = self.local.changed + LAGGING_LEADER_INTERVAL;
+        let retry_at = self.local.changed_at + LAGGING_LEADER_INTERVAL;
         if state.replication.as_ref().is_some_and(|it| is_ahead_of_source(&it.receiver_error)) {
-            self.local.threads_retry = Some(retry_at);
+            self.local.threads_retry_at = Some(retry_at);
         }
         self.local.observe_at = self.local.observe_at.or(Some(retry_at).filter(|at| *at > cx.now));
     }
@@ -276,7 +276,7 @@ impl Server {
 
     /// Marks the last observation as outdated and requests a new one.
     pub(crate) fn on_change(&mut self, cx: &ServerContext) {
-        self.local.changed = cx.now;
+        self.local.changed_at = cx.now;
         self.local.stale = true;
         self.local.observe_soon = true;
     }

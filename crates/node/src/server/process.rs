@@ -62,7 +62,7 @@ impl Server {
         self.logs.expire();
         self.watch_process(out);
         let local = &mut self.local;
-        local.started = cx.now;
+        local.started_at = cx.now;
         local.has_answered = false;
         local.mysqld_error.clear();
         if mysqld_is_ours {
@@ -144,7 +144,7 @@ impl Server {
         local.health.on_exit();
         local.process = ProcessState::InTransit;
         local.server = None;
-        local.changed = cx.now;
+        local.changed_at = cx.now;
         local.access_denied = false;
         local.observe_error = "mysqld does not run".to_owned();
         self.reset_watch(cx, out);
@@ -154,7 +154,7 @@ impl Server {
     /// Schedules a restart after mysqld has exited. `text` has the exit status and the last log lines.
     pub(crate) fn on_exited(&mut self, cx: &ServerContext, out: &mut Out, pid: i32, text: String) {
         self.local.end_transit();
-        let uptime = cx.now.duration_since(self.local.started);
+        let uptime = cx.now.duration_since(self.local.started_at);
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) is gone: {text}"));
         if std::mem::take(&mut self.local.primary_died) {
             let what = format!("mysqld of {} had ended: {text}", cx.core.id());
@@ -282,7 +282,7 @@ impl Server {
         detail: &str,
         ending: bool,
     ) -> bool {
-        if began < self.local.started {
+        if began < self.local.started_at {
             return false;
         }
         // A killed process closes its port just before its exit is reported. Do not mistake that for a shutdown, which
@@ -307,7 +307,7 @@ impl Server {
         // A primary that is read-only for a handover is not serving.
         let is_open = self.local.server().is_none_or(|server| self.takes_writes(server));
         if probe == Probe::Answered && self.local.promoted.is_some() && is_open {
-            self.local.served = Some(began);
+            self.local.served_at = Some(began);
         }
         let verdict = self.local.health.verdict();
         if before == verdict {

@@ -2,7 +2,7 @@
 
 use super::Server;
 use super::donor::depends_on_copy;
-use super::local::{Kind, Running, SESSIONS_GRACE};
+use super::local::{OpKind, RunningOp, SESSIONS_GRACE};
 use crate::{Action, Freeze, Op, Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::{CauseCode, Warning};
@@ -54,7 +54,7 @@ impl Server {
             members,
             history_applied: local.leader_history.is_applied(),
             variables: local.variables,
-            sessions: match local.handing_over {
+            sessions: match local.handing_over_since {
                 _ if local.sessions_killed => OldSessions::Gone,
                 Some(at) if now - at < SESSIONS_GRACE => OldSessions::InGracePeriod,
                 _ => OldSessions::Connected,
@@ -67,7 +67,7 @@ impl Server {
                 Some((_, leader)) if leader.applying.is_some() => OtherLeader::Applying,
                 Some(_) => OtherLeader::Present,
             },
-            clients_first: local.clients_first.is_some_and(|until| until > now),
+            clients_first: local.clients_first_until.is_some_and(|until| until > now),
             drain_timed_out: local.cannot_be_closed(now),
             offline_is_ours: local.offline_is_ours,
             reads_without_primary: cx.config.client.read_without_primary,
@@ -77,7 +77,7 @@ impl Server {
             may_repair_data: cx.core.may_repair_data(),
             applier_hold: self.until.watch.hold(),
             restart_obstacle: self.restart_obstacle(cx),
-            retry_due: local.threads_retry.is_none_or(|at| at <= now),
+            retry_due: local.threads_retry_at.is_none_or(|at| at <= now),
             opening: match cx.core.opens_at_once() {
                 false => Opening::AfterMarker,
                 true if local.promoted == Some(cx.core.record().term) => Opening::PrecededMarker,
@@ -127,24 +127,24 @@ impl Server {
             // A handover that continued after leadership was lost would re-enable writes at its timeout.
             let leads = matches!(role, DesiredRole::Primary { .. });
             let undecided = matches!(role, DesiredRole::Hold | DesiredRole::Fenced { .. });
-            let overtaken = |kind: Kind| match kind {
-                Kind::Plan => true,
-                Kind::Quiesce => !leads,
-                Kind::Rescue => !undecided,
-                Kind::Freeze | Kind::CatchUp => false,
+            let overtaken = |kind: OpKind| match kind {
+                OpKind::Plan => true,
+                OpKind::Quiesce => !leads,
+                OpKind::Rescue => !undecided,
+                OpKind::Freeze | OpKind::CatchUp => false,
             };
             if local.op.as_ref().is_some_and(|running| overtaken(running.kind)) {
                 self.abort_op(cx, out);
             }
             let local = &mut self.local;
-            local.failures = 0;
+            local.failed_steps = 0;
             local.retry_at = None;
             self.watch.closed.on_role();
         }
         let local = &mut self.local;
         if matches!(role, DesiredRole::Primary { .. } | DesiredRole::Fenced { .. }) {
             local.view_withheld = true;
-            local.changed = cx.now;
+            local.changed_at = cx.now;
         }
         if matches!(role, DesiredRole::Primary { .. }) {
             if !same_work {
@@ -157,7 +157,7 @@ impl Server {
             }
             local.sessions_killed = false;
             if !matches!(role, DesiredRole::Primary { closed: true, .. }) {
-                local.handing_over = None;
+                local.handing_over_since = None;
             }
             local.closing_since = None;
             local.drain_timed_out = false;
@@ -168,13 +168,13 @@ impl Server {
             local.server().and_then(|it| it.replication.as_ref()).is_some_and(|it| it.applier_running);
         if !same_work && applier_runs && matches!(role, DesiredRole::Replica { .. }) {
             // The receiver's last error may be the crash of this same source, whose marker now waits for it.
-            local.threads_retry = local.threads_retry.map(|at| at.min(cx.now));
+            local.threads_retry_at = local.threads_retry_at.map(|at| at.min(cx.now));
         }
         local.role = role;
         self.watch_process(out);
         self.record_role(cx.core.record().term);
         let now = cx.now;
-        let clients_first = self.local.clients_first.filter(|until| *until > now);
+        let clients_first = self.local.clients_first_until.filter(|until| *until > now);
         if matches!(self.local.role, DesiredRole::Primary { .. } | DesiredRole::Fenced { .. })
             && clients_first.is_none()
         {
@@ -206,42 +206,42 @@ impl Server {
                         self.position.is_agent_resetting = true;
                     }
                 }
-                Kind::Plan
+                OpKind::Plan
             }
             Op::Freeze(ticket, Freeze { is_primary, .. }) => {
                 self.local.offline_is_ours |= is_primary;
                 self.local.freeze_ticket = *ticket;
-                Kind::Freeze
+                OpKind::Freeze
             }
             Op::FreezeDead(ticket, _) => {
                 self.local.freeze_ticket = *ticket;
-                Kind::Freeze
+                OpKind::Freeze
             }
             Op::Quiesce(_) => {
                 // Closing may take a MariaDB server offline. The next observation that finds it online clears this.
                 self.local.offline_is_ours = true;
-                Kind::Quiesce
+                OpKind::Quiesce
             }
-            Op::CatchUp(..) => Kind::CatchUp,
-            Op::RefetchRelayLogs => Kind::Plan,
-            Op::Rescue(..) => Kind::Rescue,
+            Op::CatchUp(..) => OpKind::CatchUp,
+            Op::RefetchRelayLogs => OpKind::Plan,
+            Op::Rescue(..) => OpKind::Rescue,
         };
         let spare = if let Op::Freeze(_, Freeze { spare, .. }) = &op { *spare } else { None };
         let holds =
-            |running: &Running| running.kind == kind && (running.spare.is_none() || running.spare == spare);
-        if kind == Kind::Freeze && self.local.op.as_ref().is_some_and(holds) {
+            |running: &RunningOp| running.kind == kind && (running.spare.is_none() || running.spare == spare);
+        if kind == OpKind::Freeze && self.local.op.as_ref().is_some_and(holds) {
             // The running freeze also serves the newer term. If every term restarted it, it would never time out (D3).
             return;
         }
         self.abort_op(cx, out);
         // The operation brings an observation, or changes nothing that is not known after it.
-        self.local.observe_soon &= self.local.stale && matches!(kind, Kind::Quiesce | Kind::CatchUp);
+        self.local.observe_soon &= self.local.stale && matches!(kind, OpKind::Quiesce | OpKind::CatchUp);
         self.local.last_op += 1;
         let id = self.local.last_op;
-        self.local.rescue_channel_left |= kind == Kind::Rescue;
+        self.local.rescue_channel_left |= kind == OpKind::Rescue;
         let clear = self.local.rescue_channel_left && op.conflicts_with_rescue();
         out.act(Action::Operate { id, op: Box::new(op), clear });
-        self.local.op = Some(Running { id, kind, spare });
+        self.local.op = Some(RunningOp { id, kind, spare });
     }
 
     /// V2, V3: begins to read the position, of a server that runs or from the files of a dead one; or says why not.
@@ -283,7 +283,7 @@ impl Server {
             return false;
         };
         // The cause of an error may be gone if this agent has yet to start the applier.
-        let has_failed = !replication.applier_running && self.local.threads_retry.is_some();
+        let has_failed = !replication.applier_running && self.local.threads_retry_at.is_some();
         (has_failed || replication.delay_s > 0 || self.is_applier_held())
             && xenon_plan::relay_logs_block_following(source, &self.seen(cx))
     }
@@ -377,7 +377,7 @@ impl Server {
         self.local.stuck_since = cx.now;
         let term = cx.core.record().term;
         let reason = format!("its promotion made no progress for {} s", PROMOTION_STUCK_TIMEOUT.as_secs());
-        self.local.not_promoted = Some((term, reason.clone()));
+        self.local.promotion_failure = Some((term, reason.clone()));
         self.local.record_failure(cx.now);
         Some(Event::CannotServe { term, reason })
     }
@@ -405,7 +405,7 @@ impl Server {
                 self.restarts_mysqld(cx) && self.local.start_at.is_some() && self.local.crash_loop.is_none();
             return !is_started_again || cx.rebuild_holds_mysqld;
         }
-        let waits = self.local.clients_first.is_some_and(|until| until > cx.now);
+        let waits = self.local.clients_first_until.is_some_and(|until| until > cx.now);
         let undecided = matches!(
             self.local.role,
             DesiredRole::Hold | DesiredRole::Fenced { .. } | DesiredRole::Suspended { .. }

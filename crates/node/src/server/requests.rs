@@ -91,13 +91,13 @@ impl Server {
         }
         self.local.monitor = true;
         self.local.restarts.reset();
-        self.local.restart = Some(Restart::Asked);
+        self.local.restart = Some(Restart::Requested);
         Reply::done(format!("mysqld (process {pid}) shuts down, and is started again"))
     }
 
     /// Shuts mysqld down for a restart, once clients that it had as the primary are gone.
     fn shut_down_for_restart(&mut self, cx: &ServerContext, out: &mut Out) {
-        if self.local.restart != Some(Restart::Asked) {
+        if self.local.restart != Some(Restart::Requested) {
             return;
         }
         let Some(pid) = self.local.pid().filter(|_| !cx.leads()) else {
@@ -105,11 +105,11 @@ impl Server {
             return out.log(EventKind::Mysqld, "mysqld is not restarted: this node leads, or it has ended");
         };
         if self.local.sessions_killed && self.local.op.is_none() {
-            self.local.restart = Some(Restart::ShutsDown);
+            self.local.restart = Some(Restart::ShuttingDown);
             out.act(Action::TerminateMysqld { pid });
         } else if self.local.access_denied && !self.local.sessions_killed {
             // D2: the agent cannot end the sessions, and a clean shutdown would acknowledge their waiting commits.
-            self.local.restart = Some(Restart::ShutsDown);
+            self.local.restart = Some(Restart::ShuttingDown);
             out.log(
                 EventKind::Mysqld,
                 "mysqld is killed for the restart: it refuses this agent, and may be open",

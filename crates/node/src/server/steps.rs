@@ -40,11 +40,11 @@ impl Server {
             return false;
         }
         self.local.promoted = Some(term);
-        self.local.not_promoted = None;
+        self.local.promotion_failure = None;
         self.local.marker = MarkerBackoff::default();
-        self.local.clients_first = Some(cx.now + CLIENTS_FIRST_WINDOW);
+        self.local.clients_first_until = Some(cx.now + CLIENTS_FIRST_WINDOW);
         self.local.was_primary = true;
-        self.local.failures = 0;
+        self.local.failed_steps = 0;
         self.record_promotion(term);
         self.startup.observe_early(cx.now);
         true
@@ -148,7 +148,7 @@ impl Server {
                 }
             }
             // The transactions that blocked the applier are gone.
-            Step::ForgetOwn { .. } if is_done => self.local.threads_retry = None,
+            Step::ForgetOwn { .. } if is_done => self.local.threads_retry_at = None,
             // Clients reconnect to a primary.
             Step::KillSessions => self.local.sessions_killed = !self.local.role_is_primary(),
             Step::ResetSource { .. } | Step::ForgetSource => self.logs.expire(),
@@ -156,7 +156,7 @@ impl Server {
             Step::StartReceiver | Step::StartApplier => {
                 // Keep the delay even if the thread is next seen running. It may not have hit its error yet, such as
                 // purged binlogs on the source, and would be restarted many times a second.
-                self.local.threads_retry = Some(cx.now + THREAD_RETRY_INTERVAL);
+                self.local.threads_retry_at = Some(cx.now + THREAD_RETRY_INTERVAL);
                 if matches!(step, Step::StartApplier)
                     && let Some(server) = self.local.server_mut()
                     && let Some(replication) = &mut server.replication
@@ -194,18 +194,18 @@ impl Server {
     }
 
     fn on_step_failed(&mut self, cx: &ServerContext, out: &mut Out, step: &Step, why: &str) -> Option<Event> {
-        self.local.failures += 1;
+        self.local.failed_steps += 1;
         if matches!(step, Step::StartApplier) && self.watch.applier.error().is_some() {
             // A refused restart counts as an attempt, or the node would never treat the applier as broken.
-            self.local.threads_retry = Some(cx.now + THREAD_RETRY_INTERVAL);
+            self.local.threads_retry_at = Some(cx.now + THREAD_RETRY_INTERVAL);
         }
-        let pause = RETRY_DELAY_MIN.saturating_mul(1 << self.local.failures.min(10)).min(RETRY_DELAY_MAX);
+        let pause = RETRY_DELAY_MIN.saturating_mul(1 << self.local.failed_steps.min(10)).min(RETRY_DELAY_MAX);
         self.local.retry_at = Some(cx.now + pause);
         out.log_warning(format!("{step} failed: {why}; trying again in {} ms", pause.as_millis()));
         let promoting =
             matches!(self.local.role, DesiredRole::Primary { .. }) && self.local.promoted.is_none();
         if promoting {
-            self.local.not_promoted = Some((cx.core.record().term, format!("{step}: {why}")));
+            self.local.promotion_failure = Some((cx.core.record().term, format!("{step}: {why}")));
         }
         let members = cx.peers.account_members(cx.core);
         if promoting && members.refused && !self.local.account.is_checked(cx.now_ms(), &members) {
@@ -228,7 +228,7 @@ impl Server {
             return None;
         }
         if promoting
-            && (self.local.failures >= PROMOTION_ATTEMPTS_MAX || matches!(step, Step::WriteMarker { .. }))
+            && (self.local.failed_steps >= PROMOTION_ATTEMPTS_MAX || matches!(step, Step::WriteMarker { .. }))
         {
             // L2: a failed step is never skipped; another node may succeed.
             self.local.record_failure(cx.now);
@@ -242,10 +242,10 @@ impl Server {
     /// Returns why this node's promotion failed, until some primary is writable.
     pub(super) fn not_promoted(&mut self, cx: &ServerContext) -> Option<String> {
         if cx.core.followed().is_some_and(|(_, leader)| leader.open) {
-            self.local.not_promoted = None;
+            self.local.promotion_failure = None;
             self.local.marker = MarkerBackoff::default();
         }
-        let (term, why) = self.local.not_promoted.as_ref()?;
+        let (term, why) = self.local.promotion_failure.as_ref()?;
         Some(format!("elected in term {term}, this node could not be promoted: {why}"))
     }
 
@@ -255,7 +255,7 @@ impl Server {
         if self.local.op.take_if(|running| running.id == done.op).is_none() {
             return false;
         }
-        self.local.changed = cx.now;
+        self.local.changed_at = cx.now;
         if done.cleared {
             self.local.rescue_channel_left = false;
         }
@@ -285,9 +285,9 @@ impl Server {
             OperationOutcome::Quiesced { ticket, result } => {
                 out.phase("closed");
                 if let Ok(executed) = &result {
-                    self.local.handing_over = Some(cx.now);
+                    self.local.handing_over_since = Some(cx.now);
                     if cx.core.target_may_open_early() {
-                        self.local.clients_first = Some(cx.now + CLIENTS_FIRST_WINDOW);
+                        self.local.clients_first_until = Some(cx.now + CLIENTS_FIRST_WINDOW);
                     }
                     if let Some(server) = self.local.server_mut() {
                         (server.read_only, server.super_read_only) = (true, true);
@@ -320,7 +320,7 @@ impl Server {
     /// An operation has changed the server, and brought no observation.
     pub(crate) fn await_observation(&mut self, cx: &ServerContext) {
         self.local.stale = true;
-        match self.local.clients_first {
+        match self.local.clients_first_until {
             Some(until) if until > cx.now => self.local.observe_at = Some(until),
             _ => self.local.observe_soon = true,
         }

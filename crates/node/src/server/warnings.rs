@@ -17,8 +17,8 @@ impl Server {
         warnings.extend(self.tmpdirs.warnings());
         let is_starting =
             self.local.health.verdict() == Verdict::Starting && self.watch.faults.locked_out.is_none();
-        if is_starting && cx.now - self.local.started > LONG_START_TIMEOUT {
-            let seconds = cx.now.duration_since(self.local.started).as_secs();
+        if is_starting && cx.now - self.local.started_at > LONG_START_TIMEOUT {
+            let seconds = cx.now.duration_since(self.local.started_at).as_secs();
             warnings.push(Code::SlowStart.warning(format!(
                 "mysqld has not answered for {seconds} s: crash recovery may take long, see its error log; {}",
                 self.local.observe_error
