@@ -321,7 +321,7 @@ impl Server {
     #[must_use]
     pub(crate) fn hand_over_for_faults(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
         self.watch.cannot_hand_over = None;
-        let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
+        let promoting = self.local.awaits_promotion();
         // Restart the applier before judging it, because the cause of its error may be fixed.
         let was_tried = self.local.threads_retry_at.is_some_and(|at| at > cx.now);
         let replication = self.replication();

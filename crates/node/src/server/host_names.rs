@@ -43,7 +43,7 @@ impl Server {
 
     /// Shows in the status what the promotion is waiting for, until the next plan.
     pub(crate) fn on_promotion_waiting(&mut self, what: String) {
-        if self.local.role_is_primary() && self.local.promoted.is_none() {
+        if self.local.awaits_promotion() {
             self.local.plan_warnings.retain(|warning| warning.code != Code::PromotionWaiting);
             self.local.plan_warnings.push(Code::PromotionWaiting.warning(what));
         }

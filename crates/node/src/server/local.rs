@@ -8,7 +8,7 @@ use xenon_api::Warning;
 use xenon_election::{LocalView, Ticket};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::account::AccountWatch;
-use xenon_plan::health::{Health, Probe};
+use xenon_plan::health::{Health, Probe, Verdict};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{DesiredRole, DuplicateUuid, HistoryWatch, Planned, RestartPolicy, Variables};
 
@@ -283,6 +283,12 @@ impl Local {
         self.drain_timed_out || self.closing_since.is_some_and(|since| now - since >= CLOSE_TIMEOUT)
     }
 
+    /// D1: forgets the attempts to make the server read-only, so that the next one gets the full time limit.
+    pub(super) fn reset_closing(&mut self) {
+        self.closing_since = None;
+        self.drain_timed_out = false;
+    }
+
     /// Returns how often this server has recently failed as the primary.
     pub(super) fn recent_failures(&self, now: Instant) -> u32 {
         let recent = self.failed_at.iter().filter(|at| now - **at < RECENT_FAILURE_WINDOW);
@@ -296,15 +302,22 @@ impl Local {
     }
 
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
-        let start = self.start_at.filter(|_| self.process == ProcessState::Absent && self.monitor);
-        let held = self.start_held.filter(|_| start.is_some_and(|at| at <= now) || self.start_at.is_some());
-        let needed = self.start_if_needed_at.filter(|_| start.is_some());
-        let sessions = self.handing_over_since.map(|at| at + SESSIONS_GRACE);
-        [start, needed, held, self.retry_at, sessions, self.observe_at, self.clients_first_until]
+        let is_start_scheduled = self.start_at.is_some();
+        let will_start = is_start_scheduled && self.process == ProcessState::Absent && self.monitor;
+        let start = if will_start { self.start_at } else { None };
+        let early_start = if will_start { self.start_if_needed_at } else { None };
+        let hold_end = if is_start_scheduled { self.start_held } else { None };
+        let grace_end = self.handing_over_since.map(|at| at + SESSIONS_GRACE);
+        [start, early_start, hold_end, self.retry_at, grace_end, self.observe_at, self.clients_first_until]
             .into_iter()
             .flatten()
             .filter(|at| *at > now)
             .min()
+    }
+
+    /// Returns whether background work must still yield to a new primary's clients.
+    pub(super) fn yields_to_clients(&self, now: Instant) -> bool {
+        self.clients_first_until.is_some_and(|until| until > now)
     }
 
     pub(super) fn mysqld(&self) -> Option<&Mysqld> {
@@ -330,6 +343,12 @@ impl Local {
         self.op.is_some() || !self.doing.is_empty() || self.is_in_transit()
     }
 
+    /// Returns whether the server is to be the primary and has not been promoted yet.
+    pub(super) fn awaits_promotion(&self) -> bool {
+        self.role_is_primary() && self.promoted.is_none()
+    }
+
+    /// As [`Self::awaits_promotion`], but false while writes are closed for a handover.
     pub(super) fn is_promoting(&self) -> bool {
         matches!(self.role, DesiredRole::Primary { closed: false, .. }) && self.promoted.is_none()
     }
@@ -349,6 +368,11 @@ impl Local {
 
     pub(super) fn is_running(&self) -> bool {
         self.mysqld().is_some() || self.server.is_some()
+    }
+
+    /// Returns whether mysqld answers both observations and probes.
+    pub(super) fn is_serving(&self) -> bool {
+        self.server.is_some() && self.health.verdict() == Verdict::Serving
     }
 
     /// Lists the planned steps in the status, the running step first.
@@ -371,6 +395,14 @@ impl Local {
     /// Gives access to the last observation, to record a known change.
     pub(super) fn server_mut(&mut self) -> Option<&mut ServerState> {
         self.server.as_mut().map(Arc::make_mut)
+    }
+
+    /// Records in the last observation that an operation has set or cleared `read_only` and `super_read_only`.
+    pub(super) fn record_read_only(&mut self, is_read_only: bool) {
+        if let Some(server) = self.server_mut() {
+            server.read_only = is_read_only;
+            server.super_read_only = is_read_only;
+        }
     }
 
     pub(super) fn role_is_primary(&self) -> bool {

@@ -88,7 +88,7 @@ impl Server {
         watch.term = cx.core.record().term;
         watch.servers.retain(|id, _| is_same_term && targets.contains_key(id));
         watch.follow_handover(cx.core.awaited_login());
-        if self.local.clients_first_until.is_some_and(|until| until > cx.now) {
+        if self.local.yields_to_clients(cx.now) {
             return;
         }
         for (node, (host, port)) in targets {

@@ -48,7 +48,7 @@ use std::time::Instant;
 use xenon_api::Warning;
 use xenon_config::Config;
 use xenon_gtid::GtidSet;
-use xenon_plan::health::{Health, Verdict};
+use xenon_plan::health::Health;
 use xenon_plan::observation::{Replication, ServerState};
 use xenon_plan::{
     AcknowledgingList, DesiredRole, Faults, LockWait, LogPaths, SqlError, StallWatch, ToPersist,
@@ -163,7 +163,7 @@ impl Server {
 
     /// Returns whether mysqld answers both observations and probes.
     pub(crate) fn is_serving(&self) -> bool {
-        self.observed().is_some() && self.health().verdict() == Verdict::Serving
+        self.local.is_serving()
     }
 
     pub(crate) fn role(&self) -> &DesiredRole {

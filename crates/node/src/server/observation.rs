@@ -165,8 +165,7 @@ impl Server {
         let leader = leader.and_then(|(id, info)| Some((id.as_str(), info.server_uuid?)));
         self.local.duplicate_uuid.note(state.server_uuid, leader);
         if state.super_read_only {
-            self.local.closing_since = None;
-            self.local.drain_timed_out = false;
+            self.local.reset_closing();
         }
         let before = self.local.server().map(|server| server.unapplied().count());
         if before != Some(state.unapplied().count()) {
@@ -178,8 +177,7 @@ impl Server {
         let connecting = state.replication.as_ref().is_some_and(|replication| {
             replication.receiver == ReceiverState::Connecting && replication.receiver_error.is_empty()
         });
-        let is_on_trial = self.watch.applier.is_unproven()
-            && state.replication.as_ref().is_some_and(|it| it.applier_running);
+        let is_on_trial = self.watch.applier.is_unproven() && is_applier_running(&state);
         let soon = (connecting || is_on_trial) && cx.now - self.local.changed_at < FAST_POLL_WINDOW;
         self.local.observe_at = soon.then(|| cx.now + FAST_POLL_INTERVAL);
         self.await_lagging_leader(cx, &state);
@@ -287,4 +285,18 @@ impl Server {
             out.act(Action::Observe);
         }
     }
+}
+
+pub(super) fn is_applier_running(state: &ServerState) -> bool {
+    state.replication.as_ref().is_some_and(|replication| replication.applier_running)
+}
+
+/// Returns whether the source side of semi-sync is enabled.
+pub(super) fn is_semi_sync_source(state: &ServerState) -> bool {
+    state.semi_sync_source.is_some_and(|source| source.enabled)
+}
+
+/// Returns whether any commit is waiting for a replica's acknowledgement.
+pub(super) fn has_waiting_commits(state: &ServerState) -> bool {
+    state.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0)
 }

@@ -1,6 +1,7 @@
 //! S3: records the server's position outside its data directory, and notices when the executed set shrinks.
 
 use super::Server;
+use super::observation::has_waiting_commits;
 use crate::{Action, Out, ServerContext, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
@@ -55,8 +56,7 @@ impl PositionFile {
         }
         self.settling.take_if(|(_, set)| !is_executed(set, state));
         let settled = self.settling.take_if(|(since, _)| now - *since >= SETTLED_AFTER);
-        let has_waiting_commits = state.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0);
-        if self.settling.is_none() && !has_waiting_commits {
+        if self.settling.is_none() && !has_waiting_commits(state) {
             // F3: the agent removes the statements that a replica has logged itself.
             let own = if state.is_writable() {
                 GtidSet::new()

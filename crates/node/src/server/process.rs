@@ -3,6 +3,7 @@
 use super::Server;
 use super::faults::ask_paths;
 use super::local::ProcessState;
+use super::observation::is_semi_sync_source;
 use crate::clock::millis;
 use crate::server::tail;
 use crate::{Action, FollowUp, Mysqld, Out, ServerContext};
@@ -11,7 +12,6 @@ use std::time::{Duration, Instant};
 use xenon_api::{CauseCode, EventKind};
 use xenon_election::{Election, LeaderInfo, Reserves};
 use xenon_plan::health::{Probe, Verdict};
-use xenon_plan::observation::ServerState;
 use xenon_plan::{DesiredRole, RestartDecision, Witnessed};
 
 /// How often a primary's process is checked: a death is seen before the kernel has freed its memory.
@@ -74,8 +74,8 @@ impl Server {
         local.variables = None;
         // An earlier agent may have exited after a handover, before it killed the sessions or saved that this server
         // was the primary. Only a primary has the semi-sync source enabled.
-        let waits = |server: &ServerState| server.semi_sync_source.is_some_and(|source| source.enabled);
-        local.sessions_killed = self.history.primary_in().is_none() && !local.server().is_some_and(waits);
+        local.sessions_killed =
+            self.history.primary_in().is_none() && !local.server().is_some_and(is_semi_sync_source);
         local.drain_timed_out = false;
         out.log(EventKind::Mysqld, format!("mysqld runs as process {pid}"));
         self.reset_watch(cx, out);
@@ -259,7 +259,7 @@ impl Server {
         self.local.retry_at = Some(cx.now + Duration::from_secs(1));
         let Some(mysqld) = self.local.mysqld() else {
             // Retry making the server read-only instead.
-            (self.local.drain_timed_out, self.local.closing_since) = (false, None);
+            self.local.reset_closing();
             return out.log_warning(format!(
                 "mysqld must be killed ({why}), but its process is not known: kill it by hand"
             ));

@@ -67,7 +67,7 @@ impl Server {
                 Some((_, leader)) if leader.applying.is_some() => OtherLeader::Applying,
                 Some(_) => OtherLeader::Present,
             },
-            clients_first: local.clients_first_until.is_some_and(|until| until > now),
+            clients_first: local.yields_to_clients(now),
             drain_timed_out: local.cannot_be_closed(now),
             offline_is_ours: local.offline_is_ours,
             reads_without_primary: cx.config.client.read_without_primary,
@@ -159,8 +159,7 @@ impl Server {
             if !matches!(role, DesiredRole::Primary { closed: true, .. }) {
                 local.handing_over_since = None;
             }
-            local.closing_since = None;
-            local.drain_timed_out = false;
+            local.reset_closing();
         } else {
             local.promoted = None;
         }
@@ -364,7 +363,7 @@ impl Server {
     /// L6: steps down if the promotion makes no progress.
     #[must_use]
     pub(crate) fn hand_over_if_stuck(&mut self, cx: &ServerContext) -> Option<Event> {
-        let promoting = self.local.role_is_primary() && self.local.promoted.is_none();
+        let promoting = self.local.awaits_promotion();
         let is_stuck = promoting && cx.now - self.local.stuck_since > PROMOTION_STUCK_TIMEOUT;
         // T5: a leader with a backlog yields only to a node that can open sooner.
         if !is_stuck
@@ -405,7 +404,7 @@ impl Server {
                 self.restarts_mysqld(cx) && self.local.start_at.is_some() && self.local.crash_loop.is_none();
             return !is_started_again || cx.rebuild_holds_mysqld;
         }
-        let waits = self.local.clients_first_until.is_some_and(|until| until > cx.now);
+        let waits = self.local.yields_to_clients(cx.now);
         let undecided = matches!(
             self.local.role,
             DesiredRole::Hold | DesiredRole::Fenced { .. } | DesiredRole::Suspended { .. }

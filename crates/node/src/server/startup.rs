@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use xenon_api::EventKind;
 use xenon_config::Config;
 use xenon_plan::disk::Disk;
-use xenon_plan::health::Verdict;
 use xenon_plan::{DesiredRole, SqlError, ToPersist};
 
 /// The interval for checking that the persisted settings are unchanged. A check takes 2 ms.
@@ -46,8 +45,7 @@ impl Startup {
             local.role,
             DesiredRole::Unmanaged | DesiredRole::Hold | DesiredRole::Removed | DesiredRole::Stopped
         );
-        let serves = local.server.is_some() && local.health.verdict() == Verdict::Serving;
-        if !is_member || !serves || disk.cannot_serve().is_some() {
+        if !is_member || !local.is_serving() || disk.cannot_serve().is_some() {
             return;
         }
         self.next = now + CHECK_INTERVAL;

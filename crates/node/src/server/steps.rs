@@ -143,9 +143,7 @@ impl Server {
             }
             Step::CloseWrites if is_done => {
                 self.local.closing_since = None;
-                if let Some(server) = self.local.server_mut() {
-                    (server.read_only, server.super_read_only) = (true, true);
-                }
+                self.local.record_read_only(true);
             }
             // The transactions that blocked the applier are gone.
             Step::ForgetOwn { .. } if is_done => self.local.threads_retry_at = None,
@@ -179,10 +177,7 @@ impl Server {
                 }
             }
             Step::Open => {
-                if let Some(server) = self.local.server_mut() {
-                    // Known without an observation.
-                    (server.read_only, server.super_read_only) = (false, false);
-                }
+                self.local.record_read_only(false);
                 // The promotion's plan wrote the marker before, saw it executed, or needs none yet (T1).
                 if let DesiredRole::Primary { term, .. } = self.local.role {
                     return Some(StepEffect::Opened { term });
@@ -202,8 +197,7 @@ impl Server {
         let pause = RETRY_DELAY_MIN.saturating_mul(1 << self.local.failed_steps.min(10)).min(RETRY_DELAY_MAX);
         self.local.retry_at = Some(cx.now + pause);
         out.log_warning(format!("{step} failed: {why}; trying again in {} ms", pause.as_millis()));
-        let promoting =
-            matches!(self.local.role, DesiredRole::Primary { .. }) && self.local.promoted.is_none();
+        let promoting = self.local.awaits_promotion();
         if promoting {
             self.local.promotion_failure = Some((cx.core.record().term, format!("{step}: {why}")));
         }
@@ -289,8 +283,8 @@ impl Server {
                     if cx.core.target_may_open_early() {
                         self.local.clients_first_until = Some(cx.now + CLIENTS_FIRST_WINDOW);
                     }
+                    self.local.record_read_only(true);
                     if let Some(server) = self.local.server_mut() {
-                        (server.read_only, server.super_read_only) = (true, true);
                         server.executed.clone_from(executed);
                     }
                 }
