@@ -7,8 +7,7 @@ use crate::report::warnings::{ActiveWarnings, WarningChange};
 use crate::{Action, DiskProbe, DiskTarget, Out, Query, ServerContext};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use xenon_api::{CauseCode, EventCode, EventKind};
-use xenon_election::Event;
+use xenon_api::{EventCode, EventKind};
 use xenon_gtid::GtidSet;
 use xenon_plan::disk::worst;
 use xenon_plan::health::Verdict;
@@ -56,8 +55,6 @@ pub(crate) struct FaultWatch {
     /// F3: detects a writable server that should be read-only.
     pub(super) closed: ReadOnlyWatch,
     found_open: Option<Instant>,
-    /// The reason why this node keeps leading although it cannot serve.
-    pub(super) cannot_hand_over: Option<String>,
 }
 
 impl FaultWatch {
@@ -315,40 +312,6 @@ impl Server {
         }
         // Faults affect eligibility, which peers must know before they choose this node as a successor.
         before.cannot_serve().is_some() != self.watch.faults.cannot_serve().is_some()
-    }
-
-    /// L6: steps down because of a fault. Without a successor, the node keeps the lease so that reads continue.
-    #[must_use]
-    pub(crate) fn hand_over_for_faults(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
-        self.watch.cannot_hand_over = None;
-        let promoting = self.local.awaits_promotion();
-        // Restart the applier before judging it, because the cause of its error may be fixed.
-        let was_tried = self.local.threads_retry_at.is_some_and(|at| at > cx.now);
-        let replication = self.replication();
-        let stands = was_tried && replication.is_some_and(|replication| !replication.applier_running);
-        let broken =
-            self.watch.faults.applier.as_ref().filter(|_| {
-                promoting && stands && !self.is_repairing(cx) && self.harmless_here(cx).is_empty()
-            });
-        let fatal = broken.map(|error| format!("it cannot apply its relay log: {error}"));
-        // A primary that was restarted for a copy stays, because the node that copies could not vote for it again.
-        let is_new =
-            promoting && !self.history.was_promoted_in(cx.core.record().term) && !self.is_repairing(cx);
-        let fatal = fatal.or_else(|| {
-            xenon_plan::xa::undecided_reason(&self.local.server().filter(|_| is_new)?.undecided_xa)
-        });
-        // C6: an operator can allow a repair only while no node leads.
-        let awaits_operator = fatal.is_some() && self.needed_repair(cx).is_some();
-        let reason = self.watch.faults.cannot_serve().or(fatal)?;
-        if !cx.core.has_successor() && !awaits_operator {
-            self.watch.cannot_hand_over =
-                Some(format!("{reason}; this node still leads, because no other member can take over"));
-            return None;
-        }
-        let term = cx.core.record().term;
-        self.local.record_failure(cx.now);
-        out.begin_trace(CauseCode::Other, None, &reason);
-        Some(Event::CannotServe { term, reason })
     }
 
     /// Logs each warning when it appears and when it clears.

@@ -8,6 +8,7 @@ pub(crate) mod disk;
 mod donor;
 mod faults;
 mod first_opening;
+mod hand_over;
 pub(crate) mod harmless;
 pub(crate) mod history;
 mod host_names;
@@ -75,6 +76,8 @@ pub(crate) struct Server {
     until: until::Until,
     tmpdirs: tmpdir::Tmpdirs,
     stall: StallWatch,
+    /// The reason why this node keeps leading although it cannot serve.
+    cannot_hand_over: Option<String>,
 }
 
 impl Server {
@@ -107,6 +110,7 @@ impl Server {
             donor: donor::DonorState::default(),
             tmpdirs: tmpdir::Tmpdirs::default(),
             stall: StallWatch::default(),
+            cannot_hand_over: None,
         }
     }
 

@@ -1,12 +1,11 @@
 //! Reconciles the server with its desired role: makes plans and runs one operation at a time.
 
 use super::Server;
-use super::donor::depends_on_copy;
 use super::local::{OpKind, RunningOp, SESSIONS_GRACE};
 use crate::{Action, Freeze, Op, Out, ServerContext};
 use std::time::{Duration, Instant};
-use xenon_api::{CauseCode, Warning};
-use xenon_election::{Directive, Election, Event, Ticket};
+use xenon_api::Warning;
+use xenon_election::{Directive, Election, Ticket};
 use xenon_gtid::Uuid;
 use xenon_plan::observation::SourceAddress;
 use xenon_plan::{
@@ -14,8 +13,6 @@ use xenon_plan::{
     freezable, looks_like_primary, plan,
 };
 
-/// How long a promotion may stand still before this node gives leadership away.
-const PROMOTION_STUCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before observing the server after a change to a non-primary role.
 const OBSERVE_AFTER_ROLE_DELAY: Duration = Duration::from_millis(50);
 
@@ -350,35 +347,6 @@ impl Server {
             }
             _ => self.start_steps(cx, out, steps),
         }
-    }
-
-    /// L6: a leader whose server is dead or hangs gives leadership away instead of sitting on the lease.
-    #[must_use]
-    pub(crate) fn hand_over_for_health(&self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
-        let reason = self.local.health.cannot_serve().filter(|_| !self.is_restarting_for_copy())?;
-        out.begin_trace(CauseCode::Mysqld, None, reason);
-        Some(Event::CannotServe { term: cx.core.record().term, reason: reason.to_owned() })
-    }
-
-    /// L6: steps down if the promotion makes no progress.
-    #[must_use]
-    pub(crate) fn hand_over_if_stuck(&mut self, cx: &ServerContext) -> Option<Event> {
-        let promoting = self.local.awaits_promotion();
-        let is_stuck = promoting && cx.now - self.local.stuck_since > PROMOTION_STUCK_TIMEOUT;
-        // T5: a leader with a backlog yields only to a node that can open sooner.
-        if !is_stuck
-            || cx.core.backlog().is_some()
-            || !cx.core.has_successor()
-            || depends_on_copy(cx, &self.local)
-        {
-            return None;
-        }
-        self.local.stuck_since = cx.now;
-        let term = cx.core.record().term;
-        let reason = format!("its promotion made no progress for {} s", PROMOTION_STUCK_TIMEOUT.as_secs());
-        self.local.promotion_failure = Some((term, reason.clone()));
-        self.local.record_failure(cx.now);
-        Some(Event::CannotServe { term, reason })
     }
 
     /// Shows recovery work on a dead server in the status.

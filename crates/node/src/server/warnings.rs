@@ -35,8 +35,7 @@ impl Server {
         warnings.extend(self.not_promoted(cx).map(|text| Code::PromotionFailed.warning(text)));
         warnings
             .extend(self.local.account.warnings().iter().map(|text| Code::ReplicationAccount.warning(text)));
-        warnings
-            .extend(self.watch.cannot_hand_over.clone().map(|text| Code::PrimaryCannotServe.warning(text)));
+        warnings.extend(self.cannot_hand_over.clone().map(|text| Code::PrimaryCannotServe.warning(text)));
         warnings.extend(self.crash_loop(cx.now, cx.core).map(|text| Code::CrashLoop.warning(text)));
         warnings.extend(self.watch.found_open(now).map(|text| Code::FoundWritable.warning(text)));
         warnings.extend(self.startup.warning(cx.config).map(|text| Code::MayStartWritable.warning(text)));
