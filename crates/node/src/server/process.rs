@@ -254,6 +254,11 @@ impl Server {
         self.local.start_at.map(|at| needed_at.map_or(at, |needed_at| at.min(needed_at)))
     }
 
+    /// W2: returns whether the start must wait for a candidate to read the logs and request its vote.
+    pub(crate) fn start_is_held(&self, now: Instant, core: &Election) -> bool {
+        core.leader().is_none() && self.local.start_held.is_some_and(|until| until > now)
+    }
+
     pub(crate) fn kill_mysqld(&mut self, cx: &ServerContext, out: &mut Out, why: &str) {
         // Allow time for the exit before killing again.
         self.local.retry_at = Some(cx.now + Duration::from_secs(1));

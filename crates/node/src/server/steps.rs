@@ -1,9 +1,9 @@
-//! Handles the result of each step of a server operation, and of the whole operation.
+//! Handles the result of each step of a server operation.
 
 use super::Server;
 use super::donor::depends_on_copy;
 use super::local::{CLIENTS_FIRST_WINDOW, MarkerBackoff};
-use crate::{OperationDone, OperationOutcome, Out, ServerContext, StepOutcome, StepReport};
+use crate::{Out, ServerContext, StepOutcome, StepReport};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::Event;
@@ -12,7 +12,7 @@ use xenon_plan::{DesiredRole, Step};
 
 /// The bounds of the exponential back-off after a failed step.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 /// Failed attempts at a promotion after which this node gives leadership away: a failed step is never skipped.
 const PROMOTION_ATTEMPTS_MAX: u32 = 4;
 /// Pause before a thread that stopped with an error is tried again.
@@ -241,82 +241,5 @@ impl Server {
         }
         let (term, why) = self.local.promotion_failure.as_ref()?;
         Some(format!("elected in term {term}, this node could not be promoted: {why}"))
-    }
-
-    /// Clears the running operation. Returns false if `done` belongs to another one.
-    #[must_use]
-    pub(crate) fn end_op(&mut self, cx: &ServerContext, done: &OperationDone) -> bool {
-        if self.local.op.take_if(|running| running.id == done.op).is_none() {
-            return false;
-        }
-        self.local.changed_at = cx.now;
-        if done.cleared {
-            self.local.rescue_channel_left = false;
-        }
-        true
-    }
-
-    /// Handles an operation's outcome and returns the event for the election core.
-    #[must_use]
-    pub(crate) fn on_outcome(
-        &mut self,
-        cx: &ServerContext,
-        out: &mut Out,
-        what: OperationOutcome,
-    ) -> Option<Event> {
-        match what {
-            OperationOutcome::Steps => {}
-            OperationOutcome::Panicked => out.log_warning(
-                "an operation at the server ended in a panic: this is a bug, please report it with the log",
-            ),
-            OperationOutcome::Frozen { result, drain_timed_out } => {
-                let ticket = self.local.freeze_ticket;
-                self.local.drain_timed_out |= drain_timed_out;
-                out.phase("frozen");
-                self.local.frozen = result.as_ref().ok().cloned();
-                return Some(Event::Frozen { ticket, result });
-            }
-            OperationOutcome::Quiesced { ticket, result } => {
-                out.phase("closed");
-                if let Ok(executed) = &result {
-                    self.local.handing_over_since = Some(cx.now);
-                    if cx.core.target_may_open_early() {
-                        self.local.clients_first_until = Some(cx.now + CLIENTS_FIRST_WINDOW);
-                    }
-                    self.local.record_read_only(true);
-                    if let Some(server) = self.local.server_mut() {
-                        server.executed.clone_from(executed);
-                    }
-                }
-                return Some(Event::Quiesced { ticket, result });
-            }
-            OperationOutcome::NotCleared(why) => {
-                self.local.retry_at = Some(cx.now + RETRY_DELAY_MAX);
-                let text = format!("the replication channel of an earlier rescue cannot be removed: {why}");
-                out.log_warning(text);
-            }
-            OperationOutcome::Rescued { ticket, result } => {
-                let result = result.map(|(transactions, bytes)| {
-                    let what = format!("rescued {transactions} transactions, {bytes} bytes");
-                    out.phase(&what);
-                    out.log(EventKind::Election, format!("{what}: all of them are executed here"));
-                });
-                return Some(Event::Rescued { ticket, result });
-            }
-            OperationOutcome::CaughtUp { ticket, result } => {
-                out.phase("caught-up");
-                return Some(Event::CaughtUp { ticket, result });
-            }
-        }
-        None
-    }
-
-    /// An operation has changed the server, and brought no observation.
-    pub(crate) fn await_observation(&mut self, cx: &ServerContext) {
-        self.local.stale = true;
-        match self.local.clients_first_until {
-            Some(until) if until > cx.now => self.local.observe_at = Some(until),
-            _ => self.local.observe_soon = true,
-        }
     }
 }
