@@ -122,7 +122,7 @@ impl Server {
         } else if self.history.known().is_none_or(|run| lost_rows(run, cx.agent.boot.as_deref()).is_some()) {
             Some("a crash could lose commits; set innodb_flush_log_at_trx_commit=1")
         } else {
-            self.watch.faults.dir.is_lost().then_some("its data directory is missing")
+            self.fault_watch.faults.dir.is_lost().then_some("its data directory is missing")
         }
     }
 

@@ -3,7 +3,6 @@
 use super::Server;
 use crate::{ServerContext, StepContext};
 use std::borrow::Cow;
-use xenon_api::Code;
 use xenon_plan::DesiredRole;
 use xenon_plan::observation::SourceAddress;
 
@@ -38,14 +37,6 @@ impl Server {
                 wanted.to_string()
             }
             _ => source.to_string(),
-        }
-    }
-
-    /// Shows in the status what the promotion is waiting for, until the next plan.
-    pub(crate) fn on_promotion_waiting(&mut self, what: String) {
-        if self.local.awaits_promotion() {
-            self.local.plan_warnings.retain(|warning| warning.code != Code::PromotionWaiting);
-            self.local.plan_warnings.push(Code::PromotionWaiting.warning(what));
         }
     }
 }

@@ -147,14 +147,14 @@ impl Server {
     pub(crate) fn replace_if_closed(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Replacement> {
         let may_act = cx.core.is_open_leader() && !cx.core.is_paused() && !cx.core.is_handing_over();
         // An overload would follow the primary role.
-        if !may_act || self.watch.overload.is_recent(cx.now_ms()) {
+        if !may_act || self.fault_watch.overload.is_recent(cx.now_ms()) {
             return None;
         }
         let target = cx.core.replacement_of_closed_primary()?;
         let is_due = |last: Option<Instant>| last.is_none_or(|at| cx.now - at >= HANDOVER_RETRY_INTERVAL);
         let commits_wait = self.local.server()?.semi_sync_source.is_some_and(|it| it.waiting_sessions > 0);
         let has_replica = cx.core.serving_voters().iter().any(|(_, report)| report.receives_from.is_some());
-        let faults = &self.watch.faults;
+        let faults = &self.fault_watch.faults;
         let is_stalled =
             commits_wait && (!has_replica || faults.slow_receivers || faults.unreleased.is_some());
         let since_handover = self.logins.handed_over_at.map(|at| cx.now - at);

@@ -8,6 +8,7 @@ pub(crate) mod disk;
 mod donor;
 mod faults;
 mod first_opening;
+mod found_writable;
 mod hand_over;
 pub(crate) mod harmless;
 pub(crate) mod history;
@@ -18,6 +19,7 @@ pub(crate) mod logins;
 mod logs;
 mod non_members;
 pub(crate) mod observation;
+mod observation_errors;
 mod operation;
 mod position;
 pub(crate) mod process;
@@ -36,9 +38,11 @@ mod tmpdir;
 mod until;
 mod warnings;
 
+use crate::report::warnings::ActiveWarnings;
 use crate::{Mysqld, Out, SavedState, ServerContext};
 use connections::ConnectionWatch;
 use faults::FaultWatch;
+use found_writable::FoundWritable;
 use harmless::HarmlessTransactions;
 use history::HistoryFile;
 use local::Local;
@@ -67,7 +71,8 @@ pub(crate) struct Server {
     rejection: Option<rejection::Rejection>,
     harmless: HarmlessTransactions,
     pending_reset: Option<binlog_reset::PendingReset>,
-    watch: FaultWatch,
+    fault_watch: FaultWatch,
+    found_writable: FoundWritable,
     startup: Startup,
     non_members: NonMemberWatch,
     connections: ConnectionWatch,
@@ -81,6 +86,7 @@ pub(crate) struct Server {
     stall: StallWatch,
     /// The reason why this node keeps leading although it cannot serve.
     cannot_hand_over: Option<String>,
+    logged_warnings: ActiveWarnings,
 }
 
 impl Server {
@@ -102,7 +108,8 @@ impl Server {
             harmless: HarmlessTransactions::default(),
             rejection: None,
             pending_reset: None,
-            watch: FaultWatch::default(),
+            fault_watch: FaultWatch::default(),
+            found_writable: FoundWritable::default(),
             startup: Startup::new(now),
             non_members: NonMemberWatch::default(),
             connections: ConnectionWatch::default(),
@@ -114,11 +121,13 @@ impl Server {
             tmpdirs: tmpdir::Tmpdirs::default(),
             stall: StallWatch::default(),
             cannot_hand_over: None,
+            logged_warnings: ActiveWarnings::default(),
         }
     }
 
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
-        let (locks, space_waiters) = (self.locks.wake_at(&self.local), self.watch.space_waiters.wake_at());
+        let (locks, space_waiters) =
+            (self.locks.wake_at(&self.local), self.fault_watch.space_waiters.wake_at());
         [self.local.wake_at(now), self.startup.wake_at(), locks, space_waiters].into_iter().flatten().min()
     }
 
@@ -128,7 +137,7 @@ impl Server {
         self.check_logins(cx, out);
         self.check_clone(cx.now, out);
         self.locks.check(cx, &self.local, out);
-        self.startup.check(cx.now, &self.local, &self.watch.faults.disk, out);
+        self.startup.check(cx.now, &self.local, &self.fault_watch.faults.disk, out);
     }
 
     pub(crate) fn on_locks(&mut self, out: &mut Out, result: Result<Vec<LockWait>, SqlError>) {
@@ -136,7 +145,7 @@ impl Server {
     }
 
     pub(crate) fn on_woken(&mut self, out: &mut Out, result: Result<usize, SqlError>) {
-        self.watch.space_waiters.on_woken(out, result);
+        self.fault_watch.space_waiters.on_woken(out, result);
     }
 
     pub(crate) fn on_startup_persisted(&mut self, out: &mut Out, result: Result<Vec<ToPersist>, SqlError>) {
@@ -264,11 +273,12 @@ impl Server {
 
     /// The faults, as they were gathered last.
     pub(crate) fn faults(&self) -> &Faults {
-        &self.watch.faults
+        &self.fault_watch.faults
     }
 
     pub(crate) fn data_dir(&self) -> Option<PathBuf> {
-        self.watch.data_dir()
+        let dir = self.fault_watch.disks.data_dir();
+        dir.is_absolute().then(|| dir.to_owned())
     }
 
     /// The locations of mysqld's logs, if known.

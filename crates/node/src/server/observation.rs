@@ -137,7 +137,7 @@ impl Server {
             self.local.account.forget();
             self.local.variables = None;
         }
-        self.watch_state(cx, out, state);
+        self.fault_watch.on_observation(cx, out, state);
         self.watch_stall(cx, state);
         self.until.observe(cx, state);
         self.non_members.on_observation(cx, &self.local, out, state);
@@ -154,9 +154,7 @@ impl Server {
         out: &mut Out,
         state: ServerState,
     ) -> Option<u64> {
-        if self.watch.closed.on_observation(&self.local.role, &state) {
-            self.on_found_open(cx, out);
-        }
+        self.found_writable.on_observation(cx.now, out, &self.local.role, &state);
         let promoted = match &self.local.role {
             DesiredRole::Primary { term, markers, .. } if is_promoted(&state, *term, markers) => Some(*term),
             _ => None,
@@ -177,7 +175,7 @@ impl Server {
         let connecting = state.replication.as_ref().is_some_and(|replication| {
             replication.receiver == ReceiverState::Connecting && replication.receiver_error.is_empty()
         });
-        let is_on_trial = self.watch.applier.is_unproven() && is_applier_running(&state);
+        let is_on_trial = self.fault_watch.applier.is_unproven() && is_applier_running(&state);
         let soon = (connecting || is_on_trial) && cx.now - self.local.changed_at < FAST_POLL_WINDOW;
         self.local.observe_at = soon.then(|| cx.now + FAST_POLL_INTERVAL);
         self.await_lagging_leader(cx, &state);

@@ -40,14 +40,14 @@ impl Server {
         self.local.start_at = None;
         self.local.killed_while_stopping = false;
         out.log(EventKind::Mysqld, "starting mysqld, read-only");
-        out.act(Action::StartMysqld { data_dir: self.watch.data_dir(), agent_purges: cx.agent_purges });
+        out.act(Action::StartMysqld { data_dir: self.data_dir(), agent_purges: cx.agent_purges });
         self.local.starts += 1;
     }
 
     /// A server answers whose process is not known (started by hand, or by systemd).
     pub(super) fn find_mysqld(&mut self, out: &mut Out) {
         self.local.process = ProcessState::InTransit;
-        out.act(Action::FindMysqld { data_dir: self.watch.data_dir() });
+        out.act(Action::FindMysqld { data_dir: self.data_dir() });
     }
 
     pub(crate) fn on_started(&mut self, cx: &ServerContext, out: &mut Out, mysqld: Mysqld) {
@@ -78,7 +78,7 @@ impl Server {
             self.history.primary_in().is_none() && !local.server().is_some_and(is_semi_sync_source);
         local.drain_timed_out = false;
         out.log(EventKind::Mysqld, format!("mysqld runs as process {pid}"));
-        self.reset_watch(cx, out);
+        self.fault_watch.on_process_change(cx.now, out, self.local.pid());
         self.startup.observe_early(cx.now);
         if self.local.health.verdict() == Verdict::Serving {
             ask_paths(out);
@@ -119,7 +119,7 @@ impl Server {
         self.local.end_transit();
         self.local.mysqld_error =
             format!("the data directory {} holds no data, or its disk is not mounted", dir.display());
-        self.watch.on_no_data(dir);
+        self.fault_watch.disks.on_no_data(dir);
         self.schedule_start(cx, 0);
         // mysqld was never started.
         self.local.crash_loop = None;
@@ -147,7 +147,7 @@ impl Server {
         local.changed_at = cx.now;
         local.access_denied = false;
         local.observe_error = "mysqld does not run".to_owned();
-        self.reset_watch(cx, out);
+        self.fault_watch.on_process_change(cx.now, out, self.local.pid());
         self.local.observe_soon = true;
     }
 
@@ -305,7 +305,7 @@ impl Server {
         // A starting server is busy with its recovery.
         let probe = match before {
             Verdict::Starting => probe,
-            _ => self.watch.overload.weigh(cx.now_ms(), probe, Witnessed { failures, replicated }),
+            _ => self.fault_watch.overload.weigh(cx.now_ms(), probe, Witnessed { failures, replicated }),
         };
         self.local.health.on_probe(probe);
         self.local.has_answered |= probe == Probe::Answered;

@@ -18,7 +18,7 @@ impl Server {
     /// Describes the effect of a repair. Returns `None` if none is needed, or if the server would remain unfit.
     pub(crate) fn needed_repair(&self, cx: &ServerContext) -> Option<String> {
         let server = self.local.server().filter(|_| !cx.core.may_repair_data())?;
-        let has_conflict = self.watch.applier.has_conflict() && cx.core.unfit_server().is_some();
+        let has_conflict = self.fault_watch.applier.has_conflict() && cx.core.unfit_server().is_some();
         let effect = if !server.undecided_xa.is_empty() {
             format!(
                 "the XA branches {} are committed, although their transaction manager may have rolled them back",

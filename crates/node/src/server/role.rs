@@ -58,7 +58,7 @@ impl Server {
         }
         self.local.failed_steps = 0;
         self.local.retry_at = None;
-        self.watch.closed.on_role();
+        self.found_writable.on_role_change();
     }
 }
 

@@ -190,7 +190,7 @@ impl Server {
 
     fn on_step_failed(&mut self, cx: &ServerContext, out: &mut Out, step: &Step, why: &str) -> Option<Event> {
         self.local.failed_steps += 1;
-        if matches!(step, Step::StartApplier) && self.watch.applier.error().is_some() {
+        if matches!(step, Step::StartApplier) && self.fault_watch.applier.error().is_some() {
             // A refused restart counts as an attempt, or the node would never treat the applier as broken.
             self.local.threads_retry_at = Some(cx.now + THREAD_RETRY_INTERVAL);
         }
