@@ -5,14 +5,18 @@
 //! can become true. A fact that permits one may be saved late.
 
 use super::Server;
+use super::local::Local;
+use super::observation::{is_applier_running, is_semi_sync_source};
 use crate::{Action, Out, Query, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
 use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::rewind::RunHistory;
-use xenon_plan::{ConnectionLimit, DesiredRole, NO_TIMEOUT_MS, lacks_rows, lost_rows};
+use xenon_plan::{
+    ConnectionLimit, DesiredRole, LogPaths, NO_TIMEOUT_MS, UnsafeSetting, lacks_rows, lost_rows,
+};
 
-/// D2: why some of the tail may be committed.
+/// D2: the reason that forbids a rewind after an orderly shutdown of a primary has begun.
 pub(crate) const SHUT_DOWN: &str =
     "its orderly shutdown had begun, which acknowledges waiting commits by itself";
 
@@ -22,7 +26,7 @@ struct SavedHistory {
     start: String,
     #[serde(rename = "life")]
     history: RunHistory,
-    /// The term whose marker was acknowledged here last, in this run or an earlier one.
+    /// The last term in which this server was promoted, in this run or an earlier one.
     #[serde(default)]
     promoted_in: u64,
     /// The first term in which this server is known to have followed. `promoted_in` is reliable from then on.
@@ -34,7 +38,7 @@ struct SavedHistory {
     /// The run of mysqld before the current one.
     #[serde(default)]
     before: Option<PreviousRun>,
-    /// `max_connections` was raised, and is to be put back.
+    /// The agent has raised `max_connections`, and must restore it.
     #[serde(default, rename = "room")]
     connection_limit: Option<ConnectionLimit>,
     /// Kept across runs, because removing the unsafe setting does not restore the missing rows.
@@ -66,193 +70,270 @@ struct PreviousRun {
 
 /// The current history and the version last submitted for saving.
 pub(crate) struct HistoryFile {
-    note: SavedHistory,
-    sent: SavedHistory,
+    current: SavedHistory,
+    submitted: SavedHistory,
 }
 
 impl HistoryFile {
     /// Loads the saved history. A corrupt or incompatible file counts as empty.
     pub(super) fn new(saved: Option<Vec<u8>>) -> HistoryFile {
-        let note: SavedHistory =
+        let current: SavedHistory =
             saved.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
-        HistoryFile { sent: note.clone(), note }
+        HistoryFile { submitted: current.clone(), current }
     }
 
-    /// `None` when nothing is known of the mysqld that died last.
+    /// Returns the history of the current run, or of the run that has just ended, if one is recorded.
     pub(crate) fn known(&self) -> Option<&RunHistory> {
-        (!self.note.start.is_empty()).then_some(&self.note.history)
+        (!self.current.start.is_empty()).then_some(&self.current.history)
     }
 
     /// Returns whether this server is known not to have opened as the primary of this term, or of a later one.
     pub(crate) fn was_replica_in(&self, term: u64) -> bool {
-        self.note.first_followed.is_some_and(|first| first <= term) && self.note.promoted_in < term
+        self.current.first_followed.is_some_and(|first| first <= term) && self.current.promoted_in < term
     }
 
     pub(crate) fn was_promoted_in(&self, term: u64) -> bool {
-        self.note.promoted_in == term
+        self.current.promoted_in == term
     }
 
     pub(super) fn is_new(&self) -> bool {
-        self.note.is_new
+        self.current.is_new
     }
 
     pub(super) fn set_new(&mut self, is_new: bool) {
-        self.note.is_new = is_new;
+        self.current.is_new = is_new;
     }
 
     pub(crate) fn primary_in(&self) -> Option<u64> {
         self.known().and_then(|history| history.primary_in)
     }
 
-    /// The `max_connections` that the agent has set, if it has.
+    /// Returns the agent's change to `max_connections`, if there is one.
     pub(super) fn connection_limit(&self) -> Option<ConnectionLimit> {
-        self.note.connection_limit
+        self.current.connection_limit
     }
 
     pub(super) fn set_connection_limit(&mut self, connection_limit: Option<ConnectionLimit>) {
-        self.note.connection_limit = connection_limit;
+        self.current.connection_limit = connection_limit;
     }
 
-    /// An agent has observed this server.
+    /// Returns whether any agent has observed the server in this run.
     pub(super) fn has_answered(&self) -> bool {
         self.known().is_some_and(|history| history.commits.is_some())
     }
 
-    /// L5: the server was read-only once since its start, so only an agent has opened it since, as the primary.
+    /// L5: returns whether the server has been read-only in this run. If it is writable now, an agent has promoted it.
     pub(super) fn was_kept_closed(&self) -> bool {
-        self.note.kept_closed
+        self.current.kept_closed
     }
 
     /// Begins a new run if the process has changed. `is_ours` is set if this agent started it.
     pub(super) fn begin_run(&mut self, start: String, boot: Option<String>, is_ours: bool) {
-        if self.note.start != start {
-            let history = RunHistory { boot, ..RunHistory::default() };
-            let before = self.run_before();
-            let holes = self.note.holes.take();
-            self.note = SavedHistory {
-                start,
-                history,
-                kept_closed: is_ours,
-                before,
-                holes,
-                is_new: self.note.is_new,
-                promoted_in: self.note.promoted_in,
-                first_followed: self.note.first_followed,
-                ..SavedHistory::default()
-            };
+        if self.current.start == start {
+            return;
         }
+        self.end_run();
+        self.current.start = start;
+        self.current.history.boot = boot;
+        self.current.kept_closed = is_ours;
     }
 
     /// Ends the current run, because mysqld is about to start or may have been started externally.
     pub(super) fn end_run(&mut self) {
-        self.note = SavedHistory {
+        self.current = SavedHistory {
             before: self.run_before(),
-            holes: self.note.holes.take(),
-            is_new: self.note.is_new,
-            promoted_in: self.note.promoted_in,
-            first_followed: self.note.first_followed,
+            holes: self.current.holes.take(),
+            is_new: self.current.is_new,
+            promoted_in: self.current.promoted_in,
+            first_followed: self.current.first_followed,
             ..SavedHistory::default()
         };
     }
 
-    /// The run of mysqld that was observed last.
+    /// Returns the last run of mysqld that was observed.
     pub(crate) fn last_run(&self) -> Option<RunHistory> {
         self.run_before().map(|before| before.history)
     }
 
     /// Returns the predecessor of the next run. A run that was never observed did nothing and is skipped.
     fn run_before(&self) -> Option<PreviousRun> {
-        let SavedHistory { start, history, before, .. } = &self.note;
-        let is_known = !start.is_empty() && (history.commits.is_some() || history.synced);
-        let last = || PreviousRun { history: history.clone(), has_shut_down: None };
-        if is_known { Some(last()) } else { before.clone() }
+        let SavedHistory { start, history, before, .. } = &self.current;
+        let was_observed = !start.is_empty() && (history.commits.is_some() || history.synced);
+        if was_observed {
+            Some(PreviousRun { history: history.clone(), has_shut_down: None })
+        } else {
+            before.clone()
+        }
     }
 
     /// S3: returns the previous run if its binary log must still be checked for a clean shutdown.
     fn unchecked_previous_run(&self) -> Option<&RunHistory> {
-        let before = self.note.before.as_ref().filter(|before| before.has_shut_down.is_none())?;
-        lost_rows(&before.history, self.note.history.boot.as_deref()).map(|_| &before.history)
+        let previous = self.current.before.as_ref()?;
+        let is_unchecked = previous.has_shut_down.is_none();
+        let crash_loses_rows = lost_rows(&previous.history, self.current.history.boot.as_deref()).is_some();
+        (is_unchecked && crash_loses_rows).then_some(&previous.history)
     }
 
-    /// S3: returns whether the server survived a host restart without loss, and why its tables may lack rows that its
-    /// GTID set includes. A rebuilt server has a new `server_uuid` and lacks nothing.
-    pub(super) fn crash_losses(&self, server_uuid: Uuid) -> (bool, Option<String>) {
-        let Some(PreviousRun { history, has_shut_down }) = &self.note.before else { return (false, None) };
-        let boot = self.note.history.boot.as_deref();
-        let is_crash = *has_shut_down == Some(false) && history.server_uuid == Some(server_uuid);
-        (history.synced && history.boot.as_deref() != boot, lost_rows(history, boot).filter(|_| is_crash))
+    /// Returns a reason not to campaign while the server may lack rows despite a complete GTID set.
+    pub(super) fn shutdown_check_pending(&self) -> Option<String> {
+        let is_unknown = self.unchecked_previous_run().is_some();
+        is_unknown.then(|| "it is not known yet how its mysqld ended".to_owned())
+    }
+
+    /// Asks whether the previous run ended with a clean shutdown.
+    pub(super) fn check_last_shutdown(&self, out: &mut Out, paths: Option<&LogPaths>) {
+        let Some(previous) = self.unchecked_previous_run() else { return };
+        out.act(Action::Query(Query::LastShutdown {
+            start: self.current.start.clone(),
+            binlog: previous.binlog_file.clone(),
+            paths: paths.cloned().map(Box::new),
+        }));
+    }
+
+    /// S3: returns whether the host has restarted since the previous run, and that run synced its logs.
+    pub(super) fn survived_host_restart(&self) -> bool {
+        let Some(previous) = &self.current.before else { return false };
+        previous.history.synced && previous.history.boot != self.current.history.boot
+    }
+
+    /// S3: returns why a crash may have lost rows that the server's GTID set includes. A rebuilt server has a new
+    /// `server_uuid` and lacks nothing.
+    pub(super) fn rows_lost_in_crash(&self, server_uuid: Uuid) -> Option<String> {
+        let previous = self.current.before.as_ref()?;
+        let has_crashed = previous.has_shut_down == Some(false);
+        if !has_crashed || previous.history.server_uuid != Some(server_uuid) {
+            return None;
+        }
+        lost_rows(&previous.history, self.current.history.boot.as_deref())
     }
 
     /// S3: returns why the data lacks rows, but only after the unsafe setting is removed. An earlier rebuild would lose
     /// rows again.
     pub(super) fn holes(&self, server: &ServerState) -> Option<String> {
-        let is_it = |holes: &&Holes| (holes.server_uuid, holes.dir) == (server.server_uuid, server.dir);
-        let holes = self.note.holes.as_ref().filter(is_it).filter(|_| lacks_rows(server).is_none())?;
+        let holes = self.current.holes.as_ref()?;
+        let is_same_data = holes.server_uuid == server.server_uuid && holes.dir == server.dir;
+        if !is_same_data || lacks_rows(server).is_some() {
+            return None;
+        }
         Some(format!("it ran with an unsafe setting earlier: {}", holes.why))
     }
 
-    /// The server is to be a primary.
-    fn leads(&mut self, term: u64) {
-        self.note.history.primary_in = Some(term);
+    /// Records that the server is to be the primary of `term`.
+    fn on_leading(&mut self, term: u64) {
+        self.current.history.primary_in = Some(term);
         // C6: an elected node's data is the cluster's. A loss that is still reported would put the primary in doubt again.
-        self.note.before.take_if(|before| before.has_shut_down == Some(false));
-        self.note.holes = None;
+        self.current.before.take_if(|before| before.has_shut_down == Some(false));
+        self.current.holes = None;
     }
 
+    /// Records that a commit may have been acknowledged to a client without a replica. The first reason is kept.
     fn degrade(&mut self, why: &str) {
-        self.note.history.degraded.get_or_insert_with(|| why.to_owned());
+        self.current.history.degraded.get_or_insert_with(|| why.to_owned());
     }
 
     /// D2: records that an orderly shutdown has begun. This is saved before the plan kills the server.
-    pub(super) fn shuts_down(&mut self) {
-        if self.note.history.primary_in.is_some() {
+    pub(super) fn on_shutdown(&mut self) {
+        if self.current.history.primary_in.is_some() {
             self.degrade(SHUT_DOWN);
         }
     }
 
-    fn follows(&mut self) {
-        self.note.history.primary_in = None;
+    /// Updates the history from an observation. `local` still has the previous one.
+    pub(super) fn on_observation(&mut self, local: &Local, state: &ServerState, may_repair_data: bool) {
+        let run = &mut self.current.history;
+        run.synced = state.synced;
+        run.commits = Some(state.commits);
+        run.server_uuid = Some(state.server_uuid);
+        run.binlog_file.clone_from(&state.binlog_file);
+        self.current.kept_closed |= state.super_read_only;
+        let previous = local.server().filter(|previous| previous.server_uuid == state.server_uuid);
+        // An operator who allows a repair has accepted the loss of rows.
+        if !may_repair_data && let Some(setting) = applied_unsafely(previous, state) {
+            self.current.holes =
+                Some(Holes { server_uuid: state.server_uuid, dir: state.dir, why: setting.what });
+        }
+        if previous.is_some_and(|previous| has_committed_as_replica(previous, state)) {
+            // W1: such a transaction is committed, and is in the tail if this node is elected and crashes before it opens.
+            self.degrade("it committed a transaction of its own as a replica");
+        }
+        match local.role {
+            DesiredRole::Primary { .. } if state.is_writable() && !has_strict_semi_sync(state) => {
+                self.degrade("semi-sync was seen off, or with a timeout, while clients could write");
+            }
+            DesiredRole::Replica { .. } => self.on_replica_observed(state, local.sessions_killed),
+            _ => {}
+        }
+    }
+
+    fn on_replica_observed(&mut self, state: &ServerState, sessions_killed: bool) {
+        let Some(replication) = &state.replication else { return };
+        if replication.receiver == ReceiverState::Running {
+            self.set_new(false);
+        }
+        // F2: a server replicates only if it has nothing that its leader lacks. Wait until the former primary's
+        // sessions are killed, or a restarted agent would leave them connected.
+        if sessions_killed {
+            self.current.history.primary_in = None;
+        }
+    }
+
+    /// L2: records a promotion. Everything before the marker is now acknowledged, and later commits wait as the role
+    /// requires. That does not hold when a term is resumed (T3).
+    pub(super) fn on_promoted(&mut self, role: &DesiredRole, term: u64) {
+        let is_new_term = self.current.promoted_in < term;
+        self.current.promoted_in = term;
+        self.set_new(false);
+        let commits_always_wait =
+            matches!(role, DesiredRole::Primary { only_while_connected: false, acknowledgements: 1.., .. });
+        if is_new_term && commits_always_wait {
+            self.current.history.degraded = None;
+        }
+    }
+
+    /// Saves the history if it has changed.
+    pub(super) fn save(&mut self, out: &mut Out) {
+        if self.current == self.submitted {
+            return;
+        }
+        let is_urgent = self.is_urgent();
+        let Ok(text) = serde_json::to_vec(&self.current) else { return };
+        self.submitted = self.current.clone();
+        let write = StateWrite::new(StateFile::RunHistory, text);
+        // An urgent save delays the remaining actions of this turn until it is on disk or times out.
+        out.act(Action::WriteState(if is_urgent { write.awaited() } else { write }));
     }
 
     /// Returns whether an accepted loss, the end of C9's wait or a reason against a rewind is not on disk yet.
     fn is_urgent(&self) -> bool {
-        let accepts_loss = self.sent.before.is_some() && self.note.before.is_none()
-            || self.sent.holes.is_some() && self.note.holes.is_none();
-        accepts_loss
-            || self.sent.is_new && !self.note.is_new
-            || (self.note.history.degraded.is_some() || self.note.start.is_empty()) && self.note != self.sent
+        let HistoryFile { current, submitted } = self;
+        let accepts_crash_loss = submitted.before.is_some() && current.before.is_none();
+        let accepts_holes = submitted.holes.is_some() && current.holes.is_none();
+        let ends_first_wait = submitted.is_new && !current.is_new;
+        let forbids_rewind = current.history.degraded.is_some() || current.start.is_empty();
+        accepts_crash_loss || accepts_holes || ends_first_wait || (forbids_rewind && current != submitted)
     }
 }
 
 impl Server {
-    /// Returns a reason not to campaign while the server may lack rows despite a complete GTID set.
-    pub(super) fn shutdown_check_pending(&self) -> Option<String> {
-        let is_unknown = self.history.unchecked_previous_run().is_some();
-        is_unknown.then(|| "it is not known yet how its mysqld ended".to_owned())
-    }
-
-    /// Asks whether the previous run ended with a clean shutdown.
-    pub(super) fn check_last_shutdown(&self, out: &mut Out) {
-        let Some(history) = self.history.unchecked_previous_run() else { return };
-        let (binlog, paths) = (history.binlog_file.clone(), self.logs.paths().cloned().map(Box::new));
-        let start = self.history.note.start.clone();
-        out.act(Action::Query(Query::LastShutdown { start, binlog, paths }));
-    }
-
-    /// Returns whether the election core needs a new view.
+    /// Records how the run before `start` ended. Returns whether the election core needs a new view.
     #[must_use]
     pub(crate) fn on_last_shutdown(&mut self, start: &str, has_shut_down: bool) -> bool {
-        let before = self.history.note.before.as_mut().filter(|_| self.history.note.start == start);
-        before.map(|before| before.has_shut_down = Some(has_shut_down)).is_some()
+        let current = &mut self.history.current;
+        if current.start != start {
+            return false;
+        }
+        let Some(previous) = &mut current.before else { return false };
+        previous.has_shut_down = Some(has_shut_down);
+        true
     }
 
     /// Records a role change before any step for the new role runs.
     pub(super) fn record_role(&mut self, current_term: u64) {
         if matches!(self.local.role, DesiredRole::Replica { .. }) {
-            self.history.note.first_followed.get_or_insert(current_term);
+            self.history.current.first_followed.get_or_insert(current_term);
         }
         if let DesiredRole::Primary { term, acknowledgements, only_while_connected, .. } = self.local.role {
-            self.history.leads(term);
+            self.history.on_leading(term);
             self.position.on_leading(term);
             if only_while_connected || acknowledgements == 0 {
                 self.history
@@ -261,86 +342,41 @@ impl Server {
         }
     }
 
-    /// Updates the history from an observation.
-    pub(super) fn record_observation(&mut self, state: &ServerState, may_repair_data: bool) {
-        let history = &mut self.history.note.history;
-        history.synced = state.synced;
-        history.commits = Some(state.commits);
-        history.server_uuid = Some(state.server_uuid);
-        history.binlog_file.clone_from(&state.binlog_file);
-        self.history.note.kept_closed |= state.super_read_only;
-        // An unsafe setting loses rows only if transactions were applied under it. The operator has accepted that for a repair.
-        let before = self.local.server().filter(|before| before.server_uuid == state.server_uuid);
-        let applies = |server: &ServerState| server.replication.as_ref().is_some_and(|it| it.applier_running);
-        let danger =
-            |server: &ServerState| lacks_rows(server).filter(|_| applies(server) && !may_repair_data);
-        if let Some(danger) = danger(state).or_else(|| danger(before?))
-            && before.is_none_or(|before| before.executed != state.executed)
-        {
-            let (server_uuid, dir) = (state.server_uuid, state.dir);
-            self.history.note.holes = Some(Holes { server_uuid, dir, why: danger.what });
-        }
-        // W1: such a transaction is committed, and is in the tail if this node is elected and crashes before it opens.
-        let own = |server: &ServerState| server.executed.last_number(&server.server_uuid);
-        let waits = |server: &ServerState| server.semi_sync_source.is_some_and(|source| source.enabled);
-        if before.is_some_and(|before| {
-            before.read_only && !waits(before) && !waits(state) && own(before) < own(state)
-        }) {
-            self.history.degrade("it committed a transaction of its own as a replica");
-        }
-        let is_receiving = state.replication.as_ref().is_some_and(|it| it.receiver == ReceiverState::Running);
-        if is_receiving && matches!(self.local.role, DesiredRole::Replica { .. }) {
-            self.history.set_new(false);
-        }
-        match &self.local.role {
-            DesiredRole::Primary { .. } if state.is_writable() => {
-                let strict = state.semi_sync_source.is_some_and(|source| {
-                    source.enabled
-                        && source.operational
-                        && source.after_sync
-                        && source.wait_no_replica
-                        && source.timeout_ms >= NO_TIMEOUT_MS
-                });
-                if !strict {
-                    self.history
-                        .degrade("semi-sync was seen off, or with a timeout, while clients could write");
-                }
-            }
-            // F2: a server replicates only if it has nothing that its leader lacks. Wait until the former primary's
-            // sessions are killed, or a restarted agent would leave them connected.
-            DesiredRole::Replica { .. } if state.replication.is_some() && self.local.sessions_killed => {
-                self.history.follows();
-            }
-            _ => {}
-        }
-    }
-
-    /// L2: records a promotion. Everything before the marker is now acknowledged, and later commits wait as the role
-    /// requires. That does not hold when a term is resumed (T3).
-    pub(super) fn record_promotion(&mut self, promoted: u64) {
-        let first = self.history.note.promoted_in < promoted;
-        self.history.note.promoted_in = promoted;
-        self.history.set_new(false);
-        if let DesiredRole::Primary { only_while_connected: false, acknowledgements: 1.., .. } =
-            self.local.role
-            && first
-        {
-            self.history.note.history.degraded = None;
-        }
-    }
-
-    /// Called in every turn, before new work is begun.
+    /// Saves the history if it has changed. Called in every turn, before new work begins.
     pub(crate) fn save_history(&mut self, out: &mut Out) {
-        if self.history.note == self.history.sent {
-            return;
-        }
-        let urgent = self.history.is_urgent();
-        let Ok(text) = serde_json::to_vec(&self.history.note) else { return };
-        self.history.sent = self.history.note.clone();
-        let note = StateWrite::new(StateFile::RunHistory, text);
-        // An urgent save delays the remaining actions of this turn until it is on disk or times out.
-        out.act(Action::WriteState(if urgent { note.awaited() } else { note }));
+        self.history.save(out);
     }
+}
+
+/// Returns the unsafe setting under which transactions were applied since the `previous` observation. Without applied
+/// transactions, such a setting loses no rows.
+fn applied_unsafely(previous: Option<&ServerState>, state: &ServerState) -> Option<UnsafeSetting> {
+    if previous.is_some_and(|previous| previous.executed == state.executed) {
+        return None;
+    }
+    let setting_in_use =
+        |server: &ServerState| if is_applier_running(server) { lacks_rows(server) } else { None };
+    setting_in_use(state).or_else(|| setting_in_use(previous?))
+}
+
+/// Returns whether a read-only server has committed a transaction of its own without semi-sync.
+fn has_committed_as_replica(previous: &ServerState, state: &ServerState) -> bool {
+    let last_own = |server: &ServerState| server.executed.last_number(&server.server_uuid);
+    previous.read_only
+        && !is_semi_sync_source(previous)
+        && !is_semi_sync_source(state)
+        && last_own(previous) < last_own(state)
+}
+
+/// Returns whether every commit waits for its acknowledgement, however long that takes.
+fn has_strict_semi_sync(state: &ServerState) -> bool {
+    state.semi_sync_source.is_some_and(|source| {
+        source.enabled
+            && source.operational
+            && source.after_sync
+            && source.wait_no_replica
+            && source.timeout_ms >= NO_TIMEOUT_MS
+    })
 }
 
 #[cfg(test)]
@@ -351,10 +387,10 @@ mod tests {
     fn a_server_counts_as_a_replica_only_with_evidence() {
         let mut history = HistoryFile::new(None);
         assert!(!history.was_replica_in(3));
-        history.note.first_followed = Some(4);
+        history.current.first_followed = Some(4);
         history.end_run();
         assert_eq!([3, 4].map(|term| history.was_replica_in(term)), [false, true]);
-        history.note.promoted_in = 5;
+        history.current.promoted_in = 5;
         history.begin_run("2".to_owned(), None, true);
         assert_eq!([5, 6].map(|term| history.was_replica_in(term)), [false, true]);
     }
@@ -364,7 +400,7 @@ mod tests {
         let mut note = HistoryFile::new(None);
         assert!(note.known().is_none(), "nothing was noted");
         note.begin_run("1".to_owned(), None, true);
-        note.leads(7);
+        note.on_leading(7);
         note.degrade("the first reason");
         note.degrade("a later one");
         note.set_connection_limit(Some(ConnectionLimit { usual: 151, limit: 155, was: 151 }));
@@ -373,8 +409,8 @@ mod tests {
         assert_eq!(note.primary_in(), Some(7), "the same process");
         assert_eq!(note.known().and_then(|history| history.degraded.as_deref()), Some("the first reason"));
 
-        let again = HistoryFile::new(Some(serde_json::to_vec(&note.note).expect("text")));
-        assert!(again.note == note.note && !again.is_urgent(), "as the next agent finds it");
+        let again = HistoryFile::new(Some(serde_json::to_vec(&note.current).expect("text")));
+        assert!(again.current == note.current && !again.is_urgent(), "as the next agent finds it");
 
         note.begin_run("2".to_owned(), None, false);
         assert!(note.primary_in().is_none() && !note.was_kept_closed() && note.connection_limit().is_none());

@@ -143,7 +143,7 @@ impl Server {
         self.non_members.on_observation(cx, &self.local, out, state);
         self.rejection = Rejection::after(self.rejection.take(), cx, state);
         self.record_position(cx, out, state);
-        self.record_observation(state, cx.core.may_repair_data());
+        self.history.on_observation(&self.local, state, cx.core.may_repair_data());
     }
 
     /// Stores an examined observation. Returns the term in which it shows the server as promoted.
@@ -244,14 +244,15 @@ impl Server {
             let non_members = self.non_members.extra();
             server.acknowledging_clients = server.acknowledging_clients.saturating_sub(non_members);
             server.waits_for = server.waits_for.map(|count| count.saturating_sub(non_members));
-            let (synced, lost_rows) = self.history.crash_losses(server.server_uuid);
+            server.synced = self.history.survived_host_restart();
+            let lost_in_crash = self.history.rows_lost_in_crash(server.server_uuid);
             let holes = self.local.server().and_then(|state| self.history.holes(state));
-            (server.synced, server.lost_rows) = (synced, lost_rows.or(server.lost_rows.take()).or(holes));
+            server.lost_rows = lost_in_crash.or(server.lost_rows.take()).or(holes);
         }
         LocalView {
             server,
             unfit: configured_unfit(cx.config)
-                .or_else(|| self.shutdown_check_pending())
+                .or_else(|| self.history.shutdown_check_pending())
                 .or_else(|| self.local.duplicate_uuid.unfit())
                 .or_else(|| unfit(&seen))
                 .or_else(|| self.lets_its_source_lead(cx)),

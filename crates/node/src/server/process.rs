@@ -56,7 +56,7 @@ impl Server {
         let silences = u32::try_from(SILENT_TIMEOUT.as_millis()).unwrap_or(u32::MAX)
             / u32::try_from(probe_interval_ms).unwrap_or(1);
         self.history.begin_run(mysqld.start_id.clone(), cx.agent.boot.clone(), mysqld_is_ours);
-        self.check_last_shutdown(out);
+        self.history.check_last_shutdown(out, self.logs.paths());
         let local = &mut self.local;
         local.process = ProcessState::Running(mysqld);
         self.logs.expire();
@@ -334,7 +334,7 @@ impl Server {
                 out.log(EventKind::Mysqld, format!("mysqld accepts no connections any more: {detail}"));
                 // D2, W1: a shutdown acknowledges waiting commits by itself, so what it leaves behind must not be cut
                 // off.
-                self.history.shuts_down();
+                self.history.on_shutdown();
             }
             (Verdict::Starting, Verdict::Serving) => {
                 out.log(EventKind::Mysqld, "mysqld answers");

@@ -45,7 +45,7 @@ impl Server {
         self.local.clients_first_until = Some(cx.now + CLIENTS_FIRST_WINDOW);
         self.local.was_primary = true;
         self.local.failed_steps = 0;
-        self.record_promotion(term);
+        self.history.on_promoted(&self.local.role, term);
         self.startup.observe_early(cx.now);
         true
     }
