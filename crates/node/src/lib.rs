@@ -60,7 +60,7 @@ pub use rebuild::{SavedRebuild, bytes};
 pub use report::metric_counters::{CountsByLabel, MetricCounters};
 pub use report::trace::timing_of;
 pub use server::disk::{ATTEMPT_INTERVAL, CONFIRM_INTERVAL};
-pub use server::observation::{configured_unfit, wish};
 pub use server::tail::SERVE_TIMEOUT as TAIL_SERVE_TIMEOUT;
+pub use server::view::{configured_unfit, wish};
 pub use start::{SavedState, Start};
 pub use store::schedule::worker as backup_worker;

@@ -18,7 +18,7 @@ pub(crate) mod locks;
 pub(crate) mod logins;
 mod logs;
 mod non_members;
-pub(crate) mod observation;
+mod observation;
 mod observation_errors;
 mod operation;
 mod position;
@@ -36,6 +36,7 @@ pub(crate) mod steps;
 pub(crate) mod tail;
 mod tmpdir;
 mod until;
+pub(crate) mod view;
 mod warnings;
 
 use crate::report::warnings::ActiveWarnings;

@@ -1,7 +1,7 @@
 //! C6: conflicts in the local data that keep this node from leading until an operator allows their repair.
 
 use super::Server;
-use super::observation::configured_unfit;
+use super::view::configured_unfit;
 use crate::ServerContext;
 use xenon_gtid::{GtidSet, NUMBER_MAX, mariadb};
 use xenon_plan::observation::ServerState;
