@@ -22,6 +22,7 @@ mod observation;
 mod observation_errors;
 mod operation;
 mod position;
+mod probes;
 pub(crate) mod process;
 mod reconcile;
 mod rejection;

@@ -11,10 +11,10 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::{CauseCode, EventKind};
 use xenon_election::{Election, LeaderInfo, Reserves};
-use xenon_plan::health::{Probe, Verdict};
-use xenon_plan::{DesiredRole, RestartDecision, Witnessed};
+use xenon_plan::health::Verdict;
+use xenon_plan::{DesiredRole, RestartDecision};
 
-/// How often a primary's process is checked: a death is seen before the kernel has freed its memory.
+/// The interval for checking a primary's process. Polling detects a crash before the kernel has freed the memory.
 const PRIMARY_WATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// A replica's exit is not urgent, and its pidfd reports it soon enough.
 const REPLICA_WATCH_INTERVAL: Duration = Duration::from_millis(200);
@@ -22,17 +22,17 @@ const REPLICA_WATCH_INTERVAL: Duration = Duration::from_millis(200);
 const SILENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The retry interval for locating the process.
 const FIND_INTERVAL: Duration = Duration::from_secs(60);
-/// A dead primary's server is started again after the others have had this long to elect, since recovery takes CPU
-/// from a promotion on the same machine and can bring nothing that the promotion waits for.
+/// The least delay before a dead primary restarts, so that the election comes first. Crash recovery would take CPU time
+/// from a promotion on the same machine, and the promotion does not depend on it.
 const START_AFTER_ELECTION_DELAY: Duration = Duration::from_millis(300);
 /// The longest restart delay while no primary is writable, because the quorum may need this server.
 const NEEDED_START_DELAY: Duration = Duration::from_secs(5);
 /// The server's error log has this text when InnoDB cannot recover its files. The exit code is that of any failed start.
 const INNODB_CORRUPTION: &str = "with error Data structure corruption";
 /// The data counts as corrupt after this many such starts in a row.
-const CORRUPT_STARTS: u32 = 2;
+const CORRUPT_STARTS_MIN: u32 = 2;
 /// New data counts as unusable after this many failed starts in a row.
-const FAILED_STARTS: u32 = 3;
+const FAILED_STARTS_MIN: u32 = 3;
 
 impl Server {
     pub(crate) fn start_mysqld(&mut self, cx: &ServerContext, out: &mut Out) {
@@ -44,7 +44,7 @@ impl Server {
         self.local.starts += 1;
     }
 
-    /// A server answers whose process is not known (started by hand, or by systemd).
+    /// Searches for the process of a server that answers, but was started by hand or by systemd.
     pub(super) fn find_mysqld(&mut self, out: &mut Out) {
         self.local.process = ProcessState::InTransit;
         out.act(Action::FindMysqld { data_dir: self.data_dir() });
@@ -53,12 +53,11 @@ impl Server {
     pub(crate) fn on_started(&mut self, cx: &ServerContext, out: &mut Out, mysqld: Mysqld) {
         let Mysqld { pid, is_child: mysqld_is_ours, .. } = mysqld;
         let probe_interval_ms = cx.config.timers().probe_interval_ms.max(1);
-        let silences = u32::try_from(SILENT_TIMEOUT.as_millis()).unwrap_or(u32::MAX)
+        let silent_probes_max = u32::try_from(SILENT_TIMEOUT.as_millis()).unwrap_or(u32::MAX)
             / u32::try_from(probe_interval_ms).unwrap_or(1);
         self.history.begin_run(mysqld.start_id.clone(), cx.agent.boot.clone(), mysqld_is_ours);
         self.history.check_last_shutdown(out, self.logs.paths());
-        let local = &mut self.local;
-        local.process = ProcessState::Running(mysqld);
+        self.local.process = ProcessState::Running(mysqld);
         self.logs.expire();
         self.watch_process(out);
         let local = &mut self.local;
@@ -68,7 +67,7 @@ impl Server {
         if mysqld_is_ours {
             local.health.on_start();
         } else {
-            local.health.on_found(silences);
+            local.health.on_found(silent_probes_max);
         }
         local.account.forget();
         local.variables = None;
@@ -86,7 +85,7 @@ impl Server {
         self.local.observe_soon = true;
     }
 
-    /// Watches a primary closely and a replica cheaply.
+    /// Sets the interval at which the process is checked, which is shorter for a primary.
     pub(super) fn watch_process(&self, out: &mut Out) {
         let every =
             if self.local.role_is_primary() { PRIMARY_WATCH_INTERVAL } else { REPLICA_WATCH_INTERVAL };
@@ -137,8 +136,8 @@ impl Server {
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) has died or is ending"));
         let local = &mut self.local;
         // During maintenance, mysqld stays down after any shutdown but is still restarted after a crash.
-        let restarts = local.restart.take().is_some();
-        if cx.in_maintenance && local.health.verdict() == Verdict::Dying && !restarts {
+        let is_restart = local.restart.take().is_some();
+        if cx.in_maintenance && local.health.verdict() == Verdict::Dying && !is_restart {
             local.monitor = false;
         }
         local.health.on_exit();
@@ -175,12 +174,12 @@ impl Server {
 
     /// Returns whether mysqld cannot start because InnoDB finds its files corrupt.
     pub(crate) fn is_data_corrupt(&self) -> bool {
-        self.local.corrupt_starts >= CORRUPT_STARTS
+        self.local.corrupt_starts >= CORRUPT_STARTS_MIN
     }
 
     /// Returns whether mysqld keeps failing to start, and has never answered as a member.
     pub(crate) fn has_never_started(&self) -> bool {
-        self.local.failed_starts >= FAILED_STARTS
+        self.local.failed_starts >= FAILED_STARTS_MIN
             && !self.local.has_answered
             && self.recorded_position().is_none()
     }
@@ -190,7 +189,7 @@ impl Server {
         self.local.recent_failures(now)
     }
 
-    /// The warning about a crash loop, with the time of the next start.
+    /// Returns the warning about a crash loop, with the time of the next start.
     pub(crate) fn crash_loop(&self, now: Instant, core: &Election) -> Option<String> {
         let (exits, within_ms) = self.local.crash_loop?;
         let next = match self.next_start(core) {
@@ -217,7 +216,7 @@ impl Server {
 
     fn schedule_start(&mut self, cx: &ServerContext, uptime_ms: u64) {
         let answered = std::mem::take(&mut self.local.has_answered);
-        let mut after = match self.local.restarts.next(uptime_ms, answered) {
+        let mut delay = match self.local.restarts.next(uptime_ms, answered) {
             RestartDecision::After(ms) => Duration::from_millis(ms),
             RestartDecision::CrashLoop { exits, within_ms, retry_after_ms } => {
                 self.local.crash_loop = Some((exits, within_ms));
@@ -225,10 +224,10 @@ impl Server {
             }
         };
         if self.local.was_primary {
-            after = after.max(START_AFTER_ELECTION_DELAY);
+            delay = delay.max(START_AFTER_ELECTION_DELAY);
         }
-        self.local.start_at = Some(cx.now + after);
-        self.local.start_if_needed_at = Some(cx.now + after.min(NEEDED_START_DELAY));
+        self.local.start_at = Some(cx.now + delay);
+        self.local.start_if_needed_at = Some(cx.now + delay.min(NEEDED_START_DELAY));
     }
 
     /// Returns whether the agent restarts a mysqld that is down. A stopping agent only undoes its own kill, so that
@@ -245,13 +244,16 @@ impl Server {
         !self.is_in_transit() && !is_being_fenced
     }
 
-    /// When a server that is down is to be started.
+    /// Returns when a server that is down is to be started.
     pub(super) fn next_start(&self, core: &Election) -> Option<Instant> {
         // A primary whose commits wait for missing replicas is not serving either.
-        let serves = |leader: &LeaderInfo| leader.open && leader.reserves != Reserves::All;
-        let is_needed = !core.followed().is_some_and(|(_, leader)| serves(leader));
-        let needed_at = self.local.start_if_needed_at.filter(|_| is_needed);
-        self.local.start_at.map(|at| needed_at.map_or(at, |needed_at| at.min(needed_at)))
+        let is_serving = |leader: &LeaderInfo| leader.open && leader.reserves != Reserves::All;
+        let is_needed = !core.followed().is_some_and(|(_, leader)| is_serving(leader));
+        let start_at = self.local.start_at?;
+        match self.local.start_if_needed_at {
+            Some(early_start) if is_needed => Some(start_at.min(early_start)),
+            _ => Some(start_at),
+        }
     }
 
     /// W2: returns whether the start must wait for a candidate to read the logs and request its vote.
@@ -275,84 +277,7 @@ impl Server {
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) killed: {why}"));
     }
 
-    /// Handles a probe result and returns whether the election core needs a new view. `ending` is set if the process
-    /// has exited but that has not been reported yet.
-    #[must_use]
-    pub(crate) fn on_probed(
-        &mut self,
-        cx: &ServerContext,
-        out: &mut Out,
-        began: Instant,
-        probe: Probe,
-        detail: &str,
-        ending: bool,
-    ) -> bool {
-        if began < self.local.started_at {
-            return false;
-        }
-        // A killed process closes its port just before its exit is reported. Do not mistake that for a shutdown, which
-        // acknowledges waiting commits to clients (D2, W1).
-        let ended = self.local.pid().filter(|_| ending);
-        if let (Probe::Refused, Some(pid)) = (probe, ended) {
-            self.on_exiting(cx, out, pid);
-            return true;
-        }
-        let before = self.local.health.verdict();
-        let elsewhere = cx.core.heard_reports().map(|report| report.failures);
-        let failures = elsewhere.fold(self.local.recent_failures(cx.now), u32::saturating_add);
-        let positions = cx.core.heard_reports().filter_map(|report| report.position.as_ref());
-        let replicated = positions.map(|position| position.data.count()).max().unwrap_or(0);
-        // A starting server is busy with its recovery.
-        let probe = match before {
-            Verdict::Starting => probe,
-            _ => self.fault_watch.overload.weigh(cx.now_ms(), probe, Witnessed { failures, replicated }),
-        };
-        self.local.health.on_probe(probe);
-        self.local.has_answered |= probe == Probe::Answered;
-        // A primary that is read-only for a handover is not serving.
-        let is_open = self.local.server().is_none_or(|server| self.takes_writes(server));
-        if probe == Probe::Answered && self.local.promoted.is_some() && is_open {
-            self.local.served_at = Some(began);
-        }
-        let verdict = self.local.health.verdict();
-        if before == verdict {
-            return false;
-        }
-        match (before, verdict) {
-            (_, Verdict::Missing(count)) => {
-                out.log(EventKind::Mysqld, format!("mysqld missed {count} probe(s): {detail}"));
-            }
-            (_, Verdict::Hung) => {
-                if self.local.role_is_primary() {
-                    self.local.record_failure(cx.now);
-                }
-                out.log_warning(format!("mysqld hangs: {detail}"));
-            }
-            (_, Verdict::Dying) => {
-                // Closing idle connections speeds up the shutdown, so the server returns sooner as a replica.
-                out.act(Action::CloseIdle);
-                out.log(EventKind::Mysqld, format!("mysqld accepts no connections any more: {detail}"));
-                // D2, W1: a shutdown acknowledges waiting commits by itself, so what it leaves behind must not be cut
-                // off.
-                self.history.on_shutdown();
-            }
-            (Verdict::Starting, Verdict::Serving) => {
-                out.log(EventKind::Mysqld, "mysqld answers");
-                self.local.crash_loop = None;
-                self.local.corrupt_starts = 0;
-                ask_paths(out);
-                self.local.observe_soon = true;
-            }
-            (_, Verdict::Serving) if probe != Probe::Busy => {
-                out.log(EventKind::Mysqld, "mysqld answers again")
-            }
-            _ => {}
-        }
-        // The verdict affects eligibility, which peers must know before they choose this node as a successor.
-        true
-    }
-
-    /// Earlier crashes do not delay the next start.
+    /// Resets the back-off, so that earlier crashes do not delay the next start.
     pub(crate) fn reset_restarts(&mut self) {
         self.local.restarts.reset();
     }
