@@ -13,9 +13,9 @@ use xenon_plan::{DesiredRole, Step};
 /// The bounds of the exponential back-off after a failed step.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
 pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
-/// Failed attempts at a promotion after which this node gives leadership away: a failed step is never skipped.
+/// The leader steps down after this many failed steps of a promotion.
 const PROMOTION_ATTEMPTS_MAX: u32 = 4;
-/// Pause before a thread that stopped with an error is tried again.
+/// The delay before a replication thread that stopped with an error is restarted.
 const THREAD_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The consequence of a step for the rest of the node.
@@ -85,7 +85,7 @@ impl Server {
         outcome: StepOutcome,
     ) -> Option<StepEffect> {
         let is_done = matches!(outcome, StepOutcome::Done(_));
-        let what = match outcome {
+        let message = match outcome {
             StepOutcome::HandledByNode => {
                 match step {
                     Step::AddressUp | Step::AddressDown => {
@@ -133,13 +133,27 @@ impl Server {
             self.local.stuck_since = cx.now;
         }
         out.phase(step.name());
-        if !what.is_empty() {
-            out.log(EventKind::Step, what);
+        if !message.is_empty() {
+            out.log(EventKind::Step, message);
         }
+        self.record_step_effect(cx, step, is_done);
+        match self.local.role {
+            // The marker needs no check: the plan wrote it before this step, found it executed, or needs none yet (T1).
+            DesiredRole::Primary { term, .. } if matches!(step, Step::Open) => {
+                Some(StepEffect::Opened { term })
+            }
+            _ => None,
+        }
+    }
+
+    /// Applies the known effect of a step to the local state, ahead of the next observation.
+    fn record_step_effect(&mut self, cx: &ServerContext, step: &Step, is_done: bool) {
         match step {
             // Record both changes now, so that fencing is not repeated while a slow observation is pending.
             Step::GoOffline => {
-                self.local.server_mut().into_iter().for_each(|server| server.offline_mode = true)
+                if let Some(server) = self.local.server_mut() {
+                    server.offline_mode = true;
+                }
             }
             Step::CloseWrites if is_done => {
                 self.local.closing_since = None;
@@ -147,7 +161,7 @@ impl Server {
             }
             // The transactions that blocked the applier are gone.
             Step::ForgetOwn { .. } if is_done => self.local.threads_retry_at = None,
-            // Clients reconnect to a primary.
+            // Clients reconnect to a primary, so its sessions must be killed again when it is demoted.
             Step::KillSessions => self.local.sessions_killed = !self.local.role_is_primary(),
             Step::ResetSource { .. } | Step::ForgetSource => self.logs.expire(),
             Step::SetVariables { role } => self.local.variables = Some(*role),
@@ -176,16 +190,9 @@ impl Server {
                     server.executed.insert(Gtid::untagged(*markers, *term));
                 }
             }
-            Step::Open => {
-                self.local.record_read_only(false);
-                // The promotion's plan wrote the marker before, saw it executed, or needs none yet (T1).
-                if let DesiredRole::Primary { term, .. } = self.local.role {
-                    return Some(StepEffect::Opened { term });
-                }
-            }
+            Step::Open => self.local.record_read_only(false),
             _ => {}
         }
-        None
     }
 
     fn on_step_failed(&mut self, cx: &ServerContext, out: &mut Out, step: &Step, why: &str) -> Option<Event> {
@@ -197,44 +204,46 @@ impl Server {
         let pause = RETRY_DELAY_MIN.saturating_mul(1 << self.local.failed_steps.min(10)).min(RETRY_DELAY_MAX);
         self.local.retry_at = Some(cx.now + pause);
         out.log_warning(format!("{step} failed: {why}; trying again in {} ms", pause.as_millis()));
-        let promoting = self.local.awaits_promotion();
-        if promoting {
-            self.local.promotion_failure = Some((cx.core.record().term, format!("{step}: {why}")));
-        }
-        let members = cx.peers.account_members(cx.core);
-        if promoting && members.refused && !self.local.account.is_checked(cx.now_ms(), &members) {
-            // All members share the account, so repairing it here lets the replicas connect.
+        if !self.local.awaits_promotion() {
             return None;
         }
-        if promoting
-            && matches!(step, Step::WriteMarker { .. } | Step::RepairData)
-            && !cx.core.has_successor()
-        {
+        let term = cx.core.record().term;
+        self.local.promotion_failure = Some((term, format!("{step}: {why}")));
+        if self.must_keep_promoting(cx, step) {
+            return None;
+        }
+        let may_retry = if matches!(step, Step::WriteMarker { .. }) {
+            self.local.marker.wait_again()
+        } else {
+            self.local.failed_steps < PROMOTION_ATTEMPTS_MAX
+        };
+        if may_retry {
+            return None;
+        }
+        // L2: a failed step is never skipped; another node may succeed.
+        self.local.record_failure(cx.now);
+        let reason = format!("it could not be promoted: {step}: {why}");
+        Some(Event::CannotServe { term, reason })
+    }
+
+    /// Returns whether stepping down after this failed step would not help, however often the step has failed.
+    fn must_keep_promoting(&self, cx: &ServerContext, step: &Step) -> bool {
+        let members = cx.peers.account_members(cx.core);
+        if members.refused && !self.local.account.is_checked(cx.now_ms(), &members) {
+            // All members share the account, so repairing it here lets the replicas connect.
+            return true;
+        }
+        if matches!(step, Step::WriteMarker { .. } | Step::RepairData) && !cx.core.has_successor() {
             // Without a successor, keep waiting for the first acknowledgement. After stepping down, this node could not
             // even vote, because the marker's commit can be neither killed nor drained.
-            return None;
+            return true;
         }
-        if depends_on_copy(cx, &self.local) {
-            // The locks of the copy can make any step time out.
-            return None;
-        }
-        if promoting && matches!(step, Step::WriteMarker { .. }) && self.local.marker.wait_again() {
-            return None;
-        }
-        if promoting
-            && (self.local.failed_steps >= PROMOTION_ATTEMPTS_MAX || matches!(step, Step::WriteMarker { .. }))
-        {
-            // L2: a failed step is never skipped; another node may succeed.
-            self.local.record_failure(cx.now);
-            let term = cx.core.record().term;
-            let reason = format!("it could not be promoted: {step}: {why}");
-            return Some(Event::CannotServe { term, reason });
-        }
-        None
+        // The locks of the copy can make any step time out.
+        depends_on_copy(cx, &self.local)
     }
 
     /// Returns why this node's promotion failed, until some primary is writable.
-    pub(super) fn not_promoted(&mut self, cx: &ServerContext) -> Option<String> {
+    pub(super) fn promotion_failure_warning(&mut self, cx: &ServerContext) -> Option<String> {
         if cx.core.followed().is_some_and(|(_, leader)| leader.open) {
             self.local.promotion_failure = None;
             self.local.marker = MarkerBackoff::default();

@@ -23,7 +23,7 @@ impl Server {
                 self.fault_watch.observation_errors.timeout_warning(cx.now, &self.local.observe_error);
             warnings.extend(timeouts.map(|text| Code::ObservationFailing.warning(text)));
         }
-        warnings.extend(self.not_promoted(cx).map(|text| Code::PromotionFailed.warning(text)));
+        warnings.extend(self.promotion_failure_warning(cx).map(|text| Code::PromotionFailed.warning(text)));
         warnings
             .extend(self.local.account.warnings().iter().map(|text| Code::ReplicationAccount.warning(text)));
         warnings.extend(self.cannot_hand_over.clone().map(|text| Code::PrimaryCannotServe.warning(text)));
