@@ -5,6 +5,7 @@
 //! the server ignores the block that keeps the copy's data and GTIDs consistent.
 
 use super::Server;
+use super::local::Local;
 use crate::{Action, Out, Query};
 use std::time::{Duration, Instant};
 use xenon_gtid::GtidSet;
@@ -31,6 +32,16 @@ pub(super) struct CloneWatch {
 }
 
 impl CloneWatch {
+    /// Starts a check of a replica if one is due.
+    pub(super) fn check(&mut self, now: Instant, local: &Local, out: &mut Out) {
+        if let Some(server) = local.server()
+            && let Some(replication) = &server.replication
+            && let Some(check) = self.poll(now, &server.executed, &replication.retrieved)
+        {
+            out.act(Action::Query(Query::Clone(check)));
+        }
+    }
+
     /// Returns the check that is due, if any.
     fn poll(&mut self, now: Instant, executed: &GtidSet, retrieved: &GtidSet) -> Option<CloneCheck> {
         if self.sampled.is_some_and(|at| now - at < SAMPLE_INTERVAL) {
@@ -65,15 +76,6 @@ impl CloneWatch {
 }
 
 impl Server {
-    pub(super) fn check_clone(&mut self, now: Instant, out: &mut Out) {
-        if let Some(server) = self.local.server()
-            && let Some(replication) = &server.replication
-            && let Some(check) = self.clone_watch.poll(now, &server.executed, &replication.retrieved)
-        {
-            out.act(Action::Query(Query::Clone(check)));
-        }
-    }
-
     pub(crate) fn on_clone_checked(
         &mut self,
         now: Instant,

@@ -7,10 +7,11 @@
 
 use super::Server;
 use super::local::Local;
+use super::observation::{has_waiting_commits, is_semi_sync_source};
 use crate::{Out, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::{Code, Warning};
-use xenon_plan::{DesiredRole, Planned, lost_rows};
+use xenon_plan::{DesiredRole, lost_rows};
 
 /// How long waiting commits must block a copy before mysqld is restarted.
 const BLOCKED_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,6 +30,53 @@ pub(super) enum DonorState {
     ReadOnly,
 }
 
+impl DonorState {
+    /// Returns the state for this turn.
+    fn next(self, cx: &ServerContext, local: &Local) -> DonorState {
+        if !matches!(local.role, DesiredRole::Primary { .. } | DesiredRole::Suspended { .. }) {
+            return DonorState::Idle;
+        }
+        match self {
+            DonorState::Restarting { pid, starts, since } => {
+                let has_restarted = local.is_serving() && local.pid() != Some(pid);
+                let has_failed = local.starts > starts + 1 || cx.now - since > RESTART_TIMEOUT;
+                if has_restarted || has_failed { DonorState::ReadOnly } else { self }
+            }
+            DonorState::ReadOnly if lacks_replicas(local) => DonorState::ReadOnly,
+            _ => self.watch_copy(cx, local),
+        }
+    }
+
+    fn watch_copy(self, cx: &ServerContext, local: &Local) -> DonorState {
+        let Some(bytes) = cx.served_copy_bytes else { return DonorState::Idle };
+        let (previous_bytes, had_replicas, unblocked_at) = match self {
+            DonorState::Copying { bytes, had_replicas, unblocked_at } => (bytes, had_replicas, unblocked_at),
+            _ => (bytes, false, cx.now),
+        };
+        let had_replicas = had_replicas || !lacks_replicas(local);
+        let clients_wait =
+            local.server().is_some_and(|server| server.is_writable() && has_waiting_commits(server));
+        // A replica that left during the copy may return before the copy stalls.
+        let is_blocked =
+            lacks_live_replicas(cx, local) && clients_wait && (!had_replicas || bytes == previous_bytes);
+        let unblocked_at = if is_blocked { unblocked_at } else { cx.now };
+        DonorState::Copying { bytes, had_replicas, unblocked_at }
+    }
+
+    fn is_copy_blocked(self, now: Instant) -> bool {
+        matches!(self, DonorState::Copying { unblocked_at, .. } if now - unblocked_at > BLOCKED_TIMEOUT)
+    }
+
+    pub(super) fn is_restarting(self) -> bool {
+        matches!(self, DonorState::Restarting { .. })
+    }
+
+    /// Returns whether the server must stay read-only, because new commits would block the copy again.
+    pub(super) fn postpones_opening(self) -> bool {
+        matches!(self, DonorState::Restarting { .. } | DonorState::ReadOnly)
+    }
+}
+
 /// Returns whether fewer replicas are connected than a commit needs.
 fn lacks_replicas(local: &Local) -> bool {
     let DesiredRole::Primary { acknowledgements, only_while_connected: false, .. } = local.role else {
@@ -44,72 +92,32 @@ fn lacks_live_replicas(cx: &ServerContext, local: &Local) -> bool {
     let DesiredRole::Primary { acknowledgements, only_while_connected: false, .. } = local.role else {
         return false;
     };
-    let reporting = cx.core.heard_reports().filter(|it| it.acknowledging && it.receives_from.is_some());
+    let reporting =
+        cx.core.heard_reports().filter(|report| report.acknowledging && report.receives_from.is_some());
     lacks_replicas(local) || reporting.count() + cx.replicas_without_agent < acknowledgements as usize
 }
 
 /// Returns whether this leader serves a copy and cannot commit for lack of replicas. Ending the copy, by killing its
 /// session or by stepping down, would only delay the promotion. A learner's copy counts too: voters queue behind it.
 pub(super) fn depends_on_copy(cx: &ServerContext, local: &Local) -> bool {
-    let source = local.server().and_then(|server| server.semi_sync_source);
     cx.served_copy_bytes.is_some()
-        && source.is_some_and(|source| source.enabled)
+        && local.server().is_some_and(is_semi_sync_source)
         && lacks_live_replicas(cx, local)
 }
 
 impl Server {
     /// Restarts a primary whose waiting commits block the copy that they depend on. Called in every turn.
     pub(crate) fn unblock_copy(&mut self, cx: &ServerContext, out: &mut Out) {
-        let local = &self.local;
-        let current_pid = local.pid();
-        self.donor = match self.donor {
-            _ if !matches!(local.role, DesiredRole::Primary { .. } | DesiredRole::Suspended { .. }) => {
-                DonorState::Idle
-            }
-            DonorState::Restarting { pid, starts, since } => {
-                let has_failed = local.starts > starts + 1 || cx.now - since > RESTART_TIMEOUT;
-                if self.is_serving() && current_pid != Some(pid) || has_failed {
-                    DonorState::ReadOnly
-                } else {
-                    self.donor
-                }
-            }
-            DonorState::ReadOnly if lacks_replicas(local) => DonorState::ReadOnly,
-            _ => self.watch_copy(cx),
-        };
-        if let Some(pid) =
-            current_pid.filter(|_| self.is_copy_blocked(cx) && self.restart_obstacle(cx).is_none())
-        {
-            self.donor = DonorState::Restarting { pid, starts: self.local.starts, since: cx.now };
-            self.kill_mysqld(
-                cx,
-                out,
-                "its commits wait for a replica, and they block the copy that rebuilds it",
-            );
+        self.donor = self.donor.next(cx, &self.local);
+        if !self.donor.is_copy_blocked(cx.now) || self.restart_obstacle(cx).is_some() {
+            return;
         }
+        let Some(pid) = self.local.pid() else { return };
+        self.donor = DonorState::Restarting { pid, starts: self.local.starts, since: cx.now };
+        self.kill_mysqld(cx, out, "its commits wait for a replica, and they block the copy that rebuilds it");
     }
 
-    fn watch_copy(&self, cx: &ServerContext) -> DonorState {
-        let Some(bytes) = cx.served_copy_bytes else { return DonorState::Idle };
-        let (before, had_replicas, unblocked_at) = match self.donor {
-            DonorState::Copying { bytes, had_replicas, unblocked_at } => (bytes, had_replicas, unblocked_at),
-            _ => (bytes, false, cx.now),
-        };
-        let had_replicas = had_replicas || !lacks_replicas(&self.local);
-        let clients_wait = self.local.server().is_some_and(|server| {
-            server.is_writable() && server.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0)
-        });
-        // A replica that left during the copy may return before the copy stalls.
-        let is_blocked =
-            lacks_live_replicas(cx, &self.local) && clients_wait && (!had_replicas || bytes == before);
-        let unblocked_at = if is_blocked { unblocked_at } else { cx.now };
-        DonorState::Copying { bytes, had_replicas, unblocked_at }
-    }
-
-    fn is_copy_blocked(&self, cx: &ServerContext) -> bool {
-        matches!(self.donor, DonorState::Copying { unblocked_at, .. } if cx.now - unblocked_at > BLOCKED_TIMEOUT)
-    }
-
+    /// Returns why the agent may not kill and restart mysqld to end its waiting commits.
     pub(super) fn restart_obstacle(&self, cx: &ServerContext) -> Option<&'static str> {
         let is_restarted = self.local.monitor && !cx.config.mysql.monitor_disabled;
         if cx.core.is_paused() || cx.in_maintenance {
@@ -126,26 +134,16 @@ impl Server {
         }
     }
 
-    pub(super) fn is_restarting_for_copy(&self) -> bool {
-        matches!(self.donor, DonorState::Restarting { .. })
-    }
-
-    /// Removes the opening from a plan while new commits would block the copy again.
-    pub(super) fn postpone_opening(&self, steps: &mut Vec<Planned>) {
-        if matches!(self.donor, DonorState::Restarting { .. } | DonorState::ReadOnly) {
-            super::reconcile::stop_before_opening(steps);
-        }
-    }
-
     pub(super) fn donor_warning(&self, cx: &ServerContext) -> Option<Warning> {
-        let text = match self.donor {
-            DonorState::Restarting { .. } | DonorState::ReadOnly => {
-                "this server stays read-only until a rebuilt replica can acknowledge commits".to_owned()
-            }
-            _ => format!(
+        let text = if self.donor.postpones_opening() {
+            "this server stays read-only until a rebuilt replica can acknowledge commits".to_owned()
+        } else if self.donor.is_copy_blocked(cx.now) {
+            format!(
                 "waiting commits block the copy for a replica, and mysqld is not restarted to end them: {}",
-                self.restart_obstacle(cx).filter(|_| self.is_copy_blocked(cx))?
-            ),
+                self.restart_obstacle(cx)?
+            )
+        } else {
+            return None;
         };
         Some(Code::PromotionWaiting.warning(text).about("copy"))
     }

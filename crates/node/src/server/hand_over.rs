@@ -18,7 +18,7 @@ impl Server {
     /// Steps down if mysqld is dead or hung, so that the other members need not wait for the lease.
     #[must_use]
     pub(crate) fn hand_over_for_health(&self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
-        if self.is_restarting_for_copy() {
+        if self.donor.is_restarting() {
             return None;
         }
         let reason = self.local.health.cannot_serve()?;

@@ -2,6 +2,7 @@
 //! The agent's own probes reuse local connections, so they see neither a firewall nor a lack of threads.
 
 use super::Server;
+use super::local::Local;
 use crate::{Action, Out, ServerContext};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -78,37 +79,37 @@ impl LoginWatch {
             server.logins.prove();
         }
     }
-}
 
-impl Server {
-    pub(super) fn check_logins(&mut self, cx: &ServerContext, out: &mut Out) {
-        let watch = &mut self.logins;
+    /// Starts the logins that are due.
+    pub(super) fn check(&mut self, cx: &ServerContext, local: &Local, out: &mut Out) {
         let targets = targets(cx);
-        let is_same_term = watch.term == cx.core.record().term;
-        watch.term = cx.core.record().term;
-        watch.servers.retain(|id, _| is_same_term && targets.contains_key(id));
-        watch.follow_handover(cx.core.awaited_login());
-        if self.local.yields_to_clients(cx.now) {
+        let is_same_term = self.term == cx.core.record().term;
+        self.term = cx.core.record().term;
+        self.servers.retain(|id, _| is_same_term && targets.contains_key(id));
+        self.follow_handover(cx.core.awaited_login());
+        if local.yields_to_clients(cx.now) {
             return;
         }
         for (node, (host, port)) in targets {
-            let server = watch.servers.entry(node.clone()).or_default();
+            let server = self.servers.entry(node.clone()).or_default();
             if server.running.is_some() {
                 continue;
             }
             let Some(timeout_ms) = server.logins.begin(cx.now_ms()) else { continue };
-            watch.last_attempt += 1;
-            server.running = Some(watch.last_attempt);
+            self.last_attempt += 1;
+            server.running = Some(self.last_attempt);
             // The login must not wait for DNS, unless the certificate has to match the name.
             let host = match cx.peers.find(node, host) {
                 Some(address) if cx.config.replication.ssl_ca.is_none() => address.to_string(),
                 _ => host.to_owned(),
             };
             let timeout = Duration::from_millis(timeout_ms);
-            out.act(Action::LogIn { attempt: watch.last_attempt, node: node.clone(), host, port, timeout });
+            out.act(Action::LogIn { attempt: self.last_attempt, node: node.clone(), host, port, timeout });
         }
     }
+}
 
+impl Server {
     /// Returns the event for a handover that waits for this login.
     #[must_use]
     pub(crate) fn on_logged_in(

@@ -136,8 +136,8 @@ impl Server {
     /// Runs the periodic queries that are due. Called in every turn, after planning.
     pub(crate) fn run_due_queries(&mut self, cx: &ServerContext, out: &mut Out) {
         self.check_connections(cx, out);
-        self.check_logins(cx, out);
-        self.check_clone(cx.now, out);
+        self.logins.check(cx, &self.local, out);
+        self.clone_watch.check(cx.now, &self.local, out);
         self.locks.check(cx, &self.local, out);
         self.startup.check(cx.now, &self.local, &self.fault_watch.faults.disk, out);
     }

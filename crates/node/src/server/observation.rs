@@ -79,7 +79,7 @@ impl Server {
         self.until.observe(cx, state);
         self.non_members.on_observation(cx, &self.local, out, state);
         self.rejection = Rejection::after(self.rejection.take(), cx, state);
-        self.record_position(cx, out, state);
+        self.position.on_observation(cx, &self.local, out, state, &self.harmless.known());
         self.history.on_observation(&self.local, state, cx.core.may_repair_data());
     }
 
@@ -136,7 +136,7 @@ impl Server {
     /// must have begun after the role change.
     fn must_still_withhold_view(&self, cx: &ServerContext) -> bool {
         // S3.21: the core must end this leadership before the server is promoted again.
-        let must_resign = self.local.role_is_primary() && self.has_shrunk();
+        let must_resign = self.local.role_is_primary() && self.position.has_shrunk();
         if must_resign {
             return false;
         }

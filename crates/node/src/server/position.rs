@@ -1,6 +1,7 @@
 //! S3: records the server's position outside its data directory, and notices when the executed set shrinks.
 
 use super::Server;
+use super::local::Local;
 use super::observation::has_waiting_commits;
 use crate::{Action, Out, ServerContext, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,8 @@ use xenon_gtid::mariadb::without_deleted_domains;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::observation::ServerState;
 
-/// Regular observations are further apart. The frequent ones during a change of primary must not compete with commits.
+/// The least time between saves. It limits only the frequent observations during a change of primary, whose saves would
+/// compete with commits.
 const SAVE_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// MariaDB flushes commits to the redo log about once a second, and its recovery may roll back those that it has not.
 const SETTLED_AFTER: Duration = Duration::from_secs(10);
@@ -49,12 +51,100 @@ impl PositionFile {
         Self { last: saved.and_then(|text| serde_json::from_slice(&text).ok()), ..Self::default() }
     }
 
-    /// Returns the settled set after this observation.
-    fn settle(&mut self, now: Instant, before: GtidSet, state: &ServerState) -> GtidSet {
+    /// Compares an observation with the recorded position, and then records it. `local` still has the previous
+    /// observation.
+    pub(super) fn on_observation(
+        &mut self,
+        cx: &ServerContext,
+        local: &Local,
+        out: &mut Out,
+        state: &ServerState,
+        harmless: &GtidSet,
+    ) {
+        let mut shrunk_in = None;
+        let mut settled = GtidSet::new();
+        if let Some(last) = &self.last
+            && last.server_uuid == state.server_uuid
+            && last.dir == state.dir
+            && shares_history(cx)
+        {
+            shrunk_in = last.shrunk_in;
+            settled = last.settled.clone();
+            if self.has_lost_executed(cx, local, last, state) {
+                shrunk_in = Some(cx.core.record().term);
+            }
+        }
+        let position = SavedPosition {
+            server_uuid: state.server_uuid,
+            dir: state.dir,
+            executed: state.executed.clone(),
+            received: state.received().subtract(harmless),
+            unsynced_in_boot: if state.commits.binlog { None } else { cx.agent.boot.clone() },
+            shrunk_in,
+            settled: self.settle(cx.now, settled, state),
+        };
+        if local.op.is_none() {
+            self.is_agent_resetting = false;
+        }
+        self.is_observed = true;
+        self.record(cx.now, out, position);
+    }
+
+    /// Keeps the position in memory, and saves it if it has changed and a save is due.
+    fn record(&mut self, now: Instant, out: &mut Out, position: SavedPosition) {
+        self.is_unsaved |= self.last.as_ref() != Some(&position);
+        let is_due = self.saved_at.is_none_or(|at| now - at >= SAVE_INTERVAL_MIN);
+        if self.is_unsaved
+            && is_due
+            && let Ok(text) = serde_json::to_vec(&position)
+        {
+            out.act(Action::WriteState(StateWrite::new(StateFile::Position, text)));
+            self.is_unsaved = false;
+            self.saved_at = Some(now);
+        }
+        self.last = Some(position);
+    }
+
+    fn has_lost_executed(
+        &self,
+        cx: &ServerContext,
+        local: &Local,
+        last: &SavedPosition,
+        state: &ServerState,
+    ) -> bool {
+        if last.unsynced_in_boot.is_some() && last.unsynced_in_boot != cx.agent.boot {
+            return false;
+        }
+        // On MariaDB, crash recovery and the agent itself shorten the log of a replica.
+        let stayed_open = state.is_writable() && local.server().is_some_and(ServerState::is_writable);
+        if stayed_open || !state.has_ordered_gtids {
+            return !is_executed(&last.executed, state);
+        }
+        let previous = match local.server() {
+            Some(previous) if self.is_observed => previous,
+            // The server may have gone through crash recovery since the position was recorded.
+            _ => return !is_executed(&last.settled, state),
+        };
+        // A reset replica keeps its position, and forgets the earlier primaries. Elections would find it incomparable.
+        let is_reset =
+            (&state.binlog_file, state.binlog_position) < (&previous.binlog_file, previous.binlog_position);
+        let expected = without_deleted_domains(&last.executed, &state.executed);
+        is_reset && !self.is_agent_resetting && !state.executed.contains_set(&expected)
+    }
+
+    /// Returns whether the executed set has shrunk since the data was last replaced.
+    pub(super) fn has_shrunk(&self) -> bool {
+        self.last.as_ref().is_some_and(|last| last.shrunk_in.is_some())
+    }
+
+    /// Returns the settled set after this observation, given the `previous` one.
+    fn settle(&mut self, now: Instant, previous: GtidSet, state: &ServerState) -> GtidSet {
         if !state.has_ordered_gtids {
             return GtidSet::new();
         }
-        self.settling.take_if(|(_, set)| !is_executed(set, state));
+        if self.settling.as_ref().is_some_and(|(_, set)| !is_executed(set, state)) {
+            self.settling = None;
+        }
         let settled = self.settling.take_if(|(since, _)| now - *since >= SETTLED_AFTER);
         if self.settling.is_none() && !has_waiting_commits(state) {
             // F3: the agent removes the statements that a replica has logged itself.
@@ -67,84 +157,23 @@ impl PositionFile {
         }
         match settled {
             Some((_, set)) => set,
-            None if is_executed(&before, state) => before,
+            None if is_executed(&previous, state) => previous,
             None => GtidSet::new(),
         }
     }
 
     /// C6: an operator has had this node elected in a later term, so its data is the cluster's.
     pub(super) fn on_leading(&mut self, term: u64) {
-        if let Some(last) = &mut self.last {
-            self.is_unsaved |= last.shrunk_in.take_if(|shrunk_in| *shrunk_in < term).is_some();
+        if let Some(last) = &mut self.last
+            && last.shrunk_in.is_some_and(|shrunk_in| shrunk_in < term)
+        {
+            last.shrunk_in = None;
+            self.is_unsaved = true;
         }
     }
 }
 
 impl Server {
-    /// Compares an observation with the recorded position, and then records it.
-    pub(super) fn record_position(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
-        let is_same_data =
-            |last: &&SavedPosition| last.server_uuid == state.server_uuid && last.dir == state.dir;
-        let mut shrunk_in = None;
-        let mut settled = GtidSet::new();
-        if let Some(last) = self.position.last.as_ref().filter(is_same_data)
-            && shares_history(cx)
-        {
-            shrunk_in = last.shrunk_in;
-            settled = last.settled.clone();
-            if self.has_lost_executed(cx, last, state) {
-                shrunk_in = Some(cx.core.record().term);
-            }
-        }
-        let position = SavedPosition {
-            server_uuid: state.server_uuid,
-            dir: state.dir,
-            executed: state.executed.clone(),
-            received: state.received().subtract(&self.harmless.known()),
-            unsynced_in_boot: if state.commits.binlog { None } else { cx.agent.boot.clone() },
-            shrunk_in,
-            settled: self.position.settle(cx.now, settled, state),
-        };
-        self.position.is_agent_resetting &= self.has_operation();
-        let file = &mut self.position;
-        file.is_observed = true;
-        file.is_unsaved |= file.last.as_ref() != Some(&position);
-        let is_due = file.saved_at.is_none_or(|at| cx.now - at >= SAVE_INTERVAL_MIN);
-        if file.is_unsaved
-            && is_due
-            && let Ok(text) = serde_json::to_vec(&position)
-        {
-            out.act(Action::WriteState(StateWrite::new(StateFile::Position, text)));
-            file.is_unsaved = false;
-            file.saved_at = Some(cx.now);
-        }
-        file.last = Some(position);
-    }
-
-    fn has_lost_executed(&self, cx: &ServerContext, last: &SavedPosition, state: &ServerState) -> bool {
-        if last.unsynced_in_boot.is_some() && last.unsynced_in_boot != cx.agent.boot {
-            return false;
-        }
-        // On MariaDB, crash recovery and the agent itself shorten the log of a replica.
-        let stayed_open = state.is_writable() && self.local.server().is_some_and(ServerState::is_writable);
-        if stayed_open || !state.has_ordered_gtids {
-            return !is_executed(&last.executed, state);
-        }
-        let Some(before) = self.local.server().filter(|_| self.position.is_observed) else {
-            return !is_executed(&last.settled, state);
-        };
-        // A reset replica keeps its position, and forgets the earlier primaries. Elections would find it incomparable.
-        let is_reset =
-            (&state.binlog_file, state.binlog_position) < (&before.binlog_file, before.binlog_position);
-        let expected = without_deleted_domains(&last.executed, &state.executed);
-        is_reset && !self.position.is_agent_resetting && !state.executed.contains_set(&expected)
-    }
-
-    /// Returns whether the executed set has shrunk since the data was last replaced.
-    pub(super) fn has_shrunk(&self) -> bool {
-        self.position.last.as_ref().is_some_and(|last| last.shrunk_in.is_some())
-    }
-
     /// Returns the recorded `server_uuid` and received set.
     pub(crate) fn recorded_position(&self) -> Option<(Uuid, GtidSet)> {
         self.position.last.as_ref().map(|last| (last.server_uuid, last.received.clone()))
@@ -155,7 +184,8 @@ fn is_executed(set: &GtidSet, state: &ServerState) -> bool {
     state.reaches(&state.executed, &without_deleted_domains(set, &state.executed))
 }
 
-/// An operator may reset a server that is not a member yet, or that is the only voter with data.
+/// Returns whether other members depend on this server's transactions. An operator may reset a server that is not a
+/// member yet, or that is the only voter with data.
 fn shares_history(cx: &ServerContext) -> bool {
     let has_had_leader = cx.core.config().is_some_and(|config| config.id.term > 0);
     has_had_leader && cx.core.has_member(cx.core.id()) && !cx.core.has_the_only_data()

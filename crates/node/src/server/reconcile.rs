@@ -72,7 +72,9 @@ impl Server {
             plan = plan.without_observation();
         }
         let Plan { mut steps, mut warnings } = plan;
-        self.postpone_opening(&mut steps);
+        if self.donor.postpones_opening() {
+            stop_before_opening(&mut steps);
+        }
         let replica_warning = self.first_opening_warning(cx);
         self.withhold_opening(cx, &mut steps, replica_warning.is_some());
         warnings.extend(replica_warning);
@@ -164,7 +166,7 @@ impl Server {
 }
 
 /// Removes the step that opens the server, and those after it. Returns whether the plan had that step.
-pub(super) fn stop_before_opening(steps: &mut Vec<Planned>) -> bool {
+fn stop_before_opening(steps: &mut Vec<Planned>) -> bool {
     let Some(open) = steps.iter().position(|planned| planned.step == Step::Open) else { return false };
     steps.truncate(open);
     // `AllowOwnWrites` is useless as the last step. It changes nothing on MariaDB, so it would be planned again at once.

@@ -34,7 +34,7 @@ impl Server {
         let mut view = server_view(state);
         view.cannot_apply = cannot_apply(seen);
         view.history_pending = !seen.history_applied;
-        view.has_shrunk = self.has_shrunk();
+        view.has_shrunk = self.position.has_shrunk();
         view.lost_rows = self.rejection.as_ref().and_then(|rejection| rejection.lost_rows(cx));
         let Some(mysqld) = self.local.mysqld() else { return view };
         view.start = Some(mysqld.start_id.clone());
