@@ -3,16 +3,18 @@
 
 use super::Server;
 use super::local::Local;
+use super::observation::has_waiting_commits;
 use crate::{Action, Out, ServerContext};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_api::CauseCode;
 use xenon_election::{Event, LoginFailure, Logins, NodeId, Term};
+use xenon_plan::observation::ServerState;
 use xenon_plan::{PeerLogins, SqlError, Warning};
 
-/// A requested handover has begun after this time.
+/// The time that a requested handover needs to begin.
 const HANDOVER_START: Duration = Duration::from_millis(500);
-/// Even a failed handover pauses the clients that are still connected.
+/// The least time between attempts, because even a failed handover pauses the clients that are still connected.
 const HANDOVER_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 const CLOSED: &str = "its server accepts no new connections from any other voter";
 
@@ -20,17 +22,18 @@ const CLOSED: &str = "its server accepts no new connections from any other voter
 #[derive(Default)]
 pub(super) struct LoginWatch {
     term: Term,
-    servers: BTreeMap<NodeId, Watched>,
+    servers: BTreeMap<NodeId, WatchedServer>,
     last_attempt: u64,
     /// The handover target whose next login decides whether the handover continues.
-    proving: Option<NodeId>,
+    handover_target: Option<NodeId>,
     handed_over_at: Option<Instant>,
     stepped_down_at: Option<Instant>,
 }
 
 #[derive(Default)]
-struct Watched {
+struct WatchedServer {
     logins: PeerLogins,
+    /// The number of the login attempt that is in progress.
     running: Option<u64>,
 }
 
@@ -69,10 +72,10 @@ impl LoginWatch {
 
     /// Asks for a login that begins after the handover did. An earlier one may predate the fault.
     fn follow_handover(&mut self, target: Option<&NodeId>) {
-        if self.proving.as_ref() == target {
+        if self.handover_target.as_ref() == target {
             return;
         }
-        self.proving = target.cloned();
+        self.handover_target = target.cloned();
         if let Some(target) = target {
             let server = self.servers.entry(target.clone()).or_default();
             server.running = None;
@@ -107,6 +110,38 @@ impl LoginWatch {
             out.act(Action::LogIn { attempt: self.last_attempt, node: node.clone(), host, port, timeout });
         }
     }
+
+    /// Returns whether this node still leads although it has recently requested a handover.
+    fn has_handover_failed(&self, now: Instant) -> bool {
+        self.handed_over_at.is_some_and(|at| (HANDOVER_START..HANDOVER_RETRY_INTERVAL).contains(&(now - at)))
+    }
+
+    fn step_down(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Replacement> {
+        if !is_retry_due(self.stepped_down_at, cx.now) {
+            return None;
+        }
+        self.stepped_down_at = Some(cx.now);
+        out.begin_trace(CauseCode::Other, None, CLOSED);
+        let term = cx.core.record().term;
+        Some(Replacement::StepDown(Box::new(Event::CannotServe { term, reason: CLOSED.to_owned() })))
+    }
+
+    fn hand_over(
+        &mut self,
+        cx: &ServerContext,
+        local: &Local,
+        out: &mut Out,
+        target: NodeId,
+    ) -> Option<Replacement> {
+        let plan = cx.core.plan_handover(Some(&target)).ok()?;
+        let is_ready = plan.behind.is_none() && plan.too_old.is_none() && local.op.is_none();
+        if !is_retry_due(self.handed_over_at, cx.now) || !is_ready {
+            return None;
+        }
+        self.handed_over_at = Some(cx.now);
+        out.log_warning(format!("this node hands over, because {CLOSED}"));
+        Some(Replacement::HandOver(target))
+    }
 }
 
 impl Server {
@@ -123,7 +158,7 @@ impl Server {
         let outcome = result.as_ref().map(drop).map_err(|error| PeerLogins::cause(error).to_owned());
         server.running = None;
         server.logins.on_result(cx.now_ms(), result);
-        let target = watch.proving.take_if(|target| target == id)?;
+        let target = watch.handover_target.take_if(|target| target == id)?;
         Some(Event::TargetLogin { target, result: outcome })
     }
 
@@ -144,52 +179,50 @@ impl Server {
         }
     }
 
+    /// Decides whether this leader gives up a server that accepts no new connections, and how.
     #[must_use]
     pub(crate) fn replace_if_closed(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Replacement> {
         let may_act = cx.core.is_open_leader() && !cx.core.is_paused() && !cx.core.is_handing_over();
-        // An overload would follow the primary role.
+        // An overload would move to the next primary with the clients.
         if !may_act || self.fault_watch.overload.is_recent(cx.now_ms()) {
             return None;
         }
         let target = cx.core.replacement_of_closed_primary()?;
-        let is_due = |last: Option<Instant>| last.is_none_or(|at| cx.now - at >= HANDOVER_RETRY_INTERVAL);
-        let commits_wait = self.local.server()?.semi_sync_source.is_some_and(|it| it.waiting_sessions > 0);
-        let has_replica = cx.core.serving_voters().iter().any(|(_, report)| report.receives_from.is_some());
-        let faults = &self.fault_watch.faults;
-        let is_stalled =
-            commits_wait && (!has_replica || faults.slow_receivers || faults.unreleased.is_some());
-        let since_handover = self.logins.handed_over_at.map(|at| cx.now - at);
-        let has_handover_failed =
-            since_handover.is_some_and(|time| (HANDOVER_START..HANDOVER_RETRY_INTERVAL).contains(&time));
-        let replacement = if (is_stalled || has_handover_failed) && !cx.core.outlives_its_lease() {
-            // Waiting commits would never drain for a planned handover. A server without descriptors cannot even close.
-            if !is_due(self.logins.stepped_down_at) {
-                return None;
-            }
-            self.logins.stepped_down_at = Some(cx.now);
-            out.begin_trace(CauseCode::Other, None, CLOSED);
-            let term = cx.core.record().term;
-            Replacement::StepDown(Box::new(Event::CannotServe { term, reason: CLOSED.to_owned() }))
+        let server = self.local.server()?;
+        // Waiting commits would never drain for a planned handover. A server without free file descriptors cannot even
+        // be made read-only, so its handover fails.
+        let cannot_hand_over =
+            self.are_commits_stalled(cx, server) || self.logins.has_handover_failed(cx.now);
+        let replacement = if cannot_hand_over && !cx.core.outlives_its_lease() {
+            self.logins.step_down(cx, out)?
         } else {
-            let plan = cx.core.plan_handover(Some(&target)).ok()?;
-            let is_ready = plan.behind.is_none() && plan.too_old.is_none() && !self.has_operation();
-            if !is_due(self.logins.handed_over_at) || !is_ready {
-                return None;
-            }
-            self.logins.handed_over_at = Some(cx.now);
-            out.log_warning(format!("this node hands over, because {CLOSED}"));
-            Replacement::HandOver(target)
+            self.logins.hand_over(cx, &self.local, out, target)?
         };
         self.local.record_failure(cx.now);
         Some(replacement)
     }
+
+    /// Returns whether commits wait for acknowledgements that are not going to arrive soon.
+    fn are_commits_stalled(&self, cx: &ServerContext, server: &ServerState) -> bool {
+        let has_replica = cx.core.serving_voters().iter().any(|(_, report)| report.receives_from.is_some());
+        let faults = self.faults();
+        has_waiting_commits(server) && (!has_replica || faults.slow_receivers || faults.unreleased.is_some())
+    }
+}
+
+fn is_retry_due(last_attempt: Option<Instant>, now: Instant) -> bool {
+    last_attempt.is_none_or(|at| now - at >= HANDOVER_RETRY_INTERVAL)
 }
 
 /// Returns the host and port of each server that should accept a login from this node now.
 fn targets<'a>(cx: &ServerContext<'a>) -> BTreeMap<&'a NodeId, (&'a str, u16)> {
     if cx.core.is_open_leader() || cx.core.backlog().is_some() {
         // C3: a replica creates the account only after it has applied the history.
-        let ready = cx.core.serving_voters().into_iter().filter(|(_, it)| !it.history_pending && !it.stuck);
+        let ready = cx
+            .core
+            .serving_voters()
+            .into_iter()
+            .filter(|(_, report)| !report.history_pending && !report.stuck);
         let voters = ready.map(|(id, _)| id).chain(cx.core.awaited_login());
         return voters.filter_map(|id| Some((id, cx.core.server_of(id)?))).collect();
     }
