@@ -10,11 +10,13 @@ use xenon_gtid::{GtidSet, NUMBER_MAX, mariadb};
 use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::{BinlogReset, DesiredRole};
 
+/// The longest time that a follower postpones a reset.
 const FOLLOWER_WAIT: Duration = Duration::from_secs(60);
-/// Shorter than the time after which a promotion counts as stuck.
+/// The longest time that a leader postpones a reset. It must be less than the timeout of a stuck promotion.
 const LEADER_WAIT: Duration = Duration::from_secs(20);
 
 /// A reset that is due.
+#[derive(Clone)]
 pub(super) struct PendingReset {
     term: u64,
     since: Instant,
@@ -38,26 +40,18 @@ impl Server {
             return None;
         }
         let term = cx.core.record().term;
-        let (since, logged) = match self.pending_reset.as_ref().filter(|pending| pending.term == term) {
-            Some(pending) => (pending.since, pending.logged.clone()),
-            None => (cx.now, mariadb::without_terms(&server.executed).subtract(&self.harmless())),
-        };
-        Some(PendingReset { term, since, logged })
+        if let Some(pending) = &self.pending_reset
+            && pending.term == term
+        {
+            return Some(pending.clone());
+        }
+        let logged = mariadb::without_terms(&server.executed).subtract(&self.harmless());
+        Some(PendingReset { term, since: cx.now, logged })
     }
 
     pub(super) fn binlog_reset(&self, cx: &ServerContext) -> BinlogReset {
         if let Some(tail) = self.refused_tail(cx).filter(|tail| self.harmless().contains_set(tail)) {
-            // A transaction also stands for the unused numbers before it, back to its server's previous one.
-            let mut gtids = GtidSet::new();
-            for interval in self.harmless().intervals() {
-                if tail
-                    .last_number(&interval.uuid)
-                    .is_some_and(|last| (interval.first..=interval.last).contains(&last))
-                {
-                    gtids.insert_range(interval.uuid, None, interval.first, interval.last);
-                }
-            }
-            return BinlogReset::AfterLeader(gtids);
+            return BinlogReset::AfterLeader(intervals_containing_end(&self.harmless(), &tail));
         }
         match self.local.server().zip(self.due_reset(cx)) {
             Some((server, pending)) if self.is_log_needed(cx, server, &pending) => BinlogReset::Postponed,
@@ -77,7 +71,7 @@ impl Server {
             return waited < LEADER_WAIT && !cx.core.held_by_enough().contains_set(&pending.logged);
         }
         let (Some((_, leader)), Some(replication)) = (cx.core.followed(), &server.replication) else {
-            // No leader is heard. This node may be elected next, and then the others need its log.
+            // There is no leader to replicate from. This node may be elected next, and then the others need its log.
             return !self.local.role_is_primary() && waited < FOLLOWER_WAIT;
         };
         // A stopped receiver restarts only when the relay logs are applied, and the primary may need its acknowledgements.
@@ -95,13 +89,27 @@ impl Server {
         let (_, leader) = cx.core.followed()?;
         let leader_uuid = leader.server_uuid?;
         let others = mariadb::last_of_domains(&server.executed.without_uuid(&leader_uuid));
-        let before = others.into_iter().max_by_key(|last| last.number)?;
-        let at_leader = leader.received.last_number(&mariadb::uuid_of(before.domain, before.server_id))?;
+        let last_foreign = others.into_iter().max_by_key(|last| last.number)?;
+        let last_at_leader =
+            leader.received.last_number(&mariadb::uuid_of(last_foreign.domain, last_foreign.server_id))?;
         let mut later = GtidSet::new();
-        later.insert_range(leader_uuid, None, before.number + 1, NUMBER_MAX);
+        later.insert_range(leader_uuid, None, last_foreign.number + 1, NUMBER_MAX);
         let tail = later.intersect(&server.executed);
-        let term = mariadb::term_of(before.number);
-        let collides = at_leader > before.number && mariadb::term_of(at_leader) == term;
+        let term = mariadb::term_of(last_foreign.number);
+        let collides = last_at_leader > last_foreign.number && mariadb::term_of(last_at_leader) == term;
         (collides && mariadb::last_term(&tail)? == term).then_some(tail)
     }
+}
+
+/// Returns the intervals of `harmless` that contain a server's last transaction in `tail`. A transaction also stands for
+/// the unused numbers before it, back to its server's previous one.
+fn intervals_containing_end(harmless: &GtidSet, tail: &GtidSet) -> GtidSet {
+    let mut gtids = GtidSet::new();
+    for interval in harmless.intervals() {
+        let end = tail.last_number(&interval.uuid);
+        if end.is_some_and(|end| (interval.first..=interval.last).contains(&end)) {
+            gtids.insert_range(interval.uuid, None, interval.first, interval.last);
+        }
+    }
+    gtids
 }

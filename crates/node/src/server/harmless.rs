@@ -26,22 +26,23 @@ const PRIMARY_FIRST_WINDOW: Duration = Duration::from_secs(10);
 /// The classification of local transactions by whether they change rows.
 #[derive(Default)]
 pub(crate) struct HarmlessTransactions {
+    /// Transactions that change no rows.
     found: GtidSet,
     /// Transactions that do change rows.
     others: GtidSet,
     /// The candidate that asked for a vote last.
     candidate: Option<Candidate>,
     pre_cluster: PreClusterState,
-    /// Transactions for which candidates were refused, and which are not read yet.
-    asked: GtidSet,
+    /// Transactions that wait for a scan, such as those for which a candidate was refused.
+    queued: GtidSet,
     /// MariaDB: the transactions that an operation may have removed since the last observation.
     removed: GtidSet,
     /// The refused end of the binary log that was last queued for reading.
     refused_tail: GtidSet,
-    own: Option<Own>,
+    own: Option<OwnTransactions>,
     /// The number of pending scans of recent transactions. Reports to the election core wait for them.
     recent_scans: u32,
-    /// The whole log is being read.
+    /// A scan of the whole binary log is running.
     full_scan_running: bool,
     retry_at: Option<Instant>,
     /// A frozen position that is withheld from the election core until its new transactions are classified.
@@ -68,7 +69,7 @@ struct PreClusterState {
 }
 
 /// The server's own transactions at the last observation.
-struct Own {
+struct OwnTransactions {
     uuid: Uuid,
     gtids: GtidSet,
     /// `super_read_only` was on, so later transactions come from maintenance statements.
@@ -79,12 +80,9 @@ struct Own {
 }
 
 impl HarmlessTransactions {
-    /// The harmless transactions, for the core.
+    /// Returns the harmless transactions, or none if they are too many to report.
     pub(super) fn known(&self) -> GtidSet {
-        match self.found.intervals().count() > INTERVALS_MAX {
-            true => GtidSet::new(),
-            false => self.found.clone(),
-        }
+        if self.found.intervals().count() > INTERVALS_MAX { GtidSet::new() } else { self.found.clone() }
     }
 
     /// Returns whether observations must wait for a scan of recent transactions, which takes at most half a second.
@@ -97,41 +95,53 @@ impl HarmlessTransactions {
         self.removed.union_with(gtids);
     }
 
+    /// Queues the refused end of the binary log for an immediate scan, unless the same set was queued last.
+    fn queue_refused_tail(&mut self, tail: GtidSet) {
+        if tail != self.refused_tail {
+            self.queued.union_with(&tail);
+            self.refused_tail = tail;
+            self.retry_at = None;
+        }
+    }
+
     /// MariaDB gives the number of a removed transaction to the next local write, which may change rows. Drops the
     /// verdicts on such numbers, and returns those that the server has again or still has.
     fn drop_stale_verdicts(&mut self, executed: &GtidSet) -> GtidSet {
         let removed = std::mem::take(&mut self.removed);
         if !removed.is_empty() {
-            (self.refused_tail, self.retry_at) = (GtidSet::new(), None);
+            self.refused_tail = GtidSet::new();
+            self.retry_at = None;
         }
         self.found = self.found.intersect(executed).subtract(&removed);
         self.others = self.others.intersect(executed);
         removed.intersect(executed)
     }
 
-    fn unknown(&self, gtids: &GtidSet) -> GtidSet {
+    fn unclassified(&self, gtids: &GtidSet) -> GtidSet {
         gtids.subtract(&self.found).subtract(&self.others)
     }
 
     /// Returns the server's own new transactions in `executed`, and the binlog position to scan from.
     fn new_local_writes(&self, executed: &GtidSet) -> Option<(GtidSet, BinlogPosition)> {
         let own = self.own.as_ref().filter(|own| own.closed)?;
-        let new = self.unknown(&executed.only_uuid(&own.uuid).subtract(&own.gtids));
+        let new = self.unclassified(&executed.only_uuid(&own.uuid).subtract(&own.gtids));
         let (from, _) = own.ends.clone()?;
         (!new.is_empty()).then_some((new, from))
     }
 
-    fn note(&mut self, state: &ServerState) {
+    fn record_own(&mut self, state: &ServerState) {
         let end = BinlogPosition { file: state.binlog_file.clone(), position: state.binlog_position };
-        let before = self.own.take().filter(|own| own.uuid == state.server_uuid).and_then(|own| own.ends);
+        let previous_ends =
+            self.own.take().filter(|own| own.uuid == state.server_uuid).and_then(|own| own.ends);
         // A short observation does not show where the log ends.
-        let ends = match before {
+        let ends = match previous_ends {
             known if end.file.is_empty() => known,
             Some((_, last)) => Some((last, end)),
             None => Some((end.clone(), end)),
         };
         let gtids = state.executed.only_uuid(&state.server_uuid);
-        self.own = Some(Own { uuid: state.server_uuid, gtids, closed: state.super_read_only, ends });
+        self.own =
+            Some(OwnTransactions { uuid: state.server_uuid, gtids, closed: state.super_read_only, ends });
     }
 }
 
@@ -158,20 +168,24 @@ impl Server {
         let Some(server) = self.local.server().filter(|server| server.has_ordered_gtids) else {
             return known;
         };
-        let is_whole = |uuid: &Uuid| known.last_number(uuid) >= server.executed.last_number(uuid);
+        let ends_harmlessly = |uuid: &Uuid| known.last_number(uuid) >= server.executed.last_number(uuid);
         known
             .uuids()
-            .filter(is_whole)
-            .fold(GtidSet::new(), |whole, uuid| whole.union(&known.only_uuid(&uuid)))
+            .filter(ends_harmlessly)
+            .fold(GtidSet::new(), |confirmed, uuid| confirmed.union(&known.only_uuid(&uuid)))
     }
 
     /// MariaDB: returns this server's own transactions since the start of its relay log's last unapplied term. Only the
     /// leader writes in a term, so the server wrote these as a replica.
     fn written_as_replica(&self) -> GtidSet {
-        let server = self.local.server().filter(|server| server.has_ordered_gtids);
-        let writes =
-            |server: &ServerState| Some(own_writes_since(server, mariadb::last_term(&server.unapplied())?));
-        server.and_then(writes).unwrap_or_default()
+        if let Some(server) = self.local.server()
+            && server.has_ordered_gtids
+            && let Some(term) = mariadb::last_term(&server.unapplied())
+        {
+            own_writes_since(server, term)
+        } else {
+            GtidSet::new()
+        }
     }
 
     /// MariaDB: returns whether a row written here will stop the applier, which may not have run since a restart.
@@ -179,7 +193,7 @@ impl Server {
         !self.harmless.known().contains_set(&self.written_as_replica())
     }
 
-    /// Notes from whom the server replicates before its cluster has a leader.
+    /// Records the server's source and its own transactions, until the cluster's first election.
     pub(crate) fn record_source(&mut self, cx: &ServerContext, state: &ServerState) {
         if cx.core.config().is_none_or(|config| config.id.term == 0) {
             self.harmless.pre_cluster.source = source(state).or(self.harmless.pre_cluster.source);
@@ -197,8 +211,8 @@ impl Server {
             }
         }
         let new_local_writes =
-            self.harmless.new_local_writes(&state.executed).filter(|_| state.super_read_only);
-        self.harmless.note(state);
+            if state.super_read_only { self.harmless.new_local_writes(&state.executed) } else { None };
+        self.harmless.record_own(state);
         if let Some((new, from)) = new_local_writes {
             self.read_binlog(out, new, Search::Since(from), ScanScope::Recent);
         }
@@ -214,10 +228,10 @@ impl Server {
         result: Result<GtidSet, String>,
     ) -> Option<Event> {
         if let Ok(received) = &result {
-            // A dead server is not observed.
-            let new_local_writes =
-                self.harmless.new_local_writes(received).filter(|_| self.local.server.is_none());
-            if let Some((new, from)) = new_local_writes {
+            // Observations start this scan for a running server, but a dead server has none.
+            if self.local.server.is_none()
+                && let Some((new, from)) = self.harmless.new_local_writes(received)
+            {
                 self.read_binlog(out, new, Search::Since(from), ScanScope::Recent);
             }
             if self.harmless.is_scanning_recent() {
@@ -238,14 +252,17 @@ impl Server {
         if candidate.server_uuid.is_some() && candidate.server_uuid == harmless.pre_cluster.source {
             harmless.pre_cluster.lacked.union_with(&lacked);
         }
-        harmless.asked.union_with(&harmless.unknown(&lacked));
+        harmless.queued.union_with(&harmless.unclassified(&lacked));
         harmless.retry_at = None;
     }
 
-    /// V8: why this node does not campaign yet when its group elects its first leader.
+    /// V8: returns why this node does not campaign yet in the cluster's first election.
     pub(super) fn lets_its_source_lead(&self, cx: &ServerContext) -> Option<String> {
         let is_early = cx.now - cx.agent.began < PRIMARY_FIRST_WINDOW && cx.core.has_never_had_a_leader();
-        self.local.server().filter(|_| is_early).and_then(lets_its_source_lead)
+        if !is_early {
+            return None;
+        }
+        lets_its_source_lead(self.local.server()?)
     }
 
     /// F2: accepts local transactions that predate the cluster and that the original primary never had. This works
@@ -261,19 +278,19 @@ impl Server {
             return;
         };
         let history = OwnHistory { uuid: &server.server_uuid, lacked, set_up, purged: &server.purged };
-        let stays = may_stay(history).subtract(&self.harmless.found);
-        if stays.is_empty() {
+        let accepted = may_stay(history).subtract(&self.harmless.found);
+        if accepted.is_empty() {
             return;
         }
-        self.harmless.found.union_with(&stays);
+        self.harmless.found.union_with(&accepted);
         self.local.observe_soon = true;
         out.log(
             EventKind::Config,
             format!(
                 "{} transaction(s) from before the cluster stay on this server only: the primary never had them, and \
                  nothing is copied ({})",
-                stays.count(),
-                brief(&stays)
+                accepted.count(),
+                brief(&accepted)
             ),
         );
     }
@@ -282,31 +299,35 @@ impl Server {
     pub(crate) fn check_harmless(&mut self, cx: &ServerContext, out: &mut Out) {
         self.accept_own_history(cx, out);
         self.track_binlog_reset(cx);
-        if let Some(tail) = self
-            .refused_tail(cx)
-            .filter(|tail| *tail != self.harmless.refused_tail && !self.harmless.full_scan_running)
-        {
-            self.harmless.asked.union_with(&tail);
-            (self.harmless.refused_tail, self.harmless.retry_at) = (tail, None);
-        }
-        // After an agent restart, local transactions that block the relay log may be unclassified.
-        let blocking = if cx.core.followed().is_none() { self.written_as_replica() } else { GtidSet::new() };
-        if self.harmless.full_scan_running || cx.leads() && blocking.is_empty() {
+        if self.harmless.full_scan_running {
             return;
         }
-        let unexplained = cx.core.unexplained().union(&blocking);
-        if unexplained.is_empty() && self.harmless.asked.is_empty()
-            || self.harmless.retry_at.is_some_and(|at| at > cx.now)
-        {
-            return;
+        if let Some(tail) = self.refused_tail(cx) {
+            self.harmless.queue_refused_tail(tail);
         }
-        let mut wanted = self.harmless.unknown(&unexplained.union(&self.harmless.asked));
-        if let Some(server) = &self.local.server {
-            // Unapplied transactions are not in the binary log yet.
-            wanted = wanted.intersect(&server.executed);
-        }
+        let wanted = self.transactions_to_scan(cx);
         if !wanted.is_empty() {
             self.read_binlog(out, wanted, Search::Everywhere, ScanScope::Full);
+        }
+    }
+
+    /// Returns the transactions for a scan of the whole binary log. The set is empty if no scan is due.
+    fn transactions_to_scan(&self, cx: &ServerContext) -> GtidSet {
+        // After an agent restart, local transactions that block the relay log may be unclassified.
+        let blocking = if cx.core.followed().is_none() { self.written_as_replica() } else { GtidSet::new() };
+        if cx.leads() && blocking.is_empty() {
+            return GtidSet::new();
+        }
+        let unexplained = cx.core.unexplained().union(&blocking);
+        let has_nothing_to_scan = unexplained.is_empty() && self.harmless.queued.is_empty();
+        if has_nothing_to_scan || self.harmless.retry_at.is_some_and(|at| at > cx.now) {
+            return GtidSet::new();
+        }
+        let unclassified = self.harmless.unclassified(&unexplained.union(&self.harmless.queued));
+        match self.local.server() {
+            // Unapplied transactions are not in the binary log yet.
+            Some(server) => unclassified.intersect(&server.executed),
+            None => unclassified,
         }
     }
 
@@ -347,7 +368,7 @@ impl Server {
         }
         let harmless = &mut self.harmless;
         if reading == ScanScope::Full {
-            harmless.asked = GtidSet::new();
+            harmless.queued = GtidSet::new();
             harmless.retry_at = Some(cx.now + RETRY_INTERVAL);
         }
         !harmless.is_scanning_recent()
