@@ -8,7 +8,7 @@ use xenon_api::PromotionProgress;
 use xenon_election::{Backlog, Event};
 use xenon_gtid::{GtidSet, SourceInterval, mariadb};
 
-/// A shorter wait is not worth another election.
+/// A backlog is reported only after this long, because a shorter wait is not worth another election.
 const YIELD_DELAY: Duration = Duration::from_secs(1);
 /// The time between two queries for the applier's tables.
 const TABLES_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ impl Server {
     pub(crate) fn watch_backlog(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
         let Some((backlog, remaining)) = self.promotion_backlog(cx) else {
             self.applier_wait = None;
-            return cx.core.backlog().map(|_| Event::Applying(None));
+            return cx.core.backlog().is_some().then_some(Event::Applying(None));
         };
         let wait = self.applier_wait.get_or_insert_with(|| ApplierWait {
             since: cx.now,
@@ -50,8 +50,11 @@ impl Server {
 
     /// Returns the backlog that a promotion waits for, and its size. A stopped applier is a failed promotion instead (L2).
     fn promotion_backlog(&self, cx: &ServerContext) -> Option<(Backlog, u64)> {
-        let server = self.local.server().filter(|_| self.local.is_promoting())?;
-        let replication = server.replication.as_ref().filter(|it| it.applier_running)?;
+        if !self.local.is_promoting() {
+            return None;
+        }
+        let server = self.local.server()?;
+        let replication = server.replication.as_ref().filter(|replication| replication.applier_running)?;
         let remaining = count_transactions(&server.unapplied());
         // MariaDB replays its relay logs without auto-position after a restart, and cannot receive meanwhile.
         let source = replication

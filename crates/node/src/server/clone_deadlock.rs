@@ -22,8 +22,8 @@ const XA_MEMORY: Duration = Duration::from_secs(3_600);
 /// Schedules the checks of one replica, and remembers its XA activity.
 #[derive(Debug, Default)]
 pub(super) struct CloneWatch {
-    sampled: Option<Instant>,
-    checked: Option<Instant>,
+    sampled_at: Option<Instant>,
+    checked_at: Option<Instant>,
     check_pending: bool,
     /// The executed set of an applier with a backlog, and the time when it was first seen.
     position: Option<(GtidSet, Instant)>,
@@ -44,18 +44,19 @@ impl CloneWatch {
 
     /// Returns the check that is due, if any.
     fn poll(&mut self, now: Instant, executed: &GtidSet, retrieved: &GtidSet) -> Option<CloneCheck> {
-        if self.sampled.is_some_and(|at| now - at < SAMPLE_INTERVAL) {
+        if self.sampled_at.is_some_and(|at| now - at < SAMPLE_INTERVAL) {
             return None;
         }
-        self.sampled = Some(now);
+        self.sampled_at = Some(now);
         let since = self.position.take().filter(|(set, _)| set == executed).map_or(now, |(_, since)| since);
         self.position = (!executed.contains_set(retrieved)).then(|| (executed.clone(), since));
         let is_stalled = now - since >= STALL_MIN;
-        let is_due = is_stalled || self.checked.is_none_or(|at| now - at >= CHECK_INTERVAL);
+        let is_due = is_stalled || self.checked_at.is_none_or(|at| now - at >= CHECK_INTERVAL);
         if self.check_pending || !is_due {
             return None;
         }
-        (self.check_pending, self.checked) = (true, Some(now));
+        self.check_pending = true;
+        self.checked_at = Some(now);
         Some(CloneCheck { is_stalled })
     }
 

@@ -15,21 +15,21 @@ const RAISED_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(crate) struct ConnectionWatch {
     query_pending: bool,
-    asked: Option<Instant>,
+    asked_at: Option<Instant>,
 }
 
 impl Server {
     pub(super) fn check_connections(&mut self, cx: &ServerContext, out: &mut Out) {
-        let every = match (refused_replicas(cx), self.history.connection_limit()) {
+        let interval = match (refused_replicas(cx), self.history.connection_limit()) {
             (1.., _) => EXHAUSTED_INTERVAL,
             (0, Some(_)) => RAISED_INTERVAL,
             (0, None) => return,
         };
-        let is_due = self.connections.asked.is_none_or(|at| cx.now - at >= every);
+        let is_due = self.connections.asked_at.is_none_or(|at| cx.now - at >= interval);
         if self.connections.query_pending || !is_due || self.local.server.is_none() {
             return;
         }
-        self.connections = ConnectionWatch { query_pending: true, asked: Some(cx.now) };
+        self.connections = ConnectionWatch { query_pending: true, asked_at: Some(cx.now) };
         out.act(Action::Query(Query::Connections));
     }
 
@@ -41,22 +41,24 @@ impl Server {
     ) {
         self.connections.query_pending = false;
         // The next check retries.
-        let Ok(now) = result else { return };
+        let Ok(observed) = result else { return };
         let others = cx.core.config().map_or(0, |config| config.members.len().saturating_sub(1));
         let connection_limit =
-            ConnectionLimit::of(self.history.connection_limit(), now, refused_replicas(cx), others);
+            ConnectionLimit::of(self.history.connection_limit(), observed, refused_replicas(cx), others);
         // Save first, so that a restarted agent knows the original limit.
-        self.history.set_connection_limit(
-            Some(connection_limit).filter(|connection_limit| !connection_limit.is_over()),
-        );
+        self.history.set_connection_limit(if connection_limit.is_over() {
+            None
+        } else {
+            Some(connection_limit)
+        });
         self.save_history(out);
-        if connection_limit.limit == now.limit {
+        if connection_limit.limit == observed.limit {
             return;
         }
         let text = match connection_limit.warning() {
             Some(_) => format!(
                 "replicas find no free connection here: max_connections raised from {} to {}",
-                now.limit, connection_limit.limit
+                observed.limit, connection_limit.limit
             ),
             None => {
                 format!("connections are free again: max_connections is back at {}", connection_limit.limit)

@@ -1,7 +1,7 @@
 //! L2: kills sessions whose locks block a promotion, and reports sessions that block all writes on the primary.
 
-use crate::server::donor::depends_on_copy;
-use crate::server::local::Local;
+use super::donor::depends_on_copy;
+use super::local::Local;
 use crate::{Action, Out, Query, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::Warning;
@@ -18,15 +18,15 @@ pub(crate) struct LockWatch {
     /// A promotion, of this node or of its leader, waits for this server.
     delays_promotion: bool,
     query_pending: bool,
-    asked: Option<Instant>,
+    asked_at: Option<Instant>,
     /// The warning about blocked writes. It is valid while the executed set equals the stored set.
-    all_writes: Option<(GtidSet, Warning)>,
+    blocked_writes: Option<(GtidSet, Warning)>,
 }
 
 impl LockWatch {
-    /// When the locks are to be examined next.
+    /// Returns the time of the next lock check.
     pub(super) fn wake_at(&self, local: &Local) -> Option<Instant> {
-        let since = self.asked.map_or(local.stuck_since, |at| at.max(local.stuck_since));
+        let since = self.asked_at.map_or(local.stuck_since, |at| at.max(local.stuck_since));
         (self.delays_promotion && local.server.is_some() && !self.query_pending)
             .then(|| since + CHECK_INTERVAL)
     }
@@ -34,8 +34,8 @@ impl LockWatch {
     /// Ends the sessions that hold up a promotion. At any other time, clients of a replica may lock what they like.
     pub(super) fn check(&mut self, cx: &ServerContext, local: &Local, out: &mut Out) {
         let now = cx.now;
-        self.delays_promotion =
-            local.is_promoting() && !depends_on_copy(cx, local) || must_apply_before_acknowledging(cx, local);
+        self.delays_promotion = (local.is_promoting() && !depends_on_copy(cx, local))
+            || must_apply_before_acknowledging(cx, local);
         if !self.delays_promotion {
             self.blockers = BlockerWatch::default();
         } else if self.wake_at(local).is_some_and(|at| at <= now) {
@@ -46,14 +46,15 @@ impl LockWatch {
     /// Handles a report on whether the primary's writers are waiting for a lock.
     pub(super) fn on_locked_out(&mut self, now: Instant, local: &Local, out: &mut Out, locked_out: bool) {
         if !locked_out {
-            self.all_writes = None;
+            self.blocked_writes = None;
         } else if local.promoted.is_some() && !self.query_pending {
             self.ask(now, out);
         }
     }
 
     fn ask(&mut self, now: Instant, out: &mut Out) {
-        (self.query_pending, self.asked) = (true, Some(now));
+        self.query_pending = true;
+        self.asked_at = Some(now);
         out.act(Action::Query(Query::Locks));
     }
 
@@ -63,7 +64,7 @@ impl LockWatch {
         let waits = result.unwrap_or_default();
         if !self.delays_promotion {
             let executed = local.server().map(|server| server.executed.clone());
-            self.all_writes = executed.zip(global_lock_warning(&waits));
+            self.blocked_writes = executed.zip(global_lock_warning(&waits));
             return;
         }
         let blocking = self.blockers.on_observation(&waits);
@@ -73,16 +74,16 @@ impl LockWatch {
         for notice in blocking.iter().map(|session| &session.notice).filter(|notice| !notice.is_empty()) {
             out.log_warning(notice.clone());
         }
-        let is_new = blocking.iter().any(|session| !session.notice.is_empty());
+        let has_new_blocker = blocking.iter().any(|session| !session.notice.is_empty());
         let sessions = blocking.iter().map(|session| session.session).collect();
-        out.act(Action::KillSessions { sessions, for_promotion: is_new });
+        out.act(Action::KillSessions { sessions, for_promotion: has_new_blocker });
     }
 
     /// Returns a warning if a session blocks all writes on the primary.
     pub(super) fn warning(&self, local: &Local) -> Option<Warning> {
-        let (then, notice) = self.all_writes.as_ref()?;
-        let is_stalled = local.server().is_some_and(|server| server.executed == *then);
-        (is_stalled && local.promoted.is_some()).then(|| notice.clone())
+        let (executed, warning) = self.blocked_writes.as_ref()?;
+        let is_stalled = local.server().is_some_and(|server| server.executed == *executed);
+        (is_stalled && local.promoted.is_some()).then(|| warning.clone())
     }
 }
 

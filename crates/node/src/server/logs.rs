@@ -13,7 +13,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// The log paths that the server last reported.
 pub(crate) struct Logs {
     paths: Option<LogPaths>,
-    asked: Option<Instant>,
+    asked_at: Option<Instant>,
 }
 
 impl Logs {
@@ -24,22 +24,22 @@ impl Logs {
 
     /// Loads the saved paths. A corrupt or incompatible file is ignored, which leaves a dead server's position unknown.
     pub(super) fn new(saved: Option<Vec<u8>>) -> Logs {
-        Logs { paths: saved.and_then(|text| serde_json::from_slice(&text).ok()), asked: None }
+        Logs { paths: saved.and_then(|text| serde_json::from_slice(&text).ok()), asked_at: None }
     }
 
-    /// The paths may have changed: they are asked for soon.
+    /// Makes the next observation refresh the paths, because they may have changed.
     pub(super) fn expire(&mut self) {
-        self.asked = None;
+        self.asked_at = None;
     }
 }
 
 impl Server {
-    /// Called after a successful observation.
+    /// Queries the paths if a refresh is due. Called after a successful observation.
     pub(crate) fn ask_for_logs(&mut self, cx: &ServerContext, out: &mut Out) {
-        if self.logs.asked.is_some_and(|at| cx.now - at < REFRESH_INTERVAL) {
+        if self.logs.asked_at.is_some_and(|at| cx.now - at < REFRESH_INTERVAL) {
             return;
         }
-        self.logs.asked = Some(cx.now);
+        self.logs.asked_at = Some(cx.now);
         out.act(Action::Query(Query::Logs));
     }
 
@@ -54,10 +54,10 @@ impl Server {
 
     /// S3: returns whether a replica has left its relay logs behind. Their default names follow the host name.
     pub(crate) fn has_renamed_relay_logs(&self, paths: &LogPaths) -> bool {
-        self.logs.paths().is_some_and(|before| {
-            before.follows
-                && before.server_uuid == paths.server_uuid
-                && before.relay_log_index.file_name() != paths.relay_log_index.file_name()
+        self.logs.paths().is_some_and(|previous| {
+            previous.follows
+                && previous.server_uuid == paths.server_uuid
+                && previous.relay_log_index.file_name() != paths.relay_log_index.file_name()
         })
     }
 
@@ -73,7 +73,7 @@ impl Server {
         self.logs.paths = Some(paths);
     }
 
-    /// I4: the dead server was given another `server_uuid`.
+    /// I4: records the new `server_uuid` that the dead server was given.
     pub(crate) fn on_uuid_changed(&mut self, out: &mut Out, server_uuid: Uuid) {
         if let Some(paths) = self.logs.paths() {
             self.on_logs(out, LogPaths { server_uuid: Some(server_uuid), ..paths.clone() });

@@ -128,8 +128,8 @@ impl Server {
     }
 
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
-        let (locks, space_waiters) =
-            (self.locks.wake_at(&self.local), self.fault_watch.space_waiters.wake_at());
+        let locks = self.locks.wake_at(&self.local);
+        let space_waiters = self.fault_watch.space_waiters.wake_at();
         [self.local.wake_at(now), self.startup.wake_at(), locks, space_waiters].into_iter().flatten().min()
     }
 

@@ -16,7 +16,7 @@ pub(crate) struct NonMemberWatch {
 }
 
 impl NonMemberWatch {
-    /// How many replicas acknowledge beside the voters.
+    /// Returns how many more acknowledgements a commit needs because non-members send some.
     pub(super) fn extra(&self) -> u32 {
         if self.waits_for_one { 0 } else { self.watch.extra() }
     }
@@ -29,7 +29,7 @@ impl NonMemberWatch {
 
     /// Reports that a non-voter's acknowledgement can replace a voter's, on servers that wait for only one.
     pub(super) fn danger(&self) -> Option<xenon_plan::UnsafeSetting> {
-        self.watch.single_ack_danger().filter(|_| self.waits_for_one)
+        if self.waits_for_one { self.watch.single_ack_danger() } else { None }
     }
 
     /// Queries the acknowledging replicas when a check is due.
@@ -40,11 +40,11 @@ impl NonMemberWatch {
         out: &mut Out,
         state: &ServerState,
     ) {
-        let leads = matches!(local.role, DesiredRole::Primary { acknowledgements: 1.., .. });
-        if !leads || local.promoted.is_none() {
-            if !leads {
-                self.watch = NonMembers::default();
-            }
+        if !matches!(local.role, DesiredRole::Primary { acknowledgements: 1.., .. }) {
+            self.watch = NonMembers::default();
+            return;
+        }
+        if local.promoted.is_none() {
             return;
         }
         self.waits_for_one = state.waits_for_one;
@@ -94,15 +94,15 @@ impl NonMemberWatch {
             );
             out.act(Action::KillSessions { sessions: former, for_promotion: false });
         }
-        let held = cx.core.held_by_enough();
-        let before = self.extra();
-        let ended = self.watch.on_list(&list, &members, &held, clients);
+        let held_by_enough = cx.core.held_by_enough();
+        let previous_extra = self.extra();
+        let ended = self.watch.on_list(&list, &members, &held_by_enough, clients);
         if !ended.is_empty() {
             out.log_warning("commits wait for a replica that is not a voter and does not acknowledge: its connection is ended",
             );
             out.act(Action::KillSessions { sessions: ended, for_promotion: false });
         }
-        self.extra() != before
+        self.extra() != previous_extra
     }
 }
 

@@ -78,7 +78,7 @@ impl Server {
         local.drain_timed_out = false;
         out.log(EventKind::Mysqld, format!("mysqld runs as process {pid}"));
         self.fault_watch.on_process_change(cx.now, out, self.local.pid());
-        self.startup.observe_early(cx.now);
+        self.startup.check_soon(cx.now);
         if self.local.health.verdict() == Verdict::Serving {
             ask_paths(out);
         }

@@ -24,7 +24,9 @@ impl Rejection {
     /// Returns the rejection to remember after an observation. The error itself disappears once the GTIDs are reused.
     pub(super) fn after(earlier: Option<Self>, cx: &ServerContext, state: &ServerState) -> Option<Self> {
         let term = cx.core.record().term;
-        if let Some(earlier) = earlier.filter(|it| it.term == term && it.server_uuid == state.server_uuid) {
+        if let Some(earlier) =
+            earlier.filter(|earlier| earlier.term == term && earlier.server_uuid == state.server_uuid)
+        {
             return Some(earlier);
         }
         let replication = state.replication.as_ref()?;
@@ -41,7 +43,7 @@ impl Rejection {
     /// Returns why this replica lacks rows, once that is decided.
     pub(super) fn lost_rows(&self, cx: &ServerContext) -> Option<String> {
         let (_, leader) = cx.core.followed()?;
-        let counts = cx.core.record().term == self.term && leader.observation >= self.counts_from;
-        counts.then(|| self.reason.to_owned())
+        let is_decided = cx.core.record().term == self.term && leader.observation >= self.counts_from;
+        is_decided.then(|| self.reason.to_owned())
     }
 }

@@ -17,7 +17,10 @@ const CONFLICT_RULES: &str = "Local changes that conflict with the relay log are
 impl Server {
     /// Describes the effect of a repair. Returns `None` if none is needed, or if the server would remain unfit.
     pub(crate) fn needed_repair(&self, cx: &ServerContext) -> Option<String> {
-        let server = self.local.server().filter(|_| !cx.core.may_repair_data())?;
+        if cx.core.may_repair_data() {
+            return None;
+        }
+        let server = self.local.server()?;
         let has_conflict = self.fault_watch.applier.has_conflict() && cx.core.unfit_server().is_some();
         let effect = if !server.undecided_xa.is_empty() {
             format!(
@@ -53,7 +56,8 @@ impl Server {
     }
 }
 
-/// MariaDB resumes by position, so a replica that has a later transaction would never receive the errant ones.
+/// Returns whether the server has executed a later transaction than its errant ones. MariaDB resumes by position, so a
+/// replica that has that transaction would never receive them.
 fn precedes_replicated(errant: &GtidSet, executed: &GtidSet) -> bool {
     let last = |set: &GtidSet| mariadb::last_of_domains(set).iter().map(|last| last.number).max();
     last(errant).is_some() && last(errant) < last(executed)

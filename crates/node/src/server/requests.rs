@@ -1,11 +1,10 @@
-//! `xenoncli mysql start`, `shutdown`, `kill`, `startmonitor` and `stopmonitor`.
+//! Handles an operator's requests to start, shut down, restart or kill mysqld, and to switch its monitor on or off.
 
 use super::Server;
-use super::local::ProcessState;
-use crate::server::local::Restart;
+use super::local::{ProcessState, Restart};
 use crate::{Action, Caller, CoreRequest, Out, ReplyTo, ServerContext};
 use xenon_api::{EventKind, Reply};
-use xenon_election::{Request as Ask, State};
+use xenon_election::{Request, State};
 
 impl Server {
     pub(crate) fn mysql_start(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
@@ -14,12 +13,13 @@ impl Server {
             // A requested shutdown may still be in progress. Make sure that mysqld is restarted after it.
             self.local.shutdown_after_handover = false;
             self.local.restarts.reset();
-            return match std::mem::replace(&mut self.local.monitor, true) {
-                true => Reply::done(format!("mysqld runs already, as process {pid}")),
-                false => Reply::done(format!(
-                    "mysqld still runs, as process {pid}; the monitor is on, and starts it again when it has ended"
-                )),
-            };
+            if self.local.monitor {
+                return Reply::done(format!("mysqld runs already, as process {pid}"));
+            }
+            self.local.monitor = true;
+            return Reply::done(format!(
+                "mysqld still runs, as process {pid}; the monitor is on, and starts it again when it has ended"
+            ));
         }
         if cx.rebuild_holds_mysqld {
             return Reply::refused(
@@ -49,7 +49,7 @@ impl Server {
             self.local.monitor = false;
             Reply::done("mysqld does not run; the monitor is off, so it stays down")
         } else if cx.core.state() == State::Leader {
-            return Some((Ask::HandOver { target: None }, ReplyTo::Shutdown(caller)));
+            return Some((Request::HandOver { target: None }, ReplyTo::Shutdown(caller)));
         } else if !self.local.sessions_killed
             && self.observed().is_some()
             && cx.core.state() != State::Stopped
@@ -95,14 +95,18 @@ impl Server {
         Reply::done(format!("mysqld (process {pid}) shuts down, and is started again"))
     }
 
-    /// Shuts mysqld down for a restart, once clients that it had as the primary are gone.
+    /// Shuts mysqld down for a restart, once a former primary's sessions have been killed.
     fn shut_down_for_restart(&mut self, cx: &ServerContext, out: &mut Out) {
         if self.local.restart != Some(Restart::Requested) {
             return;
         }
-        let Some(pid) = self.local.pid().filter(|_| !cx.leads()) else {
-            self.local.restart = None;
-            return out.log(EventKind::Mysqld, "mysqld is not restarted: this node leads, or it has ended");
+        let pid = match self.local.pid() {
+            Some(pid) if !cx.leads() => pid,
+            _ => {
+                self.local.restart = None;
+                return out
+                    .log(EventKind::Mysqld, "mysqld is not restarted: this node leads, or it has ended");
+            }
         };
         if self.local.sessions_killed && self.local.op.is_none() {
             self.local.restart = Some(Restart::ShuttingDown);
@@ -118,16 +122,17 @@ impl Server {
         }
     }
 
-    /// The core's answer to the handover before a shutdown.
+    /// Handles the election core's reply to the handover that precedes a shutdown.
     pub(crate) fn on_handover_to_shut_down(&mut self, out: &mut Out, reply: Reply, caller: Caller) {
         let answer = match reply {
-            Reply::Refused(mut no) => {
-                no.what = format!("this node leads, and leadership cannot be handed over: {}", no.what);
-                no.hint = format!(
+            Reply::Refused(mut refusal) => {
+                refusal.what =
+                    format!("this node leads, and leadership cannot be handed over: {}", refusal.what);
+                refusal.hint = format!(
                     "{}; or, if writes may stop: xenoncli mysql kill after xenoncli mysql stopmonitor",
-                    no.hint
+                    refusal.hint
                 );
-                Reply::Refused(no)
+                Reply::Refused(refusal)
             }
             Reply::Ok(_) => {
                 self.local.shutdown_after_handover = true;
@@ -151,7 +156,7 @@ impl Server {
         ))
     }
 
-    /// Shuts mysqld down once the handover before that has ended, one way or the other.
+    /// Shuts mysqld down once the preceding handover has ended, or cancels the shutdown if that was aborted.
     pub(crate) fn shut_down_after_handover(&mut self, cx: &ServerContext, out: &mut Out) {
         self.shut_down_for_restart(cx, out);
         if !self.local.shutdown_after_handover || cx.core.is_handing_over() {
@@ -174,8 +179,9 @@ impl Server {
             return Reply::refused("mysqld does not run", "nothing to kill");
         };
         out.act(Action::KillMysqld { pid });
-        let then = if self.local.monitor { "the monitor starts it again" } else { "the monitor is off" };
-        Reply::done(format!("mysqld (process {pid}) killed; {then}"))
+        let consequence =
+            if self.local.monitor { "the monitor starts it again" } else { "the monitor is off" };
+        Reply::done(format!("mysqld (process {pid}) killed; {consequence}"))
     }
 
     pub(crate) fn set_monitor(&mut self, cx: &ServerContext, on: bool) -> Reply {

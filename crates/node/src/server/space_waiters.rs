@@ -25,26 +25,32 @@ pub(crate) struct SpaceWaiters {
     has_free_space: bool,
     empty_checks: u32,
     query_pending: bool,
-    asked: Option<Instant>,
+    asked_at: Option<Instant>,
 }
 
 impl SpaceWaiters {
     /// One unconfirmed report is enough, because a thread sleeps at its first failed write.
     pub(super) fn on_report(&mut self, report: &DiskReport) {
         if report.is_full() {
-            (self.was_full, self.empty_checks) = (true, 0);
+            self.was_full = true;
+            self.empty_checks = 0;
         }
     }
 
-    /// Says whether to try now; a yes counts as an attempt.
+    /// Returns whether to wake the threads now. If so, the attempt counts as started.
     pub(super) fn may_be_woken(&mut self, now: Instant, disk: &Disk) -> bool {
         self.has_free_space = disk.is_responsive();
-        let due = self.asked.is_none_or(|at| now - at >= WAKE_INTERVAL);
-        let wakes = self.was_full && self.has_free_space && due && !self.query_pending;
-        if wakes {
-            (self.query_pending, self.asked) = (true, Some(now));
+        let is_due = self.asked_at.is_none_or(|at| now - at >= WAKE_INTERVAL);
+        if !self.wants_attempt() || !is_due {
+            return false;
         }
-        wakes
+        self.query_pending = true;
+        self.asked_at = Some(now);
+        true
+    }
+
+    fn wants_attempt(&self) -> bool {
+        self.was_full && self.has_free_space && !self.query_pending
     }
 
     fn on_answer(&mut self, woken: Option<usize>) {
@@ -53,13 +59,16 @@ impl SpaceWaiters {
             Some(0) => self.empty_checks += 1,
             _ => self.empty_checks = 0,
         }
-        self.was_full &= self.empty_checks < EMPTY_CHECKS_MAX;
+        if self.empty_checks >= EMPTY_CHECKS_MAX {
+            self.was_full = false;
+        }
     }
 
     pub(super) fn wake_at(&self) -> Option<Instant> {
-        self.asked
-            .filter(|_| self.was_full && self.has_free_space && !self.query_pending)
-            .map(|at| at + WAKE_INTERVAL)
+        if !self.wants_attempt() {
+            return None;
+        }
+        self.asked_at.map(|at| at + WAKE_INTERVAL)
     }
 
     pub(super) fn on_woken(&mut self, out: &mut Out, result: Result<usize, SqlError>) {

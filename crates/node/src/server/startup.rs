@@ -27,7 +27,7 @@ impl Startup {
     }
 
     /// Brings the next check forward after a start or promotion.
-    pub(super) fn observe_early(&mut self, now: Instant) {
+    pub(super) fn check_soon(&mut self, now: Instant) {
         self.next = self.next.min(now + FIRST_CHECK_DELAY);
     }
 
@@ -59,7 +59,7 @@ impl Startup {
             Ok(persisted) => persisted,
             // Keep only server errors. An unreachable server has its own warning.
             Err(error) => {
-                self.error = error.code().map(|_| error.to_string()).unwrap_or_default();
+                self.error = if error.code().is_some() { error.to_string() } else { String::new() };
                 return;
             }
         };
@@ -67,25 +67,25 @@ impl Startup {
         if persisted.is_empty() {
             return;
         }
-        let list = |found: &ToPersist| format!("{}={}", found.name, found.value);
-        let all = persisted.iter().map(list).collect::<Vec<_>>().join(", ");
-        let wrong: Vec<_> =
+        let assignment = |found: &ToPersist| format!("{}={}", found.name, found.value);
+        let all = persisted.iter().map(assignment).collect::<Vec<_>>().join(", ");
+        let corrected: Vec<_> =
             persisted.iter().filter(|found| found.contradicted).map(|found| found.name).collect();
-        if wrong.is_empty() {
+        if corrected.is_empty() {
             let text = format!("persisted, so that mysqld starts read-only whoever starts it: {all}");
             return out.log(EventKind::Mysqld, text);
         }
         out.log_warning(format!(
             "SET PERSIST of {} corrected: after a restart the server would have taken writes beside the \
                  primary; persisted now: {all}",
-            wrong.join(", ")
+            corrected.join(", ")
         ));
     }
 
     /// Warns if persisting failed and mysqld is started externally, where nothing else makes it start read-only.
     pub(super) fn warning(&self, config: &Config) -> Option<String> {
-        let is_concerned = config.mysql.monitor_disabled && !self.error.is_empty();
-        is_concerned.then(|| {
+        let may_start_writable = config.mysql.monitor_disabled && !self.error.is_empty();
+        may_start_writable.then(|| {
             format!(
                 "mysqld may start open for writes, because the agent cannot persist the read-only settings: {}. On \
                  the primary: GRANT SYSTEM_VARIABLES_ADMIN, PERSIST_RO_VARIABLES_ADMIN ON *.* TO the account of \

@@ -46,7 +46,7 @@ impl Server {
         self.local.was_primary = true;
         self.local.failed_steps = 0;
         self.history.on_promoted(&self.local.role, term);
-        self.startup.observe_early(cx.now);
+        self.startup.check_soon(cx.now);
         true
     }
 

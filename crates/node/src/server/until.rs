@@ -3,7 +3,7 @@
 use super::Server;
 use crate::{Action, Op, Out, ServerContext, StateFile, StateWrite};
 use xenon_plan::observation::ServerState;
-use xenon_plan::{ApplierHold, Planned, Step, UntilOwner, UntilWatch};
+use xenon_plan::{ApplierHold, Step, UntilOwner, UntilWatch};
 
 pub(super) struct Until {
     pub(super) watch: UntilWatch,
@@ -24,9 +24,14 @@ impl Until {
 
     /// Skips the wait for an operator's next statement if the agent itself stops replication.
     pub(super) fn on_operation(&mut self, op: &Op) {
-        let stops = |it: &Planned| matches!(it.step, Step::StopReplication | Step::ForgetOwn { .. });
-        if matches!(op, Op::RefetchRelayLogs) || matches!(op, Op::Steps(steps, _) if steps.iter().any(stops))
-        {
+        let stops_replication = match op {
+            Op::RefetchRelayLogs => true,
+            Op::Steps(steps, _) => steps
+                .iter()
+                .any(|planned| matches!(planned.step, Step::StopReplication | Step::ForgetOwn { .. })),
+            _ => false,
+        };
+        if stops_replication {
             self.end_grace();
         }
     }
@@ -36,7 +41,9 @@ impl Until {
     }
 
     pub(super) fn observe(&mut self, cx: &ServerContext, state: &ServerState) {
-        if let Some(replication) = state.replication.as_ref().filter(|_| !self.is_in_use) {
+        if !self.is_in_use
+            && let Some(replication) = &state.replication
+        {
             self.watch.observe(cx.now_ms(), replication);
         }
     }
@@ -55,11 +62,14 @@ impl Server {
             self.until.watch = UntilWatch::new(Some(UntilOwner::Agent));
         } else if !self.is_running() {
             self.until.end_grace();
-        } else if self.local.role_is_primary() && self.observed().is_some_and(|it| it.replication.is_none()) {
+        } else if self.local.role_is_primary()
+            && self.observed().is_some_and(|server| server.replication.is_none())
+        {
             self.until.watch = UntilWatch::default();
         }
         let owner = self.until.watch.owner();
-        if std::mem::replace(&mut self.until.saved, owner) != owner {
+        if self.until.saved != owner {
+            self.until.saved = owner;
             // The file is overwritten rather than removed, because a removal may not survive a power loss.
             let text = serde_json::to_vec(&owner).unwrap_or_default();
             out.act(Action::WriteState(StateWrite::new(StateFile::Until, text).awaited()));
