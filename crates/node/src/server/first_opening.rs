@@ -19,7 +19,7 @@ impl Server {
         }
         let DesiredRole::Primary { term, markers, .. } = &self.local.role else { return None };
         let stays_closed = cx.core.is_closed_by_import() || !self.awaited_replicas(cx).is_empty();
-        // D5: an open leader fences nobody.
+        // D5: the promotion must not end before the former leader is fenced, because an open leader does no fencing.
         if !cx.core.is_opening() || cx.awaits_fencing || !stays_closed {
             return None;
         }

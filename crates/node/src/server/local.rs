@@ -193,7 +193,7 @@ impl MarkerBackoff {
 }
 
 impl Local {
-    /// `primary`: the server was found as the primary of the last term.
+    /// `primary` is set if the server was found as the primary of the last term.
     pub(super) fn new(
         now: Instant,
         misses_to_hang: u32,

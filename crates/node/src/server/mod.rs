@@ -1,4 +1,21 @@
 //! Manages the local server: its desired role, its observed state and the operations that reconcile them.
+//!
+//! [`Server`] owns all of this state. `local.rs` holds the part that most files share, and each other file has one job:
+//!
+//! | Subject | Files |
+//! |---|---|
+//! | Desired role | `role` takes it from the election core; `host_names` replaces host names in it by addresses |
+//! | Planning | `seen` collects the planner's input; `reconcile` plans; `first_opening` keeps a new cluster closed |
+//! | Operations | `operation` starts and ends them; `steps` handles the result of each step |
+//! | Observations | `observation` schedules and stores them; `view` reports them to the election core |
+//! | The process | `process` starts and kills mysqld; `probes` judges its health; `requests` serves an operator |
+//! | Faults | `faults` collects them, with `disk` and `observation_errors` |
+//! | Giving up leadership | `hand_over` (L6), `steps` (L2), `logins` (L7), `backlog` (T5) |
+//! | Saved state | `history` of mysqld's runs, its `position`, the paths of its `logs`, the owner of an `until` condition |
+//! | Divergent data | `harmless`, `binlog_reset`, `rejection`, `repair` |
+//! | Serving other members | `tail` sends transactions to a candidate; `donor` and `clone_deadlock` protect copies |
+//! | Periodic remedies | `connections`, `locks`, `non_members`, `space_waiters`, `startup` |
+//! | Warnings | `warnings` collects them; `found_writable`, `stall` and `tmpdir` only warn |
 
 mod backlog;
 mod binlog_reset;
@@ -92,21 +109,21 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// `primary`: the server was found as the primary of the last term. The notes are those of an earlier agent.
+    /// `primary` is set if the server was found as the primary of the last term. `saved` comes from an earlier agent.
     pub(crate) fn new(
         now: Instant,
         config: &Config,
         state: Option<ServerState>,
         primary: bool,
-        notes: &mut SavedState,
+        saved: &mut SavedState,
     ) -> Server {
         let monitor = !config.mysql.monitor_disabled && !config.raft.witness;
         Server {
-            until: until::Until::new(notes.until.take(), state.as_ref()),
+            until: until::Until::new(saved.until.take(), state.as_ref()),
             local: Local::new(now, config.timers().probe_misses, monitor, state, primary),
-            logs: Logs::new(notes.logs.take()),
-            history: HistoryFile::new(notes.history.take()),
-            position: PositionFile::new(notes.position.take()),
+            logs: Logs::new(saved.logs.take()),
+            history: HistoryFile::new(saved.history.take()),
+            position: PositionFile::new(saved.position.take()),
             harmless: HarmlessTransactions::default(),
             rejection: None,
             pending_reset: None,
@@ -170,7 +187,7 @@ impl Server {
 
 /// Read-only access for the node's other components.
 impl Server {
-    /// The server as it was observed last, if it answers.
+    /// Returns the last observation, or `None` if the server does not answer.
     pub(crate) fn observed(&self) -> Option<&ServerState> {
         self.local.server()
     }
@@ -188,7 +205,7 @@ impl Server {
         &self.local.role
     }
 
-    /// An operation is under way at the server.
+    /// Returns whether an operation is running on the server.
     pub(crate) fn has_operation(&self) -> bool {
         self.local.op.is_some()
     }
@@ -216,7 +233,7 @@ impl Server {
         self.local.op.is_some() || self.local.stale
     }
 
-    /// mysqld is started again when it ends.
+    /// Returns whether the agent restarts mysqld when it exits.
     pub(crate) fn is_monitored(&self) -> bool {
         self.local.monitor
     }
@@ -236,12 +253,12 @@ impl Server {
         self.local.access_denied.then_some(&self.local.observe_error)
     }
 
-    /// How mysqld ended last.
+    /// Why mysqld last exited or failed to start.
     pub(crate) fn mysqld_error(&self) -> &str {
         &self.local.mysqld_error
     }
 
-    /// When the server was observed last.
+    /// The time of the last observation.
     pub(crate) fn observed_at(&self) -> Option<Instant> {
         self.local.observed_at
     }
@@ -273,7 +290,7 @@ impl Server {
         self.local.frozen.as_ref()
     }
 
-    /// The faults, as they were gathered last.
+    /// The faults that were gathered last.
     pub(crate) fn faults(&self) -> &Faults {
         &self.fault_watch.faults
     }
@@ -302,7 +319,7 @@ impl Server {
         self.non_members.danger()
     }
 
-    /// Clients may write to this server now. Status, metrics, alerts and pages all read it from here.
+    /// Returns whether clients may write to this server now. Status, metrics, alerts and pages all use this answer.
     pub(crate) fn takes_writes(&self, server: &ServerState) -> bool {
         // Without a quorum, clients are disconnected, but a waiting commit may block setting `super_read_only`.
         server.is_writable()

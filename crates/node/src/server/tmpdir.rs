@@ -1,5 +1,5 @@
 //! Reports a full `tmpdir`. It causes no handover: small transactions still commit, and the statements that filled it
-//! would follow the primary.
+//! would run on the next primary too.
 
 use super::Server;
 use crate::{Action, DiskProbe, DiskTarget, Out};
