@@ -183,7 +183,8 @@ async fn mariadb_bounds_the_backlog_and_switches_over() -> Result<()> {
 /// The job first uses a replica's port, where it is paced, and then the server, where nothing can hold it back.
 async fn paces_a_job_or_reports_it(flavor: Flavor) -> Result<()> {
     let (cluster, leader) = start_cluster(flavor).await?;
-    let story = Story::of(cluster).await?;
+    // The job's statement is as small in the log as one insert. Among other writes, the meter would take it for as cheap.
+    let story = Story::without_clients(cluster)?;
     let cluster = &story.cluster;
     let primary = cluster.node(leader)?;
     let user = cluster.accounts().app.user;
