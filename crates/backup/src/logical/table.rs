@@ -7,8 +7,9 @@ use super::derived::{row_offset, virtual_indexes};
 use super::rows::{Checksum, RowFormat, TableCheck};
 use crate::CopyError;
 
-/// An INSERT statement ends with the row that exceeds this size.
-const STATEMENT_BYTES: usize = 512 << 10;
+/// An INSERT statement ends with the row that exceeds this size. The driver's pool keeps up to 128 buffers, and each grows
+/// to the size of a statement.
+const STATEMENT_BYTES: usize = 128 << 10;
 
 /// Receives the content of a table that it has created already.
 pub(super) trait Sink {
