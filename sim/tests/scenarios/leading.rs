@@ -196,3 +196,22 @@ fn three_servers_and_a_witness_survive_the_loss_of_a_server() {
         cluster.heal();
     });
 }
+
+#[test]
+fn l6_a_former_leader_does_not_claim_that_it_still_leads() {
+    of_three(|cluster, leader| {
+        let claims_to_lead = |it: &xenon_sim::Scenario| {
+            status(it, leader).warnings.iter().any(|text| text.contains("still leads"))
+        };
+        let (first, second) = others(leader);
+        cluster.fault(&format!("disk-full n{first} 20000"));
+        cluster.fault(&format!("disk-full n{second} 20000"));
+        cluster.run_for(5 * SECOND);
+        cluster.fault(&format!("disk-full n{leader} 60000"));
+        cluster.run_until("the leader has no successor", 10 * SECOND, claims_to_lead);
+        cluster.fault(&format!("split n{leader} all 10000"));
+        cluster.run_until("it steps down", 10 * SECOND, |it| !status(it, leader).leads());
+        cluster.run_for(2 * SECOND);
+        assert!(!claims_to_lead(cluster));
+    });
+}

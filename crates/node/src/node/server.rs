@@ -10,7 +10,7 @@ use std::time::Instant;
 use xenon_api::{Code, Warning};
 use xenon_election::{Event, LocalView, Request, State};
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Classification, LogPaths, SqlError};
+use xenon_plan::{Classification, HostError, LogPaths, SqlError};
 
 impl Node {
     pub(super) fn on_observed(&mut self, began: Instant, result: Result<ServerState, SqlError>) {
@@ -82,7 +82,7 @@ impl Node {
     pub(super) fn on_classified(
         &mut self,
         reading: ScanScope,
-        classification: Result<Classification, String>,
+        classification: Result<Classification, HostError>,
     ) {
         if self.server.on_classified(&server_context!(self), &mut self.out, reading, classification) {
             let position = self.server.take_position();
@@ -122,9 +122,15 @@ impl Node {
     pub(super) fn check_serving(&mut self) {
         let event = self.server.watch_backlog(&server_context!(self), &mut self.out);
         self.step_if(event);
-        if self.core.state() != State::Leader {
-            return;
+        if self.core.state() == State::Leader {
+            self.hand_over_if_unable();
         }
+        if self.core.state() != State::Leader {
+            self.server.on_not_leading();
+        }
+    }
+
+    fn hand_over_if_unable(&mut self) {
         let event = self.server.hand_over_for_health(&server_context!(self), &mut self.out);
         self.step_if(event);
         let event = self.server.hand_over_for_faults(&server_context!(self), &mut self.out);

@@ -45,6 +45,11 @@ impl Server {
         Some(Event::CannotServe { term, reason })
     }
 
+    /// Ends the warning that this node leads in spite of a fault.
+    pub(crate) fn on_not_leading(&mut self) {
+        self.cannot_hand_over = None;
+    }
+
     /// Returns why the server's data prevents the pending promotion. A repair (C6) removes such obstacles itself.
     fn promotion_obstacle(&self, cx: &ServerContext) -> Option<String> {
         if !self.local.awaits_promotion() || self.is_repairing(cx) {
