@@ -2,7 +2,7 @@
 
 use crate::Arguments;
 use crate::load::{applied, server};
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::samples::{Samples, format_ms};
 use crate::saturation::cluster::{RECOVERY_TIMEOUT, WORKLOAD};
 use crate::scaling::memory_kib;
@@ -23,8 +23,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
     let seconds = arguments.archive_seconds;
-    let mut rows = Box::pin(under_load(options, Duration::from_secs(seconds))).await?;
-    rows.extend(page.keep("backups", backups(options, arguments.backup_mb).await).unwrap_or_default());
+    let mut rows = Box::pin(under_load(page, options, Duration::from_secs(seconds))).await?;
+    let backup_rows = backups(page, options, arguments.backup_mb).await;
+    rows.extend(page.keep("backups", backup_rows).unwrap_or_default());
     page.section(
         "Backups and the archive",
         &format!(
@@ -35,15 +36,15 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
              checksums. The backups go from a single node to a local MinIO, with encryption; half of each row is random."
         ),
     );
-    page.table(&["", "target", "measured"], &rows);
+    page.table(&["", "measured"], &rows);
     Ok(())
 }
 
-fn row(name: &str, target: &str, measured: String, is_met: bool) -> Vec<String> {
-    vec![name.to_owned(), target.to_owned(), bold_if_missed(measured, is_met)]
+fn row(name: &str, measured: String) -> Vec<String> {
+    vec![name.to_owned(), measured]
 }
 
-async fn under_load(options: &Options, duration: Duration) -> Result<Vec<Vec<String>>> {
+async fn under_load(page: &mut Page, options: &Options, duration: Duration) -> Result<Vec<Vec<String>>> {
     let store = Store::directory()?.encrypted()?;
     let mut archiving = options.clone();
     store.configure(&mut archiving);
@@ -65,14 +66,17 @@ async fn under_load(options: &Options, duration: Duration) -> Result<Vec<Vec<Str
     without.cluster.end()?;
     (0..3).try_for_each(|node| with.cluster.kill_node(node))?;
 
-    let (ratio, lag) = (with.rates.median() / without.rates.median(), with.lags_ms.max());
+    let ratio = with.rates.median() / without.rates.median();
+    let lag_ms = with.lags_ms.max();
+    page.check_at_most("longest archive lag", lag_ms, 10_000.0, "ms");
+    page.check_ratio_at_least("share of the throughput with archiving", ratio, 0.95);
     let mut rows = vec![
-        row("longest archive lag", "10 s", format_ms(lag), lag <= 10_000.0),
-        row("transactions/s without archiving", "", without.rates.counts(), true),
-        row("transactions/s with archiving", "", with.rates.counts(), true),
-        row("share of the throughput", "0.95", format!("{ratio:.2}"), ratio >= 0.95),
+        row("longest archive lag", format_ms(lag_ms)),
+        row("transactions/s without archiving", without.rates.counts()),
+        row("transactions/s with archiving", with.rates.counts()),
+        row("share of the throughput", format!("{ratio:.2}")),
     ];
-    rows.extend(replay(&with.cluster, &first, &end, &binlogs).await?);
+    rows.extend(replay(page, &with.cluster, &first, &end, &binlogs).await?);
     Ok(rows)
 }
 
@@ -140,6 +144,7 @@ impl Subject {
 
 /// Replays the transactions from `first` to just before `end`, from the archive and from the primary's `binlogs`.
 async fn replay(
+    page: &mut Page,
     cluster: &LocalCluster,
     first: &Transaction,
     end: &Transaction,
@@ -157,10 +162,11 @@ async fn replay(
     }
     let plan: Value = archive::run(cluster, 0, &["backup", "drill", "--dry-run", &end.before()]).await?;
     let speedup = piped.median() / ours.median();
+    page.check_ratio_at_least("speedup of the replay", speedup, 3.0);
     Ok(vec![
-        row(&format!("replay of {} transactions", plan["transactions"]), "", ours.times(), true),
-        row("the same with `mysqlbinlog \\| mysql`", "", piped.times(), true),
-        row("speedup of the replay", "3", format!("{speedup:.1}"), speedup >= 3.0),
+        row(&format!("replay of {} transactions", plan["transactions"]), ours.times()),
+        row("the same with `mysqlbinlog \\| mysql`", piped.times()),
+        row("speedup of the replay", format!("{speedup:.1}")),
     ])
 }
 
@@ -192,7 +198,7 @@ async fn checksums(mut server: RestoredServer) -> Result<Vec<(String, u64)>> {
 }
 
 /// Measures backups of `small_mb` of rows, and of ten times as much.
-async fn backups(options: &Options, small_mb: u32) -> Result<Vec<Vec<String>>> {
+async fn backups(page: &mut Page, options: &Options, small_mb: u32) -> Result<Vec<Vec<String>>> {
     let store = Store::minio().await?.encrypted()?;
     let mut options = Options { nodes: 1, ..options.clone() };
     store.configure(&mut options);
@@ -209,16 +215,13 @@ async fn backups(options: &Options, small_mb: u32) -> Result<Vec<Vec<String>>> {
         archive::run::<Value>(&cluster, 0, &["backup", "now"]).await?;
         let ms = begun.elapsed().as_secs_f64() * 1e3;
         let peak = memory_kib(&agent, "VmHWM:")? * 1024.0 / 1e6;
-        let target = limit_ms.map(format_ms).unwrap_or_default();
-        rows.extend([
-            row(
-                &format!("backup of {mb} MB"),
-                &target,
-                format_ms(ms),
-                limit_ms.is_none_or(|limit| ms <= limit),
-            ),
-            row(&format!("agent's peak memory, {mb} MB"), "100 MB", format!("{peak:.0} MB"), peak < 100.0),
-        ]);
+        let name = format!("backup of {mb} MB");
+        if let Some(limit_ms) = limit_ms {
+            page.check_at_most(&name, ms, limit_ms, "ms");
+        }
+        page.check_at_most(&format!("agent's peak memory, {name}"), peak, 100.0, "MB");
+        rows.push(row(&name, format_ms(ms)));
+        rows.push(row(&format!("agent's peak memory, {mb} MB"), format!("{peak:.0} MB")));
         limit_ms = Some(10.0 * ms);
     }
     Ok(rows)

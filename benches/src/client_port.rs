@@ -3,7 +3,7 @@
 
 use crate::load::{ANSWER_TIMEOUT, INSERT, LoadResults, TABLE, applied, connect, server};
 use crate::outage::heal;
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::samples::Samples;
 use crate::system::{COMES_UP, Kind, System};
 use anyhow::{Context, Result, bail};
@@ -28,6 +28,8 @@ const FILL: &str = "INSERT INTO app.notes (text) SELECT 'one' FROM information_s
 const SWITCHOVERS: u32 = 20;
 const KILLS: u32 = 4;
 const CLIENT_PORT: &str = "client port";
+/// A read through the client port may take this much longer than a direct one.
+const READ_ALLOWANCE_US: f64 = 100.0;
 
 /// A client's longest wait in each change of primary, in milliseconds, and its errors.
 #[derive(Debug, Default)]
@@ -164,11 +166,12 @@ async fn routes(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Resul
     let mut rows = Vec::new();
     for ((name, _), [one, many @ ..]) in addresses.iter().zip(&served) {
         let [direct, directs @ ..] = &served[0];
-        let (ms, is_peer) = (one.usual_ms.median(), *name != CLIENT_PORT);
-        let mut row = vec![
-            (*name).to_owned(),
-            bold_if_missed(format!("{:.0} µs", ms * 1e3), is_peer || ms < direct.usual_ms.median() + 0.1),
-        ];
+        let micros = one.usual_ms.median() * 1e3;
+        if *name == CLIENT_PORT {
+            let target = direct.usual_ms.median() * 1e3 + READ_ALLOWANCE_US;
+            page.check_at_most("a read through the client port", micros, target, "µs");
+        }
+        let mut row = vec![(*name).to_owned(), format!("{micros:.0} µs")];
         row.extend(many.iter().zip(directs).map(|(this, direct)| {
             let share = this.rate.median() / direct.rate.median() * 100.0;
             format!("{}, {share:.0} %", this.rate.counts())
@@ -177,8 +180,8 @@ async fn routes(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Resul
     }
     page.section(
         "Through the client port",
-        "The routes to one primary alternate in five rounds of one second, without TLS. The first column is one client's read latency, with a\n\
-         target of 0.1 ms over a direct connection. The others are statements per second of 16 clients. Reads saturate the cores, so a proxy\n\
+        "The routes to one primary alternate in five rounds of one second, without TLS. The first column is one client's read latency.\n\
+         The others are statements per second of 16 clients. Reads saturate the cores, so a proxy\n\
          takes its CPU time from the server.",
     );
     page.table(&["", "a read", "reads of one row", "reads over 1,000 rows", "inserts"], &rows);

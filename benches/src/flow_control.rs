@@ -4,7 +4,7 @@ mod shared_row;
 
 use crate::Arguments;
 use crate::load::{applied, server};
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::samples::{Samples, format_ms};
 use crate::saturation::cluster::WORKLOAD;
 use crate::sysbench::load::{Load, Workload, prepare};
@@ -23,6 +23,7 @@ const LIGHT_WORKLOAD: Workload = Workload { threads: 2, ..WORKLOAD };
 /// The light load runs in more and shorter rounds, because the speed of a shared machine drifts by more than its target.
 const LIGHT_ROUNDS_PER_RUN: usize = 6;
 const LIGHT_TIME: Duration = Duration::from_secs(2);
+/// The target for the backlog at the end of a batch job through the port.
 const TARGET_MS: f64 = 1_000.0;
 
 /// A cluster with sysbench's tables.
@@ -178,34 +179,50 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
             LIGHT_TIME.as_secs(),
         ),
     );
-    let row = |title: &str, target: &str, cell: &dyn Fn(&[Results; 2]) -> String| {
-        [title.to_owned(), target.to_owned()].into_iter().chain(families.iter().map(cell)).collect::<Vec<_>>()
+    let row = |title: &str, cell: &dyn Fn(&[Results; 2]) -> String| {
+        std::iter::once(title.to_owned()).chain(families.iter().map(cell)).collect::<Vec<_>>()
     };
-    let rates = |title: &str, least: Option<f64>, of: fn(&Results) -> &Samples| {
-        let target = least.map_or("–".to_owned(), |least| format!("{least:.2}"));
-        row(title, &target, &|[on, off]| {
-            let (on, off) = (of(on).median(), of(off).median());
-            bold_if_missed(format!("{:.2} ({on:.1}, {off:.1})", on / off), on / off >= least.unwrap_or(0.0))
+    let rates = |title: &str, of: fn(&Results) -> &Samples| {
+        row(title, &|[on, off]| {
+            let on = of(on).median();
+            let off = of(off).median();
+            format!("{:.2} ({on:.1}, {off:.1})", on / off)
         })
     };
-    let times = |title: &str, most_ms: Option<f64>, of: fn(&Results) -> &Samples| {
-        row(title, &most_ms.map_or("–".to_owned(), format_ms), &|[on, off]| {
-            let cell = format!("{}; without: {}", format_ms(of(on).median()), format_ms(of(off).median()));
-            bold_if_missed(cell, of(on).is_within(most_ms.unwrap_or(f64::MAX)))
+    let times = |title: &str, of: fn(&Results) -> &Samples| {
+        row(title, &|[on, off]| {
+            format!("{}; without: {}", format_ms(of(on).median()), format_ms(of(off).median()))
         })
     };
     let rows = [
-        rates("batch job through the port: shared row", Some(1.0), |of| &of.through_port.shared_row),
-        rates("… the job", Some(0.7), |of| &of.through_port.batch),
-        times("… backlog at the end", Some(TARGET_MS), |of| &of.through_port.final_backlog_ms),
-        times("… largest backlog in the status", None, |of| &of.through_port.largest_backlog_ms),
-        rates("batch job, direct: shared row", Some(0.5), |of| &of.direct.shared_row),
-        rates("… the job", None, |of| &of.direct.batch),
-        times("… backlog at the end", None, |of| &of.direct.final_backlog_ms),
-        rates("starved replica", Some(0.8), |of| &of.starved),
-        rates("light load", Some(0.95), |of| &of.light),
+        rates("batch job through the port: shared row", |of| &of.through_port.shared_row),
+        rates("… the job", |of| &of.through_port.batch),
+        times("… backlog at the end", |of| &of.through_port.final_backlog_ms),
+        times("… largest backlog in the status", |of| &of.through_port.largest_backlog_ms),
+        rates("batch job, direct: shared row", |of| &of.direct.shared_row),
+        rates("… the job", |of| &of.direct.batch),
+        times("… backlog at the end", |of| &of.direct.final_backlog_ms),
+        rates("starved replica", |of| &of.starved),
+        rates("light load", |of| &of.light),
     ];
-    let mysql = format!("MySQL {}", options.base.version);
-    page.table(&["", "target", &mysql, &format!("MariaDB {}", mariadb.base.version)], &rows);
+    let servers = [format!("MySQL {}", options.base.version), format!("MariaDB {}", mariadb.base.version)];
+    page.table(&["", servers[0].as_str(), servers[1].as_str()], &rows);
+    for (server, results) in servers.iter().zip(&families) {
+        check_targets(page, server, results);
+    }
     Ok(())
+}
+
+fn check_targets(page: &mut Page, server: &str, [on, off]: &[Results; 2]) {
+    let mut check_rate = |case: &str, target: f64, of: fn(&Results) -> &Samples| {
+        let name = format!("flow control on {server}, {case}");
+        page.check_ratio_at_least(&name, of(on).median() / of(off).median(), target);
+    };
+    check_rate("shared row beside a batch job through the port", 1.0, |of| &of.through_port.shared_row);
+    check_rate("batch job through the port", 0.7, |of| &of.through_port.batch);
+    check_rate("shared row beside a direct batch job", 0.5, |of| &of.direct.shared_row);
+    check_rate("starved replica", 0.8, |of| &of.starved);
+    check_rate("light load", 0.95, |of| &of.light);
+    let name = format!("flow control on {server}, backlog after a batch job through the port");
+    page.check_at_most(&name, on.through_port.final_backlog_ms.median(), TARGET_MS, "ms");
 }

@@ -1,7 +1,7 @@
 //! The outage when the primary crashes while its replicas apply one long statement.
 
 use crate::load::applied;
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::samples::format_ms;
 use crate::saturation::cluster::{ProbedCluster, RECOVERY_TIMEOUT};
 use crate::system::{self, Kind, System};
@@ -39,20 +39,21 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
     for (flavor, options) in [("MySQL", options), ("MariaDB", &system::on_mariadb(options)?)] {
         for case in &CASES {
             let title = format!("{flavor} {}, {}", options.base.version, case.title);
-            let cells = page.keep(&title, crash_behind(case, &System::of(Kind::Agents, options)).await);
+            let measured = crash_behind(page, &title, case, &System::of(Kind::Agents, options)).await;
+            let cells = page.keep(&title, measured);
             rows.extend(cells.map(|cells| std::iter::once(title).chain(cells).collect()));
         }
     }
     page.section(
         "A crash behind a long statement",
         "The primary's mysqld is killed one second after the statement has committed, while both replicas apply it. The restart lasts\n\
-         from the start of the new mysqld process to its first login. The target is the restart plus 3 s. One run each, with the same probe.",
+         from the start of the new mysqld process to its first login. One run each, with the same probe.",
     );
     page.table(&["", "statement on the primary", "restart", "outage"], &rows);
     Ok(())
 }
 
-async fn crash_behind(case: &Case, system: &System) -> Result<[String; 3]> {
+async fn crash_behind(page: &mut Page, title: &str, case: &Case, system: &System) -> Result<[String; 3]> {
     let ms_since = |begun: Instant| begun.elapsed().as_secs_f64() * 1e3;
     let probed = ProbedCluster::start(system).await?;
     let (cluster, primary) = (&probed.cluster, probed.primary);
@@ -74,9 +75,6 @@ async fn crash_behind(case: &Case, system: &System) -> Result<[String; 3]> {
     let restart_ms = ms_since(started);
     let outage_ms = probed.outage_ms(killed).await?;
     probed.verify().await?;
-    Ok([
-        format_ms(statement_ms),
-        format_ms(restart_ms),
-        bold_if_missed(format_ms(outage_ms), outage_ms <= restart_ms + ALLOWANCE_MS),
-    ])
+    page.check_at_most(&format!("crash behind {title}"), outage_ms, restart_ms + ALLOWANCE_MS, "ms");
+    Ok([format_ms(statement_ms), format_ms(restart_ms), format_ms(outage_ms)])
 }

@@ -1,6 +1,7 @@
 //! `bench` measures write outages and steady-state overhead on real servers on this machine.
 //!
-//! The benchmark writes its results to a Markdown file, and a chart into the same directory.
+//! The benchmark writes its results to a Markdown file, and a chart into the same directory. It lists the missed speed
+//! targets on standard error at the end of the run.
 
 mod archive;
 mod chart;
@@ -147,6 +148,9 @@ fn main() -> Result<()> {
     let text = page.merge_into(&std::fs::read_to_string(&out).unwrap_or_default(), &stamp(&arguments));
     write(&out, &text)?;
     println!("{text}");
+    for miss in &page.missed {
+        eprintln!("missed: {miss}");
+    }
     ensure!(page.failed.is_empty(), "not measured: {}", page.failed.join("; "));
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use crate::Arguments;
 use crate::load::{ANSWER_TIMEOUT, LoadResults, TABLE};
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::samples::Samples;
 use crate::scaling::memory_kib;
 use anyhow::{Context, Result, bail};
@@ -18,6 +18,14 @@ const LATENCY_ROUNDS: usize = 10;
 const LATENCY_CLIENTS: usize = 4;
 const FILL_TIMEOUT: Duration = Duration::from_secs(1_800);
 
+/// A table cell, and the value that is checked against its target.
+struct Figure {
+    cell: String,
+    value: f64,
+    at_most: f64,
+    unit: &'static str,
+}
+
 pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
     if let Some(obstacle) = Network::obstacle() {
         bail!("{obstacle}");
@@ -25,11 +33,12 @@ pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
     let mut rows = Vec::new();
     for flavor in [Flavor::MySql, Flavor::MariaDb] {
         let options = options_of(flavor, 3)?;
-        let mut keep = |what: &str, measured: Result<(String, String)>| {
+        let mut keep = |what: &str, measured: Result<Figure>| {
             let name = format!("{flavor}: {what}");
-            if let Some((target, cell)) = page.keep(&name, measured) {
+            if let Some(Figure { cell, value, at_most, unit }) = page.keep(&name, measured) {
                 eprintln!("{name}: {cell}");
-                rows.push(vec![name, target, cell]);
+                page.check_at_most(&name, value, at_most, unit);
+                rows.push(vec![name, cell]);
             }
         };
         if arguments.wants_part("moving", "sites") {
@@ -53,12 +62,12 @@ pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
          gaps reach about 0.2 s. The adopted servers replicate by file position, and have default options. The commit latency is the median of\n\
          four clients' single-row inserts, in ten alternating rounds of one second on the same six nodes. One node imports for the memory figures.",
     );
-    page.table(&["", "target", "measured"], &rows);
+    page.table(&["", "measured"], &rows);
     Ok(())
 }
 
-fn pause(samples: &Samples, target_s: u32) -> (String, String) {
-    (format!("{target_s} s"), bold_if_missed(samples.times(), samples.max() < f64::from(target_s) * 1e3))
+fn pause(samples: &Samples, target_s: u32) -> Figure {
+    Figure { cell: samples.times(), value: samples.max(), at_most: f64::from(target_s) * 1e3, unit: "ms" }
 }
 
 fn repeat(arguments: &Arguments, once: impl Fn() -> Result<Duration>) -> Result<Samples> {
@@ -88,7 +97,7 @@ fn site_switchovers(options: &Options) -> Result<Samples> {
     })
 }
 
-fn commit_latency(options: &Options) -> Result<(String, String)> {
+fn commit_latency(options: &Options) -> Result<Figure> {
     on_hosts(with_sites(options.clone()), async |cluster| {
         cluster.serve(RECOVERS).await?;
         let primary = cluster.wait_for_standby_site(RECOVERS).await?.value;
@@ -103,7 +112,7 @@ fn commit_latency(options: &Options) -> Result<(String, String)> {
             }
         }
         let (far, near) = (far.usual_ms.median(), near.usual_ms.median());
-        Ok(("+10 %".to_owned(), bold_if_missed(format!("{far:.2} and {near:.2} ms"), far <= 1.1 * near)))
+        Ok(Figure { cell: format!("{far:.2} and {near:.2} ms"), value: far, at_most: 1.1 * near, unit: "ms" })
     })
 }
 
@@ -129,7 +138,7 @@ fn adoption(options: &Options) -> Result<Duration> {
     })
 }
 
-fn import_memory(options: &Options, mb: u32) -> Result<(String, String)> {
+fn import_memory(options: &Options, mb: u32) -> Result<Figure> {
     on_hosts(Options { nodes: 1, ..options.clone() }, async |cluster| {
         let import = Import::begin(cluster, &options.base, &options.server_lines).await?;
         crate::archive::create_table(&mut import.source_admin().await?, 0, mb, FILL_TIMEOUT).await?;
@@ -140,6 +149,6 @@ fn import_memory(options: &Options, mb: u32) -> Result<(String, String)> {
         import.cluster.wait_until(FILL_TIMEOUT, "the node has its copy", has_copied).await?;
         let agent = import.cluster.node(0)?.agent().context("the agent is not running")?;
         let peak = memory_kib(&agent, "VmHWM:")? * 1024.0 / 1e6;
-        Ok(("100 MB".to_owned(), bold_if_missed(format!("{peak:.0} MB"), peak < 100.0)))
+        Ok(Figure { cell: format!("{peak:.0} MB"), value: peak, at_most: 100.0, unit: "MB" })
     })
 }

@@ -3,8 +3,8 @@
 use crate::Arguments;
 use crate::chart::Row;
 use crate::outage::{Fault, Outages, measure_alternately};
-use crate::page::{Page, bold_if_missed};
-use crate::samples::{Samples, format_ms};
+use crate::page::Page;
+use crate::samples::Samples;
 use crate::system::{Kind, System};
 use anyhow::{Context, Result};
 use xenon_testkit::{Flavor, Installation, Options};
@@ -12,7 +12,7 @@ use xenon_testkit::{Flavor, Installation, Options};
 /// The `--only` value that selects Group Replication.
 pub(crate) const PEER: &str = "group-replication";
 
-/// Writes the MySQL table and returns the rows of the chart.
+/// Writes the MySQL table and the comparison with the previous release, and returns the rows of the chart.
 pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<Vec<Row>> {
     let mut systems = vec![System::of(Kind::Agents, options)];
     if arguments.wants(PEER) {
@@ -28,6 +28,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         .map(|program| other_build("previous release", program, options))
         .transpose()?;
     let (mut rows, mut chart_rows, mut phases, mut acknowledged) = (Vec::new(), Vec::new(), String::new(), 0);
+    let mut release_rows = Vec::new();
     for fault in Fault::ALL.into_iter().filter(|fault| arguments.wants(fault.name())) {
         let mut compared = systems.clone();
         if fault.is_compared_with_previous() {
@@ -41,16 +42,17 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
             .map(|peer| peer.numbers.clone())
             .unwrap_or_default();
         let ours = &gaps[0];
-        let (target, is_met) = match (previous, fault.target_ms()) {
-            (Some(previous), _) => (
-                format!("previous release: {}", previous.cell()),
-                ours.numbers.is_within(previous.numbers.median()),
-            ),
-            (None, Some(ms)) => (format_ms(ms), ours.numbers.is_within(ms)),
-            (None, None) => ("–".to_owned(), true),
-        };
-        let mut row = vec![fault.title().to_owned(), target, bold_if_missed(ours.cell(), is_met)];
-        row.extend(gaps[1..].iter().map(Outages::cell));
+        let mut target_ms = fault.target_ms();
+        if let Some(previous) = previous {
+            target_ms = Some(previous.numbers.median());
+            release_rows.push(vec![fault.title().to_owned(), ours.cell(), previous.cell()]);
+        }
+        if let Some(target_ms) = target_ms {
+            let name = format!("MySQL at light load, {}", fault.title());
+            page.check_at_most(&name, ours.numbers.median(), target_ms, "ms");
+        }
+        let mut row = vec![fault.title().to_owned()];
+        row.extend(gaps.iter().map(Outages::cell));
         rows.push(row);
         if matches!(fault, Fault::Switchover | Fault::Killed) {
             phases += &format!("\n- {}: {}", fault.title(), ours.phases.summary());
@@ -80,6 +82,17 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
     page.paragraph(&format!(
         "The steps of the promotion, in milliseconds on the new leader's clock:\n{phases}"
     ));
+    if !release_rows.is_empty() {
+        page.section(
+            "Failover against the previous release",
+            &format!(
+                "`make bench ARGS=\"--only killed --only hung --only host-lost\"` alternates both agents with the same probe, here {} runs\n\
+                 each. A hang and a lost host begin at a random time.",
+                arguments.runs,
+            ),
+        );
+        page.table(&["what happens", "Xenon", "previous release"], &release_rows);
+    }
     Ok(chart_rows)
 }
 
@@ -98,8 +111,13 @@ pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: 
         [(Fault::Switchover, 50.0), (Fault::Killed, 250.0), (Fault::Hung, 2_500.0), (Fault::CutOff, 2_200.0)]
     {
         let gaps = measure_alternately(page, fault, arguments.runs, arguments, &systems).await;
-        let cells = gaps.iter().map(|gaps| bold_if_missed(gaps.cell(), gaps.numbers.is_within(target_ms)));
-        rows.push([fault.title().to_owned(), format_ms(target_ms)].into_iter().chain(cells).collect());
+        let mut row = vec![fault.title().to_owned()];
+        for (system, outages) in systems.iter().zip(&gaps) {
+            let name = format!("MariaDB {} at light load, {}", system.name, fault.title());
+            page.check_at_most(&name, outages.numbers.median(), target_ms, "ms");
+            row.push(outages.cell());
+        }
+        rows.push(row);
     }
     page.section(
         "MariaDB at light load",
@@ -121,5 +139,5 @@ fn other_build(name: &str, program: &std::path::Path, options: &Options) -> Resu
 }
 
 fn head(systems: &[System]) -> Vec<&str> {
-    ["what happens", "target"].into_iter().chain(systems.iter().map(|system| system.name.as_str())).collect()
+    std::iter::once("what happens").chain(systems.iter().map(|system| system.name.as_str())).collect()
 }

@@ -1,12 +1,15 @@
 //! The page that a run writes, section by section.
+//!
+//! The page is for users, so it shows no speed targets. A missed target is reported to the person who runs the benchmark.
 
 use anyhow::Result;
 
-/// The measured sections as Markdown, and the measurements that failed.
+/// The measured sections as Markdown, and the measurements that failed or missed their targets.
 #[derive(Debug, Default)]
 pub(crate) struct Page {
     text: String,
     pub(crate) failed: Vec<String>,
+    pub(crate) missed: Vec<String>,
 }
 
 impl Page {
@@ -38,6 +41,20 @@ impl Page {
         result.map_err(note).ok()
     }
 
+    /// Records a miss if the figure is above its target. NaN, which stands for "not measured", is never a miss.
+    pub(crate) fn check_at_most(&mut self, name: &str, figure: f64, target: f64, unit: &str) {
+        if figure > target {
+            self.missed.push(format!("{name}: {figure:.2} {unit}, target at most {target:.2} {unit}"));
+        }
+    }
+
+    /// Records a miss if the ratio is below its target. NaN is never a miss.
+    pub(crate) fn check_ratio_at_least(&mut self, name: &str, ratio: f64, target: f64) {
+        if ratio < target {
+            self.missed.push(format!("{name}: {ratio:.3}, target at least {target}"));
+        }
+    }
+
     /// Returns `before` with the measured sections replaced or appended, each ending with `stamp`. Other sections stay.
     pub(crate) fn merge_into(&self, before: &str, stamp: &str) -> String {
         const HEADING: &str = "\n## ";
@@ -53,11 +70,6 @@ impl Page {
     }
 }
 
-/// Formats a table cell, in bold if it misses its target.
-pub(crate) fn bold_if_missed(cell: String, is_met: bool) -> String {
-    if is_met { cell } else { format!("**{cell}**") }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,11 +80,27 @@ mod tests {
         assert_eq!(page.keep::<u8>("peer", Err(anyhow::anyhow!("it hangs\nits log"))), None);
         assert_eq!(page.failed, ["peer (it hangs)"]);
         page.section("A", "method");
-        page.table(&["what", "ms"], &[vec!["ours".to_owned(), bold_if_missed("9".to_owned(), false)]]);
+        page.table(&["what", "ms"], &[vec!["ours".to_owned(), "9".to_owned()]]);
         page.section("C", "new");
         assert_eq!(
             page.merge_into("# Title\n\n## A\n\nold\n\n## B\n\nkept\n", "today"),
-            "# Title\n\n## A\n\nmethod\n\n| what | ms |\n|---|--:|\n| ours | **9** |\n\ntoday\n\n## B\n\nkept\n\n## C\n\nnew\n\ntoday\n"
+            "# Title\n\n## A\n\nmethod\n\n| what | ms |\n|---|--:|\n| ours | 9 |\n\ntoday\n\n## B\n\nkept\n\n## C\n\nnew\n\ntoday\n"
         );
+    }
+
+    #[test]
+    fn a_miss_is_recorded_outside_the_page() {
+        let mut page = Page::default();
+        for ms in [100.0, 175.0, f64::NAN] {
+            page.check_at_most("outage", ms, 100.0, "ms");
+        }
+        for ratio in [0.7, 0.667, f64::NAN] {
+            page.check_ratio_at_least("share", ratio, 0.7);
+        }
+        assert_eq!(
+            page.missed,
+            ["outage: 175.00 ms, target at most 100.00 ms", "share: 0.667, target at least 0.7"]
+        );
+        assert_eq!(page.merge_into("# Title\n", "today"), "# Title\n");
     }
 }

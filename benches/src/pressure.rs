@@ -1,7 +1,7 @@
 //! Failover under CPU contention, slow disk syncs or network latency.
 
 use crate::outage::{Outages, kill_and_heal};
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::system::{Kind, System};
 use crate::{Arguments, network_latency};
 use anyhow::{Context, Result, ensure};
@@ -40,17 +40,11 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     let mut rows = Vec::new();
     for (what, gaps) in done {
         let Some(gaps) = page.keep(what, gaps) else { continue };
-        rows.push(vec![
-            what.to_owned(),
-            bold_if_missed(gaps.cell(), gaps.numbers.max() <= TARGET_MS),
-            gaps.terms.iter().max().unwrap_or(&0).to_string(),
-        ]);
+        page.check_at_most(&format!("longest outage, {what}"), gaps.numbers.max(), TARGET_MS, "ms");
+        rows.push(vec![what.to_owned(), gaps.cell(), gaps.terms.iter().max().unwrap_or(&0).to_string()]);
     }
     let runs = 4 * arguments.runs;
-    page.section(
-        "Under pressure",
-        &format!("`kill -9` of the primary's mysqld, {runs} times. The target is 1.5 s for each."),
-    );
+    page.section("Under pressure", &format!("`kill -9` of the primary's mysqld, {runs} times."));
     page.table(&["meanwhile", "clients wait", "most terms for one failover"], &rows);
     if let Some(planned) = planned {
         page.paragraph(&format!("Between those hosts a planned switchover takes {planned}."));

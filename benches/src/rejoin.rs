@@ -1,7 +1,7 @@
 //! The time until a failed node replicates again, compared with a manual restart or CLONE.
 
-use crate::page::{Page, bold_if_missed};
-use crate::samples::{Samples, format_ms};
+use crate::page::Page;
+use crate::samples::Samples;
 use anyhow::{Context, Result, bail};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -24,13 +24,8 @@ pub(crate) async fn measure(page: &mut Page, only_rewind: bool) -> Result<()> {
     let mut rows = Vec::new();
     let mut row = |what: &str, measured: Result<(Samples, Samples)>, target: fn(f64) -> f64| {
         let Some((ours, by_hand)) = page.keep(what, measured) else { return };
-        let target = target(by_hand.median());
-        rows.push(vec![
-            what.to_owned(),
-            format_ms(target),
-            bold_if_missed(ours.times(), ours.is_within(target)),
-            by_hand.times(),
-        ]);
+        page.check_at_most(what, ours.median(), target(by_hand.median()), "ms");
+        rows.push(vec![what.to_owned(), ours.times(), by_hand.times()]);
     };
     row("a crashed primary follows again, rewound", crashes().await, |restart| restart + 3_000.0);
     if !only_rewind {
@@ -45,9 +40,9 @@ pub(crate) async fn measure(page: &mut Page, only_rewind: bool) -> Result<()> {
     page.section(
         "Repairs",
         "Each repair runs three times. The manual baseline restarts a killed server, or runs CLONE and restarts it, and ends when the server\n\
-         answers. The targets are the restart plus 3 s, and 1.2 times the manual CLONE.",
+         answers.",
     );
-    page.table(&["", "target", "Xenon", "by hand"], &rows);
+    page.table(&["", "Xenon", "by hand"], &rows);
     Ok(())
 }
 

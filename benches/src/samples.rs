@@ -14,11 +14,6 @@ impl Samples {
         self.0.insert(self.0.partition_point(|other| *other < value), value);
     }
 
-    /// Returns whether the median is at most the limit, or there are no samples.
-    pub(crate) fn is_within(&self, target: f64) -> bool {
-        self.0.is_empty() || self.median() <= target
-    }
-
     /// Formats milliseconds as a table cell: median, minimum and maximum in a common unit.
     pub(crate) fn times(&self) -> String {
         let (by, digits) = match self.median() {

@@ -5,7 +5,7 @@ pub(crate) mod switchover;
 
 use crate::Arguments;
 use crate::chart::Row;
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::samples::{Samples, format_ms};
 use crate::system::{self, Kind, System};
 use anyhow::Result;
@@ -67,13 +67,13 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
              MySQL {} servers, directly or through the ports of all nodes, until its mysqld is killed.\n\
              The outage is the longest wait of a probe that inserts a row every\n\
              10 ms on whichever node accepts it. The systems alternate in {} runs of {SHORT_LOAD_S} s; the longer load runs once.\n\
-             \"Fastest\" is `group_replication_member_expel_timeout=0`.\n\n\
-             The targets are a tenth of Group Replication's default outage, and no longer outage after the longer load.",
+             \"Fastest\" is `group_replication_member_expel_timeout=0`.",
             options.base.version, arguments.saturation_runs,
         ),
     );
     let [ours, _, _, group, fastest] = &results;
-    write_table(page, arguments, &systems, &results, group.early.outages_ms.median() / 10.0);
+    write_table(page, arguments, &systems, &results);
+    check_targets(page, &systems, &results, group.early.outages_ms.median() / 10.0);
     let row = |title, of: fn(&Results) -> &Samples| Row {
         title,
         series: [ours, group, fastest].map(|results| of(results).clone()),
@@ -99,13 +99,13 @@ pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: 
     page.section(
         "MariaDB at full load",
         &format!(
-            "The same method on MariaDB {}, with {} runs of {SHORT_LOAD_S} s. The targets are a quarter of the outage without flow control,\n\
-             and no longer outage after the longer load.",
+            "The same method on MariaDB {}, with {} runs of {SHORT_LOAD_S} s.",
             options.base.version, arguments.saturation_runs,
         ),
     );
     let [_, _, unthrottled] = &results;
-    write_table(page, arguments, &systems, &results, unthrottled.early.outages_ms.median() / 4.0);
+    write_table(page, arguments, &systems, &results);
+    check_targets(page, &systems, &results, unthrottled.early.outages_ms.median() / 4.0);
     Ok(())
 }
 
@@ -148,29 +148,30 @@ pub(crate) async fn compare_targets(page: &mut Page, options: &Options) -> Resul
     Ok(())
 }
 
-/// `target_ms` bounds the outages of the first two systems.
-fn write_table(
-    page: &mut Page,
-    arguments: &Arguments,
-    systems: &[System],
-    results: &[Results],
-    target_ms: f64,
-) {
+/// `target_ms` bounds the outages of the first two systems. The long load must not lengthen the outage.
+fn check_targets(page: &mut Page, systems: &[System], results: &[Results], target_ms: f64) {
+    for (system, Results { early, late }) in systems.iter().zip(results).take(2) {
+        let name = format!("{} on {} at full load, kill -9", system.name, system.options.base.version);
+        page.check_at_most(&name, early.outages_ms.median(), target_ms, "ms");
+        let late_name = format!("{name} after the long load");
+        let late_target_ms = target_ms.min(early.outages_ms.max());
+        page.check_at_most(&late_name, late.outages_ms.median(), late_target_ms, "ms");
+    }
+}
+
+fn write_table(page: &mut Page, arguments: &Arguments, systems: &[System], results: &[Results]) {
     let long = arguments.long_load;
-    let outages = |title: String, target_ms: f64, of: fn(&Results) -> &Samples| {
-        let cell = |(index, results)| {
-            bold_if_missed(of(results).times(), index >= 2 || of(results).is_within(target_ms))
-        };
-        std::iter::once(title).chain(results.iter().enumerate().map(cell)).collect()
+    let outages = |seconds: u64, of: fn(&Results) -> &Samples| {
+        let title = format!("`kill -9` after {seconds} s");
+        std::iter::once(title).chain(results.iter().map(|results| of(results).times())).collect()
     };
     let rates = |seconds: u64, of: fn(&Results) -> &Samples| {
         let title = format!("transactions/s over {seconds} s");
         std::iter::once(title).chain(results.iter().map(|results| of(results).counts())).collect()
     };
-    let late_target_ms = target_ms.min(results[0].early.outages_ms.max());
-    let rows = [
-        outages(format!("`kill -9` after {SHORT_LOAD_S} s"), target_ms, |of| &of.early.outages_ms),
-        outages(format!("`kill -9` after {long} s"), late_target_ms, |of| &of.late.outages_ms),
+    let rows: [Vec<String>; 4] = [
+        outages(SHORT_LOAD_S, |of| &of.early.outages_ms),
+        outages(long, |of| &of.late.outages_ms),
         rates(SHORT_LOAD_S, |of| &of.early.rates),
         rates(long, |of| &of.late.rates),
     ];

@@ -3,7 +3,7 @@
 use crate::Arguments;
 use crate::load::{ANSWER_TIMEOUT, LoadResults, TABLE, connect};
 use crate::outage::{Fault, Outages, kill_and_heal, once};
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::samples::Samples;
 use crate::system::{Kind, System};
 use anyhow::{Context, Result};
@@ -14,8 +14,9 @@ use xenon_testkit::{LocalCluster, Options, Process};
 const SAMPLE_TIME: Duration = Duration::from_secs(20);
 /// Time for startup work to finish before sampling begins.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
-/// The target for one agent of a three-node cluster: percent of a core, and MB.
-const TARGET: (f64, f64) = (1.0, 30.0);
+/// The targets for an idle agent of a three-node cluster.
+const TARGET_CORE_PERCENT: f64 = 1.0;
+const TARGET_MB: f64 = 30.0;
 const ROUNDS: usize = 3;
 const GROUPS: u64 = 1_000;
 
@@ -23,13 +24,13 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     let mut rows = Vec::new();
     for nodes in [3, 5, 7, 9] {
         let system = System::of(Kind::Agents, &Options { nodes, has_client_ports: true, ..options.clone() });
-        let row = row(&system, arguments).await;
+        let row = row(page, &system, arguments).await;
         rows.extend(page.keep(&format!("{nodes} nodes"), row));
     }
     page.section(
         "From three nodes to nine, and a fleet",
-        "The idle columns show an agent's share of a core and its memory over 20 s, with the client ports on. The target for three nodes is 1 %\n\
-         and 30 MB. The other columns come from three rounds, with all servers on the same cores.",
+        "The idle columns show an agent's share of a core and its memory over 20 s, with the client ports on.\n\
+         The other columns come from three rounds, with all servers on the same cores.",
     );
     let head = [
         "nodes",
@@ -41,7 +42,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
         "`kill -9`",
     ];
     page.table(&head, &rows);
-    let rarer = with_longer_intervals(options).await;
+    let rarer = with_longer_intervals(page, options).await;
     if let Some([leader, follower]) = page.keep("idle with rarer timers", rarer).as_deref() {
         page.paragraph(&format!(
             "With `raft.heartbeat-timeout` and `mysql.ping-timeout` of 1000, as the Go tool has them, the leader of three takes {leader}\n\
@@ -61,11 +62,11 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     Ok(())
 }
 
-async fn row(system: &System, arguments: &Arguments) -> Result<Vec<String>> {
+async fn row(page: &mut Page, system: &System, arguments: &Arguments) -> Result<Vec<String>> {
     let cluster = system.start().await?;
     let leader = system.primary(&cluster).await?;
     let mut row = vec![system.options.nodes.to_string()];
-    row.extend(idle(&cluster, leader).await?);
+    row.extend(idle(page, "default timers", &cluster, leader).await?);
     cluster.admin(leader).await?.run(TABLE, ANSWER_TIMEOUT).await?;
     let (mut one, mut many) = (LoadResults::default(), LoadResults::default());
     let (mut planned, mut killed) = (Outages::default(), Outages::default());
@@ -80,18 +81,19 @@ async fn row(system: &System, arguments: &Arguments) -> Result<Vec<String>> {
     Ok(row)
 }
 
-async fn with_longer_intervals(options: &Options) -> Result<Vec<String>> {
+async fn with_longer_intervals(page: &mut Page, options: &Options) -> Result<Vec<String>> {
     let mut options = Options { has_client_ports: true, ..options.clone() };
     for (section, key) in [("raft", "heartbeat-timeout"), ("mysql", "ping-timeout")] {
         options.agent_keys.push((section.to_owned(), key.to_owned(), 1_000.into()));
     }
     let system = System::of(Kind::Agents, &options);
     let cluster = system.start().await?;
-    idle(&cluster, system.primary(&cluster).await?).await
+    let leader = system.primary(&cluster).await?;
+    idle(page, "rarer timers", &cluster, leader).await
 }
 
 /// Returns the table cells for the leader's agent and a follower's, each with one idle client.
-async fn idle(cluster: &LocalCluster, leader: usize) -> Result<Vec<String>> {
+async fn idle(page: &mut Page, timers: &str, cluster: &LocalCluster, leader: usize) -> Result<Vec<String>> {
     let nodes = cluster.nodes();
     let (mut agents, mut clients) = (Vec::new(), Vec::new());
     for node in nodes.iter().cycle().skip(leader).take(2) {
@@ -101,18 +103,19 @@ async fn idle(cluster: &LocalCluster, leader: usize) -> Result<Vec<String>> {
     tokio::time::sleep(SETTLE_TIME).await;
     let before = agents.iter().map(ticks).collect::<Result<Vec<_>>>()?;
     tokio::time::sleep(SAMPLE_TIME).await;
-    let cell = |(agent, before): (&Process, f64)| {
+    let mut cells = Vec::new();
+    for ((agent, before), role) in agents.iter().zip(before).zip(["leader", "follower"]) {
         let percent =
             (ticks(agent)? - before) * 100.0 / clock_ticks_per_second() as f64 / SAMPLE_TIME.as_secs_f64();
         let mb = resident_kib(agent)? * 1024.0 / 1e6;
-        let of = |cell, is_met| bold_if_missed(cell, is_met || nodes.len() > 3);
-        Ok(format!(
-            "{}, {}",
-            of(format!("{percent:.2} %"), percent <= TARGET.0),
-            of(format!("{mb:.1} MB"), mb <= TARGET.1)
-        ))
-    };
-    agents.iter().zip(before).map(cell).collect()
+        if nodes.len() == 3 {
+            let name = format!("idle {role} of three nodes, {timers}");
+            page.check_at_most(&name, percent, TARGET_CORE_PERCENT, "% of a core");
+            page.check_at_most(&name, mb, TARGET_MB, "MB");
+        }
+        cells.push(format!("{percent:.2} %, {mb:.1} MB"));
+    }
+    Ok(cells)
 }
 
 /// Returns a process's CPU time in clock ticks.

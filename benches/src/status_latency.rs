@@ -1,7 +1,7 @@
 //! The latency of `xenoncli cluster status` and of a load balancer's health check.
 
-use crate::page::{Page, bold_if_missed};
-use crate::samples::{Samples, format_ms};
+use crate::page::Page;
+use crate::samples::Samples;
 use crate::system::COMES_UP;
 use anyhow::{Result, bail};
 use std::process::{Command, Stdio};
@@ -29,17 +29,18 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
     let one_down = runs(&cluster)?;
     let check = checks(&cluster).await?;
     cluster.end()?;
-    let row = |(what, numbers, target): (&str, Samples, f64)| {
-        vec![what.to_owned(), format_ms(target), bold_if_missed(numbers.times(), numbers.max() <= target)]
-    };
-    let rows = [
+    let mut rows = Vec::new();
+    for (what, numbers, target_ms) in [
         ("`xenoncli cluster status`", up, 100.0),
         ("the same, one agent killed", one_down, 1_000.0),
         ("the same, one agent hung", one_hung, 1_000.0),
         ("`GET /ready` while mysqld hangs", check, 10.0),
-    ];
+    ] {
+        page.check_at_most(&format!("worst status latency, {what}"), numbers.max(), target_ms, "ms");
+        rows.push(vec![what.to_owned(), numbers.times()]);
+    }
     page.section("Status latency", "Each command runs 20 times, and the HTTP request 500 times.");
-    page.table(&["", "target for the worst", "takes"], &rows.map(row));
+    page.table(&["", "takes"], &rows);
     Ok(())
 }
 

@@ -4,7 +4,7 @@ pub(crate) mod load;
 
 use crate::client_port::{Proxy, free_port, start_haproxy};
 use crate::load::{ANSWER_TIMEOUT, applied, connect, server};
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::samples::Samples;
 use crate::scaling::resident_kib;
 use crate::system::{COMES_UP, Kind, System};
@@ -57,26 +57,21 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
         "Transactions through the client port",
         &format!(
             "`{WORKLOAD}`, without TLS.\n\
-             HAProxy runs [the sample configuration](samples/haproxy.cfg). Throughput is measured in {ROUNDS} alternating rounds of {} s \
+             HAProxy runs [the sample configuration](../samples/haproxy.cfg). Throughput is measured in {ROUNDS} alternating rounds of {} s \
              for each route.",
             ROUND.as_secs(),
         ),
     );
     let ratio = format!("{:.2} ({:.2}–{:.2})", ratios.median(), ratios.min(), ratios.max());
+    page.check_ratio_at_least("transactions through the client port against HAProxy", ratios.median(), 0.95);
+    page.check_at_most("agent memory per idle connection", idle_kib, 16.0, "KiB");
     let rows = [
-        ("transactions a second, client port", "–", rates[0].counts()),
-        ("transactions a second, HAProxy", "–", rates[1].counts()),
-        ("their ratio, round by round", "at least 0.95", bold_if_missed(ratio, ratios.median() >= 0.95)),
-        (
-            "agent memory per idle connection",
-            "under 16 KiB",
-            bold_if_missed(format!("{idle_kib:.1} KiB"), idle_kib < 16.0),
-        ),
+        ("transactions a second, client port", rates[0].counts()),
+        ("transactions a second, HAProxy", rates[1].counts()),
+        ("their ratio, round by round", ratio),
+        ("agent memory per idle connection", format!("{idle_kib:.1} KiB")),
     ];
-    page.table(
-        &["", "target", "measured"],
-        &rows.map(|(name, target, cell)| vec![name.into(), target.into(), cell]),
-    );
+    page.table(&["", "measured"], &rows.map(|(name, cell)| vec![name.to_owned(), cell]));
 
     let ports: Vec<_> = cluster.nodes().iter().map(|node| node.clients()).collect();
     let mut rows = Vec::new();
@@ -84,11 +79,16 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
     for (name, addresses, has_target) in [("HAProxy", &routes[1..], false), ("client port", &ports[..], true)]
     {
         let measured = Switchovers::measure(cluster, addresses, switchovers).await;
-        rows.extend(page.keep(name, measured).map(|measured| measured.row(name, has_target)));
+        let Some(measured) = page.keep(name, measured) else { continue };
+        if has_target {
+            let errors = measured.errors.values().sum::<u64>() as f64;
+            page.check_at_most(&format!("switchovers through the {name}"), errors, 0.0, "errors");
+        }
+        rows.push(measured.row(name));
     }
     page.paragraph(
         "The same load then runs across planned switchovers, through HAProxy and then through the ports of all three nodes. Errors are\n\
-         failed transactions, less the deadlocks that InnoDB counted; the port's target is none. The pause is the longest time without any\n\
+         failed transactions, less the deadlocks that InnoDB counted. The pause is the longest time without any\n\
          commit in a switchover. The wait is the longest time between two commits of one thread.",
     );
     page.table(
@@ -197,11 +197,11 @@ impl Switchovers {
         Ok(cluster.wait_until(ANSWER_TIMEOUT, "both replicas follow the target", leads).await?.value)
     }
 
-    fn row(&self, name: &str, has_target: bool) -> Vec<String> {
+    fn row(&self, name: &str) -> Vec<String> {
         let codes: Vec<_> = self.errors.iter().map(|(code, count)| format!("{count} × {code}")).collect();
         let errors = match self.errors.values().sum::<u64>() {
             0 => "0".to_owned(),
-            sum => bold_if_missed(format!("{sum} ({})", codes.join(", ")), !has_target),
+            sum => format!("{sum} ({})", codes.join(", ")),
         };
         vec![
             name.to_owned(),

@@ -1,7 +1,7 @@
 //! The pause of a planned switchover while sysbench saturates the primary.
 
 use super::cluster::ProbedCluster;
-use crate::page::{Page, bold_if_missed};
+use crate::page::Page;
 use crate::samples::Samples;
 use crate::system::{self, Kind, System};
 use anyhow::Result;
@@ -20,20 +20,16 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
     let group = pauses(Kind::Group, options).await;
     let ours = pauses(Kind::Agents, options).await;
     let ours_on_mariadb = pauses(Kind::Agents, &mariadb).await;
+    page.check_at_most("MySQL at full load, switchover", ours.median(), group.median(), "ms");
     page.section(
         "Switchover at full load",
         &format!(
             "Each of {SWITCHOVERS} switchovers follows {LOAD_S} s of the same load. Xenon runs without `--wait`; `group_replication_set_as_primary` gets a\n\
-             timeout of one second for running transactions. The pause is the probe's longest wait after the request. The target is a\n\
-             shorter pause than Group Replication's."
+             timeout of one second for running transactions. The pause is the probe's longest wait after the request."
         ),
     );
     let rows = [
-        vec![
-            format!("MySQL {}", options.base.version),
-            bold_if_missed(ours.times(), ours.is_within(group.median())),
-            group.times(),
-        ],
+        vec![format!("MySQL {}", options.base.version), ours.times(), group.times()],
         vec![format!("MariaDB {}", mariadb.base.version), ours_on_mariadb.times(), "–".to_owned()],
     ];
     page.table(&["", "Xenon", "Group Replication"], &rows);
