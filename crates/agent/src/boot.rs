@@ -309,7 +309,7 @@ async fn load_previous_state(dir: &Path, events: &Events) -> (xenon_node::SavedS
         tasks: notes::read(dir, StateFile::PrimaryTasks),
         unlogged_writes: notes::read(dir, StateFile::UnloggedWrites),
         throttle: notes::read(dir, StateFile::Throttle),
-        planned: planned.or_else(damaged),
+        planned: planned.or_else(damaged).map(|saved| saved.map_err(xenon_plan::HostError::from)),
         maintenance: notes::read(dir, StateFile::Maintenance),
         fencing: notes::read(dir, StateFile::Fencing),
         until: notes::read(dir, StateFile::Until),

@@ -8,7 +8,7 @@ use xenon_channel::StreamedAnswer;
 use xenon_node::Caller;
 
 /// Answers a member that has asked for a stream.
-type StreamReply = oneshot::Sender<Result<StreamedAnswer, String>>;
+type StreamReply = oneshot::Sender<Result<StreamedAnswer, xenon_node::StreamRefusal>>;
 
 pub(crate) struct Callers {
     next: u64,
@@ -67,7 +67,11 @@ impl Callers {
     }
 
     /// Sends the stream or refusal if the caller is still waiting.
-    pub(crate) fn answer_stream(&mut self, caller: Caller, answer: Result<StreamedAnswer, String>) {
+    pub(crate) fn answer_stream(
+        &mut self,
+        caller: Caller,
+        answer: Result<StreamedAnswer, xenon_node::StreamRefusal>,
+    ) {
         if let Some(waiting) = self.streams.remove(&caller) {
             let _ = waiting.send(answer);
         }

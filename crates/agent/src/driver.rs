@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
 use xenon_api::{Call, EventKind, Reply, Request, Response};
 use xenon_node::{Action, AgentWarnings, Node};
+use xenon_plan::HostError;
 use xenon_plan::health::Probe;
 
 /// A slower save of the election record counts as failed.
@@ -263,7 +264,11 @@ impl Driver {
                     let cluster = record.config.as_ref().map(|config| config.cluster);
                     self.io.context.mysql_client.set_cluster(cluster);
                     self.discovery.set_members(&record);
-                    self.node.handle(Instant::now(), unix_ms(), xenon_node::Input::Saved(saved));
+                    self.node.handle(
+                        Instant::now(),
+                        unix_ms(),
+                        xenon_node::Input::Saved(saved.map_err(HostError::from)),
+                    );
                 }
                 Action::WriteState(note) => self.write_note(note).await,
                 Action::Answer { caller, reply } => self.callers.answer(caller, reply),

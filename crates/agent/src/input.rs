@@ -16,7 +16,10 @@ pub(crate) enum Input {
     /// A call of the command line, of another agent, or over HTTP.
     Call { call: Call, reply: oneshot::Sender<Reply> },
     /// An authenticated member requests a stream. The reply is the stream or the reason for refusing it.
-    Stream { request: StreamRequest, reply: oneshot::Sender<Result<StreamedAnswer, String>> },
+    Stream {
+        request: StreamRequest,
+        reply: oneshot::Sender<Result<StreamedAnswer, xenon_node::StreamRefusal>>,
+    },
     /// A request for a metrics snapshot.
     Measure { reply: oneshot::Sender<Box<AgentMetrics>> },
     /// The import may pass a request to the election core. The reply is the node's state afterwards.

@@ -83,7 +83,7 @@ async fn on_stream(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Answer 
     }
     match tokio::time::timeout(CALL_TIMEOUT, answer).await {
         Ok(Ok(Ok(stream))) => stream.into(),
-        Ok(Ok(Err(why))) => Outgoing::text(409, why).into(),
+        Ok(Ok(Err(why))) => Outgoing::text(409, why.to_string()).into(),
         Ok(Err(_)) => Outgoing::text(503, "this agent is stopping").into(),
         Err(_) => {
             Outgoing::text(503, format!("this agent did not answer within {} s", CALL_TIMEOUT.as_secs()))

@@ -67,7 +67,7 @@ pub use majority::{LastPrimary, LeftOrLost, MajorityPlan, SurvivorFacts};
 pub use metadata::TraceMetadata;
 pub use observation_skew::correct_observation_skew;
 pub use outage::Outage;
-pub use privilege::check_privileges;
+pub use privilege::{PrivilegeError, check_privileges};
 pub use reply::{Refusal, Reply, Response, SwitchoverPlan};
 pub use report::{
     Explanation, NodeExplanation, Report, ReportHead, ReportKind, ReportOutcome, ReportPhase, ReportVote,

@@ -101,15 +101,38 @@ const ON_SERVERS: &[&str] = &[
     "SLAVE MONITOR",
 ];
 
+/// A list of privileges that cannot be granted.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PrivilegeError {
+    /// The scope has this table, and no database.
+    #[error("a table, {0:?}, without its database; name it with --database")]
+    NoDatabase(String),
+    /// This word names no privilege.
+    #[error("{}", unknown(.0))]
+    Unknown(String),
+    /// This privilege applies to the whole server only.
+    #[error("{0} can only be granted on the whole server (*.*)")]
+    NeedsServer(String),
+    /// This privilege does not apply to a table.
+    #[error("{0} can only be granted on a database (--table '*')")]
+    NeedsDatabase(String),
+    /// The list is empty.
+    #[error("no privilege is named")]
+    Empty,
+    /// `ALL` is combined with another privilege.
+    #[error("ALL stands alone because it includes every other privilege")]
+    AllWithOthers,
+}
+
 /// Validates a list such as `select, Create Temporary Tables` for `database`.`table`, where `*` means all. Returns the
 /// canonical names without duplicates.
 ///
 /// # Errors
 /// A name is unknown or does not fit the scope, or `ALL` is combined with others.
-pub fn check_privileges(list: &str, database: &str, table: &str) -> Result<Vec<String>, String> {
+pub fn check_privileges(list: &str, database: &str, table: &str) -> Result<Vec<String>, PrivilegeError> {
     let scope = match (database, table) {
         ("*", "*") => Scope::Server,
-        ("*", _) => return Err(format!("a table, {table:?}, without its database; name it with --database")),
+        ("*", _) => return Err(PrivilegeError::NoDatabase(table.to_owned())),
         (_, "*") => Scope::Database,
         _ => Scope::Table,
     };
@@ -118,14 +141,12 @@ pub fn check_privileges(list: &str, database: &str, table: &str) -> Result<Vec<S
         let name = word.split_whitespace().collect::<Vec<_>>().join(" ").to_ascii_uppercase();
         let name = if name == "ALL PRIVILEGES" { "ALL".to_owned() } else { name };
         if name != "ALL" {
-            let Some(least) = scope_of(&name) else { return Err(unknown(word)) };
+            let Some(least) = scope_of(&name) else { return Err(PrivilegeError::Unknown(word.to_owned())) };
             if least > scope {
-                let on = if least == Scope::Server {
-                    "the whole server (*.*)"
-                } else {
-                    "a database (--table '*')"
-                };
-                return Err(format!("{name} can only be granted on {on}"));
+                return Err(match least {
+                    Scope::Server => PrivilegeError::NeedsServer(name),
+                    _ => PrivilegeError::NeedsDatabase(name),
+                });
             }
         }
         if !privileges.contains(&name) {
@@ -133,10 +154,10 @@ pub fn check_privileges(list: &str, database: &str, table: &str) -> Result<Vec<S
         }
     }
     if privileges.is_empty() {
-        return Err("no privilege is named".to_owned());
+        return Err(PrivilegeError::Empty);
     }
     if privileges.len() > 1 && privileges.iter().any(|name| name == "ALL") {
-        return Err("ALL stands alone because it includes every other privilege".to_owned());
+        return Err(PrivilegeError::AllWithOthers);
     }
     Ok(privileges)
 }
@@ -184,7 +205,7 @@ mod tests {
             ("EVENT", "app", "t", "a database"),
             ("SELECT", "*", "t", "without its database"),
         ] {
-            let error = check_privileges(list, database, table).expect_err(list);
+            let error = check_privileges(list, database, table).expect_err(list).to_string();
             assert!(error.contains(says), "{list}: {error}");
         }
     }

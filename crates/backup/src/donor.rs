@@ -86,9 +86,10 @@ async fn tables_of(
 pub async fn files_outside(client: &MysqlClient, deadline: Duration) -> Result<Vec<String>, SqlError> {
     let what = "looking for tablespaces outside of the data directory";
     let sql = |dialect: &Dialect| {
-        let (name, files) = match dialect.is_mariadb() {
-            true => ("FILENAME", "INNODB_SYS_TABLESPACES WHERE TRUE"),
-            false => ("FILE_NAME", "FILES WHERE FILE_TYPE = 'TABLESPACE'"),
+        let (name, files) = if dialect.lists_tablespaces_in_files() {
+            ("FILE_NAME", "FILES WHERE FILE_TYPE = 'TABLESPACE'")
+        } else {
+            ("FILENAME", "INNODB_SYS_TABLESPACES WHERE TRUE")
         };
         format!(
             "SELECT {name} FROM information_schema.{files} AND {name} LIKE '/%.ibd' \

@@ -34,7 +34,9 @@ pub use backup_dir::files::check_table_pages;
 pub use backup_dir::manifest::{BackupFile, BackupOrigin, Manifest};
 pub use backup_dir::method::backup_method;
 pub use backup_dir::reseal::reseal_backup;
-pub use backup_dir::restore::{check_backup, copy_backup, read_backup, require_suitable_server};
+pub use backup_dir::restore::{
+    UnsuitableServer, check_backup, copy_backup, read_backup, require_suitable_server,
+};
 pub use backup_dir::take::{
     BackupPhase, BackupProgress, BackupRequest, abandon_backup, check_backup_source, check_backup_target,
     take_backup,
@@ -59,7 +61,7 @@ pub use logical::import::{Checksums, ImportCopy, import_data, remove_import};
 pub use logical::load::Load;
 pub use logical::support::logical_copy_obstacle;
 pub use new_data::NewData;
-pub use old_data::{OldData, quarantine_old_data};
+pub use old_data::{OldData, QuarantineError, quarantine_old_data};
 pub use scratch::events::disable_events_in;
 pub use scratch::record::ServerRecord;
 pub use scratch::stall::{StallWatch, UNTIL_STALLED};
@@ -72,7 +74,7 @@ pub use stream::position::{CopyPosition, read_position};
 pub use stream::prepare::{memory_bytes, prepare_copy};
 pub use stream::receiver::BackupReceiver;
 pub use stream::sender::{BackupSender, ServeRequest, clean_up_sender};
-pub use stream::tools::{BackupToolPaths, BackupTools, Tool, find_backup_tools};
+pub use stream::tools::{BackupToolPaths, BackupTools, Tool, ToolError, find_backup_tools};
 pub use stream::{StreamLimits, StreamSettings};
 pub use swap::keep_stopped::with_mysqld_stopped;
 pub use swap::{Swap, SwapState};

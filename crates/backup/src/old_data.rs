@@ -1,6 +1,7 @@
 //! Quarantines the transactions that exist only in the data that a rebuild replaced (W3).
 
 use std::path::{Path, PathBuf};
+use xenon_plan::HostError;
 
 use xenon_binlog::add_received;
 use xenon_gtid::GtidSet;
@@ -33,6 +34,24 @@ pub struct OldData {
     pub why: String,
 }
 
+/// The reason why the transactions of old data cannot be saved.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum QuarantineError {
+    #[error("its binary log contains none of them")]
+    NotLogged,
+    #[error("its binary log lacks {missing} of {wanted} transactions")]
+    Incomplete { missing: u64, wanted: u64 },
+    #[error("some of them were in binary log files that are purged")]
+    Purged,
+    #[error("it has binary logs of several names")]
+    AmbiguousName,
+    #[error("its binary log has {} MiB from there on, and no more than {} are kept", bytes >> 20, bytes_max >> 20)]
+    TooLarge { bytes: u64, bytes_max: u64 },
+    #[error(transparent)]
+    Io(#[from] HostError),
+}
+
 /// Quarantines the old binary log from the first transaction that the new data lacks. Returns the quarantine directory,
 /// or `None` if there is no such transaction. Only the log has to exist.
 ///
@@ -43,7 +62,7 @@ pub async fn quarantine_old_data(
     old: &OldData,
     bytes_max: u64,
     limits: DiskLimits,
-) -> Result<Option<PathBuf>, String> {
+) -> Result<Option<PathBuf>, QuarantineError> {
     // Read the log even if this set is empty: more errant transactions may have followed.
     let wanted = old.errant.subtract(&old.known);
     let of = old.clone();
@@ -52,35 +71,31 @@ pub async fn quarantine_old_data(
         .await
         .map_err(describe_error)?;
     let Some(tail) = tail else {
-        return if wanted.is_empty() {
-            Ok(None)
-        } else {
-            Err("its binary log contains none of them".to_owned())
-        };
+        return if wanted.is_empty() { Ok(None) } else { Err(QuarantineError::NotLogged) };
     };
     // A MariaDB GTID implies all earlier GTIDs of the same server.
     let mut found = tail.gtids.clone();
     tail.transactions.iter().filter_map(|(_, it)| it.gtid).for_each(|gtid| add_received(&mut found, gtid));
     let missing = wanted.subtract(&found);
     if !missing.is_empty() {
-        return Err(format!("its binary log lacks {} of {} transactions", missing.count(), wanted.count()));
+        return Err(QuarantineError::Incomplete { missing: missing.count(), wanted: wanted.count() });
     }
     let old = old.clone();
     run_blocking(move || keep(&old, &tail, bytes_max)).await.map(Some)
 }
 
-fn describe_error(error: DiskError) -> String {
+fn describe_error(error: DiskError) -> QuarantineError {
     match error {
-        DiskError::NotInTheFiles { .. } => "some of them were in binary log files that are purged".to_owned(),
-        error => error.to_string(),
+        DiskError::NotInTheFiles { .. } => QuarantineError::Purged,
+        error => HostError::of(error).into(),
     }
 }
 
 /// Lists the old data's binary log files, if any.
-fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, String> {
+fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, QuarantineError> {
     let file = &old.mysqld.defaults_file;
-    let defaults =
-        Defaults::of(&old.mysqld).map_err(|error| format!("{} cannot be read: {error}", file.display()))?;
+    let defaults = Defaults::of(&old.mysqld)
+        .map_err(|error| HostError::from(format!("{} cannot be read: {error}", file.display())))?;
     let base = match defaults.value("log_bin") {
         Some(base) => base.to_owned(),
         None if defaults.has("log_bin") => match default_binlog_base(old.swap.old())? {
@@ -89,33 +104,30 @@ fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, String> {
         },
         None => "binlog".to_owned(),
     };
-    old.swap.old_log(&base).map_err(|error| error.to_string())
+    Ok(old.swap.old_log(&base).map_err(HostError::of)?)
 }
 
 /// Finds the default base name `HOST-bin`, which applies when `log-bin` has no value.
-fn default_binlog_base(dir: &Path) -> Result<Option<String>, String> {
+fn default_binlog_base(dir: &Path) -> Result<Option<String>, QuarantineError> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let hosts = names.filter_map(|name| name.strip_suffix("-bin.index").map(str::to_owned));
     let mut bases = hosts.filter(|host| !host.ends_with("-relay"));
     match (bases.next(), bases.next()) {
-        (Some(_), Some(_)) => Err("it has binary logs of several names".to_owned()),
+        (Some(_), Some(_)) => Err(QuarantineError::AmbiguousName),
         (host, _) => Ok(host.map(|host| format!("{host}-bin"))),
     }
 }
 
-fn keep(old: &OldData, tail: &BinlogTail, bytes_max: u64) -> Result<PathBuf, String> {
+fn keep(old: &OldData, tail: &BinlogTail, bytes_max: u64) -> Result<PathBuf, QuarantineError> {
     let length = |path: &PathBuf| std::fs::metadata(path).map(|meta| meta.len());
     let lengths: Result<Vec<u64>, _> = tail.files().map(length).collect();
-    let lengths = lengths.map_err(|error| format!("its binary log cannot be read: {error}"))?;
+    let lengths =
+        lengths.map_err(|error| HostError::from(format!("its binary log cannot be read: {error}")))?;
     let bytes =
         lengths.iter().fold(0_u64, |sum, bytes| sum.saturating_add(*bytes)).saturating_sub(tail.start);
     if bytes > bytes_max {
-        return Err(format!(
-            "its binary log has {} MiB from there on, and no more than {} are kept",
-            bytes >> 20,
-            bytes_max >> 20
-        ));
+        return Err(QuarantineError::TooLarge { bytes, bytes_max });
     }
     let uuid = server_uuid_in(old.swap.old()).ok().flatten();
     let dropped = Dropped {
@@ -127,13 +139,13 @@ fn keep(old: &OldData, tail: &BinlogTail, bytes_max: u64) -> Result<PathBuf, Str
                   this server while another one was the primary"
             .to_owned(),
     };
-    quarantine_tail(&old.meta_dir, tail, dropped).map_err(|error| error.to_string())
+    Ok(quarantine_tail(&old.meta_dir, tail, dropped).map_err(HostError::of)?)
 }
 
 async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
-    blocking(move || Ok::<_, CopyError>(work())).await.map_err(|error| error.to_string())?
+    work: impl FnOnce() -> Result<T, QuarantineError> + Send + 'static,
+) -> Result<T, QuarantineError> {
+    blocking(move || Ok::<_, CopyError>(work())).await.map_err(HostError::of)?
 }
 
 #[cfg(test)]
@@ -184,8 +196,10 @@ mod tests {
             }
             let kept = quarantine_old_data(&old_data(&root, "log-bin=../logs/binlog"), 1 << 20, LIMITS).await;
             match says {
-                None => assert_eq!(kept, Ok(None), "there is none"),
-                Some(says) => assert!(kept.as_ref().is_err_and(|why| why.contains(says)), "{kept:?}"),
+                None => assert!(matches!(kept, Ok(None)), "there is none: {kept:?}"),
+                Some(says) => {
+                    assert!(kept.as_ref().is_err_and(|why| why.to_string().contains(says)), "{kept:?}")
+                }
             }
         }
     }
@@ -213,25 +227,22 @@ mod tests {
 
         old.errant = set("0-1-1099511627795,0-2-1").subtract(&old.known);
         let error = quarantine_old_data(&old, 1 << 20, LIMITS).await.expect_err("one is not there");
-        assert!(error.contains("lacks 1 of"), "{error}");
+        assert!(matches!(error, QuarantineError::Incomplete { missing: 1, .. }), "{error}");
 
         old.known = set("0-1-1099511627795,3-1-9");
         old.errant = set("0-1-1099511627799").subtract(&old.known);
-        assert_eq!(
-            quarantine_old_data(&old, 1 << 20, LIMITS).await,
-            Ok(None),
-            "these commits failed on a full disk"
-        );
+        let kept = quarantine_old_data(&old, 1 << 20, LIMITS).await;
+        assert!(matches!(kept, Ok(None)), "these commits failed on a full disk: {kept:?}");
     }
 
     #[test]
     fn logs_named_after_the_host_are_found() {
         let dir = tempfile::tempdir().expect("directory");
-        assert_eq!(default_binlog_base(dir.path()), Ok(None));
+        assert_eq!(default_binlog_base(dir.path()).expect("no error"), None);
         for name in ["db1-bin.index", "db1-bin.000001", "db1-relay-bin.index"] {
             std::fs::write(dir.path().join(name), "").expect("write");
         }
-        assert_eq!(default_binlog_base(dir.path()), Ok(Some("db1-bin".to_owned())));
+        assert_eq!(default_binlog_base(dir.path()).expect("one name").as_deref(), Some("db1-bin"));
         std::fs::write(dir.path().join("db2-bin.index"), "").expect("write");
         assert!(default_binlog_base(dir.path()).is_err(), "the host had another name before");
     }

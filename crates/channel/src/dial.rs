@@ -68,7 +68,8 @@ impl Pool {
         purpose: Purpose,
         progress: &Progress,
     ) -> Result<Dialed, ChannelError> {
-        let resolve = async { self.resolver.addresses().await.map_err(|reason| self.unreachable(reason)) };
+        let resolve =
+            async { self.resolver.addresses().await.map_err(|error| self.unreachable(error.to_string())) };
         let Some(location) = location else {
             progress.enter(Stage::Resolving);
             return self.connect_tls(&resolve.await?, purpose, progress).await;

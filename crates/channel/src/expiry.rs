@@ -1,22 +1,33 @@
 //! Reads the expiry time of an operator's certificate, so that `xenoncli doctor` can warn ahead of it.
 
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-use std::path::Path;
+use rustls::pki_types::pem::{self, PemObject};
+use std::path::{Path, PathBuf};
+
+/// The reason why the expiry of a certificate is unknown.
+#[derive(Debug, thiserror::Error)]
+pub enum CertificateError {
+    /// The file cannot be read, or is not in PEM format.
+    #[error("{path}: {cause}", path = .0.display(), cause = .1)]
+    Unreadable(PathBuf, pem::Error),
+    /// The file has other PEM sections only.
+    #[error("{} holds no certificate", .0.display())]
+    Absent(PathBuf),
+    /// The certificate is damaged.
+    #[error("the certificate in {} cannot be parsed", .0.display())]
+    Malformed(PathBuf),
+}
 
 /// Returns the expiry of the first certificate in a PEM file, in Unix seconds.
 ///
 /// # Errors
 /// The file is unreadable or has no valid certificate.
-pub fn certificate_expiry(path: &Path) -> Result<i64, String> {
-    let name = path.display();
-    let mut certificates = CertificateDer::pem_file_iter(path).map_err(|error| format!("{name}: {error}"))?;
-    let first = match certificates.next() {
-        Some(Ok(certificate)) => certificate,
-        Some(Err(error)) => return Err(format!("{name}: {error}")),
-        None => return Err(format!("{name} holds no certificate")),
-    };
-    not_after(&first).ok_or_else(|| format!("the certificate in {name} cannot be parsed"))
+pub fn certificate_expiry(path: &Path) -> Result<i64, CertificateError> {
+    let first = CertificateDer::from_pem_file(path).map_err(|error| match error {
+        pem::Error::NoItemsFound => CertificateError::Absent(path.to_owned()),
+        error => CertificateError::Unreadable(path.to_owned(), error),
+    })?;
+    not_after(&first).ok_or_else(|| CertificateError::Malformed(path.to_owned()))
 }
 
 /// The end of `Validity`, the fifth part of a certificate's inner sequence (the fourth when it names no version).

@@ -96,7 +96,7 @@ impl Reader {
     ///
     /// # Errors
     /// The input is not a valid stream.
-    pub(crate) fn read(&mut self) -> Result<Read, String> {
+    pub(crate) fn read(&mut self) -> Result<Read, InvalidFrame> {
         if self.left == 0 {
             if !self.buffer_prefix(HEAD_BYTES) {
                 return Ok(Read::NeedMore);
@@ -115,11 +115,7 @@ impl Reader {
                     let reason = self.buffered.get(HEAD_BYTES..).unwrap_or_default();
                     return Ok(Read::Failed(String::from_utf8_lossy(reason).into_owned()));
                 }
-                _ => {
-                    return Err(format!(
-                        "its stream contains an invalid frame (kind {kind:#04x}, {length} bytes)"
-                    ));
-                }
+                _ => return Err(InvalidFrame { kind, length }),
             }
         }
         if self.input.is_empty() {
@@ -157,12 +153,20 @@ impl Reader {
     }
 }
 
+/// A frame header of an unknown kind or an impossible length.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("its stream contains an invalid frame (kind {kind:#04x}, {length} bytes)")]
+pub(crate) struct InvalidFrame {
+    kind: u8,
+    length: usize,
+}
+
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod tests {
     use super::*;
 
-    fn read_all(sent: &[u8], cut: usize) -> Result<(Vec<u8>, Read), String> {
+    fn read_all(sent: &[u8], cut: usize) -> Result<(Vec<u8>, Read), InvalidFrame> {
         let mut reader = Reader::default();
         let mut got = Vec::new();
         for some in sent.chunks(cut) {

@@ -11,7 +11,18 @@ use tokio::time::timeout;
 /// How long a lookup may take before cached addresses are used.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
 
-type Answer = Option<Result<Arc<[SocketAddr]>, String>>;
+type Answer = Option<Result<Arc<[SocketAddr]>, ResolveError>>;
+
+/// The reason why a host name has no addresses.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum ResolveError {
+    #[error("the lookup was interrupted")]
+    Interrupted,
+    #[error("{0} has no address")]
+    NoAddress(String),
+    #[error("cannot resolve {0}: {1}")]
+    Failed(String, Arc<std::io::Error>),
+}
 
 /// The addresses of one endpoint.
 pub(crate) struct Resolver {
@@ -42,15 +53,15 @@ impl Resolver {
     }
 
     /// The addresses to try, in order; never empty.
-    pub(crate) async fn addresses(self: &Arc<Self>) -> Result<Arc<[SocketAddr]>, String> {
+    pub(crate) async fn addresses(self: &Arc<Self>) -> Result<Arc<[SocketAddr]>, ResolveError> {
         if let Ok(ip) = self.host.parse::<IpAddr>() {
             return Ok(Arc::new([SocketAddr::new(ip, self.port)]));
         }
         let (known, mut running) = self.begin();
         let answer = async {
             match running.wait_for(Option::is_some).await {
-                Ok(answer) => answer.clone().unwrap_or_else(|| Err("no answer".to_owned())),
-                Err(_) => Err("the lookup was interrupted".to_owned()),
+                Ok(answer) => answer.clone().unwrap_or(Err(ResolveError::Interrupted)),
+                Err(_) => Err(ResolveError::Interrupted),
             }
         };
         let Some(known) = known else { return answer.await };
@@ -83,10 +94,10 @@ impl Resolver {
     }
 }
 
-async fn look_up(host: &str, port: u16) -> Result<Arc<[SocketAddr]>, String> {
+async fn look_up(host: &str, port: u16) -> Result<Arc<[SocketAddr]>, ResolveError> {
     match sockets::look_up(host, port).await {
-        Ok(found) if found.is_empty() => Err(format!("{host} has no address")),
+        Ok(found) if found.is_empty() => Err(ResolveError::NoAddress(host.to_owned())),
         Ok(found) => Ok(found.into()),
-        Err(error) => Err(format!("cannot resolve {host}: {error}")),
+        Err(error) => Err(ResolveError::Failed(host.to_owned(), Arc::new(error))),
     }
 }

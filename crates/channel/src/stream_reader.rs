@@ -51,7 +51,7 @@ impl StreamReader {
             return Ok(None);
         }
         loop {
-            match self.reader.read().map_err(|reason| self.protocol(reason))? {
+            match self.reader.read().map_err(|frame| self.protocol(frame.to_string()))? {
                 Read::Chunk(chunk) => {
                     self.bytes += chunk.len() as u64;
                     if self.bytes > self.bounds.max_bytes {

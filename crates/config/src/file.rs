@@ -11,12 +11,45 @@ use crate::webhook::WebhookUrl;
 use std::fs::{File, Metadata};
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The longest shared secret in a file of its own, bytes.
 const SECRET_LIMIT_BYTES: u64 = 4096;
 /// The longest file of tokens, bytes.
 const TOKENS_LIMIT_BYTES: u64 = 128 << 10;
+
+/// A file that the configuration names, and that cannot be used. The message begins with its path.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{}: {problem}", path.display())]
+pub struct NamedFileError {
+    path: PathBuf,
+    problem: Problem,
+}
+
+#[derive(Debug, Clone, thiserror::Error)]
+enum Problem {
+    #[error("no such file; make it, or correct the path")]
+    Missing,
+    #[error("{0}")]
+    Unreadable(Box<Finding>),
+    #[error("is empty")]
+    Empty,
+    #[error("tokens in a file that {what}; chmod 600 {}", path.display())]
+    ExposedTokens { what: String, path: PathBuf },
+    #[error("line {line} {what}; {hint}")]
+    InvalidToken { line: usize, what: String, hint: String },
+}
+
+impl Problem {
+    fn of(self, path: &Path) -> NamedFileError {
+        NamedFileError { path: path.to_owned(), problem: self }
+    }
+}
+
+/// The reason why a text file cannot be read. The message omits the path.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{}", .0.what)]
+pub struct UnreadableText(Box<Finding>);
 
 /// Reads, checks and completes the configuration in a file, including `server.secret-file`.
 ///
@@ -63,8 +96,9 @@ pub fn load_in(path: &Path, environment: &Environment) -> Result<Loaded, Finding
 ///
 /// # Errors
 /// The file is unreadable, too large or not a regular file.
-pub fn read_text(path: &Path) -> Result<String, String> {
-    let (bytes, _) = read_bytes(path, TEXT_LIMIT_BYTES as u64).map_err(|finding| finding.what)?;
+pub fn read_text(path: &Path) -> Result<String, UnreadableText> {
+    let (bytes, _) =
+        read_bytes(path, TEXT_LIMIT_BYTES as u64).map_err(|finding| UnreadableText(Box::new(finding)))?;
     Ok(decoded(bytes).0)
 }
 
@@ -297,7 +331,7 @@ fn read_secret_file(path: &Path, key: &str, if_empty: &str, loaded: &mut Loaded)
         loaded.warnings.push(Finding::new(severity, place, key, what, hint));
     };
     let (secret, metadata) =
-        secret_in(path).map_err(|what| report(Severity::Error, what, String::new())).ok()?;
+        secret_in(path).map_err(|error| report(Severity::Error, error.to_string(), String::new())).ok()?;
     if secret.is_empty() {
         report(Severity::Error, format!("{name}: is empty"), if_empty.to_owned());
         return None;
@@ -312,9 +346,9 @@ fn read_secret_file(path: &Path, key: &str, if_empty: &str, loaded: &mut Loaded)
 ///
 /// # Errors
 /// The file is unreadable or empty. The message names it.
-pub fn load_secret(path: &Path) -> Result<Secret, String> {
+pub fn load_secret(path: &Path) -> Result<Secret, NamedFileError> {
     let (secret, _) = secret_in(path)?;
-    if secret.is_empty() { Err(format!("{}: is empty", path.display())) } else { Ok(secret) }
+    if secret.is_empty() { Err(Problem::Empty.of(path)) } else { Ok(secret) }
 }
 
 /// Loads the credentials that this node's agent has stored, and adds the configured ones.
@@ -333,16 +367,16 @@ pub fn load_keyring(config: &Config) -> Result<Keyring, Finding> {
 }
 
 /// Strips the newline that editors and `echo` add, so that the secret equals its inline form.
-fn secret_in(path: &Path) -> Result<(Secret, Metadata), String> {
+fn secret_in(path: &Path) -> Result<(Secret, Metadata), NamedFileError> {
     let (text, metadata) = read_named(path, SECRET_LIMIT_BYTES)?;
     Ok((Secret::from(text.trim_end_matches(['\n', '\r'])), metadata))
 }
 
 /// Reads a file that the configuration names. The error includes the path.
-fn read_named(path: &Path, limit: u64) -> Result<(String, Metadata), String> {
+fn read_named(path: &Path, limit: u64) -> Result<(String, Metadata), NamedFileError> {
     read(path, limit).map_err(|problem| match path.try_exists() {
-        Ok(false) => format!("{}: no such file; make it, or correct the path", path.display()),
-        _ => format!("{}: {problem}", path.display()),
+        Ok(false) => Problem::Missing.of(path),
+        _ => Problem::Unreadable(Box::new(problem)).of(path),
     })
 }
 
@@ -350,9 +384,13 @@ fn read_tokens(loaded: &mut Loaded) {
     const KEY: &str = "server.api-tokens-file";
     match loaded.config.server.api_tokens_file.as_deref().map(load_tokens) {
         Some(Ok(tokens)) => loaded.config.api_tokens = tokens,
-        Some(Err(what)) => {
-            loaded.warnings.push(Finding::new(Severity::Error, loaded.source.place(KEY), KEY, what, ""))
-        }
+        Some(Err(what)) => loaded.warnings.push(Finding::new(
+            Severity::Error,
+            loaded.source.place(KEY),
+            KEY,
+            what.to_string(),
+            "",
+        )),
         None => {}
     }
 }
@@ -361,13 +399,12 @@ fn read_tokens(loaded: &mut Loaded) {
 ///
 /// # Errors
 /// The file is unreadable or invalid, or other users can read it. The message names the file and a remedy.
-pub fn load_tokens(path: &Path) -> Result<Vec<ApiToken>, String> {
-    let name = path.display();
+pub fn load_tokens(path: &Path) -> Result<Vec<ApiToken>, NamedFileError> {
     let (text, metadata) = read_named(path, TOKENS_LIMIT_BYTES)?;
     if let Some((_, what)) = readable(&metadata) {
-        return Err(format!("{name}: tokens in a file that {what}; chmod 600 {name}"));
+        return Err(Problem::ExposedTokens { what, path: path.to_owned() }.of(path));
     }
-    parse_tokens(&text).map_err(|(line, what, hint)| format!("{name}: line {line} {what}; {hint}"))
+    parse_tokens(&text).map_err(|(line, what, hint)| Problem::InvalidToken { line, what, hint }.of(path))
 }
 
 impl Loaded {

@@ -49,7 +49,10 @@ pub use config::{
 pub use edit::{MissingSection, with_secret};
 pub use environment::{Environment, variable_name};
 pub use explain::{Origin, Setting, explain, schema};
-pub use file::{Exposure, exposure, load, load_in, load_keyring, load_secret, load_tokens, read_text};
+pub use file::{
+    Exposure, NamedFileError, UnreadableText, exposure, load, load_in, load_keyring, load_secret,
+    load_tokens, read_text,
+};
 pub use finding::{Finding, Findings, Place, Severity};
 pub use keyring::{Credential, Key, Keyring};
 pub use keywords::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};

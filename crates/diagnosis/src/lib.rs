@@ -1,10 +1,11 @@
 //! Cluster health as a pure function of the nodes' statuses.
 //!
 //! [`Cluster::health`] is the only place that decides the verdict. `xenoncli`, the HTTP API, the dashboard, the metrics
-//! and the simulator show or act on its result.
+//! and the simulator show or act on its result. [`doctor`] judges the settings and the host of one node.
 
 mod cluster;
 mod deadlock;
+pub mod doctor;
 mod failover;
 mod finding;
 mod health;

@@ -92,4 +92,42 @@ capabilities! {
     has_read_only_schemas: mysql since(8, 0, 22), mariadb NEVER;
     /// Community builds use yaSSL, which lacks TLS 1.2.
     may_use_yassl: mysql before(5, 7, 28), mariadb NEVER;
+    /// `XA COMMIT` of a prepared transaction succeeds in spite of `read_only`.
+    commits_xa_while_read_only: mysql ALWAYS, mariadb NEVER;
+    /// A consistent snapshot reports its own binary log position, so a replica can stop there.
+    has_snapshot_position: mysql NEVER, mariadb ALWAYS;
+    /// The server's own backup tool is `mariadb-backup`.
+    has_mariadb_backup: mysql NEVER, mariadb ALWAYS;
+    /// `information_schema.FILES` lists InnoDB's tablespaces.
+    lists_tablespaces_in_files: mysql ALWAYS, mariadb NEVER;
+    /// A role is an account without a host, and `PUBLIC` is such a role.
+    has_hostless_roles: mysql NEVER, mariadb ALWAYS;
+    /// `max_statement_time` and the idle transaction timeouts replace `max_execution_time`.
+    has_max_statement_time: mysql NEVER, mariadb ALWAYS;
+    /// The default collation of `utf8mb4` is `utf8mb4_0900_ai_ci`.
+    has_0900_collations: mysql since(8, 0, 0), mariadb NEVER;
+    /// `sql_mode` accepts modes that MySQL 8.0 has removed, and that a copy into a later version must omit.
+    has_retired_sql_modes: mysql before(8, 0, 0), mariadb NEVER;
+    /// A commit that waits for its acknowledgement keeps a global read lock from being granted.
+    waiting_commit_blocks_read_lock: mysql ALWAYS, mariadb NEVER;
+    /// A replica records a GTID together with its change, even for a non-transactional table.
+    records_gtid_with_change: mysql ALWAYS, mariadb NEVER;
+    /// The Aria engine is built in, and ARCHIVE and BLACKHOLE are not.
+    has_aria: mysql NEVER, mariadb ALWAYS;
+    /// `information_schema.SYSTEM_VARIABLES` says where each value comes from.
+    has_variable_origins: mysql NEVER, mariadb ALWAYS;
+    /// Every directory in the data directory is a schema unless `ignore_db_dirs` names it.
+    has_ignore_db_dirs_variable: mysql NEVER, mariadb ALWAYS;
+    /// `BINLOG MONITOR`, `SLAVE MONITOR` and `READ_ONLY ADMIN` are privileges of their own.
+    has_monitor_privileges: mysql NEVER, mariadb ALWAYS;
+    /// `gtid_purged = '+…'` adds to the executed set.
+    can_add_to_gtid_purged: mysql since(8, 0, 0), mariadb NEVER;
+    /// `CHANGE REPLICATION FILTER` sets the filters of the server's channels.
+    has_change_replication_filter: mysql ALWAYS, mariadb NEVER;
+    /// The redo log is one file.
+    has_single_redo_file: mysql NEVER, mariadb ALWAYS;
+    /// A receiver that asks for TLS connects without it if the source offers none, unless it verifies the source.
+    falls_back_from_tls: mysql NEVER, mariadb ALWAYS;
+    /// Servers of this series often have no certificate, so a replica must find out whether its source offers TLS.
+    often_lacks_certificate: mysql before(8, 0, 0), mariadb NEVER;
 }

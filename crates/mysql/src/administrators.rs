@@ -88,7 +88,7 @@ impl MysqlClient {
         deadline: Duration,
     ) -> Result<(), SqlError> {
         let what = "creating the administrator accounts";
-        let is_mariadb = self.is_mariadb(deadline).await?;
+        let is_mariadb = self.server_dialect(deadline).await?.is_mariadb();
         let mut statements = vec!["SET SESSION sql_log_bin = 0".to_owned()];
         for Administrator { user, password, hosts, role } in administrators {
             let (user, password) = (quoted(user), quoted(password.reveal()));

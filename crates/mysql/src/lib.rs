@@ -73,7 +73,6 @@ pub use databases::{BaseTable, Databases, Tables};
 pub use error::FromDriver;
 pub use facts::ServerFacts;
 pub use mariadb::copy_position::{mariadb_set_position_sql, written_at};
-pub use mariadb::definers::PrivilegedObject;
 pub use mysql57::mysql57_set_position_sql;
 pub use options::{MysqlClientOptions, Secret};
 pub use outside::OWN_ACCOUNTS;
@@ -83,5 +82,5 @@ pub use peer_login::{
 };
 pub use peer_tls::PeerTls;
 pub use set_globals::{AssignedValue, CheckedVariable, GlobalAssignment};
-pub use settings::{ServerSettings, ServerThread};
+pub use settings::{ServerThread, replication_filters};
 pub use snapshot::Snapshot;

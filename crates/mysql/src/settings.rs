@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use xenon_dialect::Dialect;
-use xenon_plan::SqlError;
+use xenon_plan::{ServerSettings, SqlError};
 
 use crate::MysqlClient;
 use crate::link::{Purpose, Rows, text, until};
@@ -13,34 +13,9 @@ use crate::observe::{FILTERS, describe_filters};
 const WHAT: &str = "checking mysqld's settings";
 const THREADS: usize = 4096;
 
-/// A server's settings, plugins and grants.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ServerSettings {
-    /// Global variables and replication filters, names in lower case.
-    pub variables: BTreeMap<String, String>,
-    /// Plugins that matter, lower case, with their status.
-    pub plugins: BTreeMap<String, String>,
-    /// The administrative account's GRANT statements.
-    pub grants: Vec<String>,
-    /// The server's offset from UTC, seconds.
-    pub utc_offset_s: Option<i64>,
-    /// Accounts other than the agent's that bypass `read_only` (MariaDB), such as `'root'@'localhost'`.
-    pub unbound: Vec<String>,
-    /// The password lifetime of the agent's account; 0 if unlimited or unknown.
-    pub password_days: u64,
-}
-
-impl ServerSettings {
-    /// Describes the replication filters, even if the server was never a replica. Empty if there are none; unknown on
-    /// 5.7.
-    pub fn left_out(&self) -> String {
-        describe_filters(|name| self.variables.get(&name.to_ascii_lowercase()).cloned(), &FILTERS)
-    }
-
-    /// Returns the server's dialect, or that of the oldest MySQL 8.0 if the version is unknown.
-    pub fn dialect(&self) -> Dialect {
-        self.variables.get("version").and_then(|version| Dialect::parse(version)).unwrap_or(Dialect::OLDEST)
-    }
+/// Describes the replication filters, even if the server was never a replica. Empty if there are none; unknown on 5.7.
+pub fn replication_filters(settings: &ServerSettings) -> String {
+    describe_filters(|name| settings.variables.get(&name.to_ascii_lowercase()).cloned(), &FILTERS)
 }
 
 /// A thread of the server.

@@ -9,8 +9,8 @@ use std::time::Duration;
 use xenon_api::{DonorFacts, NodeStatus, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
-use xenon_plan::SqlError;
 use xenon_plan::rebuild::BackupToolInfo;
+use xenon_plan::{HostError, SqlError};
 
 /// Performs IO for a procedure, and decides nothing.
 pub trait Host: Sync {
@@ -38,7 +38,7 @@ pub trait Host: Sync {
     fn missing_mount(&self) -> impl Future<Output = Option<PathBuf>> + Send;
 
     /// Measures the space for a copy. Fails if the data directory cannot be replaced.
-    fn disk_space(&self) -> impl Future<Output = Result<DiskSpace, String>> + Send;
+    fn disk_space(&self) -> impl Future<Output = Result<DiskSpace, HostError>> + Send;
 
     /// Returns this host's backup tools, and the reason why its server cannot use CLONE.
     fn copy_tools(&self) -> impl Future<Output = (Vec<BackupToolInfo>, Option<String>)> + Send;
@@ -83,11 +83,11 @@ impl fmt::Display for CallError {
 }
 
 /// Asks a node for its status.
-pub(crate) async fn status_of(host: &impl Host, node: &NodeId) -> Result<Box<NodeStatus>, String> {
+pub(crate) async fn status_of(host: &impl Host, node: &NodeId) -> Result<Box<NodeStatus>, HostError> {
     match host.call(node, Request::Status, Duration::from_secs(2)).await {
         Ok(Reply::Ok(Response::Status(status))) => Ok(status),
-        Ok(Reply::Refused(refusal)) => Err(refusal.what),
-        Ok(_) => Err("it sent an unexpected reply".to_owned()),
-        Err(error) => Err(error.to_string()),
+        Ok(Reply::Refused(refusal)) => Err(refusal.what.into()),
+        Ok(_) => Err("it sent an unexpected reply".into()),
+        Err(error) => Err(HostError::of(error)),
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use xenon_api::TimingStatus;
 use xenon_config::Config;
 use xenon_election::{NodeId, Record, Rules};
+use xenon_plan::HostError;
 use xenon_plan::observation::ServerState;
 
 /// The arguments for creating a node.
@@ -56,7 +57,7 @@ pub struct SavedState {
     /// [`StateFile::Throttle`](crate::StateFile::Throttle).
     pub throttle: Option<Vec<u8>>,
     /// [`StateFile::ScheduledSwitchover`](crate::StateFile::ScheduledSwitchover), or what is wrong with it.
-    pub planned: Option<Result<Vec<u8>, String>>,
+    pub planned: Option<Result<Vec<u8>, HostError>>,
     /// [`StateFile::Maintenance`](crate::StateFile::Maintenance).
     pub maintenance: Option<Vec<u8>>,
     /// [`StateFile::PauseEnd`](crate::StateFile::PauseEnd).

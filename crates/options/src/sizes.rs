@@ -41,7 +41,7 @@ pub fn sizes(
     if redo > 0 && !is_set(REDO_CAPACITY) && !is_set(REDO_FILE) {
         options.push(match dialect {
             _ if dialect.has_redo_log_capacity() => (REDO_CAPACITY, redo),
-            _ if dialect.is_mariadb() => (REDO_FILE, redo),
+            _ if dialect.has_single_redo_file() => (REDO_FILE, redo),
             // Older MySQL has two files of this size.
             _ => (REDO_FILE, redo / 2),
         });

@@ -126,7 +126,8 @@ fn is_configured(replication: &Replication, seen: &Seen) -> bool {
 /// Returns whether TLS is chosen anew at each change of source, by what that source offers.
 fn source_decides_tls(seen: &Seen) -> bool {
     let dialect = || Dialect::parse(&seen.server.as_ref()?.version);
-    seen.tls == ReplicationTls::Preferred && dialect().is_some_and(|dialect| dialect.is_mysql57())
+    seen.tls == ReplicationTls::Preferred
+        && dialect().is_some_and(|dialect| dialect.often_lacks_certificate())
 }
 
 /// Detects a saved position in missing relay logs (error 1872 for clients, 13124 in the status). CHANGE REPLICATION

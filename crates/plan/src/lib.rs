@@ -27,6 +27,7 @@ pub mod formation;
 pub mod founding;
 mod freeze;
 pub mod health;
+mod host_error;
 pub mod import;
 mod locks;
 mod logins;
@@ -73,7 +74,8 @@ pub use duplicate_uuid::DuplicateUuid;
 pub use faults::{DataDirState, Faults, LockedOut};
 pub use fitness::{UnsafeSetting, cannot_apply, dangers, lacks_rows, logs_statements, never_follows, unfit};
 pub use follow::{is_ahead_of_source, lacks_purged, relay_logs_block_following};
-pub use freeze::freezable;
+pub use freeze::{NotFreezable, freezable};
+pub use host_error::HostError;
 pub use locks::{BlockerWatch, BlockingSession, LockWait, global_lock_warning};
 pub use logins::Logins;
 pub use non_members::{
@@ -83,7 +85,8 @@ pub use overload::{Overload, Witnessed};
 pub use peer_logins::PeerLogins;
 pub use promote::{NO_TIMEOUT_MS, has_marker, is_promoted};
 pub use query_results::{
-    AccountCheck, BinlogPosition, Classification, Committing, LogPaths, Purged, Search, ServerPaths,
+    AccountCheck, BinlogPosition, Classification, Committing, LogPaths, PrivilegedObject, Purged, Search,
+    ServerPaths, ServerSettings,
 };
 pub use read_only_watch::ReadOnlyWatch;
 pub use restart::{RestartDecision, RestartPolicy};

@@ -2,8 +2,9 @@
 
 use crate::account::Repair;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use xenon_dialect::Dialect;
 use xenon_gtid::{GtidSet, Uuid};
 
 /// A server's log locations, for reading the files while it is down. The caller saves them across its restarts and
@@ -106,4 +107,39 @@ pub struct AccountCheck {
     pub repaired: Vec<Repair>,
     /// The failed repairs, with advice for the operator.
     pub warnings: Vec<String>,
+}
+
+/// A server's settings, plugins and grants.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ServerSettings {
+    /// Global variables and replication filters, names in lower case.
+    pub variables: BTreeMap<String, String>,
+    /// Plugins that matter, lower case, with their status.
+    pub plugins: BTreeMap<String, String>,
+    /// The administrative account's GRANT statements.
+    pub grants: Vec<String>,
+    /// The server's offset from UTC, seconds.
+    pub utc_offset_s: Option<i64>,
+    /// Accounts other than the agent's that bypass `read_only` (MariaDB), such as `'root'@'localhost'`.
+    pub unbound: Vec<String>,
+    /// The password lifetime of the agent's account; 0 if unlimited or unknown.
+    pub password_days: u64,
+}
+
+impl ServerSettings {
+    /// Returns the server's dialect, or that of the oldest MySQL 8.0 if the version is unknown.
+    pub fn dialect(&self) -> Dialect {
+        self.variables.get("version").and_then(|version| Dialect::parse(version)).unwrap_or(Dialect::OLDEST)
+    }
+}
+
+/// A routine, trigger, view or event whose definer may write on a read-only server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PrivilegedObject {
+    /// The type in lower case, such as `procedure`.
+    pub kind: String,
+    /// The database and the name, such as `app.put`.
+    pub name: String,
+    /// The account or role that the object runs as.
+    pub definer: String,
 }

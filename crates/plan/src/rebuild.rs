@@ -10,7 +10,7 @@ mod policy;
 mod stuck;
 
 pub use donor::{Candidate, NoDonor, Recipient, choose};
-pub use method::{BackupToolInfo, CopyEndpoint, CopyMethod, choose_copy_method};
+pub use method::{BackupToolInfo, CopyEndpoint, CopyMethod, NoCopyMethod, choose_copy_method};
 pub use policy::{ClusterHealth, Denial, Permit, RebuildReason, permit, retry_delay_s, space_needed};
 pub use stuck::Stuck;
 pub use xenon_dialect::server_name;

@@ -4,6 +4,7 @@
 //! a newer leader's GTID set. It then cuts off the tail that this leader lacks, or starts the server unchanged and
 //! reports why.
 
+use crate::HostError;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -189,7 +190,7 @@ impl fmt::Display for TransactionLabel {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Facts {
     /// The end of the log; the error when it cannot be read.
-    pub tail: Result<Tail, String>,
+    pub tail: Result<Tail, HostError>,
     /// The `server_uuid` of the dead server.
     pub server_uuid: Uuid,
     /// UUID of the markers.

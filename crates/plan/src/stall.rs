@@ -72,7 +72,7 @@ impl StallWatch {
             "{what}. If SHOW PROCESSLIST there shows the applier in a long statement, wait. If it hangs, run there: {kill}"
         );
         // The server refuses this statement for a transaction that the applier is executing.
-        if Dialect::parse(&server.version).is_some_and(|it| it.has_gtid_sets() && !it.is_mysql57()) {
+        if Dialect::parse(&server.version).is_some_and(|it| it.can_add_to_gtid_purged()) {
             text.push_str(&format!(
                 ". Only if it is idle because the binary log was reset there, declare them applied: SET GLOBAL \
                  gtid_purged = '+{missing}'"

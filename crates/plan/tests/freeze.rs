@@ -17,10 +17,10 @@ fn v3_a_server_that_runs_and_does_not_hang() {
 fn v4_v5_no_vote_rests_on_a_server_that_cannot_be_asked() {
     let mut seen = open_primary();
     seen.health = Verdict::Hung;
-    assert_eq!(freezable(&seen), Err("mysqld hangs".to_owned()));
+    assert_eq!(freezable(&seen), Err(xenon_plan::NotFreezable::Hung));
     for process in [Process::Down, Process::StartDue] {
         let mut seen = open_primary();
         seen.process = process;
-        assert_eq!(freezable(&seen), Err("mysqld does not run".to_owned()));
+        assert_eq!(freezable(&seen), Err(xenon_plan::NotFreezable::Down));
     }
 }

@@ -165,7 +165,7 @@ fn w1_each_condition_is_named_when_it_fails() {
         facts
     };
     let table = [
-        (Facts { tail: Err("it is encrypted".to_owned()), ..facts() }, "it is encrypted"),
+        (Facts { tail: Err("it is encrypted".into()), ..facts() }, "it is encrypted"),
         (with(|tail| tail.count = 3), "1 transaction(s) in the tail have no GTID"),
         (
             with(|tail| tail.inside_after = Some(xenon_gtid::Gtid::untagged(FOREIGN, 4))),

@@ -102,7 +102,7 @@ async fn memory_tables(client: &MysqlClient) -> Result<Vec<Table>> {
 }
 
 fn settings(dialect: &Dialect, mode: Mode, ignored: &[Table]) -> String {
-    if dialect.is_mariadb() {
+    if !dialect.has_change_replication_filter() {
         // The channel gets its filter when it is created.
         return "DO 0".to_owned();
     }

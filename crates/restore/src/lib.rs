@@ -26,5 +26,5 @@ pub use log::{LogEntry, LogFilter, read_log};
 pub use plan::{Plan, Selection};
 pub use progress::{Phase, Progress};
 pub use server::{RestoredServer, ServerOptions};
-pub use target::{Target, parse_gtid, timestamp_of_ms};
+pub use target::{NotOneGtid, Target, parse_gtid, timestamp_of_ms};
 pub use workspace::Workspace;

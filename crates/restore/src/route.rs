@@ -84,7 +84,7 @@ async fn obstacle(timeline: &Timeline<'_>, backup: &Backup, server: Option<Diale
     if let Some((source, server)) = Dialect::parse(version).zip(server)
         && let Err(why) = require_suitable_server(source.flavor, version, &server)
     {
-        return Some(why);
+        return Some(why.to_string());
     }
     match timeline.archive.lacks_parts(backup).await {
         Ok(lacks_parts) => lacks_parts.then(|| Defect::LacksParts.to_string()),

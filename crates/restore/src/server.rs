@@ -86,7 +86,10 @@ impl RestoredServer {
             None => notes.push(NO_RECORD.to_owned()),
         }
         options.record.clone_from(&manifest.server_record);
-        manifest.suits(&mysqld.mysqld).await.map_err(RestoreError::Incompatible)?;
+        manifest
+            .suits(&mysqld.mysqld)
+            .await
+            .map_err(|error| RestoreError::Incompatible(error.to_string()))?;
 
         progress.send_replace(Progress { phase: Phase::Start, done: 0, total: 0 });
         let work = workspace.dir.path().to_owned();

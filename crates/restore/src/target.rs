@@ -15,13 +15,16 @@ pub enum Target {
     Before(Gtid),
 }
 
+/// A text that is not exactly one GTID.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("expected one GTID as xenoncli backup log shows it: UUID:NUMBER, or 0-1-250 on MariaDB")]
+pub struct NotOneGtid;
+
 /// Parses one GTID of MySQL or MariaDB.
-pub fn parse_gtid(text: &str) -> Result<Gtid, String> {
+pub fn parse_gtid(text: &str) -> Result<Gtid, NotOneGtid> {
     let mariadb = Position::parse(text).map(|it| Gtid::untagged(uuid_of(it.domain, it.server_id), it.number));
     let gtid = mariadb.or_else(|| text.parse().ok());
-    gtid.ok_or_else(|| {
-        "expected one GTID as xenoncli backup log shows it: UUID:NUMBER, or 0-1-250 on MariaDB".to_owned()
-    })
+    gtid.ok_or(NotOneGtid)
 }
 
 /// Converts a time of the catalog.

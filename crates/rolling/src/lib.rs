@@ -18,7 +18,7 @@ mod versions;
 pub use executor::wait_for_interrupted_step;
 pub use handover::{WRITABLE_TIMEOUT, last_event, serves, wait_for_primary};
 pub use plan::{DryRun, Ended, Plan, Work};
-pub use resize::{Resize, ResizeStep, shows_a_primary, voters_max};
+pub use resize::{Resize, ResizeObstacle, ResizeStep, shows_a_primary, voters_max};
 pub use switchover::{SwitchedOver, plan_switchover, switch_over};
 
 use std::time::Duration;

@@ -30,23 +30,48 @@ pub enum ResizeStep {
     Done,
 }
 
+/// The reason why no step is safe now. It may pass.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum ResizeObstacle {
+    #[error("no listed node is a member of a cluster")]
+    NoCluster,
+    #[error("{0} and {1} belong to different clusters")]
+    TwoClusters(NodeId, NodeId),
+    #[error("the cluster has no leader")]
+    NoLeader,
+    #[error("{0} is still leaving the cluster")]
+    Leaving(NodeId),
+    #[error("{0} does not know the new membership yet")]
+    Outdated(NodeId),
+    #[error("no listed member could become the primary")]
+    NoSuccessor,
+    #[error("the remaining member {member} {problem}")]
+    Unhealthy { member: NodeId, problem: String },
+    #[error("no remaining member has a vote yet")]
+    NoVoter,
+}
+
 impl Resize {
     /// Returns the next step, and the status of the node that performs or confirms it. `statuses` come from the listed
     /// nodes and the members that answer.
     ///
     /// # Errors
     /// No step is safe now. The error describes the obstacle, which may pass.
-    pub fn next_step<'a>(&self, statuses: &[&'a NodeStatus]) -> Result<(&'a NodeStatus, ResizeStep), String> {
+    pub fn next_step<'a>(
+        &self,
+        statuses: &[&'a NodeStatus],
+    ) -> Result<(&'a NodeStatus, ResizeStep), ResizeObstacle> {
         let members = || statuses.iter().copied().filter(|status| has_member(status, &status.id));
         let newest = members()
             .max_by_key(|status| (status.leads(), status.view_id, status.epoch_id))
-            .ok_or("no listed node is a member of a cluster")?;
+            .ok_or(ResizeObstacle::NoCluster)?;
         if let Some(other) = members().find(|status| status.cluster != newest.cluster) {
-            return Err(format!("{} and {} belong to different clusters", newest.id, other.id));
+            return Err(ResizeObstacle::TwoClusters(newest.id.clone(), other.id.clone()));
         }
         let has_surplus = self.surplus(newest).next().is_some();
         if !newest.leads() && (has_surplus || !self.remove_only) {
-            return Err("the cluster has no leader".to_owned());
+            return Err(ResizeObstacle::NoLeader);
         }
         let missing: Vec<NodeId> =
             self.members.iter().filter(|id| !has_member(newest, id)).cloned().collect();
@@ -55,13 +80,13 @@ impl Resize {
         }
         let leaving = newest.members.iter().find(|member| member.standing == Standing::Leaving);
         if let Some(leaving) = leaving.filter(|_| newest.leads()) {
-            return Err(format!("{} is still leaving the cluster", leaving.id));
+            return Err(ResizeObstacle::Leaving(leaving.id.clone()));
         }
         if has_surplus {
             return Ok((newest, self.next_removal(newest, statuses)?));
         }
         match statuses.iter().find(|status| has_member(newest, &status.id) && self.is_outdated(status)) {
-            Some(status) => Err(format!("{} does not know the new membership yet", status.id)),
+            Some(status) => Err(ResizeObstacle::Outdated(status.id.clone())),
             None => Ok((newest, ResizeStep::Done)),
         }
     }
@@ -102,7 +127,11 @@ impl Resize {
         }
     }
 
-    fn next_removal(&self, leader: &NodeStatus, statuses: &[&NodeStatus]) -> Result<ResizeStep, String> {
+    fn next_removal(
+        &self,
+        leader: &NodeStatus,
+        statuses: &[&NodeStatus],
+    ) -> Result<ResizeStep, ResizeObstacle> {
         let status_of =
             |member: &MemberStatus| statuses.iter().copied().find(|status| status.id == member.id);
         let votes = |member: &MemberStatus| member.standing == Standing::Voter;
@@ -117,12 +146,12 @@ impl Resize {
         }
         let remaining = || leader.members.iter().filter(|member| self.members.contains(&member.id));
         if remaining().all(|member| member.witness || member.standing == Standing::Idle) {
-            return Err("no listed member could become the primary".to_owned());
+            return Err(ResizeObstacle::NoSuccessor);
         }
         let has_free_vote = leader.members.iter().filter(|member| votes(member)).count() < voters_max(leader);
         for member in remaining() {
             if let Some(problem) = health_problem(member, status_of(member), has_free_vote) {
-                return Err(format!("the remaining member {} {problem}", member.id));
+                return Err(ResizeObstacle::Unhealthy { member: member.id.clone(), problem });
             }
         }
         if !self.members.contains(&leader.id) {
@@ -136,7 +165,7 @@ impl Resize {
                 return Ok(ResizeStep::SwitchOver(successor.id.clone()));
             }
         }
-        let next = next.ok_or("no remaining member has a vote yet")?;
+        let next = next.ok_or(ResizeObstacle::NoVoter)?;
         Ok(ResizeStep::Remove(next.id.clone()))
     }
 }

@@ -186,7 +186,7 @@ fn refuses_only_agents_of_the_first_release() {
 fn resize_step(answers: &[Answer], members: &[&str], remove_only: bool) -> Result<ResizeStep, String> {
     let statuses: Vec<&NodeStatus> = answers.iter().filter_map(Answer::status).collect();
     let goal = Resize { members: members.iter().copied().map(NodeId::from).collect(), remove_only };
-    goal.next_step(&statuses).map(|(_, step)| step)
+    goal.next_step(&statuses).map(|(_, step)| step).map_err(|obstacle| obstacle.to_string())
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use xenon_api::{Envelope, Reply, Request};
 use xenon_election::NodeId;
 use xenon_node::{Action, FollowUp, Input, StateWrite, SurvivorAnswer, purge_answer};
+use xenon_plan::HostError;
 
 impl World {
     pub(super) fn execute(&mut self, at: usize, action: Action) {
@@ -152,7 +153,9 @@ impl World {
             Action::RunHook { up, .. } => self.run_hook(at, up),
             Action::Fence(action) => self.on_fence_action(at, action),
             Action::KillHook => self.end_hook(at),
-            Action::Stream { caller, stream } => self.stream(at, caller, stream),
+            Action::Stream { caller, stream } => {
+                self.stream(at, caller, stream.map_err(|refusal| refusal.to_string()))
+            }
             Action::Admin { caller, .. } | Action::DryRun { caller, .. } => {
                 self.on_answer(
                     caller,
@@ -217,7 +220,7 @@ impl World {
         let Some(agent) = self.agent(at, number) else { return };
         agent.saving = None;
         let result = if answered { Ok(()) } else { Err("the disk does not answer".to_owned()) };
-        self.turn(at, Input::Saved(result));
+        self.turn(at, Input::Saved(result.map_err(HostError::from)));
         self.run_agent(at);
     }
 

@@ -6,6 +6,7 @@ use crate::world::queue::{Event, MS, Us};
 use xenon_config::FencePolicy;
 use xenon_election::Term;
 use xenon_node::{FenceAction, FenceEvent, Input};
+use xenon_plan::HostError;
 
 /// The behaviour of the fencing command in a run.
 #[derive(Debug, Clone, Copy)]
@@ -78,6 +79,6 @@ impl World {
             }
         }
         let result = if works { Ok(()) } else { Err("the power switch does not answer".to_owned()) };
-        self.send_input(at, MS, Input::Fence(attempt, FenceEvent::Finished(result)));
+        self.send_input(at, MS, Input::Fence(attempt, FenceEvent::Finished(result.map_err(HostError::from))));
     }
 }

@@ -127,7 +127,7 @@ impl Host for SimHost {
         None
     }
 
-    async fn disk_space(&self) -> Result<DiskSpace, String> {
+    async fn disk_space(&self) -> Result<DiskSpace, xenon_plan::HostError> {
         Ok(DiskSpace { data: DATA_DIR.into(), free_bytes: u64::MAX, kept: 0 })
     }
 

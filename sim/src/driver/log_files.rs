@@ -12,7 +12,7 @@ use xenon_node::{
     TruncateError,
 };
 use xenon_plan::rewind::{Tail, TransactionLabel};
-use xenon_plan::{Classification, Search};
+use xenon_plan::{Classification, HostError, Search};
 
 /// An agent's progress in rewinding a dead server.
 #[derive(Default)]
@@ -80,7 +80,7 @@ impl World {
                 unverified: None,
             })
         });
-        let found = TailFound { tail, shut_down: server.shutdown_had_begun };
+        let found = TailFound { tail: tail.map_err(HostError::from), shut_down: server.shutdown_had_begun };
         let delay = self.rng.skewed(MS, 50 * MS);
         self.send_input(at, delay, Input::Tail(found));
     }
@@ -108,7 +108,7 @@ impl World {
         };
         self.nodes[at].rewind_state.kept_after = self.nodes[at].mysqld.number;
         self.nodes[at].rewind_state.rewind = kept.as_ref().ok().map(|rewind| Rewind::clone(rewind));
-        self.send_input(at, 5 * MS, Input::Rewind(RewindOutcome::Quarantined(kept)));
+        self.send_input(at, 5 * MS, Input::Rewind(RewindOutcome::Quarantined(kept.map_err(HostError::from))));
     }
 
     /// W1: truncates the binlog.
@@ -166,7 +166,7 @@ impl World {
                 Ok(())
             }
         };
-        let event = GtidReuseOutcome::Renamed { server_uuid, result };
+        let event = GtidReuseOutcome::Renamed { server_uuid, result: result.map_err(HostError::from) };
         self.send_input(at, 2 * MS, Input::GtidReuse(event));
     }
 
@@ -182,7 +182,7 @@ impl World {
         };
         let delay = self.rng.skewed(2 * MS, 400 * MS);
         let served = tail.as_ref().map(|tail| (tail.len() as u64, 100)).map_err(Clone::clone);
-        self.send_input(at, delay, Input::TailServed(served));
+        self.send_input(at, delay, Input::TailServed(served.map_err(HostError::from)));
         if let Some(ReplyTo::Tail { at, op }) = self.callers.remove(&caller) {
             self.enqueue(delay, Event::Tail { at, op, tail: Box::new(tail) });
         }

@@ -19,7 +19,7 @@ use xenon_node::{
     StepReport,
 };
 use xenon_plan::observation::ServerState;
-use xenon_plan::{Planned, Step};
+use xenon_plan::{HostError, Planned, Step};
 
 const STATEMENT_TIMEOUT: Us = 5 * SECOND;
 const APPLY_WAIT: Us = 2 * SECOND;
@@ -384,10 +384,16 @@ impl World {
             }
             Purpose::Freeze(freeze) if why == NO_ANSWER => freeze.failed(FreezeError::Timeout(why)),
             Purpose::Freeze(freeze) => freeze.failed(FreezeError::Failed(why)),
-            Purpose::ReadDead => OperationOutcome::Frozen { result: Err(why), drain_timed_out: false },
-            Purpose::Quiesce(ticket) => OperationOutcome::Quiesced { ticket: *ticket, result: Err(why) },
-            Purpose::CatchUp(ticket) => OperationOutcome::CaughtUp { ticket: *ticket, result: Err(why) },
-            Purpose::Rescue(ticket, _) => OperationOutcome::Rescued { ticket: *ticket, result: Err(why) },
+            Purpose::ReadDead => OperationOutcome::Frozen { result: Err(why.into()), drain_timed_out: false },
+            Purpose::Quiesce(ticket) => {
+                OperationOutcome::Quiesced { ticket: *ticket, result: Err(why.into()) }
+            }
+            Purpose::CatchUp(ticket) => {
+                OperationOutcome::CaughtUp { ticket: *ticket, result: Err(why.into()) }
+            }
+            Purpose::Rescue(ticket, _) => {
+                OperationOutcome::Rescued { ticket: *ticket, result: Err(why.into()) }
+            }
         };
         operation.outcome = Some(outcome);
         self.done(at, None)
@@ -411,7 +417,10 @@ impl World {
             }
             Purpose::Quiesce(ticket) if timed_out => {
                 let result = Err("running statements did not end".to_owned());
-                operation.outcome = Some(OperationOutcome::Quiesced { ticket: *ticket, result });
+                operation.outcome = Some(OperationOutcome::Quiesced {
+                    ticket: *ticket,
+                    result: result.map_err(HostError::from),
+                });
                 self.open_server(at);
                 self.skip_remaining_steps(at)
             }
@@ -425,7 +434,10 @@ impl World {
             }
             Purpose::CatchUp(ticket) => {
                 let result = if stops { Err("it has not applied everything".to_owned()) } else { Ok(()) };
-                operation.outcome = Some(OperationOutcome::CaughtUp { ticket: *ticket, result });
+                operation.outcome = Some(OperationOutcome::CaughtUp {
+                    ticket: *ticket,
+                    result: result.map_err(HostError::from),
+                });
                 self.done(at, None)
             }
             Purpose::Freeze(_) | Purpose::ReadDead | Purpose::Rescue(..) => {
@@ -462,7 +474,10 @@ impl World {
             && operation.outcome.is_none()
         {
             let result = position.map_or(unread, Ok);
-            operation.outcome = Some(OperationOutcome::Frozen { result, drain_timed_out: false });
+            operation.outcome = Some(OperationOutcome::Frozen {
+                result: result.map_err(HostError::from),
+                drain_timed_out: false,
+            });
         }
         self.done(at, state)
     }
@@ -475,7 +490,10 @@ impl World {
             _ => Err("mysqld runs".to_owned()),
         };
         if let Some(operation) = self.nodes[at].operation.as_mut() {
-            operation.outcome = Some(OperationOutcome::Frozen { result, drain_timed_out: false });
+            operation.outcome = Some(OperationOutcome::Frozen {
+                result: result.map_err(HostError::from),
+                drain_timed_out: false,
+            });
         }
         self.done(at, None)
     }
@@ -563,7 +581,12 @@ impl World {
         let Some(planned) = operation.steps.pop_front() else { return };
         let (op, agent) = (operation.id, operation.agent);
         let took = Duration::from_micros(now - operation.began_us);
-        let input = Box::new(Input::Step(Box::new(StepReport { op, planned, took, result })));
+        let input = Box::new(Input::Step(Box::new(StepReport {
+            op,
+            planned,
+            took,
+            result: result.map_err(HostError::from),
+        })));
         self.enqueue(MS / 20, Event::Input { at, agent, input });
     }
 

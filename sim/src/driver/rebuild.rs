@@ -8,6 +8,7 @@ use crate::world::queue::{Event, MS, SECOND, Us};
 use std::path::PathBuf;
 use xenon_api::{BlockCause, BlockedRepair};
 use xenon_node::{Input, PhaseEvent, PhaseOutcome, PhaseRequest, RebuildWork, SavedRebuild, admission};
+use xenon_plan::HostError;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Journal, SwapProgress};
 use xenon_plan::retry::Failure;
@@ -59,7 +60,7 @@ impl World {
                     rebuild_files.journal = Some(order.journal.clone());
                 }
                 PhaseOutcome::JournalSaved(
-                    can_save.then_some(()).ok_or_else(|| "the disk does not answer".to_owned()),
+                    can_save.then_some(()).ok_or_else(|| "the disk does not answer".into()),
                 )
             }
             RebuildWork::Check(request) => {
@@ -82,9 +83,11 @@ impl World {
                     report(PhaseOutcome::SwapChecked(admission::admit_swap(&host, *request).await))
                 });
             }
-            RebuildWork::Swap => PhaseOutcome::Swapped(self.swap(at)),
-            RebuildWork::VerifyServer => PhaseOutcome::ServerVerified(self.settle(at, order)),
-            RebuildWork::RollBack => PhaseOutcome::RolledBack(self.put_back(at)),
+            RebuildWork::Swap => PhaseOutcome::Swapped(self.swap(at).map_err(HostError::from)),
+            RebuildWork::VerifyServer => {
+                PhaseOutcome::ServerVerified(self.settle(at, order).map_err(HostError::from))
+            }
+            RebuildWork::RollBack => PhaseOutcome::RolledBack(self.put_back(at).map_err(HostError::from)),
             RebuildWork::Clean => {
                 rebuild_files.old = None;
                 PhaseOutcome::Cleaned(Ok(None))

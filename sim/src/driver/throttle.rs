@@ -3,6 +3,7 @@
 use crate::world::World;
 use crate::world::queue::{MS, Us};
 use xenon_node::{Input, StateFile, ThrottleStep};
+use xenon_plan::HostError;
 
 /// The share of delays that stay in force, so that the agent must restore the variables.
 const LOST_DELAYS_PERCENT: u64 = 2;
@@ -46,6 +47,6 @@ impl World {
                 Ok(Some(server.group_commit))
             }
         };
-        self.send_input(at, takes, Input::Throttled(outcome));
+        self.send_input(at, takes, Input::Throttled(outcome.map_err(HostError::from)));
     }
 }

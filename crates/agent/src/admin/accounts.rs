@@ -58,7 +58,9 @@ pub(super) async fn create(context: &Context, permits: &Semaphore, account: NewA
                     database: Some(database).filter(|name| name != "*"),
                     table: Some(table).filter(|name| name != "*"),
                 },
-                Err(why) => return Reply::refused(why, "name privileges as MySQL does: SELECT,INSERT"),
+                Err(why) => {
+                    return Reply::refused(why.to_string(), "name privileges as MySQL does: SELECT,INSERT");
+                }
             }
         }
     };

@@ -1,8 +1,9 @@
 //! Doctor check: could this node take over the service address if it became the leader?
 
-use super::checks::Findings;
 use xenon_address::{Link, Missing, NoLink, Service, Settings};
 use xenon_api::Level;
+use xenon_diagnosis::doctor::Findings;
+use xenon_plan::HostError;
 
 const CHECK: &str = "service-address";
 
@@ -13,13 +14,13 @@ pub(super) async fn check(settings: Settings, found: &mut Findings) {
     // Netlink calls can block, so they run outside the event loop.
     let places = tokio::task::spawn_blocking(move || xenon_address::places(&settings)).await;
     let places = match places {
-        Ok(places) => places.map_err(|error| error.to_string()),
-        Err(error) => Err(error.to_string()),
+        Ok(places) => places.map_err(HostError::of),
+        Err(error) => Err(HostError::of(error)),
     };
     report(&xenon_address::check(), &places, found);
 }
 
-fn report(rights: &Result<(), Missing>, places: &Result<Places, String>, found: &mut Findings) {
+fn report(rights: &Result<(), Missing>, places: &Result<Places, HostError>, found: &mut Findings) {
     match rights {
         Ok(()) => found.ok(CHECK, "the agent may move the service address"),
         Err(missing) => found.add(
@@ -32,7 +33,7 @@ fn report(rights: &Result<(), Missing>, places: &Result<Places, String>, found: 
     }
     let places = match places {
         Ok(places) => places,
-        Err(why) => return found.add(CHECK, Level::Unknown, why, "run xenoncli doctor again"),
+        Err(why) => return found.add(CHECK, Level::Unknown, why.clone(), "run xenoncli doctor again"),
     };
     for (service, place) in places {
         match place {

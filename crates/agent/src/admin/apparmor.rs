@@ -1,10 +1,8 @@
 //! Detects directories that AppArmor forbids mysqld to write to. Packaged profiles allow only the default directories.
 
 use std::path::{Path, PathBuf};
+use xenon_diagnosis::doctor::{APPARMOR_LOCAL, APPARMOR_PROFILE};
 
-/// The packaged profile on Debian and Ubuntu. `LOCAL` holds the host's additions.
-pub(super) const PROFILE: &str = "/etc/apparmor.d/usr.sbin.mysqld";
-pub(super) const LOCAL: &str = "/etc/apparmor.d/local/usr.sbin.mysqld";
 const PROFILE_LINES_MAX: usize = 10_000;
 /// Limit on the brace expansions of one rule.
 const EXPANSIONS_MAX: usize = 64;
@@ -15,7 +13,7 @@ pub(super) fn denied(mysqld: Option<u32>, dirs: &[PathBuf]) -> Vec<PathBuf> {
         return Vec::new();
     }
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-    let rules = format!("{}\n{}", read(PROFILE), read(LOCAL));
+    let rules = format!("{}\n{}", read(APPARMOR_PROFILE), read(APPARMOR_LOCAL));
     dirs.iter().filter(|dir| !may_write(&rules, dir)).cloned().collect()
 }
 

@@ -1,12 +1,12 @@
 //! `doctor`: checks that this node can use the backup store.
 
-use super::checks::Findings;
 use crate::io::store::isolated;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 use xenon_api::Level;
 use xenon_archive::{Archive, ArchiveError, Location, Probed};
 use xenon_config::Config;
+use xenon_diagnosis::doctor::Findings;
 
 const CHECK: &str = "backup-store";
 const TIMEOUT: Duration = Duration::from_secs(8);

@@ -1,6 +1,5 @@
 //! `doctor`: this node checks its server, its host, and its connections to every other node.
 
-use super::checks::{self, CheckContext, Findings};
 use super::{
     address, backup_store, busy, hooks, host_facts, next_start, preflight, replication_tls, reverse_dns,
 };
@@ -22,11 +21,13 @@ use xenon_api::{
 use xenon_backup::{Tool, find_backup_tools};
 use xenon_channel::ChannelError;
 use xenon_config::{Config, Endpoint};
+use xenon_diagnosis::doctor::connectivity::AgentSilence;
+use xenon_diagnosis::doctor::{self as checks, CheckContext, Findings};
 use xenon_election::NodeId;
-use xenon_mysql::{Secret, ServerSettings, peer_grants};
+use xenon_mysql::{Secret, peer_grants};
 use xenon_mysqld::MysqldOptions;
 use xenon_node::Snapshot;
-use xenon_plan::SqlError;
+use xenon_plan::{HostError, ServerSettings, SqlError};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for listing the definers of stored objects.
@@ -124,20 +125,22 @@ impl DoctorRun {
                     let tables = self.context.mysql_client.keyless_tables(rows_min, SERVER_TIMEOUT).await;
                     checks::slow_replicas::primary_keys(tables, &mut found);
                 }
-                if settings.dialect().is_mariadb() && check_context.leads {
+                if !settings.dialect().has_super_read_only() && check_context.leads {
                     let objects = self.context.mysql_client.privileged_objects(DEFINERS_TIMEOUT).await;
                     checks::definers::check(objects, &mut found);
                 }
-                if settings.dialect().is_mariadb() {
+                if settings.dialect().has_mariadb_backup() {
                     let tool = find_backup_tools(Tool::Mariabackup, &self.context.backup_tool_paths())
                         .await
-                        .map(|backup_tool| backup_tool.version);
+                        .map(|backup_tool| backup_tool.version)
+                        .map_err(HostError::of);
                     checks::mariadb::backup_tool(&tool, &mut found);
                 }
                 if settings.dialect().is_mysql57() {
                     let tool = find_backup_tools(Tool::Xtrabackup, &self.context.backup_tool_paths())
                         .await
-                        .map(|backup_tool| backup_tool.version);
+                        .map(|backup_tool| backup_tool.version)
+                        .map_err(HostError::of);
                     checks::mysql57::backup_tool(&tool, &mut found);
                 }
             }
@@ -254,7 +257,7 @@ impl DoctorRun {
         peer_grants(host, port, &account.user, &password, &self.context.replication_tls, SERVER_TIMEOUT).await
     }
 
-    async fn host(&self, settings: Option<&ServerSettings>) -> Result<host_facts::Host, String> {
+    async fn host(&self, settings: Option<&ServerSettings>) -> Result<checks::Host, HostError> {
         let dir_of = |name: &str| {
             let value = settings?.variables.get(name).filter(|value| !value.is_empty())?;
             Some(PathBuf::from(value))
@@ -266,13 +269,13 @@ impl DoctorRun {
         // The server resolves a relative path against its data directory.
         let binlogs = binlogs.map(|path| data.clone().unwrap_or_default().join(path));
         let mut all = Vec::new();
-        all.extend(data.clone().map(|path| (host_facts::Content::Data, path)));
+        all.extend(data.clone().map(|path| (checks::Content::Data, path)));
         all.extend(
             binlogs
                 .filter(|path| data.as_deref().is_none_or(|data| !is_same_path(path, data)))
-                .map(|path| (host_facts::Content::BinaryLogs, path)),
+                .map(|path| (checks::Content::BinaryLogs, path)),
         );
-        all.push((host_facts::Content::AgentState, self.context.config.raft.meta_datadir.clone()));
+        all.push((checks::Content::AgentState, self.context.config.raft.meta_datadir.clone()));
         let hosts: BTreeSet<String> = self
             .peers
             .iter()
@@ -305,6 +308,7 @@ impl DoctorRun {
         let host = blocking_with_timeout(&self.host, HOST_TIMEOUT, move || host_facts::read(&at)).await;
         host.ok_or_else(|| {
             format!("the host's disks or its name service did not answer within {} s", HOST_TIMEOUT.as_secs())
+                .into()
         })
     }
 
@@ -352,7 +356,7 @@ impl DoctorRun {
                 return found;
             }
             Err(error) => {
-                checks::connectivity::agent_unreachable(&self.context.me, peer, &error, &mut found);
+                checks::connectivity::agent_unreachable(&self.context.me, peer, silence(error), &mut found);
                 return found;
             }
         };
@@ -433,6 +437,14 @@ impl DoctorRun {
     async fn ask(&self, peer: &NodeId, request: Request) -> Result<Reply, ChannelError> {
         let call = Call { version: PROTOCOL_VERSION, who: format!("doctor of {}", self.context.me), request };
         self.context.client.call(peer.as_str(), PATH_CALL, &call, PEER_TIMEOUT).await
+    }
+}
+
+fn silence(error: ChannelError) -> AgentSilence {
+    match error {
+        ChannelError::Unreachable { reason, .. } => AgentSilence::Unreachable(reason),
+        ChannelError::Timeout { after, stage, .. } => AgentSilence::Timeout { after, stage },
+        other => AgentSilence::Incompatible(other.to_string()),
     }
 }
 

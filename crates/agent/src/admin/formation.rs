@@ -1,6 +1,6 @@
 //! Collects the facts for cluster formation: this node's data, and any reason why it cannot lead or follow.
 
-use super::{checks, doctor};
+use super::doctor;
 use crate::io::{Context, bootstrap};
 use std::time::Duration;
 use xenon_api::{DataSummary, FormationFacts, Reply, Response, ServerData};
@@ -48,7 +48,7 @@ async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Resu
     facts.may_lead_first = server.replication.is_none() && never_leads(seen.clone(), &logging).is_none();
     facts.never_leads = never_leads(seen, &server);
     let settings = mysql_client.settings(QUERY_TIMEOUT).await?;
-    let left_out = settings.left_out();
+    let left_out = xenon_mysql::replication_filters(&settings);
     if !left_out.is_empty() {
         facts.may_lead_first = false;
         facts.never_leads.get_or_insert(format!(
@@ -56,7 +56,8 @@ async fn read(context: &Context, seen: Seen, facts: &mut FormationFacts) -> Resu
              restart mysqld"
         ));
     }
-    let writable_start = checks::writable_start(&settings).filter(|_| context.config.mysql.monitor_disabled);
+    let writable_start =
+        xenon_diagnosis::doctor::writable_start(&settings).filter(|_| context.config.mysql.monitor_disabled);
     facts.never_follows = never_follows(&server).or(writable_start.map(|danger| danger.to_string()));
     facts.facts = doctor::facts(Some(&settings), &context.config);
     // A receiver that an agent has stopped for an election has no error.

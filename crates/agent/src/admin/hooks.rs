@@ -1,11 +1,11 @@
 //! `doctor`: checks that the configured commands could start. It runs none of them, because one may power off a host.
 
-use super::checks::Findings;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::Command;
 use xenon_api::Level;
 use xenon_config::Config;
+use xenon_diagnosis::doctor::Findings;
 
 /// A lookup hangs if a directory of `PATH` is on a lost network disk.
 const BASH_TIMEOUT: Duration = Duration::from_secs(1);

@@ -4,64 +4,9 @@ use super::apparmor;
 use std::net::ToSocketAddrs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use xenon_diagnosis::doctor::{Content, DiskUsage, Host};
 use xenon_mysqld::{MysqldOptions, ignored_mysqld_safe_options, missing_safe_start_options};
-
-/// The content of a directory whose disk is checked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Content {
-    Data,
-    BinaryLogs,
-    AgentState,
-}
-
-impl Content {
-    pub(super) fn label(self) -> &'static str {
-        match self {
-            Self::Data => "data",
-            Self::BinaryLogs => "binary logs",
-            Self::AgentState => "agent's record",
-        }
-    }
-}
-
-/// Disk usage of one directory.
-#[derive(Debug, Clone)]
-pub(super) struct DiskUsage {
-    pub(super) what: Content,
-    pub(super) path: PathBuf,
-    /// Bytes available to unprivileged users, and total bytes.
-    pub(super) space: Result<(u64, u64), String>,
-    /// The directory is on the root file system.
-    pub(super) on_root: bool,
-}
-
-/// The collected facts.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Host {
-    pub(super) places: Vec<DiskUsage>,
-    /// Files that the agent may open; `None` = without a limit, or not known.
-    pub(super) open_files: Option<u64>,
-    /// Mode of xenon.json; `None` = it is not accessible.
-    pub(super) config_exposure: Option<xenon_config::Exposure>,
-    /// The socket path of a running server, if the file is missing.
-    pub(super) lost_socket: Option<PathBuf>,
-    /// Options of the section `mysqld_safe` that have no effect, since the agent starts mysqld without that script.
-    pub(super) ignored_wrapper_options: Vec<String>,
-    /// The systemd services that start mysqld at boot.
-    pub(super) services: Vec<String>,
-    /// Hosts that cannot be resolved, with the reason.
-    pub(super) unresolved: Vec<(String, String)>,
-    /// Config key and expiry (Unix seconds) of each local certificate.
-    pub(super) certificates: Vec<(&'static str, Result<i64, String>)>,
-    /// The semi-sync plugins exist in `plugin_dir`.
-    pub(super) semi_sync_files: bool,
-    /// The CLONE plugin exists in `plugin_dir`.
-    pub(super) clone_file: bool,
-    /// Directories that AppArmor forbids mysqld to write to.
-    pub(super) denied: Vec<PathBuf>,
-    /// Options missing from the option file of a MariaDB server that the agent does not start.
-    pub(super) writable_start: Option<Vec<&'static str>>,
-}
+use xenon_plan::HostError;
 
 /// The paths, hosts and options to inspect.
 pub(super) struct HostQuery {
@@ -114,7 +59,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
         certificates: at
             .certificates
             .iter()
-            .map(|(key, path)| (*key, xenon_channel::certificate_expiry(path)))
+            .map(|(key, path)| (*key, xenon_channel::certificate_expiry(path).map_err(HostError::of)))
             .collect(),
         semi_sync_files: at.plugin_dir.as_deref().is_some_and(has_semi_sync),
         clone_file: at.plugin_dir.as_deref().is_some_and(|dir| dir.join("mysql_clone.so").is_file()),
@@ -123,7 +68,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
     }
 }
 
-fn space(path: &Path) -> Result<(u64, u64), String> {
+fn space(path: &Path) -> Result<(u64, u64), HostError> {
     let stat = rustix::fs::statvfs(path).map_err(|error| format!("{}: {error}", path.display()))?;
     Ok((stat.f_bavail.saturating_mul(stat.f_frsize), stat.f_blocks.saturating_mul(stat.f_frsize)))
 }

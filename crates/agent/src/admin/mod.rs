@@ -7,7 +7,6 @@ mod address;
 mod adoption;
 mod apparmor;
 mod backup_store;
-mod checks;
 mod doctor;
 mod formation;
 mod frames;

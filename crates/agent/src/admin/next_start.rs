@@ -1,10 +1,10 @@
 //! `doctor`: checks that the next start of mysqld and of the agent would find the same data.
 
-use super::checks::Findings;
 use crate::io::process;
 use std::path::Path;
 use xenon_api::Level;
 use xenon_config::Config;
+use xenon_diagnosis::doctor::Findings;
 use xenon_mysqld::Defaults;
 
 /// The scripts that restart a crashed server.

@@ -1,6 +1,5 @@
 //! Runs the admission checks of rebuilds and backups for `doctor`.
 
-use super::checks::Findings;
 use crate::io::Context;
 use crate::io::host::RealHost;
 use std::path::PathBuf;
@@ -8,9 +7,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 use xenon_api::{BlockCause, Level};
 use xenon_backup::{CopyError, check_backup_source};
+use xenon_diagnosis::doctor::Findings;
 use xenon_election::NodeId;
-use xenon_mysql::ServerSettings;
 use xenon_node::{Host, admission};
+use xenon_plan::ServerSettings;
 use xenon_plan::rebuild::Recipient;
 
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -51,7 +51,7 @@ async fn rebuild(host: &RealHost<'_>, recipient: &Recipient, donors: &[NodeId]) 
     let refused = |why: &str| format!("a rebuild of this node would be refused: {why}");
     let space = match host.disk_space().await {
         Ok(space) => space,
-        Err(why) => return (Level::Error, refused(&why), admission::LAYOUT_HINT.to_owned()),
+        Err(why) => return (Level::Error, refused(&why.to_string()), admission::LAYOUT_HINT.to_owned()),
     };
     match admission::preflight(host, recipient, &space, donors).await {
         Ok(Some((donor, method))) => {

@@ -1,12 +1,12 @@
 //! `doctor`: reports whether replication is really encrypted and verified, whatever the configuration asks for.
 
 use super::QUERY_TIMEOUT;
-use super::checks::Findings;
 use crate::io::Context;
 use xenon_api::Level;
-use xenon_mysql::{PeerTls, ServerSettings, is_encrypted_at};
-use xenon_plan::SqlError;
+use xenon_diagnosis::doctor::Findings;
+use xenon_mysql::{PeerTls, is_encrypted_at};
 use xenon_plan::observation::{ReceiverState, Replication};
+use xenon_plan::{ServerSettings, SqlError};
 
 const CHECK: &str = "replication-tls";
 const ENABLE_TLS: &str = "give every server a certificate (ssl_cert, ssl_key) and set replication.ssl; see docs/install/security.md";
@@ -44,7 +44,7 @@ async fn connection(
     // verifies, and does not show the outcome, so the agent repeats its login.
     let is_encrypted = if replication.ssl
         && replication.verified_ca.is_none()
-        && settings.dialect().is_mariadb()
+        && settings.dialect().falls_back_from_tls()
     {
         let (user, password) = (&context.replication_user, &context.replication_password());
         is_encrypted_at(&source.host, source.port, user, password, &context.replication_tls, QUERY_TIMEOUT)

@@ -1,14 +1,14 @@
 //! Doctor check for slow reverse DNS lookups of other nodes. Unless `skip_name_resolve` is on, mysqld resolves each
 //! client's host name before it answers.
 
-use super::checks::Findings;
 use futures_util::StreamExt;
 use std::net::IpAddr;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::Command;
 use xenon_api::Level;
-use xenon_mysql::ServerSettings;
+use xenon_diagnosis::doctor::Findings;
+use xenon_plan::ServerSettings;
 
 /// A lookup that takes longer delays clients and failovers.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(1);

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use xenon_api::{Reply, Response, StackTool, Stacks, ThreadStack};
 use xenon_mysql::{MysqlClient, ServerThread};
 use xenon_node::Snapshot;
+use xenon_plan::HostError;
 
 /// How long a tool may take at a server that no client waits for.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -202,7 +203,7 @@ fn on_path(name: &str) -> Option<PathBuf> {
     std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file())
 }
 
-async fn run(tool: StackTool, path: &Path, pid: i32, bound: Duration) -> Result<String, String> {
+async fn run(tool: StackTool, path: &Path, pid: i32, bound: Duration) -> Result<String, HostError> {
     let pid_text = pid.to_string();
     let arguments: Vec<&str> = match tool {
         StackTool::EuStack => vec!["-n", "64", "-p", &pid_text],
@@ -259,8 +260,8 @@ async fn run(tool: StackTool, path: &Path, pid: i32, bound: Duration) -> Result<
     }
     match ended {
         Ok(Ok(_)) => Ok(String::from_utf8_lossy(&output).into_owned()),
-        Ok(Err(error)) => Err(error),
-        Err(_) => Err(format!("not done within {} ms, and ended", bound.as_millis())),
+        Ok(Err(error)) => Err(error.into()),
+        Err(_) => Err(format!("not done within {} ms, and ended", bound.as_millis()).into()),
     }
 }
 
@@ -358,6 +359,6 @@ mod tests {
         let pid = i32::try_from(server.id()).expect("a number");
         let outcome = run(StackTool::Pstack, &script, pid, Duration::from_millis(200)).await;
         server.kill().and_then(|()| server.wait()).expect("ours");
-        assert!(outcome.is_err_and(|why| why.contains("ended")));
+        assert!(outcome.is_err_and(|why| why.to_string().contains("ended")));
     }
 }

@@ -169,7 +169,7 @@ impl Rotation {
         } else if was_applied {
             Ok(())
         } else {
-            server::apply(context, credential, key).await
+            server::apply(context, credential, key).await.map_err(String::from)
         };
         let stage = match applied {
             Err(problem) => {

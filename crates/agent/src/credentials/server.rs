@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use xenon_config::{Credential, Key};
 use xenon_dialect::Dialect;
 use xenon_mysql::{Control, Secret};
-use xenon_plan::SqlError;
 use xenon_plan::observation::{ChannelPassword, ReceiverState};
+use xenon_plan::{HostError, SqlError};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A receiver that has not reconnected by then gets the password when its source refuses the old one.
@@ -55,7 +55,7 @@ pub(super) async fn set_password(
 }
 
 /// Makes sure that the server has the value in use, and describes the obstacle otherwise.
-pub(super) async fn apply(context: &Context, credential: Credential, key: &Key) -> Result<(), String> {
+pub(super) async fn apply(context: &Context, credential: Credential, key: &Key) -> Result<(), HostError> {
     if credential == Credential::ClusterSecret {
         return Ok(());
     }

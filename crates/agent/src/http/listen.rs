@@ -22,6 +22,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tower_service::Service;
 use xenon_config::ListenAddress;
+use xenon_plan::HostError;
 
 /// Initial delay of the exponential backoff.
 const BIND_RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -51,7 +52,7 @@ pub(super) async fn run(
         match begin(&address, files.as_ref()).await {
             Ok(begun) => break begun,
             // The agent must keep managing its server even without the API.
-            Err(warning) => warning_tx.send_replace(Some(warning)),
+            Err(warning) => warning_tx.send_replace(Some(warning.into())),
         };
         sleep(again).await;
         again = (again * 2).min(BIND_RETRY_INTERVAL_MAX);
@@ -71,7 +72,7 @@ pub(super) async fn run(
 async fn begin(
     address: &ListenAddress,
     files: Option<&Files>,
-) -> Result<(TcpListener, Option<TlsAcceptor>), String> {
+) -> Result<(TcpListener, Option<TlsAcceptor>), HostError> {
     let tls = acceptor(files)?;
     let listener = bind(address).await.map_err(|error| {
         format!("the HTTP API cannot listen at {address}: {error}; retrying (server.peer-address)")
@@ -79,9 +80,10 @@ async fn begin(
     Ok((listener, tls))
 }
 
-pub(super) fn acceptor(files: Option<&Files>) -> Result<Option<TlsAcceptor>, String> {
+pub(super) fn acceptor(files: Option<&Files>) -> Result<Option<TlsAcceptor>, HostError> {
     files.map(tls::acceptor).transpose().map_err(|error| {
         format!("the HTTP API is not served: {error}; retrying (server.api-tls-cert, server.api-tls-key)")
+            .into()
     })
 }
 

@@ -172,7 +172,7 @@ impl App {
 /// Validates the API's TLS files and returns the error, if any.
 pub(crate) fn check(config: &Config) -> Option<String> {
     let files = tls::Files::of(config).filter(|_| config.server.enable_apis);
-    listen::acceptor(files.as_ref()).err()
+    listen::acceptor(files.as_ref()).err().map(String::from)
 }
 
 /// Starts the API when the config asks for it.
@@ -199,7 +199,7 @@ pub(crate) fn start(
     if let Some(file) = config.server.api_tokens_file.clone() {
         let app = app.clone();
         reloader.watch("server.api-tokens-file", [file.clone()], move || {
-            app.inner.logins.set_tokens(&xenon_config::load_tokens(&file).map_err(anyhow::Error::msg)?);
+            app.inner.logins.set_tokens(&xenon_config::load_tokens(&file)?);
             Ok(())
         });
     }

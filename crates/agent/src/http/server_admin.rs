@@ -107,8 +107,9 @@ impl AccountBody {
             };
         }
         let (database, table) = (place(self.database.as_ref()), place(self.table.as_ref()));
-        let privileges = check_privileges(&self.privileges.join(","), &database, &table)
-            .map_err(|why| Problem::bad_request(why, "name privileges as MySQL does: SELECT, INSERT"))?;
+        let privileges = check_privileges(&self.privileges.join(","), &database, &table).map_err(|why| {
+            Problem::bad_request(why.to_string(), "name privileges as MySQL does: SELECT, INSERT")
+        })?;
         Ok(Rights::Some { privileges, database, table })
     }
 }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use xenon_config::Config;
+use xenon_plan::HostError;
 
 /// A certificate chain has a few kilobytes. A much larger file indicates a wrong path.
 const LONGEST_FILE_BYTES: u64 = 1 << 20;
@@ -42,7 +43,7 @@ pub(super) fn watch(config: &Config, reloader: &Reloader) -> Reloaded {
     let (publisher, reloaded) = watch::channel(None);
     if let Some(files) = Files::of(config) {
         reloader.watch("server.api-tls-cert", [files.cert.clone(), files.key.clone()], move || {
-            publisher.send_replace(Some(acceptor(&files).map_err(anyhow::Error::msg)?));
+            publisher.send_replace(Some(acceptor(&files)?));
             Ok(())
         });
     }
@@ -50,11 +51,11 @@ pub(super) fn watch(config: &Config, reloader: &Reloader) -> Reloaded {
 }
 
 /// Loads the certificate and key. Rejects a key file that other users can access.
-pub(super) fn acceptor(files: &Files) -> Result<TlsAcceptor, String> {
+pub(super) fn acceptor(files: &Files) -> Result<TlsAcceptor, HostError> {
     let (cert, _) = read(&files.cert)?;
     let (key, mode) = read(&files.key)?;
     if mode & WORLD_ACCESS != 0 {
-        return Err(format!("everybody on this host can read {} (chmod 600)", files.key.display()));
+        return Err(format!("everybody on this host can read {} (chmod 600)", files.key.display()).into());
     }
     let chain = CertificateDer::pem_slice_iter(&cert)
         .collect::<Result<Vec<_>, _>>()
@@ -69,7 +70,7 @@ pub(super) fn acceptor(files: &Files) -> Result<TlsAcceptor, String> {
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-fn read(path: &Path) -> Result<(Vec<u8>, u32), String> {
+fn read(path: &Path) -> Result<(Vec<u8>, u32), HostError> {
     let with_path = |error: std::io::Error| format!("{}: {error}", path.display());
     let file = File::open(path).map_err(with_path)?;
     // Read the mode from the open file, so that the file cannot be swapped after the check.

@@ -131,7 +131,7 @@ impl Import {
     async fn require_no_prepared_xa(&self) -> Result<(), Refusal> {
         let failure = |error| self.source.failure(error);
         let client = &self.source.client;
-        if client.is_mariadb(TIMEOUT).await.map_err(failure)?
+        if !client.server_dialect(TIMEOUT).await.map_err(failure)?.commits_xa_while_read_only()
             || client.prepared_xa(TIMEOUT).await.map_err(failure)?.is_empty()
         {
             return Ok(());

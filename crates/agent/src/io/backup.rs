@@ -11,6 +11,7 @@ use xenon_api::EventKind;
 use xenon_backup::{BackupOrigin, StreamSettings};
 use xenon_host::AtomicWrite;
 use xenon_node::{BackupEvent, BackupOutcome, BackupRequest, Input};
+use xenon_plan::HostError;
 
 /// The state file in `raft.meta-datadir`.
 const NOTE: &str = "backup.running";
@@ -44,7 +45,7 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
         Some(to) => to,
         None => match upload::prepare(&context, data_dir.clone()).await {
             Ok(to) => to,
-            Err(error) => return report(BackupOutcome::Checked(Err(error.to_string()))).await,
+            Err(error) => return report(BackupOutcome::Checked(Err(HostError::of(error)))).await,
         },
     };
     let order = xenon_backup::BackupRequest {
@@ -69,7 +70,7 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
     // Record the target before writing to it. Cleanup never touches files that the agent did not create.
     let checked = match copy::check_backup(&order).await {
         Ok(bytes) => write_note(&note, &order.to).await.map(|()| bytes),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(HostError::of(error)),
     };
     let may = checked.is_ok();
     report(BackupOutcome::Checked(checked)).await;
@@ -118,13 +119,13 @@ pub(super) async fn remove(context: Arc<Context>, number: u64, to: PathBuf) {
     context.report(Input::Backup(Box::new(BackupEvent { number, what: BackupOutcome::Failed(why) }))).await;
 }
 
-async fn write_note(note: &Path, to: &Path) -> Result<(), String> {
+async fn write_note(note: &Path, to: &Path) -> Result<(), HostError> {
     let (note, to) = (note.to_owned(), to.to_owned());
     let write = move || AtomicWrite::SHARED.write(&note, to.as_os_str().as_encoded_bytes());
     match tokio::task::spawn_blocking(write).await {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(format!("the agent cannot record the backup's location: {error}")),
-        Err(_) => Err("its worker thread has exited".to_owned()),
+        Ok(Err(error)) => Err(format!("the agent cannot record the backup's location: {error}").into()),
+        Err(_) => Err("its worker thread has exited".into()),
     }
 }
 

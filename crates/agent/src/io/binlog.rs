@@ -1,7 +1,6 @@
 //! Direct access to binlog files: classifies transactions, reads a dead server's position, and rewinds its log.
 
 use super::Context;
-use crate::io::error_text;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,7 +13,7 @@ use xenon_mysqld::{
 };
 use xenon_node::{GtidReuseOutcome, Input, RewindOutcome, ScanScope, TailFound, TruncateError};
 use xenon_plan::rewind::{Tail, TransactionLabel};
-use xenon_plan::{LogPaths, Search};
+use xenon_plan::{HostError, LogPaths, Search};
 
 /// Limits for reading a position. A voter that misses the current election answers in the next one.
 pub(super) const POSITION_LIMITS: DiskLimits =
@@ -78,15 +77,15 @@ impl DeadServer {
         let meta = context.meta_dir().to_owned();
         let work = move || {
             let tail = tail.ok_or("the tail of the binary log is not known any more")?;
-            let dir = quarantine_tail(&meta, &tail, dropped).map_err(error_text)?;
-            let rewind = Rewind::of(&places, &tail, old, new, dir).map_err(error_text)?;
+            let dir = quarantine_tail(&meta, &tail, dropped).map_err(HostError::of)?;
+            let rewind = Rewind::of(&places, &tail, old, new, dir).map_err(HostError::of)?;
             let known = known(&rewind, quarantine_usage(&meta));
             *kept.lock().unwrap_or_else(PoisonError::into_inner) = Some(rewind);
             Ok::<_, String>(Box::new(known))
         };
         tokio::spawn(async move {
             let done = tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(error.to_string()));
-            context.report(Input::Rewind(RewindOutcome::Quarantined(done))).await;
+            context.report(Input::Rewind(RewindOutcome::Quarantined(done.map_err(HostError::from)))).await;
         });
     }
 
@@ -141,7 +140,7 @@ pub(crate) fn known(rewind: &Rewind, kept: (u64, usize)) -> xenon_node::Rewind {
 /// Runs `read`, retrying while mysqld is still exiting.
 async fn read_after_exit<T, F: Future<Output = Result<T, DiskError>>>(
     read: impl Fn() -> F,
-) -> Result<T, String> {
+) -> Result<T, HostError> {
     let until = Instant::now() + EXIT_TIMEOUT;
     loop {
         match read().await {
@@ -149,7 +148,7 @@ async fn read_after_exit<T, F: Future<Output = Result<T, DiskError>>>(
             Err(DiskError::Running { .. }) if Instant::now() < until => {
                 tokio::time::sleep(EXIT_POLL_INTERVAL).await;
             }
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(HostError::of(error)),
         }
     }
 }
@@ -170,7 +169,7 @@ fn tail_summary(tail: &BinlogTail) -> Tail {
 }
 
 /// V4, V5: returns the GTIDs that a dead server received, including its unacknowledged tail.
-pub(super) async fn position(places: &LogPaths, context: &Context) -> Result<GtidSet, String> {
+pub(super) async fn position(places: &LogPaths, context: &Context) -> Result<GtidSet, HostError> {
     let position = read_after_exit(|| position_on_disk(places, POSITION_LIMITS)).await?;
     Ok(context.mysql_client.with_terms(position.received()))
 }
@@ -190,7 +189,7 @@ pub(super) async fn judge(
     let judged =
         classify_transactions(&places, &wanted, search, limits, Some(context.mysql_client.event_lister()))
             .await;
-    context.report(Input::Classified { reading, judged: judged.map_err(error_text) }).await;
+    context.report(Input::Classified { reading, judged: judged.map_err(HostError::of) }).await;
 }
 
 /// I4: reports whether mysqld shut down cleanly. An unclear result counts as a crash, because a new `server_uuid` is
@@ -205,8 +204,8 @@ pub(super) async fn check_clean_shutdown(context: Arc<Context>, places: Box<LogP
 pub(super) async fn rename(context: Arc<Context>, data_dir: PathBuf, server_uuid: Uuid) {
     let renamed = tokio::task::spawn_blocking(move || rename_server(&data_dir, server_uuid)).await;
     let result = match renamed {
-        Ok(result) => result.map_err(error_text),
-        Err(error) => Err(error.to_string()),
+        Ok(result) => result.map_err(HostError::of),
+        Err(error) => Err(HostError::of(error)),
     };
     context.report(Input::GtidReuse(GtidReuseOutcome::Renamed { server_uuid, result })).await;
 }

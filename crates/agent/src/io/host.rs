@@ -14,8 +14,8 @@ use xenon_gtid::{Gtid, GtidSet, SourceInterval};
 use xenon_mysql::peer_grants;
 use xenon_mysqld::MysqldOptions;
 use xenon_node::{CallError, CallResult, DiskSpace, Host, KnownCluster, Newcomers, SurveyRequest};
-use xenon_plan::SqlError;
 use xenon_plan::rebuild::BackupToolInfo;
+use xenon_plan::{HostError, SqlError};
 
 const SQL_TIMEOUT: Duration = Duration::from_secs(2);
 const CONCURRENT_CALLS: usize = 16;
@@ -82,8 +82,8 @@ impl Host for RealHost<'_> {
         tokio::task::spawn_blocking(move || xenon_mysqld::disk_missing(&options)).await.ok()?
     }
 
-    async fn disk_space(&self) -> Result<DiskSpace, String> {
-        copy::room(&self.mysqld).await.map_err(super::error_text)
+    async fn disk_space(&self) -> Result<DiskSpace, HostError> {
+        copy::room(&self.mysqld).await.map_err(HostError::of)
     }
 
     async fn copy_tools(&self) -> (Vec<BackupToolInfo>, Option<String>) {

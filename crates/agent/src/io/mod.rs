@@ -294,8 +294,3 @@ impl Io {
         answer
     }
 }
-
-/// Formats an error that the node only logs or shows.
-fn error_text(error: impl ToString) -> String {
-    error.to_string()
-}

@@ -15,7 +15,7 @@ use xenon_node::{
     StepReport,
 };
 use xenon_plan::observation::ServerState;
-use xenon_plan::{AccountCheck, Planned, SqlError, Step, Variables};
+use xenon_plan::{AccountCheck, HostError, Planned, SqlError, Step, Variables};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit for an optional first attempt to disconnect the clients. It delays the kill of an unresponsive server (D3).
@@ -35,7 +35,9 @@ pub(super) async fn run(id: u64, op: Op, clear: bool, context: Arc<Context>) {
     let all = async {
         let cleared = if clear { clear_rescue(&context).await } else { Ok(false) };
         match cleared {
-            Err(why) if matches!(op, Op::Steps(..)) => (OperationOutcome::NotCleared(why), None, false),
+            Err(why) if matches!(op, Op::Steps(..)) => {
+                (OperationOutcome::NotCleared(why.into()), None, false)
+            }
             Err(why) => (OperationOutcome::Frozen { result: Err(why), drain_timed_out: false }, None, false),
             Ok(cleared) => {
                 let (what, state) = carry_out(id, op, &context).await;
@@ -49,11 +51,11 @@ pub(super) async fn run(id: u64, op: Op, clear: bool, context: Arc<Context>) {
     context.report(Input::Done(Box::new(done))).await;
 }
 
-async fn clear_rescue(context: &Context) -> Result<bool, String> {
+async fn clear_rescue(context: &Context) -> Result<bool, HostError> {
     let cleared = async {
         context.mysql_client.control(STATEMENT_TIMEOUT).await?.forget_rescue(STATEMENT_TIMEOUT).await
     };
-    cleared.await.map(|_| true).map_err(|error: SqlError| error.to_string())
+    cleared.await.map(|_| true).map_err(|error: SqlError| HostError::of(error))
 }
 
 async fn carry_out(id: u64, op: Op, context: &Context) -> (OperationOutcome, Option<ServerState>) {
@@ -119,12 +121,8 @@ async fn run_steps(
         let goes_on = !matches!(result, Err(_) | Ok(StepOutcome::DrainTimedOut | StepOutcome::NotYet));
         changed |= !matches!(result, Ok(StepOutcome::HandledByNode));
         opened |= planned.step == Step::Open && result.is_ok();
-        let report = StepReport {
-            op: id,
-            planned,
-            took: began.elapsed(),
-            result: result.map_err(|error| error.to_string()),
-        };
+        let report =
+            StepReport { op: id, planned, took: began.elapsed(), result: result.map_err(HostError::of) };
         context.report(Input::Step(Box::new(report))).await;
         if !goes_on {
             break;
@@ -327,7 +325,7 @@ async fn freeze(context: &Context, request: Freeze) -> Result<ServerState, Freez
 }
 
 /// T1: makes the server read-only and drains writes. If the drain times out, makes it writable again.
-async fn quiesce(context: &Context) -> (Result<GtidSet, String>, Option<ServerState>) {
+async fn quiesce(context: &Context) -> (Result<GtidSet, HostError>, Option<ServerState>) {
     let closed = async {
         let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await?;
         let executed = control.close_for_handover(QUIESCE_TIMEOUT).await?;
@@ -346,14 +344,15 @@ async fn quiesce(context: &Context) -> (Result<GtidSet, String>, Option<ServerSt
             Err(format!(
                 "running statements did not end within {} ms ({reason})",
                 QUIESCE_TIMEOUT.as_millis()
-            )),
+            )
+            .into()),
             context.mysql_client.observe(STATEMENT_TIMEOUT).await.ok(),
         ),
-        Err(error) => (Err(error.to_string()), None),
+        Err(error) => (Err(HostError::of(error)), None),
     }
 }
 
-async fn catch_up(context: &Context, set: &GtidSet) -> Result<(), String> {
+async fn catch_up(context: &Context, set: &GtidSet) -> Result<(), HostError> {
     let client = &context.mysql_client;
     let applied = async {
         let at_once =
@@ -369,8 +368,9 @@ async fn catch_up(context: &Context, set: &GtidSet) -> Result<(), String> {
         Ok(Applied::TimedOut) => Err(format!(
             "it has not applied everything within {} ms: wait for its lag to decrease",
             CATCH_UP_TIMEOUT.as_millis()
-        )),
-        Err(error) => Err(error.to_string()),
+        )
+        .into()),
+        Err(error) => Err(HostError::of(error)),
     }
 }
 

@@ -1,7 +1,6 @@
 //! W2, the candidate's side: fetches missing transactions from another node's log files and applies them locally.
 
 use super::Context;
-use crate::io::error_text;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use xenon_api::{BinlogTailHead, PATH_STREAM};
 use xenon_channel::{Bytes, StreamBounds, StreamReader};
 use xenon_mysql::{Applied, Control, RescueFiles};
 use xenon_node::Rescue;
+use xenon_plan::HostError;
 
 /// The most that is fetched, bytes. A node that lacks more is rebuilt instead.
 const BYTES_MAX: u64 = 256 << 20;
@@ -30,33 +30,33 @@ const FILES_MAX: usize = 100_000;
 
 /// Fetches and applies the transactions, and returns their count and size. After an error, only transactions that were
 /// already applied remain. If the future is dropped, the next operation removes the rescue channel first.
-pub(super) async fn rescue(order: &Rescue, context: &Context) -> Result<(u64, u64), String> {
+pub(super) async fn rescue(order: &Rescue, context: &Context) -> Result<(u64, u64), HostError> {
     let files = {
         let mut control = control(context).await?;
-        control.forget_rescue(STATEMENT_TIMEOUT).await.map_err(error_text)?;
-        control.rescue_files(STATEMENT_TIMEOUT).await.map_err(error_text)?
+        control.forget_rescue(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
+        control.rescue_files(STATEMENT_TIMEOUT).await.map_err(HostError::of)?
     };
     let result = match timeout(FETCH_TIMEOUT, fetch(order, &files, context)).await {
         Ok(Ok(head)) => apply(order, &files, head, context).await,
         Ok(Err(why)) => Err(why),
-        Err(_) => Err(format!("it could not be fetched within {} s", FETCH_TIMEOUT.as_secs())),
+        Err(_) => Err(format!("it could not be fetched within {} s", FETCH_TIMEOUT.as_secs()).into()),
     };
     let mut control = control(context).await?;
-    let cleared = control.forget_rescue(STATEMENT_TIMEOUT).await.map_err(error_text);
+    let cleared = control.forget_rescue(STATEMENT_TIMEOUT).await.map_err(HostError::of);
     remove(&files).await;
     // This failure is not fatal: applied transactions stay applied, and the next freeze removes the channel.
     if let Err(why) = cleared {
-        tracing::warn!(why, "the channel of a rescue could not be removed yet");
+        tracing::warn!(%why, "the channel of a rescue could not be removed yet");
     }
     result
 }
 
-async fn control(context: &Context) -> Result<Control, String> {
-    context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(error_text)
+async fn control(context: &Context) -> Result<Control, HostError> {
+    context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(HostError::of)
 }
 
 /// Downloads the transactions into relay log files that no replication channel uses yet.
-async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result<BinlogTailHead, String> {
+async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result<BinlogTailHead, HostError> {
     // An agent may have crashed after writing these files but before creating the channel.
     remove(files).await;
     let bounds = StreamBounds { max_bytes: BYTES_MAX + HEAD_MAX as u64, idle: IDLE_TIMEOUT };
@@ -65,24 +65,25 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
         .client
         .open(peer, PATH_STREAM, &order.request, OPEN_TIMEOUT, bounds)
         .await
-        .map_err(error_text)?;
+        .map_err(HostError::of)?;
     let (head, mut rest) = read_head(&mut inflow).await?;
     if !head.gtids.contains_set(&order.lacks) {
         return Err(format!(
             "its binary log does not hold all that it has: {} are elsewhere",
             order.lacks.subtract(&head.gtids)
-        ));
+        )
+        .into());
     }
     if head.files.len() > FILES_MAX || head.files.iter().sum::<u64>() > BYTES_MAX {
-        return Err("it sent more data than requested".to_owned());
+        return Err("it sent more data than requested".into());
     }
     for (number, length) in head.files.iter().enumerate() {
         let path = files.file(number + 1);
         write_file(&path, *length, &mut inflow, &mut rest).await?;
     }
     // The download is valid only after the stream's end mark has proved it complete.
-    if !rest.is_empty() || inflow.next().await.map_err(error_text)?.is_some() {
-        return Err("it sent more data than announced".to_owned());
+    if !rest.is_empty() || inflow.next().await.map_err(HostError::of)?.is_some() {
+        return Err("it sent more data than announced".into());
     }
     let list = files.list(head.files.len());
     tokio::fs::write(&files.index, list).await.map_err(|error| cannot_write(&files.index, &error))?;
@@ -90,10 +91,10 @@ async fn fetch(order: &Rescue, files: &RescueFiles, context: &Context) -> Result
     Ok(head)
 }
 
-async fn read_head(inflow: &mut StreamReader) -> Result<(BinlogTailHead, Bytes), String> {
+async fn read_head(inflow: &mut StreamReader) -> Result<(BinlogTailHead, Bytes), HostError> {
     let mut line = Vec::new();
     while line.len() <= HEAD_MAX {
-        let mut piece = inflow.next().await.map_err(error_text)?.ok_or("it sent nothing")?;
+        let mut piece = inflow.next().await.map_err(HostError::of)?.ok_or("it sent nothing")?;
         let Some(end) = piece.iter().position(|byte| *byte == b'\n') else {
             line.extend_from_slice(&piece);
             continue;
@@ -104,7 +105,7 @@ async fn read_head(inflow: &mut StreamReader) -> Result<(BinlogTailHead, Bytes),
             .map_err(|error| format!("it sent invalid binary log events: {error}"))?;
         return Ok((head, rest));
     }
-    Err("it sent invalid binary log events".to_owned())
+    Err("it sent invalid binary log events".into())
 }
 
 async fn write_file(
@@ -112,14 +113,14 @@ async fn write_file(
     length: u64,
     inflow: &mut StreamReader,
     rest: &mut Bytes,
-) -> Result<(), String> {
+) -> Result<(), HostError> {
     let wrong = |error: std::io::Error| cannot_write(path, &error);
     let mut options = tokio::fs::OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(0o640).open(path).await.map_err(wrong)?;
     let mut left = length;
     while left > 0 {
         if rest.is_empty() {
-            *rest = inflow.next().await.map_err(error_text)?.ok_or("it sent less data than announced")?;
+            *rest = inflow.next().await.map_err(HostError::of)?.ok_or("it sent less data than announced")?;
         }
         let count = usize::try_from(left).unwrap_or(usize::MAX).min(rest.len());
         let piece = rest.split_to(count);
@@ -132,14 +133,14 @@ async fn write_file(
 
 /// Gives a file the owner of its directory, if permitted. The agent may run as root, but mysqld must read and delete
 /// the file.
-async fn inherit_owner(path: &Path) -> Result<(), String> {
+async fn inherit_owner(path: &Path) -> Result<(), HostError> {
     let file = path.to_owned();
     let given = tokio::task::spawn_blocking(move || {
         let Some(dir) = file.parent() else { return Ok(()) };
         let owner = std::fs::metadata(dir)?;
         xenon_host::set_owner(&file, owner.uid(), owner.gid())
     });
-    given.await.map_err(error_text)?.map_err(|error| cannot_write(path, &error))
+    given.await.map_err(HostError::of)?.map_err(|error| cannot_write(path, &error).into())
 }
 
 fn cannot_write(path: &Path, error: &std::io::Error) -> String {
@@ -155,37 +156,37 @@ async fn apply(
     files: &RescueFiles,
     head: BinlogTailHead,
     context: &Context,
-) -> Result<(u64, u64), String> {
+) -> Result<(u64, u64), HostError> {
     let until = Instant::now() + APPLY_TIMEOUT;
     let late = || format!("the rescued transactions were not applied within {} s", APPLY_TIMEOUT.as_secs());
-    let state = context.mysql_client.observe(STATEMENT_TIMEOUT).await.map_err(error_text)?;
+    let state = context.mysql_client.observe(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
     let mut control = control(context).await?;
     if state.semi_sync_source.is_some_and(|source| source.enabled) {
         // On a former primary, the applier's commit would wait forever for a semi-sync ACK, and STOP cannot interrupt
         // it. Disabling semi-sync releases no client commit (D2), because a candidate is read-only and drained.
-        control.semi_sync_source_off(STATEMENT_TIMEOUT).await.map_err(error_text)?;
+        control.semi_sync_source_off(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
     }
     if state.replication.as_ref().is_some_and(|replication| !replication.applier_running)
         && !state.unapplied().is_empty()
     {
-        control.start_applier(STATEMENT_TIMEOUT).await.map_err(error_text)?;
+        control.start_applier(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
     }
-    while control.wait_applied(&order.received, APPLY_CHECK_INTERVAL).await.map_err(error_text)?
+    while control.wait_applied(&order.received, APPLY_CHECK_INTERVAL).await.map_err(HostError::of)?
         == Applied::TimedOut
     {
         if Instant::now() > until {
-            return Err("the existing relay logs could not be applied first".to_owned());
+            return Err("the existing relay logs could not be applied first".into());
         }
     }
-    control.begin_rescue(files, STATEMENT_TIMEOUT).await.map_err(error_text)?;
-    while control.wait_applied(&head.gtids, APPLY_CHECK_INTERVAL).await.map_err(error_text)?
+    control.begin_rescue(files, STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
+    while control.wait_applied(&head.gtids, APPLY_CHECK_INTERVAL).await.map_err(HostError::of)?
         == Applied::TimedOut
     {
-        if let Some(error) = control.rescue_error(STATEMENT_TIMEOUT).await.map_err(error_text)? {
-            return Err(format!("the applier has stopped: {error}"));
+        if let Some(error) = control.rescue_error(STATEMENT_TIMEOUT).await.map_err(HostError::of)? {
+            return Err(format!("the applier has stopped: {error}").into());
         }
         if Instant::now() > until {
-            return Err(late());
+            return Err(late().into());
         }
     }
     Ok((head.transactions, head.files.iter().sum()))

@@ -1,7 +1,6 @@
 //! Runs the steps of flow control.
 
 use super::{Context, STATEMENT_TIMEOUT};
-use crate::io::error_text;
 use crate::storage::notes::path_of;
 use std::fs::File;
 use std::io::{self, Write};
@@ -9,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use xenon_node::{Input, StateFile, ThrottleOutcome, ThrottleStep};
+use xenon_plan::HostError;
 use xenon_plan::flow::Override;
 
 /// The fixed size of the note, which lets one write replace it.
@@ -29,7 +29,7 @@ async fn execute(context: &Context, step: ThrottleStep) -> ThrottleOutcome {
                 .hold_commits(time, time + STATEMENT_TIMEOUT)
                 .await
                 .map(|()| None)
-                .map_err(error_text);
+                .map_err(HostError::of);
         }
         ThrottleStep::Forget => return save(context, None).await.map(|()| None),
         ThrottleStep::Read => client.group_commit(STATEMENT_TIMEOUT).await,
@@ -39,10 +39,10 @@ async fn execute(context: &Context, step: ThrottleStep) -> ThrottleOutcome {
             client.change_group_commit(change, Some(time), time + STATEMENT_TIMEOUT).await
         }
     };
-    variables.map(Some).map_err(error_text)
+    variables.map(Some).map_err(HostError::of)
 }
 
-async fn save(context: &Context, change: Option<Override>) -> Result<(), String> {
+async fn save(context: &Context, change: Option<Override>) -> Result<(), HostError> {
     let path = path_of(context.meta_dir(), StateFile::Throttle);
     let saving = async {
         let (permit, path) = (WRITER.acquire().await, path.clone());
@@ -54,7 +54,7 @@ async fn save(context: &Context, change: Option<Override>) -> Result<(), String>
     };
     let outcome =
         tokio::time::timeout(STATEMENT_TIMEOUT, saving).await.unwrap_or_else(|late| Err(late.into()));
-    outcome.map_err(|error| format!("cannot update {}: {error}", path.display()))
+    outcome.map_err(|error| format!("cannot update {}: {error}", path.display()).into())
 }
 
 /// The note needs no sync, because a crash of the host also resets the server's variables.

@@ -65,7 +65,7 @@ pub(crate) fn store_credentials(reloader: &Reloader, context: &Context) {
     let files: Vec<_> = id_file.iter().chain([&secret_file]).cloned().collect();
     reloader.watch("backup.s3-secret-key-file", files, move || {
         let read =
-            |file| load_secret(file).map(|secret| secret.expose().trim().to_owned()).map_err(Error::msg);
+            |file| load_secret(file).map(|secret| secret.expose().trim().to_owned()).map_err(Error::from);
         let mut location = Location { s3_secret_key_file: None, ..configured.clone() };
         location.s3_secret_key = Some(read(&secret_file)?.as_str().into());
         if let Some(file) = &id_file {

@@ -43,7 +43,7 @@ pub(crate) fn start(config: &Config, inputs: mpsc::Sender<Input>, events: &Event
     if let Some(file) = config.webhook.token_file.clone() {
         let current = receiver.token.clone();
         reloader.watch("webhook.token-file", [file.clone()], move || {
-            let token = xenon_config::load_secret(&file).map_err(anyhow::Error::msg)?;
+            let token = xenon_config::load_secret(&file)?;
             let is_one_word = token.expose().bytes().all(|byte| byte.is_ascii_graphic());
             anyhow::ensure!(is_one_word, "{} holds more than a token", file.display());
             current.send_replace(Some(token));

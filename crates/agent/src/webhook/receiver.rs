@@ -3,28 +3,17 @@
 use super::service;
 use anyhow::Context;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::{Bytes, Incoming};
-use hyper::client::conn::http1;
-use hyper::header::{
-    AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, PROXY_AUTHORIZATION, RETRY_AFTER, USER_AGENT,
-};
-use hyper::http::request::Builder;
-use hyper::{Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
+use reqwest::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use reqwest::{Client, Proxy, Response, StatusCode, redirect};
 use rustls::crypto::ring;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use xenon_config::{Config, Secret, WebhookService, WebhookUrl};
 
 /// Timeout for one attempt, from name lookup to response.
@@ -78,10 +67,7 @@ impl Receiver {
 
     /// Sends a message once. It may have been delivered despite an error, because the response can be lost.
     pub(super) async fn post(&self, message: String) -> Result<(), Failure> {
-        // Drives the connections, and closes them when this call ends.
-        let mut connections = JoinSet::new();
-        // The handshake future is large, so it is boxed.
-        let response = timeout(ATTEMPT_TIMEOUT, Box::pin(self.exchange(message, &mut connections)))
+        let response = timeout(ATTEMPT_TIMEOUT, self.send(message))
             .await
             .map_err(|_| Failure::temporary(format!("no answer within {} ms", ATTEMPT_TIMEOUT.as_millis())))?
             .map_err(|error| Failure::temporary(format!("{error:#}")))?;
@@ -95,9 +81,8 @@ impl Receiver {
             );
         let (why, is_final) = if status.is_success() {
             // A reply that is too long or incomplete does not contradict its status.
-            let body =
-                timeout(ATTEMPT_TIMEOUT, Limited::new(response.into_body(), REPLY_MAX).collect()).await;
-            let code = body.ok().and_then(|body| service::error_code(self.service, &body.ok()?.to_bytes()));
+            let body = timeout(ATTEMPT_TIMEOUT, read_reply(response)).await.ok().flatten();
+            let code = body.and_then(|body| service::error_code(self.service, &body));
             let Some(code) = code else { return Ok(()) };
             // Rate limits are reported in this way too, so the message is retried.
             (format!("it answers {status} with error code {code}"), false)
@@ -109,59 +94,50 @@ impl Receiver {
         Err(Failure { why, is_final, retry_after })
     }
 
-    async fn exchange(
-        &self,
-        message: String,
-        connections: &mut Connections,
-    ) -> anyhow::Result<Response<Incoming>> {
-        let request = match self.proxy.is_some() && !self.url.is_tls {
-            true => self.with_proxy_login(Request::post(format!("{}{}", self.url, self.url.expose_path()))),
-            false => Request::post(self.url.expose_path()),
-        };
-        let mut request = request
-            .header(HOST, self.url.authority())
-            .header(USER_AGENT, concat!("xenon/", env!("CARGO_PKG_VERSION")))
-            .header(CONTENT_TYPE, "application/json");
+    async fn send(&self, message: String) -> anyhow::Result<Response> {
+        let url = format!("{}{}", self.url, self.url.expose_path());
+        let mut request =
+            self.client().await?.post(url).header(CONTENT_TYPE, "application/json").body(message);
         if let Some(token) = &*self.token.borrow() {
-            let mut value = HeaderValue::try_from(format!("Bearer {}", token.expose()))?;
-            value.set_sensitive(true);
-            request = request.header(AUTHORIZATION, value);
+            request = request.bearer_auth(token.expose());
         }
-        let request = request.body(Full::new(Bytes::from(message)))?;
-        let stream = match &self.proxy {
-            Some(proxy) => TcpStream::connect((proxy.host.as_str(), proxy.port))
-                .await
-                .with_context(|| format!("proxy {proxy}"))?,
-            None => TcpStream::connect((self.url.host.as_str(), self.url.port)).await?,
-        };
-        if !self.url.is_tls {
-            return send(stream, request, connections).await;
-        }
-        let (tls, name) =
-            (TlsConnector::from(self.tls().await?), ServerName::try_from(self.url.host.clone())?);
-        let Some(proxy) = &self.proxy else {
-            return send(tls.connect(name, stream).await?, request, connections).await;
-        };
-        // CONNECT needs the port even if it is the default.
-        let target = self.url.authority() + if self.url.port == 443 { ":443" } else { "" };
-        let connect = self.with_proxy_login(Request::connect(&target).header(HOST, &target));
-        let response = send(stream, connect.body(Full::default())?, connections).await?;
-        anyhow::ensure!(response.status().is_success(), "proxy {proxy} answers {}", response.status());
-        let tunnel = TokioIo::new(hyper::upgrade::on(response).await?);
-        send(tls.connect(name, tunnel).await?, request, connections).await
-    }
-
-    fn with_proxy_login(&self, request: Builder) -> Builder {
-        match &self.proxy_login {
-            Some(login) => request
-                .header(PROXY_AUTHORIZATION, format!("Basic {}", BASE64_STANDARD.encode(login.expose()))),
-            None => request,
+        // The path of the URL may be a secret.
+        let response = request.send().await.map_err(reqwest::Error::without_url);
+        match &self.proxy {
+            Some(proxy) => response.with_context(|| format!("proxy {proxy}")),
+            None => Ok(response?),
         }
     }
 
-    /// Reloads the host's CA certificates for each message, so that a new certificate needs no restart.
-    async fn tls(&self) -> anyhow::Result<Arc<ClientConfig>> {
+    /// Builds a client for one message, so that a new CA certificate needs no restart.
+    async fn client(&self) -> anyhow::Result<Client> {
+        let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(self.roots().await?)
+            .with_no_client_auth();
+        let mut client = Client::builder()
+            .tls_backend_preconfigured(tls)
+            .user_agent(concat!("xenon/", env!("CARGO_PKG_VERSION")))
+            .redirect(redirect::Policy::none())
+            .no_proxy();
+        if let Some(url) = &self.proxy {
+            let mut proxy = Proxy::all(url.to_string())?;
+            if let Some(login) = &self.proxy_login {
+                let mut value =
+                    HeaderValue::try_from(format!("Basic {}", BASE64_STANDARD.encode(login.expose())))?;
+                value.set_sensitive(true);
+                proxy = proxy.custom_http_auth(value);
+            }
+            client = client.proxy(proxy);
+        }
+        Ok(client.build()?)
+    }
+
+    async fn roots(&self) -> anyhow::Result<RootCertStore> {
         let mut roots = RootCertStore::empty();
+        if !self.url.is_tls {
+            return Ok(roots);
+        }
         roots.add_parsable_certificates(match &self.authorities {
             Some(certificates) => certificates.clone(),
             None => tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await?.certs,
@@ -170,27 +146,20 @@ impl Receiver {
             !roots.is_empty(),
             "this host has no CA certificates: install the package ca-certificates, or check SSL_CERT_FILE"
         );
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        Ok(Arc::new(config))
+        Ok(roots)
     }
 }
 
-type Connections = JoinSet<hyper::Result<()>>;
-
-async fn send<IO>(
-    stream: IO,
-    request: Request<Full<Bytes>>,
-    connections: &mut Connections,
-) -> anyhow::Result<Response<Incoming>>
-where
-    IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    connections.spawn(connection.with_upgrades());
-    Ok(sender.send_request(request).await?)
+/// Returns the body, unless it is incomplete or longer than [`REPLY_MAX`].
+async fn read_reply(mut response: Response) -> Option<Vec<u8>> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.ok()? {
+        if body.len() + chunk.len() > REPLY_MAX {
+            return None;
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Some(body)
 }
 
 /// Parses a `Retry-After` header, which holds seconds or a date.

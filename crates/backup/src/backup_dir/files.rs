@@ -75,7 +75,7 @@ pub(super) fn digest(
         let count = fill(&mut file, &mut chunk).map_err(cannot)?;
         let Some(read) = chunk.get(..count).filter(|read| !read.is_empty()) else { break };
         sum.update(read);
-        pages.feed(read).map_err(|why| CopyError::incomplete(path, why))?;
+        pages.feed(read).map_err(|page| CopyError::incomplete(path, page.to_string()))?;
         bytes += count as u64;
         each(count as u64);
     }
@@ -93,7 +93,7 @@ pub fn check_table_pages(data: &Path) -> Result<(), CopyError> {
         let mut file = File::open(path).map_err(cannot)?;
         let mut pages = PageCheck::new(path);
         while let count @ 1.. = fill(&mut file, &mut chunk).map_err(cannot)? {
-            pages.feed(&chunk[..count]).map_err(|why| CopyError::incomplete(path, why))?;
+            pages.feed(&chunk[..count]).map_err(|page| CopyError::incomplete(path, page.to_string()))?;
         }
         Ok(())
     })

@@ -23,11 +23,13 @@ pub async fn backup_method(client: &MysqlClient, places: &BackupToolPaths) -> Re
     let version = client.facts(QUERY_TIMEOUT).await?.version;
     let physical = match Dialect::of(&version).map_err(xenon_plan::SqlError::from)? {
         dialect if dialect.has_clone() => CopyMethod::Clone,
-        dialect if dialect.is_mariadb() => CopyMethod::Mariabackup,
+        dialect if dialect.has_mariadb_backup() => CopyMethod::Mariabackup,
         _ => CopyMethod::Xtrabackup,
     };
     let obstacle = match physical_copy_obstacle(client, physical, QUERY_TIMEOUT).await? {
-        None if physical != CopyMethod::Clone => super::stream::matching_tools(places, &version).await.err(),
+        None if physical != CopyMethod::Clone => {
+            super::stream::matching_tools(places, &version).await.err().map(|error| error.to_string())
+        }
         obstacle => obstacle,
     };
     let Some(obstacle) = obstacle else { return Ok(physical) };

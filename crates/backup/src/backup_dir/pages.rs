@@ -50,7 +50,7 @@ impl PageCheck {
     }
 
     /// Verifies the next chunk. The error names the first page with a wrong checksum.
-    pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<(), String> {
+    pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<(), DamagedPage> {
         if let Some(State::Beginning) = self.state {
             self.state = form(bytes).map(|form| State::Pages { form, number: 0 });
         }
@@ -61,16 +61,20 @@ impl PageCheck {
         for page in bytes.chunks(*page_bytes) {
             let has_valid_checksum = if *is_full_crc32 { has_valid_full_crc32 } else { has_valid_checksum };
             if page.len() == *page_bytes && !has_valid_checksum(page) {
-                return Err(format!(
-                    "page {number} is damaged: its checksum is wrong; the source's disk may be at fault (CHECK \
-                     TABLE there identifies the table)"
-                ));
+                return Err(DamagedPage(*number));
             }
             *number += 1;
         }
         Ok(())
     }
 }
+
+/// The number of a page with a wrong checksum.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "page {0} is damaged: its checksum is wrong; the source's disk may be at fault (CHECK TABLE there identifies the table)"
+)]
+pub(super) struct DamagedPage(u64);
 
 /// Reads the page format from the tablespace flags. Returns `None` for ROW_FORMAT=COMPRESSED and for encrypted
 /// tablespaces, whose pages are stored differently.
@@ -145,7 +149,9 @@ mod tests {
     #[test]
     fn a_damaged_page_is_named() {
         let good: Vec<u8> = (0..4).flat_map(page).chain(vec![0; 16384]).collect();
-        let check = |bytes: &[u8], name: &str| PageCheck::new(Path::new(name)).feed(bytes);
+        let check = |bytes: &[u8], name: &str| {
+            PageCheck::new(Path::new(name)).feed(bytes).map_err(|page| page.to_string())
+        };
         assert_eq!(check(&good, "d/t.ibd"), Ok(()));
         let mut bad = good.clone();
         bad[3 * 16384 + 5000] ^= 1;
@@ -169,7 +175,8 @@ mod tests {
             page
         };
         let mut pages: Vec<u8> = (0..3).flat_map(page).collect();
-        let check = |bytes: &[u8]| PageCheck::new(Path::new("d/t.ibd")).feed(bytes);
+        let check =
+            |bytes: &[u8]| PageCheck::new(Path::new("d/t.ibd")).feed(bytes).map_err(|page| page.to_string());
         assert_eq!(check(&pages), Ok(()));
         pages[2 * 16384 + 9000] ^= 1;
         assert!(check(&pages).expect_err("damaged").contains("page 2"));

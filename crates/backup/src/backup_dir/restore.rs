@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
+use xenon_plan::HostError;
 
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
@@ -61,40 +62,57 @@ fn compare(manifest: &Manifest, data: &Path) -> Result<(), CopyError> {
     }
 }
 
+/// The reason why a mysqld program cannot start on a backup.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum UnsuitableServer {
+    #[error(transparent)]
+    UnknownProgram(HostError),
+    #[error(
+        "the backup is of {flavor} {version}, and this node's mysqld is {} {}, which does not start on such data: restore it \
+         on a node with {flavor}, or name a backup of {}",
+        program.flavor, program.version, program.flavor
+    )]
+    OtherFlavor { flavor: Flavor, version: String, program: Dialect },
+    #[error("the backup is of version '{0}', which cannot be parsed")]
+    InvalidVersion(String),
+    #[error(
+        "the backup is of {} {backup}, and this node's mysqld is {}: restore it with a server of the series {}.{}, {backup} \
+         or later, and upgrade that",
+        program.flavor, program.version, backup.major, backup.minor
+    )]
+    OtherVersion { backup: ServerVersion, program: Dialect },
+}
+
 impl Manifest {
     /// Checks that this mysqld program can start on the backup.
-    pub async fn suits(&self, program: &Path) -> Result<(), String> {
-        self.suits_server(&program_dialect(program).await.map_err(|error| error.to_string())?)
+    pub async fn suits(&self, program: &Path) -> Result<(), UnsuitableServer> {
+        let program = program_dialect(program).await.map_err(HostError::of);
+        self.suits_server(&program.map_err(UnsuitableServer::UnknownProgram)?)
     }
 
-    fn suits_server(&self, program: &Dialect) -> Result<(), String> {
+    fn suits_server(&self, program: &Dialect) -> Result<(), UnsuitableServer> {
         require_suitable_server(self.server, &self.server_version, program)
     }
 }
 
 /// Checks that `program` can start on a backup: it has the same flavor and release series, and at least the backup's
 /// patch version.
-pub fn require_suitable_server(kind: Flavor, version: &str, program: &Dialect) -> Result<(), String> {
-    let here = program.flavor;
-    let program = program.version;
-    if kind != here {
-        return Err(format!(
-            "the backup is of {kind} {}, and this node's mysqld is {here} {program}, which does not start on such \
-                 data: restore it on a node with {kind}, or name a backup of {here}",
-            version
-        ));
+pub fn require_suitable_server(
+    flavor: Flavor,
+    version: &str,
+    program: &Dialect,
+) -> Result<(), UnsuitableServer> {
+    let program = *program;
+    if flavor != program.flavor {
+        return Err(UnsuitableServer::OtherFlavor { flavor, version: version.to_owned(), program });
     }
-    let Some(backup) = ServerVersion::parse(version) else {
-        return Err(format!("the backup is of version '{}', which cannot be parsed", version));
-    };
-    if backup.series() == program.series() && program.patch >= backup.patch {
+    let backup =
+        ServerVersion::parse(version).ok_or_else(|| UnsuitableServer::InvalidVersion(version.to_owned()))?;
+    if backup.series() == program.version.series() && program.version.patch >= backup.patch {
         return Ok(());
     }
-    Err(format!(
-        "the backup is of {kind} {backup}, and this node's mysqld is {program}: restore it with a server of the \
-             series {}.{}, {backup} or later, and upgrade that",
-        backup.major, backup.minor
-    ))
+    Err(UnsuitableServer::OtherVersion { backup, program })
 }
 
 /// Verifies every file of a backup against the manifest. `each` receives the number of bytes read.
@@ -288,7 +306,7 @@ mod tests {
         let (mysql, mariadb) = ("8.0.40", "10.11.19-MariaDB-log");
         let of = |server, backup: &str, program: &str| {
             let manifest = Manifest { server, server_version: backup.to_owned(), ..example() };
-            manifest.suits_server(&Dialect::of(program).expect("version"))
+            manifest.suits_server(&Dialect::of(program).expect("version")).map_err(|error| error.to_string())
         };
         assert_eq!(of(Flavor::MariaDb, mariadb, mariadb), Ok(()));
         let why = of(Flavor::MariaDb, mariadb, mysql).expect_err("of MariaDB");

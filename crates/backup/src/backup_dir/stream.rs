@@ -19,7 +19,10 @@ const WHAT: &str = "making a backup";
 const DIR: &str = "stream-backup";
 
 /// Finds the local backup tool and checks that it matches the server's release series.
-pub(super) async fn matching_tools(places: &BackupToolPaths, server: &str) -> Result<BackupTools, String> {
+pub(super) async fn matching_tools(
+    places: &BackupToolPaths,
+    server: &str,
+) -> Result<BackupTools, crate::ToolError> {
     let is_57 = Dialect::of(server).is_ok_and(|dialect| dialect.is_mysql57());
     let tool = if is_57 { Tool::Xtrabackup } else { Tool::Mariabackup };
     let tools = find_backup_tools(tool, places).await?;
@@ -27,20 +30,9 @@ pub(super) async fn matching_tools(places: &BackupToolPaths, server: &str) -> Re
     if series(&tools.version) == if is_57 { Some((2, 4)) } else { series(server) } {
         return Ok(tools);
     }
-    if is_57 {
-        let why = format!(
-            "{} is {}, and the server is {server}: install XtraBackup 2.4",
-            tools.program.display(),
-            tools.version
-        );
-        return Err(why);
-    }
-    let why = format!(
-        "{} is {}, and the server is {server}: install mariadb-backup of the server's series",
-        tools.program.display(),
-        tools.version
-    );
-    Err(why)
+    let package = if is_57 { "XtraBackup 2.4" } else { "mariadb-backup of the server's series" };
+    let BackupTools { program, version, .. } = tools;
+    Err(crate::ToolError::OtherSeries { program, version, server: server.to_owned(), package })
 }
 
 /// Streams a backup into `to`, prepares it, and returns its position. Dropping the future kills the tools.
@@ -53,7 +45,7 @@ pub(super) async fn copy_with_tool(
 ) -> Result<CopyPosition, CopyError> {
     let tools = &matching_tools(&request.stream.places, version)
         .await
-        .map_err(|why| CopyError::impossible(WHAT, why))?;
+        .map_err(|error| CopyError::impossible(WHAT, error.to_string()))?;
     let meta = request.mysqld.meta_dir.clone();
     let own = blocking(move || WorkDir::open(&meta, DIR, &meta)).await?;
     let limits = StreamLimits::default();

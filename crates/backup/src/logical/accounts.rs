@@ -36,19 +36,19 @@ pub(super) async fn names(connection: &mut Connection) -> Result<Vec<AccountName
     Ok(connection.rows(OWN_ACCOUNTS).await?.iter().map(|row| strings::<2>(row).into()).collect())
 }
 
-fn is_mariadb_role(connection: &Connection, (_, host): &AccountName) -> bool {
-    connection.dialect.is_mariadb() && host.is_empty()
+fn is_hostless_role(connection: &Connection, (_, host): &AccountName) -> bool {
+    connection.dialect.has_hostless_roles() && host.is_empty()
 }
 
 /// Every MariaDB has this role.
 fn is_public(connection: &Connection, name: &AccountName) -> bool {
-    is_mariadb_role(connection, name) && name.0 == "PUBLIC"
+    is_hostless_role(connection, name) && name.0 == "PUBLIC"
 }
 
 fn in_sql(connection: &Connection, name: &AccountName) -> String {
     if is_public(connection, name) {
         name.0.clone()
-    } else if is_mariadb_role(connection, name) {
+    } else if is_hostless_role(connection, name) {
         identifier(&name.0)
     } else {
         format!("{}@{}", quoted(&name.0), quoted(&name.1))
@@ -64,7 +64,7 @@ pub(super) async fn read(connection: &mut Connection) -> Result<Vec<Account>, Sq
         let account = in_sql(connection, &name);
         let create = if is_public(connection, &name) {
             None
-        } else if is_mariadb_role(connection, &name) {
+        } else if is_hostless_role(connection, &name) {
             Some(format!("CREATE ROLE {account}").into())
         } else {
             bytes(&connection.row(format!("SHOW CREATE USER {account}")).await?, 0).map(<[u8]>::to_vec)
@@ -107,7 +107,7 @@ pub(super) async fn drop_others(
         if kept.contains(&name) || is_public(target, &name) {
             continue;
         }
-        let kind = if is_mariadb_role(target, &name) { "ROLE" } else { "USER" };
+        let kind = if is_hostless_role(target, &name) { "ROLE" } else { "USER" };
         target.run(format!("DROP {kind} {}", in_sql(target, &name))).await?;
     }
     Ok(())

@@ -47,11 +47,10 @@ impl Server {
     pub(super) async fn connect(&self) -> Result<Connection, SqlError> {
         let conn = with_deadline(WHAT, Conn::new(self.options.clone())).await?;
         let mut connection = Connection { conn, dialect: self.dialect, what: WHAT.to_owned() };
-        let no_limits = match self.dialect.is_mariadb() {
-            true => {
-                "max_statement_time = 0, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0"
-            }
-            false => "max_execution_time = 0",
+        let no_limits = if self.dialect.has_max_statement_time() {
+            "max_statement_time = 0, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0"
+        } else {
+            "max_execution_time = 0"
         };
         connection.run(format!("{SESSION}, {no_limits}")).await?;
         Ok(connection)

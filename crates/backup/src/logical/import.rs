@@ -85,7 +85,7 @@ async fn copy(
     let mut connection = unlogged(&target).await?;
     clear(&mut connection, &options.kept_accounts).await?;
     // An older server omits a collation that is its own default.
-    if source.dialect.is_mysql57() && !target.dialect.is_mysql57() {
+    if !source.dialect.has_0900_collations() && target.dialect.has_0900_collations() {
         connection.run("SET default_collation_for_utf8mb4 = utf8mb4_general_ci").await?;
     }
     connection.run("SET @xenon = 0 /*M!110202 , character_set_collations = '' */").await?;

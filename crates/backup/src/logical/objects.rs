@@ -106,7 +106,10 @@ impl Objects {
         }
         for variable in ["time_zone", "sql_mode", "collation_connection", "character_set_client"] {
             if let Some(mut value) = named(&row, &[variable]) {
-                if variable == "sql_mode" && scope == Scope::Application && connection.dialect.is_mysql57() {
+                if variable == "sql_mode"
+                    && scope == Scope::Application
+                    && connection.dialect.has_retired_sql_modes()
+                {
                     value = value
                         .split(',')
                         .filter(|it| !REMOVED_MODES.contains(it))

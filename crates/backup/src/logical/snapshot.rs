@@ -98,7 +98,8 @@ impl DonorSnapshot {
         let mut guard = server.connect().await?;
         require_no_prepared_xa(&mut guard).await?;
         let (locked, transaction) = (server.connect().await?, server.connect().await?);
-        let is_stalled = !server.dialect.is_mariadb() && !guard.rows(STALLED_COMMITS).await?.is_empty();
+        let is_stalled = server.dialect.waiting_commit_blocks_read_lock()
+            && !guard.rows(STALLED_COMMITS).await?.is_empty();
         if !is_stalled && let Some(row) = guard.rows(LONG_STATEMENTS).await?.first() {
             let [session] = strings(row);
             return Err(Obstacle::LongStatement(session));
@@ -168,7 +169,7 @@ impl DonorSnapshot {
 /// The global read lock can stop MariaDB's serial applier after a non-transactional change, but before it records the GTID.
 /// Parallel workers pause between transactions, and MySQL records the GTID with the change.
 async fn is_between_transactions(connection: &mut Connection) -> Result<bool, SqlError> {
-    if !connection.dialect.is_mariadb() {
+    if connection.dialect.records_gtid_with_change() {
         return Ok(true);
     }
     let Some(status) = connection.rows("SHOW SLAVE STATUS").await?.pop() else { return Ok(true) };

@@ -19,7 +19,7 @@ pub async fn logical_copy_obstacle(
     let until = until(deadline);
     let mut link = client.open(Purpose::Reading, until).await?;
     // The scratch server has only the built-in engines.
-    let engines = if link.dialect().is_mariadb() { "'Aria'" } else { "'ARCHIVE', 'BLACKHOLE'" };
+    let engines = if link.dialect().has_aria() { "'Aria'" } else { "'ARCHIVE', 'BLACKHOLE'" };
     let sql = format!(
         "SHOW GRANTS; SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES \
          WHERE TABLE_SCHEMA NOT IN {VIRTUAL_SCHEMAS} AND (TABLE_TYPE = 'SYSTEM VERSIONED' \

@@ -72,10 +72,14 @@ impl ServerRecord {
     /// Reads the record from the node's running server.
     pub async fn read(client: &MysqlClient, mysqld: &MysqldOptions) -> Result<Self, CopyError> {
         let defaults = read_defaults(mysqld).await?;
-        let sql = |dialect: &Dialect| match dialect.is_mariadb() {
-            true => format!("SHOW GLOBAL VARIABLES; {CHOSEN_MARIADB}"),
-            false if dialect.has_set_persist() => format!("SHOW GLOBAL VARIABLES; {CHOSEN}"),
-            false => "SHOW GLOBAL VARIABLES".to_owned(),
+        let sql = |dialect: &Dialect| {
+            if dialect.has_variable_origins() {
+                format!("SHOW GLOBAL VARIABLES; {CHOSEN_MARIADB}")
+            } else if dialect.has_set_persist() {
+                format!("SHOW GLOBAL VARIABLES; {CHOSEN}")
+            } else {
+                "SHOW GLOBAL VARIABLES".to_owned()
+            }
         };
         let sets = client.query_once(WHAT, sql, QUERY_TIMEOUT).await?;
         let name = |row| text(row, 0).map(|name| name.to_ascii_lowercase());

@@ -85,8 +85,24 @@ impl BackupToolPaths {
     }
 }
 
+/// The reason why a backup tool cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum ToolError {
+    #[error("{name} is not {place}: install {package}")]
+    Missing { name: String, place: String, package: &'static str },
+    #[error("{} does not run: {cause}", program.display())]
+    NotRunnable { program: PathBuf, cause: std::io::Error },
+    #[error("{} did not report its version within {} s", program.display(), QUERY_TIMEOUT.as_secs())]
+    Timeout { program: PathBuf },
+    #[error("{} does not report a version of {}: {output}", program.display(), tool.word())]
+    NoVersion { program: PathBuf, tool: Tool, output: String },
+    #[error("{} is {version}, and the server is {server}: install {package}", program.display())]
+    OtherSeries { program: PathBuf, version: String, server: String, package: &'static str },
+}
+
 /// Searches `backup.xtrabackup-bindir`, then MariaDB's program directory, then `PATH`. The error says what to install.
-pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<BackupTools, String> {
+pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<BackupTools, ToolError> {
     let dirs = places.dirs(tool);
     let lacks = |name: &str| {
         let beside = if tool == Tool::Mariabackup { "beside the server's program or " } else { "" };
@@ -101,7 +117,7 @@ pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<B
             Tool::Xtrabackup => "Percona XtraBackup of the server's own series (2.4 for MySQL 5.7)",
             Tool::Mariabackup => "the package mariadb-backup",
         };
-        format!("{name} is not {place}: install {package}")
+        ToolError::Missing { name: name.to_owned(), place, package }
     };
     let program = tool.programs().iter().find_map(|name| find(&dirs, name));
     let program = program.ok_or_else(|| lacks(tool.programs().first().copied().unwrap_or_default()))?;
@@ -109,7 +125,7 @@ pub async fn find_backup_tools(tool: Tool, places: &BackupToolPaths) -> Result<B
     let output = capture_output(&program, &["--no-defaults", "--version"]).await?;
     let version = version_in(tool, &output).ok_or_else(|| {
         let output: String = output.chars().filter(|c| !c.is_control()).take(200).collect();
-        format!("{} does not report a version of {}: {output}", program.display(), tool.word())
+        ToolError::NoVersion { program: program.clone(), tool, output }
     })?;
     let guard = match find(&[], "setpriv") {
         Some(setpriv) if supports_pdeathsig(&setpriv).await => Some(setpriv),
@@ -128,14 +144,14 @@ fn find(first: &[PathBuf], name: &str) -> Option<PathBuf> {
 }
 
 /// Returns standard output and standard error, because xtrabackup prints its version on the latter.
-async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, String> {
-    let io = |error: std::io::Error| format!("{} does not run: {error}", program.display());
+async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, ToolError> {
+    let io = |cause| ToolError::NotRunnable { program: program.to_owned(), cause };
     let asked = async {
         let mut command = Command::new(program);
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.kill_on_drop(true).spawn().map_err(io)?;
         let (Some(stdout), Some(stderr)) = (child.stdout.take(), child.stderr.take()) else {
-            return Err(format!("{} has no output", program.display()));
+            return Err(io(std::io::Error::other("it has no output")));
         };
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let (mut stdout, mut stderr) = (stdout.take(OUTPUT_BYTES_MAX), stderr.take(OUTPUT_BYTES_MAX));
@@ -144,9 +160,7 @@ async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, St
         Ok([out, b"\n".to_vec(), err].concat())
     };
     let output = timeout(QUERY_TIMEOUT, asked).await;
-    let output = output.map_err(|_| {
-        format!("{} did not report its version within {} s", program.display(), QUERY_TIMEOUT.as_secs())
-    })??;
+    let output = output.map_err(|_| ToolError::Timeout { program: program.to_owned() })??;
     Ok(String::from_utf8_lossy(&output).into_owned())
 }
 
@@ -201,7 +215,7 @@ mod tests {
     async fn error_names_the_missing_file() {
         let dir = tempfile::tempdir().expect("directory");
         let places = BackupToolPaths { bindir: dir.path().to_owned(), mysqld: "mysqld".into() };
-        let why = find_backup_tools(Tool::Xtrabackup, &places).await.expect_err("none");
+        let why = find_backup_tools(Tool::Xtrabackup, &places).await.expect_err("none").to_string();
         assert!(
             why.contains("xtrabackup is not in backup.xtrabackup-bindir") && why.contains("install"),
             "{why}"

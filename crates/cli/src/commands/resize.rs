@@ -147,7 +147,7 @@ pub(super) async fn resize(session: &Session, goal: &Resize, timeout: Duration) 
 async fn take_step(session: &Session, goal: &Resize, until: Instant) -> Outcome<Option<Resized>> {
     let answers = survey(session, &goal.members).await?;
     let statuses: Vec<&NodeStatus> = answers.iter().filter_map(Answer::status).collect();
-    let (leader, step) = goal.next_step(&statuses).map_err(Failure::new)?;
+    let (leader, step) = goal.next_step(&statuses).map_err(|obstacle| Failure::new(obstacle.to_string()))?;
     let names = session.names_of([leader]);
     let execute = |request| session.execute(leader.id.as_str(), request, Instant::now());
     let progress = match step {

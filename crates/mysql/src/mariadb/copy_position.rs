@@ -67,9 +67,9 @@ pub(crate) fn last_positions(set: &GtidSet) -> String {
 }
 
 impl MysqlClient {
-    /// Returns whether the server is MariaDB.
-    pub async fn is_mariadb(&self, deadline: Duration) -> Result<bool, SqlError> {
-        Ok(self.open(Purpose::Reading, until(deadline)).await?.dialect().is_mariadb())
+    /// Asks the server for its dialect.
+    pub async fn server_dialect(&self, deadline: Duration) -> Result<xenon_dialect::Dialect, SqlError> {
+        Ok(self.open(Purpose::Reading, until(deadline)).await?.dialect().to_owned())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use xenon_plan::SqlError;
+use xenon_plan::{PrivilegedObject, SqlError};
 
 use crate::MysqlClient;
 use crate::link::text;
@@ -19,17 +19,6 @@ const PRIVILEGED_OBJECTS: &str = "SELECT kind, CONCAT(db, '.', name), definer FR
        SELECT BINARY REPLACE(GRANTEE, CHAR(39 USING utf8), '') FROM information_schema.USER_PRIVILEGES GROUP BY 1 \
        HAVING SUM(PRIVILEGE_TYPE IN ({privileges})) = 0) \
      ORDER BY kind IN ('trigger', 'view'), db, name LIMIT 10000";
-
-/// A routine, trigger, view or event whose definer may write on a read-only server.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PrivilegedObject {
-    /// The type in lower case, such as `procedure`.
-    pub kind: String,
-    /// The database and the name, such as `app.put`.
-    pub name: String,
-    /// The account or role that the object runs as.
-    pub definer: String,
-}
 
 impl MysqlClient {
     /// Lists the privileged objects of a MariaDB server, routines and events first.

@@ -157,7 +157,9 @@ impl Fencing {
             (Phase::Running { until, .. }, FenceEvent::Finished(Err(_))) if until <= cx.now => {
                 self.abort(out)
             }
-            (Phase::Running { .. }, FenceEvent::Finished(Err(why))) => self.on_failure(cx, out, &why),
+            (Phase::Running { .. }, FenceEvent::Finished(Err(why))) => {
+                self.on_failure(cx, out, &why.to_string())
+            }
             _ => {}
         }
     }

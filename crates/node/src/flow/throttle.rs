@@ -108,7 +108,7 @@ impl Throttle {
         self.paused_until = Some(now + pause);
         (self.current, self.error) = match outcome {
             Ok(current) => (current, None),
-            Err(error) => (None, Some(error)),
+            Err(error) => (None, Some(error.into())),
         };
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use xenon_api::{Refusal, Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
+use xenon_plan::HostError;
 use xenon_plan::formation::{FormationPlan, Server, begin};
 use xenon_plan::founding::{Answer, FIRST_TERM, Obstacle};
 
@@ -20,7 +21,7 @@ use xenon_plan::founding::{Answer, FIRST_TERM, Obstacle};
 pub async fn survey(
     host: &impl Host,
     request: SurveyRequest,
-    prepare_founder: impl Future<Output = Result<(), String>>,
+    prepare_founder: impl Future<Output = Result<(), HostError>>,
 ) -> Input {
     Input::Surveyed(decide(host, &request, prepare_founder).await.unwrap_or_else(SurveyOutcome::Refused))
 }
@@ -28,7 +29,7 @@ pub async fn survey(
 async fn decide(
     host: &impl Host,
     request: &SurveyRequest,
-    prepare_founder: impl Future<Output = Result<(), String>>,
+    prepare_founder: impl Future<Output = Result<(), HostError>>,
 ) -> Result<SurveyOutcome, Refusal> {
     let listed = &request.own.listed;
     let replies = host.join(listed.iter().map(|id| ask(host, id)).collect()).await;
@@ -38,7 +39,8 @@ async fn decide(
     let obstacle = Obstacle::among(answers.iter().copied());
     let blocking = listed.iter().zip(answers).filter(|(_, answer)| Obstacle::of(*answer) == obstacle);
     let names = name_list(blocking.map(|(id, _)| id));
-    let first_error = replies.iter().find_map(|reply| reply.as_ref().err().cloned()).unwrap_or_default();
+    let first_error =
+        replies.iter().find_map(|reply| reply.as_ref().err().map(ToString::to_string)).unwrap_or_default();
     let seen: Vec<NodeReport> = replies.into_iter().flatten().collect();
     let what = match obstacle {
         None => return found(host, request, &seen, prepare_founder).await,
@@ -64,20 +66,20 @@ async fn decide(
 }
 
 /// Reads the claim before the record. In the other order, a node could found a cluster and drop its claim unnoticed.
-async fn ask(host: &impl Host, id: &NodeId) -> Result<NodeReport, String> {
+async fn ask(host: &impl Host, id: &NodeId) -> Result<NodeReport, HostError> {
     let facts = match host.call(id, Request::FormationFacts, FACTS_TIMEOUT).await {
         Ok(Reply::Ok(Response::Formation(facts))) => Some(*facts),
         Ok(_) => None,
-        Err(error) => return Err(error.to_string()),
+        Err(error) => return Err(HostError::of(error)),
     };
     match host.call(id, Request::Status, STATUS_TIMEOUT).await {
         // A stale address can lead to another member, and members may share a certificate.
         Ok(Reply::Ok(Response::Status(status))) if status.id != *id => {
-            Err(format!("the agent at {id} is named {}", status.id))
+            Err(format!("the agent at {id} is named {}", status.id).into())
         }
         Ok(Reply::Ok(Response::Status(status))) => Ok(NodeReport { status: *status, facts }),
-        Ok(_) => Err(format!("{id} sent no status")),
-        Err(error) => Err(error.to_string()),
+        Ok(_) => Err(format!("{id} sent no status").into()),
+        Err(error) => Err(HostError::of(error)),
     }
 }
 
@@ -96,7 +98,7 @@ async fn found(
     host: &impl Host,
     request: &SurveyRequest,
     seen: &[NodeReport],
-    prepare_founder: impl Future<Output = Result<(), String>>,
+    prepare_founder: impl Future<Output = Result<(), HostError>>,
 ) -> Result<SurveyOutcome, Refusal> {
     seen.iter().try_for_each(|node| node.check_settings(false))?;
     if let Some(what) = seen.iter().find_map(NodeReport::unready) {
@@ -123,7 +125,7 @@ async fn found(
     if !seen.iter().any(NodeReport::has_databases)
         && let Err(what) = prepare_founder.await
     {
-        return Ok(SurveyOutcome::Waiting(what));
+        return Ok(SurveyOutcome::Waiting(what.into()));
     }
     if !request.own.claims {
         return Ok(SurveyOutcome::Claim);

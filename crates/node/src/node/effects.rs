@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use xenon_api::{Envelope, PROTOCOL_VERSION, Reply};
 use xenon_election::{Directive, Effect, Event, Message, NodeId, Refused, Request as Ask};
 use xenon_gtid::GtidSet;
+use xenon_plan::HostError;
 
 /// Effects of the core that are not carried out yet, and events that it has not been given yet.
 #[derive(Debug, Default)]
@@ -42,12 +43,12 @@ impl Node {
     }
 
     /// Resumes the effects and events that waited for the save.
-    pub(super) fn on_saved(&mut self, result: Result<(), String>) {
+    pub(super) fn on_saved(&mut self, result: Result<(), HostError>) {
         let Some(then) = self.pending.saving.take() else { return };
         match result {
             Ok(()) => then.into_iter().rev().for_each(|effect| self.pending.effects.push_front(effect)),
             Err(reason) => {
-                let effects = self.core.step(Event::SaveFailed { reason });
+                let effects = self.core.step(Event::SaveFailed { reason: reason.into() });
                 self.pending.effects.extend(effects);
             }
         }
@@ -95,7 +96,7 @@ impl Node {
                     if let Err(reason) =
                         self.server.freeze(&server_context!(self), &mut self.out, ticket, spare)
                     {
-                        self.then(rest, Event::Frozen { ticket, result: Err(reason) });
+                        self.then(rest, Event::Frozen { ticket, result: Err(reason.to_string()) });
                     }
                 }
                 Effect::Quiesce { ticket } => self.drain.begin(&context!(self), &mut self.out, ticket),
@@ -105,7 +106,7 @@ impl Node {
                     match Rescue::new(&context!(self), from, lacks) {
                         Ok(request) => self.operate(Op::Rescue(ticket, Box::new(request))),
                         Err(reason) => {
-                            self.then(rest, Event::Rescued { ticket, result: Err(reason) });
+                            self.then(rest, Event::Rescued { ticket, result: Err(reason.into()) });
                         }
                     }
                 }

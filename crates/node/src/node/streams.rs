@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::context::{context, server_context};
-use crate::{Action, Caller, ServedStream};
+use crate::{Action, Caller, ServedStream, StreamRefusal};
 use std::path::PathBuf;
 use xenon_api::{EventKind, StreamRequest, Wanted};
 
@@ -13,10 +13,10 @@ impl Node {
         self.out.act(Action::Stream { caller, stream });
     }
 
-    fn stream(&mut self, request: StreamRequest) -> Result<ServedStream, String> {
+    fn stream(&mut self, request: StreamRequest) -> Result<ServedStream, StreamRefusal> {
         let StreamRequest { from, cluster, what, .. } = request;
         if self.core.cluster() != Some(cluster) || !self.core.has_member(&from) {
-            return Err(format!("{from} is not a member of this node's cluster"));
+            return Err(StreamRefusal::NotMember(from));
         }
         match what {
             Wanted::BinlogTail { received, bytes_max } => {

@@ -366,7 +366,7 @@ pub enum Action {
         /// The caller.
         caller: Caller,
         /// The stream.
-        stream: Result<ServedStream, String>,
+        stream: Result<ServedStream, super::StreamRefusal>,
     },
 }
 

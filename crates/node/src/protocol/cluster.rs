@@ -8,7 +8,7 @@ use xenon_api::{FoundingFacts, PinnedSession, Refusal, SurvivorFacts};
 use xenon_election::{NodeId, Term};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::primary_tasks::{PrimaryTasks, ServerActivity};
-use xenon_plan::{SessionActivity, SqlError};
+use xenon_plan::{HostError, SessionActivity, SqlError};
 
 /// This node's view of the cluster, as input for an inspection.
 #[derive(Debug, Clone)]
@@ -156,7 +156,7 @@ pub enum FenceEvent {
         reachable: bool,
     },
     /// The commands have ended, with the reason if one failed.
-    Finished(Result<(), String>),
+    Finished(Result<(), HostError>),
 }
 
 /// The facts that decide whether a switchover can begin.

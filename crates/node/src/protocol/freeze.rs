@@ -52,6 +52,6 @@ impl Freeze {
             FreezeError::Timeout(why) => (why, self.is_primary),
             FreezeError::Failed(why) => (why, false),
         };
-        OperationOutcome::Frozen { result: Err(why), drain_timed_out }
+        OperationOutcome::Frozen { result: Err(why.into()), drain_timed_out }
     }
 }

@@ -16,8 +16,8 @@ use xenon_plan::health::Probe;
 use xenon_plan::observation::ServerState;
 use xenon_plan::purge::PurgeAnswer;
 use xenon_plan::{
-    AcknowledgingList, Classification, Committing, Connections, LockWait, LogPaths, Purged, ServerPaths,
-    SqlError, ToPersist,
+    AcknowledgingList, Classification, Committing, Connections, HostError, LockWait, LogPaths, Purged,
+    ServerPaths, SqlError, ToPersist,
 };
 
 /// An event for the node to handle.
@@ -26,7 +26,7 @@ pub enum Input {
     /// The deadline from [`Node::wake_at`](crate::Node::wake_at) has passed.
     Wake,
     /// The record is on disk, or why not.
-    Saved(Result<(), String>),
+    Saved(Result<(), HostError>),
     /// A message of another agent, whose identity is verified, and the address from which it came.
     Peer(Box<Envelope>, IpAddr),
     /// The verified addresses of the members whose endpoints are host names.
@@ -166,7 +166,7 @@ pub enum Input {
         /// How much was read.
         reading: ScanScope,
         /// The classification, or the error.
-        judged: Result<Classification, String>,
+        judged: Result<Classification, HostError>,
     },
     /// W1: a step of a rewind has ended.
     Rewind(RewindOutcome),
@@ -175,7 +175,7 @@ pub enum Input {
     /// I4: a step of the check against GTID reuse has ended.
     GtidReuse(GtidReuseOutcome),
     /// W1: the result of comparing the tables affected by a rewind with the leader's.
-    Compared(Result<xenon_api::Comparison, String>),
+    Compared(Result<xenon_api::Comparison, HostError>),
     /// The executed GTID sets of the other members that answered.
     PurgeAnswers(BTreeMap<String, PurgeAnswer>),
     /// The archiver reports on its round.
@@ -198,13 +198,13 @@ pub enum Input {
     /// The operation has ended.
     Done(Box<OperationDone>),
     /// W2: transactions and bytes of the dead server's log that were sent to another node, or why not.
-    TailServed(Result<(u64, u64), String>),
+    TailServed(Result<(u64, u64), HostError>),
     /// W4: sending a copy of the data here to another node has ended.
     CopyServed {
         /// The node that gets it.
         to: NodeId,
         /// The number of bytes sent, or why it failed.
-        result: Result<u64, String>,
+        result: Result<u64, HostError>,
     },
     /// W1: sending checksums to another node has ended.
     ChecksumsServed,
@@ -220,7 +220,7 @@ pub enum Input {
         gaps_seen: u64,
     },
     /// The report or the error of a restore drill.
-    DrillEnded(Result<String, String>),
+    DrillEnded(Result<String, HostError>),
     /// The fencing attempt with this number reports.
     Fence(u64, crate::FenceEvent),
     /// A hook has ended.

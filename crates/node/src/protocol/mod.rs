@@ -10,6 +10,7 @@ mod operation;
 mod rebuild;
 mod recovery;
 mod server;
+mod stream_refusal;
 
 pub use action::*;
 pub use address::*;
@@ -21,3 +22,4 @@ pub use operation::*;
 pub use rebuild::*;
 pub use recovery::*;
 pub use server::*;
+pub use stream_refusal::*;

@@ -6,7 +6,7 @@ use xenon_election::Ticket;
 use xenon_gtid::GtidSet;
 use xenon_plan::account::Members;
 use xenon_plan::observation::ServerState;
-use xenon_plan::{AccountCheck, LogPaths, Planned, Step};
+use xenon_plan::{AccountCheck, HostError, LogPaths, Planned, Step};
 
 /// D1: how long writes may take to drain at a deposition, before D3.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -75,7 +75,7 @@ pub struct StepReport {
     /// How long it took.
     pub took: Duration,
     /// The result.
-    pub result: Result<StepOutcome, String>,
+    pub result: Result<StepOutcome, HostError>,
 }
 
 /// How a step went.
@@ -118,7 +118,7 @@ pub enum OperationOutcome {
     /// The position that was read, or why it cannot be.
     Frozen {
         /// The received GTID set.
-        result: Result<GtidSet, String>,
+        result: Result<GtidSet, HostError>,
         /// D3: commits did not drain in time.
         drain_timed_out: bool,
     },
@@ -127,21 +127,21 @@ pub enum OperationOutcome {
         /// The ticket of the request.
         ticket: Ticket,
         /// The executed GTID set, or why writes are open.
-        result: Result<GtidSet, String>,
+        result: Result<GtidSet, HostError>,
     },
     /// The result of applying the last transactions before a handover.
     CaughtUp {
         /// The ticket of the request.
         ticket: Ticket,
         /// An error if not all transactions were applied in time.
-        result: Result<(), String>,
+        result: Result<(), HostError>,
     },
     /// Transactions and bytes that were fetched from a dead server's log and executed here.
     Rescued {
         /// The ticket of the request.
         ticket: Ticket,
         /// Transactions and bytes, or why it failed.
-        result: Result<(u64, u64), String>,
+        result: Result<(u64, u64), HostError>,
     },
     /// W2: a channel that a rescue has left over could not be cleared away, so nothing was done.
     NotCleared(String),

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use xenon_api::{BlockedRepair, DonorFacts, JobPhase};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
+use xenon_plan::HostError;
 use xenon_plan::rebuild::{CopyMethod, Donor, Journal, Permit, Recipient};
 use xenon_plan::retry::Failure;
 
@@ -137,7 +138,7 @@ pub enum PhaseOutcome {
     /// Progress: the work goes on.
     Progress(WorkProgress),
     /// The journal is on disk, or why not.
-    JournalSaved(Result<(), String>),
+    JournalSaved(Result<(), HostError>),
     /// The result of either check.
     Checked(Box<Result<Admission, BlockedRepair>>),
     /// The copy is complete, or why not.
@@ -147,13 +148,13 @@ pub enum PhaseOutcome {
     /// The permission to discard this node's data, or the reason to wait.
     SwapChecked(Result<Permit, BlockedRepair>),
     /// The result of the swap.
-    Swapped(Result<(), String>),
+    Swapped(Result<(), HostError>),
     /// The result of [`RebuildWork::VerifyServer`].
-    ServerVerified(Result<(), String>),
+    ServerVerified(Result<(), HostError>),
     /// The result of the rollback.
-    RolledBack(Result<(), String>),
+    RolledBack(Result<(), HostError>),
     /// The result of the cleanup, with a description of any data that was kept.
-    Cleaned(Result<Option<String>, String>),
+    Cleaned(Result<Option<String>, HostError>),
 }
 
 /// A report about one [`RebuildWork`].
@@ -206,7 +207,7 @@ pub struct BackupEvent {
 #[derive(Debug, Clone)]
 pub enum BackupOutcome {
     /// The estimated size in bytes, or the reason why the backup cannot start.
-    Checked(Result<u64, String>),
+    Checked(Result<u64, HostError>),
     /// The phase, and how far it is.
     Progress {
         /// The phase's name.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use xenon_api::StreamRequest;
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
+use xenon_plan::HostError;
 use xenon_plan::LogPaths;
 use xenon_plan::rewind::Tail;
 
@@ -11,7 +12,7 @@ use xenon_plan::rewind::Tail;
 #[derive(Debug, Clone)]
 pub struct TailFound {
     /// The transactions outside that set, if any, or the read error.
-    pub tail: Result<Option<Tail>, String>,
+    pub tail: Result<Option<Tail>, HostError>,
     /// The server's log shows that an orderly shutdown had begun, possibly while no agent was running.
     pub shut_down: bool,
 }
@@ -46,7 +47,7 @@ pub struct TruncateError {
 #[derive(Debug, Clone)]
 pub enum RewindOutcome {
     /// The tail is quarantined, or why not.
-    Quarantined(Result<Box<Rewind>, String>),
+    Quarantined(Result<Box<Rewind>, HostError>),
     /// The tail is cut off, or why not.
     Truncated(Result<(), TruncateError>),
 }
@@ -64,7 +65,7 @@ pub enum GtidReuseOutcome {
         /// The new `server_uuid`.
         server_uuid: Uuid,
         /// The error, if the change failed.
-        result: Result<(), String>,
+        result: Result<(), HostError>,
     },
 }
 

@@ -7,7 +7,7 @@ use xenon_api::NodeStatus;
 use xenon_election::NodeId;
 use xenon_plan::disk::DiskReport;
 use xenon_plan::flow::{GroupCommit, Override};
-use xenon_plan::{DataDirState, Seen};
+use xenon_plan::{DataDirState, HostError, Seen};
 
 /// The process of the local server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,4 +104,4 @@ impl ThrottleStep {
 }
 
 /// The variables that a step has read, or its error message.
-pub type ThrottleOutcome = Result<Option<GroupCommit>, String>;
+pub type ThrottleOutcome = Result<Option<GroupCommit>, HostError>;

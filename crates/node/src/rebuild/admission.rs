@@ -319,7 +319,7 @@ async fn choose_method(
         CopyEndpoint { id: recipient.id.clone(), version, no_clone: no_clone_here, no_logical: None, tools };
     let tools = facts.tools.iter().map(|tool| BackupToolInfo {
         method: tool.method,
-        found: tool.version.clone().ok_or_else(|| tool.lacks.clone()),
+        found: tool.version.clone().ok_or_else(|| tool.lacks.as_str().into()),
     });
     let no_logical = match &facts.logical {
         None => Some("its agent is too old for logical copies: upgrade it".to_owned()),
@@ -336,7 +336,7 @@ async fn choose_method(
         no_logical,
         tools: tools.collect(),
     };
-    choose_copy_method(wanted, &donor, &here).map_err(|why| BlockedRepair::new(cause, why, hint))
+    choose_copy_method(wanted, &donor, &here).map_err(|why| BlockedRepair::new(cause, why.to_string(), hint))
 }
 
 /// CLONE logs in from this host as the replication account, and the donor may have several accounts of that name.

@@ -226,7 +226,7 @@ impl Rebuild {
                     "correct the error above, and try again; xenoncli doctor checks the requirements for backups",
                 ));
                 job.status.state = JobState::Failed;
-                job.status.last_error.clone_from(&why);
+                job.status.last_error.clone_from(&why.to_string());
                 (EventKind::Job, format!("no backup: {why}"))
             }
             BackupOutcome::Done { bytes: length, files, executed } => {

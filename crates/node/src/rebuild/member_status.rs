@@ -4,10 +4,11 @@ use crate::CheckRequest;
 use xenon_api::{Code, JobKind, JobPhase, JobStatus, NodeState, NodeStatus};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
+use xenon_plan::HostError;
 use xenon_plan::rebuild::{Candidate, ClusterHealth};
 
 /// A member, and its status, or why there is none.
-pub(super) type Polled = (NodeId, Result<Box<NodeStatus>, String>);
+pub(super) type Polled = (NodeId, Result<Box<NodeStatus>, HostError>);
 
 /// Returns the member that claims leadership in the highest term.
 pub(super) fn leader_of(polled: &[Polled]) -> Option<NodeId> {
@@ -116,7 +117,9 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
             let name = id.to_string();
             let status = match status {
                 Ok(status) => status,
-                Err(why) => return Candidate { id: name, silent: Some(why.clone()), ..Candidate::default() },
+                Err(why) => {
+                    return Candidate { id: name, silent: Some(why.to_string()), ..Candidate::default() };
+                }
             };
             // A leader's own rebuild waits until it no longer leads.
             let job = active(status).filter(|job| !(status.leads() && job.kind == JobKind::Rebuild));

@@ -107,7 +107,7 @@ impl Rebuild {
                 let was_reported = std::mem::replace(&mut job.verification_reported, true);
                 return Some(RebuildEffect::Verified((!was_reported).then_some(Event::CopyProved)));
             }
-            PhaseOutcome::ServerVerified(Err(why)) => self.enter_rollback(cx, out, &why),
+            PhaseOutcome::ServerVerified(Err(why)) => self.enter_rollback(cx, out, &why.to_string()),
             PhaseOutcome::RolledBack(Ok(())) => {
                 let why = job.journal.last_error.clone();
                 self.attempt_failed(cx, out, &format!("{why}; the old data is in place again"), true);
@@ -132,7 +132,7 @@ impl Rebuild {
                 self.on_rebuilt(cx, out, Some(format!("the old data could not be removed: {why}")));
             }
             // The swap may be half done, and mysqld must not start in that state.
-            PhaseOutcome::Swapped(Err(why)) => self.enter_rollback(cx, out, &why),
+            PhaseOutcome::Swapped(Err(why)) => self.enter_rollback(cx, out, &why.to_string()),
             PhaseOutcome::Copied(Err(failure)) | PhaseOutcome::Verified(Err(failure)) => {
                 self.attempt_failed(cx, out, &failure.to_string(), failure.is_temporary());
             }

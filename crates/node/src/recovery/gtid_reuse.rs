@@ -74,7 +74,7 @@ impl Recovery {
                 out.log(EventKind::Mysqld, text);
                 self.crash.gtid_reuse = GtidReuseCheck::Settled;
             }
-            GtidReuseOutcome::Renamed { result: Err(why), .. } => self.keep_old_uuid(out, &why),
+            GtidReuseOutcome::Renamed { result: Err(why), .. } => self.keep_old_uuid(out, &why.to_string()),
         }
         None
     }

@@ -13,6 +13,7 @@ use table_comparison::Comparisons;
 use xenon_api::{PROTOCOL_VERSION, StreamRequest, Wanted};
 use xenon_election::{Event, NodeId};
 use xenon_gtid::{GtidSet, Uuid};
+use xenon_plan::HostError;
 
 /// W2: the size limit of a rescue. A node that lacks more is rebuilt instead.
 const RESCUE_BYTES_MAX: u64 = 256 << 20;
@@ -37,7 +38,7 @@ pub(crate) enum RecoveryEffect {
 }
 
 impl Rescue {
-    pub(crate) fn new(cx: &Context, from: NodeId, lacks: GtidSet) -> Result<Rescue, String> {
+    pub(crate) fn new(cx: &Context, from: NodeId, lacks: GtidSet) -> Result<Rescue, HostError> {
         let server = cx.server.observed().ok_or("mysqld of this node does not answer")?;
         let cluster = cx.core.cluster().unwrap_or_default();
         let received = server.received();

@@ -245,7 +245,7 @@ impl Recovery {
         self.crash.job = None;
         match outcome {
             RewindOutcome::Quarantined(Ok(rewind)) => return self.on_quarantined(cx, out, rewind),
-            RewindOutcome::Quarantined(Err(why)) => self.refuse(out, &why, HINT),
+            RewindOutcome::Quarantined(Err(why)) => self.refuse(out, &why.to_string(), HINT),
             RewindOutcome::Truncated(Ok(())) => return self.on_truncated(out),
             RewindOutcome::Truncated(Err(error)) => self.on_truncate_failed(cx, out, &error),
         }

@@ -3,13 +3,14 @@
 //!
 //! Comparisons run in the background, and pending ones do not survive an agent restart.
 
-use crate::{Action, ComparedTables, Context, FollowUp, Out};
+use crate::{Action, ComparedTables, Context, FollowUp, Out, StreamRefusal};
 use std::borrow::Borrow;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::{COMPARED_TABLES_MAX, Comparison, ComparisonState, EventKind, Reply, Response};
 use xenon_election::{Election, NodeId, State, Term};
+use xenon_plan::HostError;
 use xenon_plan::brief_list;
 
 /// The limit on queued comparisons.
@@ -122,7 +123,7 @@ impl Comparisons {
     }
 
     /// Returns whether to compare again. Otherwise `result` is final.
-    fn needs_retry(&mut self, result: &mut Result<Comparison, String>) -> bool {
+    fn needs_retry(&mut self, result: &mut Result<Comparison, HostError>) -> bool {
         let Ok(it) = result else {
             self.tries += 1;
             return self.tries < TRIES_MAX;
@@ -181,7 +182,7 @@ impl Comparisons {
         &mut self,
         cx: &Context,
         out: &mut Out,
-        mut result: Result<Comparison, String>,
+        mut result: Result<Comparison, HostError>,
     ) {
         self.running = false;
         if self.waiting.is_empty() {
@@ -200,7 +201,9 @@ impl Comparisons {
             self.differing.extend(comparison.other.iter().cloned());
         }
         if let Some(requested) = self.requested.as_mut().filter(|_| is_requested) {
-            requested.result = Some(result.map_or_else(ComparisonState::Failed, ComparisonState::Done));
+            requested.result = Some(
+                result.map_or_else(|error| ComparisonState::Failed(error.into()), ComparisonState::Done),
+            );
             return;
         }
         match result {
@@ -236,12 +239,12 @@ impl Comparisons {
     }
 
     /// Whether checksums may be computed for another node, as the leader.
-    pub(crate) fn serve(&mut self, core: &Election) -> Result<(), String> {
+    pub(crate) fn serve(&mut self, core: &Election) -> Result<(), StreamRefusal> {
         if !core.is_open_leader() {
-            return Err("this node does not serve as the primary".to_owned());
+            return Err(StreamRefusal::NotPrimary);
         }
         if std::mem::replace(&mut self.serves, true) {
-            return Err("another node's tables are being compared now".to_owned());
+            return Err(StreamRefusal::Comparing);
         }
         Ok(())
     }
@@ -259,7 +262,7 @@ fn differ(node: &NodeId, tables: &[impl Borrow<str>]) -> String {
 mod tests {
     use super::*;
 
-    fn compared(same: &[&str], other: &[&str], inexact: bool) -> Result<Comparison, String> {
+    fn compared(same: &[&str], other: &[&str], inexact: bool) -> Result<Comparison, HostError> {
         let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect();
         Ok(Comparison { same: names(same), other: names(other), left_out: Vec::new(), inexact })
     }

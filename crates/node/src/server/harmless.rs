@@ -12,7 +12,7 @@ use xenon_election::{Event, Message, NodeId, Position, Refusal, Ticket};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::observation::ServerState;
 use xenon_plan::takeover::{OwnHistory, lets_its_source_lead, may_stay, source};
-use xenon_plan::{BinlogPosition, Classification, Search, brief};
+use xenon_plan::{BinlogPosition, Classification, HostError, Search, brief};
 
 /// The delay before searching again for transactions that may have been only in the relay log.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
@@ -347,7 +347,7 @@ impl Server {
         cx: &ServerContext,
         out: &mut Out,
         reading: ScanScope,
-        classification: Result<Classification, String>,
+        classification: Result<Classification, HostError>,
     ) -> bool {
         let harmless = &mut self.harmless;
         match reading {

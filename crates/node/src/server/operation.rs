@@ -108,14 +108,14 @@ impl Server {
                 self.local.drain_timed_out |= drain_timed_out;
                 out.phase("frozen");
                 self.local.frozen = result.as_ref().ok().cloned();
-                return Some(Event::Frozen { ticket, result });
+                return Some(Event::Frozen { ticket, result: result.map_err(String::from) });
             }
             OperationOutcome::Quiesced { ticket, result } => {
                 out.phase("closed");
                 if let Ok(executed) = &result {
                     self.on_quiesced(cx, executed);
                 }
-                return Some(Event::Quiesced { ticket, result });
+                return Some(Event::Quiesced { ticket, result: result.map_err(String::from) });
             }
             OperationOutcome::NotCleared(why) => {
                 self.local.retry_at = Some(cx.now + RETRY_DELAY_MAX);
@@ -128,11 +128,11 @@ impl Server {
                     out.phase(&what);
                     out.log(EventKind::Election, format!("{what}: all of them are executed here"));
                 });
-                return Some(Event::Rescued { ticket, result });
+                return Some(Event::Rescued { ticket, result: result.map_err(String::from) });
             }
             OperationOutcome::CaughtUp { ticket, result } => {
                 out.phase("caught-up");
-                return Some(Event::CaughtUp { ticket, result });
+                return Some(Event::CaughtUp { ticket, result: result.map_err(String::from) });
             }
         }
         None

@@ -15,9 +15,9 @@ impl Server {
         out: &mut Out,
         ticket: Ticket,
         spare: Option<Uuid>,
-    ) -> Result<(), String> {
+    ) -> Result<(), xenon_plan::NotFreezable> {
         if cx.is_truncating {
-            return Err("the tail of its binlog is being cut off".to_owned());
+            return Err(xenon_plan::NotFreezable::Truncating);
         }
         let op = match freezable(&self.seen(cx)) {
             Ok(()) => {

@@ -69,9 +69,10 @@ impl Server {
                 }
                 self.on_step_done(cx, out, &planned.step, &planned.why, ms, outcome)
             }
-            Err(why) => {
-                self.on_step_failed(cx, out, &planned.step, &why).map(Box::new).map(StepEffect::CannotServe)
-            }
+            Err(why) => self
+                .on_step_failed(cx, out, &planned.step, &why.to_string())
+                .map(Box::new)
+                .map(StepEffect::CannotServe),
         }
     }
 

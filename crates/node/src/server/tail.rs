@@ -1,11 +1,12 @@
 //! W2, the donor's side: decides which transactions a candidate gets from the logs of this server.
 
 use super::Server;
-use crate::{Out, ServerContext, TailRequest, TailSource};
+use crate::{Out, ServerContext, StreamRefusal, TailRequest, TailSource};
 use std::time::Duration;
 use xenon_api::EventKind;
 use xenon_election::{Message, Refusal};
 use xenon_gtid::GtidSet;
+use xenon_plan::HostError;
 use xenon_plan::dangers;
 
 /// The longest time that a log transfer delays the start of mysqld.
@@ -25,30 +26,34 @@ impl Server {
         cx: &ServerContext,
         received: GtidSet,
         bytes_max: u64,
-    ) -> Result<TailRequest, String> {
+    ) -> Result<TailRequest, StreamRefusal> {
         if cx.rebuild_holds_mysqld {
-            return Err("the data of its server is being replaced".to_owned());
+            return Err(StreamRefusal::ReplacingData);
         }
         if cx.is_truncating {
-            return Err("the tail of its binlog is being cut off".to_owned());
+            return Err(StreamRefusal::Truncating);
         }
         if self.local.is_in_transit() && !self.local.is_running() {
-            return Err("its mysqld is being started, or has not ended yet; try again in a moment".to_owned());
+            return Err(StreamRefusal::InTransit);
         }
-        let paths = self.logs.paths().cloned().ok_or("the paths of its mysqld's logs are unknown")?;
+        let paths = self.logs.paths().cloned().ok_or(StreamRefusal::UnknownLogPaths)?;
         if !self.local.is_running() {
             self.hold_start(cx, SERVE_TIMEOUT);
             return Ok(TailRequest { paths, skipped: received, bytes_max, source: TailSource::DeadServer });
         }
-        let server = self.local.server().filter(|_| cx.core.offers_logs());
-        let server = server.ok_or("its mysqld runs: ask the server itself")?;
+        if !cx.core.offers_logs() {
+            return Err(StreamRefusal::ServerRuns);
+        }
+        let server = self.local.server().ok_or(StreamRefusal::ServerRuns)?;
         if let Some(danger) = dangers(server).next() {
-            return Err(danger.what);
+            return Err(StreamRefusal::UnsafeSetting(danger.what));
         }
         // A vote does not compare errant and harmless transactions, so they stay on this node.
         let skipped = received.union(&cx.core.record().errant).union(&self.harmless.known());
         let mut required = server.received().subtract(&skipped);
-        if let Some(config) = cx.core.config().filter(|_| server.has_ordered_gtids) {
+        if server.has_ordered_gtids
+            && let Some(config) = cx.core.config()
+        {
             // MariaDB's logs have no GTIDs of the cluster's UUID: the agent derives these from sequence numbers.
             required = required.without_uuid(&config.cluster);
         }
@@ -56,7 +61,7 @@ impl Server {
         // A server with undecided XA branches wrote its own transactions as the primary.
         if !own.is_empty() && server.undecided_xa.is_empty() {
             // Such a write may be what stopped this applier, and it would stop the candidate's in the same way.
-            return Err(format!("its logs contain transactions that were written on this replica: {own}"));
+            return Err(StreamRefusal::OwnWrites(own));
         }
         Ok(TailRequest { paths, skipped, bytes_max, source: TailSource::Replica { required } })
     }
@@ -82,7 +87,7 @@ impl Server {
         &mut self,
         cx: &ServerContext,
         out: &mut Out,
-        result: Result<(u64, u64), String>,
+        result: Result<(u64, u64), HostError>,
     ) {
         match result {
             Ok((transactions, bytes)) => {
@@ -91,7 +96,8 @@ impl Server {
                 out.log(EventKind::Election, text);
             }
             Err(why) => {
-                (self.local.start_held, self.local.hold_until) = (None, None);
+                self.local.start_held = None;
+                self.local.hold_until = None;
                 let text = format!("the end of this node's logs was not sent: {why}");
                 out.log_warning(text);
             }

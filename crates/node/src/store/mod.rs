@@ -5,6 +5,7 @@ mod warnings;
 
 use crate::{Action, Context, Out};
 use xenon_api::{ArchiveStatus, EventKind, Reply, StoreStatus, Warning};
+use xenon_plan::HostError;
 
 #[derive(Default)]
 pub(crate) struct StoreWatch {
@@ -53,7 +54,7 @@ impl StoreWatch {
         Reply::done("a restore drill is running")
     }
 
-    pub(crate) fn on_drill_ended(&mut self, out: &mut Out, result: Result<String, String>) {
+    pub(crate) fn on_drill_ended(&mut self, out: &mut Out, result: Result<String, HostError>) {
         self.runs_drill = false;
         match result {
             Ok(report) => out.log(EventKind::Job, format!("the restore drill passed: {report}")),

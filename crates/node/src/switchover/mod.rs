@@ -25,7 +25,7 @@ use xenon_api::{Refusal, Reply, Response, SwitchoverPlan};
 use xenon_election::{HandoverPlan, NodeId, Refused, Request as Ask, Series, State, Term};
 use xenon_gtid::GtidSet;
 use xenon_plan::primary_tasks::PrimaryTasks;
-use xenon_plan::{SessionActivity, SqlError, blockers};
+use xenon_plan::{HostError, SessionActivity, SqlError, blockers};
 
 /// The polling interval while blockers remain.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -110,7 +110,10 @@ pub(crate) struct Switchover {
 
 impl Switchover {
     /// Loads the saved schedule and the end of a pause.
-    pub(crate) fn new(scheduled: Result<Option<Vec<u8>>, String>, pause_end: Option<Vec<u8>>) -> Switchover {
+    pub(crate) fn new(
+        scheduled: Result<Option<Vec<u8>>, HostError>,
+        pause_end: Option<Vec<u8>>,
+    ) -> Switchover {
         Switchover {
             pending: None,
             scheduled: ScheduledSwitchover::new(scheduled),

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use xenon_api::{Call, EventKind, PROTOCOL_VERSION, PlannedSwitchover, Refusal, Reply, Request};
 use xenon_election::{State, Term};
+use xenon_plan::HostError;
 use xenon_plan::primary_tasks::PrimaryTasks;
 
 /// A switchover that is later than this is skipped, because operators no longer expect the primary to move.
@@ -97,12 +98,12 @@ fn due(
 
 impl ScheduledSwitchover {
     /// Loads the saved schedule. `Err` is the error from reading the file.
-    pub(super) fn new(saved: Result<Option<Vec<u8>>, String>) -> ScheduledSwitchover {
+    pub(super) fn new(saved: Result<Option<Vec<u8>>, HostError>) -> ScheduledSwitchover {
         let (note, damaged) = match saved.map(|text| text.map(|text| serde_json::from_slice(&text))) {
             Ok(None) => (None, None),
             Ok(Some(Ok(note))) => (Some(note), None),
             Ok(Some(Err(error))) => (None, Some(error.to_string())),
-            Err(why) => (None, Some(why)),
+            Err(why) => (None, Some(why.into())),
         };
         let damaged = damaged.map(|why| {
             format!(
@@ -391,7 +392,7 @@ mod tests {
         assert!(nothing.planned().is_none() && nothing.damaged.is_none());
         let text = serde_json::to_vec(&note(false)).expect("text");
         assert_eq!(ScheduledSwitchover::new(Ok(Some(text))).note, note(false));
-        for damaged in [Ok(Some(b"{\"term\":7,".to_vec())), Err("torn".to_owned())] {
+        for damaged in [Ok(Some(b"{\"term\":7,".to_vec())), Err("torn".into())] {
             let damaged = ScheduledSwitchover::new(damaged);
             assert!(damaged.planned().is_none() && damaged.damaged.is_some());
         }

@@ -114,7 +114,7 @@ impl ImportFacts {
     /// Returns the privileges that the import needs and the account lacks.
     pub fn missing_privileges(&self) -> Vec<&'static str> {
         let mut wanted = TO_COPY.to_vec();
-        if self.dialect.is_mariadb() {
+        if self.dialect.has_monitor_privileges() {
             wanted.extend(["BINLOG MONITOR", "SLAVE MONITOR"]);
         } else {
             wanted.push("REPLICATION CLIENT");
@@ -127,7 +127,7 @@ impl ImportFacts {
 
     /// Returns the privileges that closing the server and changing its source would still need.
     fn missing_for_control(&self) -> Vec<&'static str> {
-        if self.dialect.is_mariadb() {
+        if self.dialect.has_monitor_privileges() {
             return self.lacks(&["SUPER", "READ_ONLY ADMIN", "CONNECTION ADMIN", "REPLICATION SLAVE ADMIN"]);
         }
         let narrow = self.lacks(&["SYSTEM_VARIABLES_ADMIN", "CONNECTION_ADMIN", "REPLICATION_SLAVE_ADMIN"]);

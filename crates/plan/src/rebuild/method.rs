@@ -1,6 +1,7 @@
 //! Chooses the copy method of a rebuild: CLONE, a backup tool's stream, or a logical copy.
 
 use super::donor::{can_clone, series};
+use crate::HostError;
 use serde::{Deserialize, Serialize};
 use xenon_dialect::{Flavor, Series, ServerVersion, server_name};
 
@@ -38,7 +39,7 @@ pub struct BackupToolInfo {
     /// The tool: never [`CopyMethod::Clone`].
     pub method: CopyMethod,
     /// The version of the tool; or what is missing, and what to install.
-    pub found: Result<String, String>,
+    pub found: Result<String, HostError>,
 }
 
 /// The donor or the recipient.
@@ -145,6 +146,24 @@ fn objections(method: CopyMethod, donor: &CopyEndpoint, recipient: &CopyEndpoint
         .collect()
 }
 
+/// The reason why no copy is possible. Each objection names a host and what to install there.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NoCopyMethod {
+    /// The method that the operator has named is not possible.
+    #[error("no copy by {}: {}{hint}", method.word(), objections.join("; "))]
+    Named {
+        /// That method.
+        method: CopyMethod,
+        /// What prevents it.
+        objections: Vec<String>,
+        /// An alternative to try; may be empty.
+        hint: &'static str,
+    },
+    /// No method is possible. Holds the objections to each.
+    #[error("there is no way to copy: {}", .0.join("; "))]
+    Any(Vec<String>),
+}
+
 /// Chooses the first possible method: CLONE, the backup tool that suits the server, or a logical copy. A method that the
 /// operator names is used, or refused with the reason.
 ///
@@ -154,7 +173,7 @@ pub fn choose_copy_method(
     wanted: Option<CopyMethod>,
     donor: &CopyEndpoint,
     recipient: &CopyEndpoint,
-) -> Result<CopyMethod, String> {
+) -> Result<CopyMethod, NoCopyMethod> {
     if let Some(method) = wanted {
         let why = objections(method, donor, recipient);
         if why.is_empty() {
@@ -166,7 +185,7 @@ pub fn choose_copy_method(
             }
             _ => "",
         };
-        return Err(format!("no copy by {}: {}{hint}", method.word(), why.join("; ")));
+        return Err(NoCopyMethod::Named { method, objections: why, hint });
     }
     let versions = [&donor.version, &recipient.version];
     let methods: &[CopyMethod] = if versions.iter().any(|version| is_mariadb(version)) {
@@ -184,7 +203,7 @@ pub fn choose_copy_method(
         }
         reasons.push(format!("by {}: {}", method.word(), why.join("; ")));
     }
-    Err(format!("there is no way to copy: {}", reasons.join("; ")))
+    Err(NoCopyMethod::Any(reasons))
 }
 
 #[cfg(test)]
@@ -192,8 +211,8 @@ mod tests {
     use super::*;
 
     fn side(id: &str, version: &str, xtrabackup: Option<&str>) -> CopyEndpoint {
-        let found = xtrabackup.map(str::to_owned).ok_or("xtrabackup is not on PATH: install it".to_owned());
-        let maria = Err("mariadb-backup is not on PATH: install it".to_owned());
+        let found = xtrabackup.map(str::to_owned).ok_or("xtrabackup is not on PATH: install it".into());
+        let maria = Err("mariadb-backup is not on PATH: install it".into());
         CopyEndpoint {
             id: id.to_owned(),
             version: version.to_owned(),
@@ -217,10 +236,11 @@ mod tests {
         );
         here.no_clone = Some("it has no plugin".to_owned());
         assert_eq!(choose_copy_method(None, &donor, &here), Ok(CopyMethod::Xtrabackup));
-        let why = choose_copy_method(Some(CopyMethod::Clone), &donor, &here).expect_err("not by CLONE");
+        let why =
+            choose_copy_method(Some(CopyMethod::Clone), &donor, &here).expect_err("not by CLONE").to_string();
         assert!(why.contains("r: it has no plugin") && why.contains("--method xtrabackup"), "{why}");
         donor.tools.clear();
-        let why = choose_copy_method(None, &donor, &here).expect_err("no way");
+        let why = choose_copy_method(None, &donor, &here).expect_err("no way").to_string();
         assert!(
             why.contains("r: it has no plugin") && why.contains("d: its agent does not support"),
             "{why}"
@@ -245,38 +265,43 @@ mod tests {
             );
         }
         let why = choose_copy_method(None, &side("d", "8.0.36", None), &side("r", "8.0.40", None))
-            .expect_err("no tool");
+            .expect_err("no tool")
+            .to_string();
         assert!(why.contains("the same point release") && why.contains("install it"), "{why}");
     }
 
     #[test]
     fn reports_missing_tools_per_host() {
         let (donor, here) = (side("d", "9.7.4", None), side("r", "9.7.4", None));
-        let why = choose_copy_method(Some(CopyMethod::Xtrabackup), &donor, &here).expect_err("none");
+        let why =
+            choose_copy_method(Some(CopyMethod::Xtrabackup), &donor, &here).expect_err("none").to_string();
         assert!(why.contains("d: xtrabackup is not") && why.contains("r: xtrabackup is not"), "{why}");
         let other = side("r", "9.7.4", Some("8.0.35-30"));
         let why =
             choose_copy_method(Some(CopyMethod::Xtrabackup), &side("d", "9.7.4", Some("9.7.0-1")), &other)
-                .expect_err("8.0");
+                .expect_err("8.0")
+                .to_string();
         assert!(why.contains("r: its xtrabackup is 8.0.35-30") && why.contains("series 9.7"), "{why}");
     }
 
     #[test]
     fn tools_must_match_server_family() {
         let (donor, here) = (side("d", "9.7.4", None), side("r", "9.7.4", None));
-        let why = choose_copy_method(Some(CopyMethod::Mariabackup), &donor, &here).expect_err("MySQL");
+        let why =
+            choose_copy_method(Some(CopyMethod::Mariabackup), &donor, &here).expect_err("MySQL").to_string();
         assert!(why.contains("MariaDB only") && !why.contains("install"), "{why}");
         let (mut donor, mut here) = (side("d", "10.11.19-MariaDB-log", None), side("r", "", None));
-        let why = choose_copy_method(None, &donor, &here).expect_err("no tool");
+        let why = choose_copy_method(None, &donor, &here).expect_err("no tool").to_string();
         assert!(why.contains("d: mariadb-backup is not on PATH") && !why.contains("CLONE"), "{why}");
-        let why = choose_copy_method(Some(CopyMethod::Xtrabackup), &donor, &here).expect_err("MariaDB");
+        let why =
+            choose_copy_method(Some(CopyMethod::Xtrabackup), &donor, &here).expect_err("MariaDB").to_string();
         assert!(why.contains("--method mariabackup"), "{why}");
         for side in [&mut donor, &mut here] {
             side.tools[1].found = Ok("10.11.19-MariaDB".to_owned());
         }
         assert_eq!(choose_copy_method(None, &donor, &here), Ok(CopyMethod::Mariabackup));
         here.tools[1].found = Ok("11.4.5-MariaDB".to_owned());
-        let why = choose_copy_method(None, &donor, &here).expect_err("another series");
+        let why = choose_copy_method(None, &donor, &here).expect_err("another series").to_string();
         assert!(why.contains("does not copy MariaDB 10.11.19") && why.contains("series 10.11"), "{why}");
     }
 
@@ -287,7 +312,7 @@ mod tests {
         assert_eq!(choose_copy_method(None, &donor, &here), Ok(CopyMethod::Xtrabackup));
         // A node without data does not know its server's version.
         for here in [side("r", "5.7.44-log", None), side("r", "", None)] {
-            let why = choose_copy_method(None, &donor, &here).expect_err("no tool");
+            let why = choose_copy_method(None, &donor, &here).expect_err("no tool").to_string();
             assert!(why.contains("by xtrabackup: r: xtrabackup is not"), "{why}");
             assert!(!why.contains("CLONE"), "{why}");
         }
@@ -308,7 +333,8 @@ mod tests {
             );
         }
         let why = choose_copy_method(None, &side("d", "5.7.44", None), &current("r", "", None))
-            .expect_err("an old donor");
+            .expect_err("an old donor")
+            .to_string();
         assert!(why.contains("by logical: d: its agent is too old"), "{why}");
     }
 

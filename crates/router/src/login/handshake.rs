@@ -72,9 +72,36 @@ impl Greeting {
     }
 
     /// MariaDB identifies itself by clearing the first capability.
-    pub(crate) fn is_mariadb(&self) -> bool {
+    fn is_mariadb(&self) -> bool {
         !self.capabilities.contains(Flags::CLIENT_LONG_PASSWORD)
     }
+
+    /// Returns how this server's sessions behave. A greeting has no reliable version, so `Dialect` cannot tell.
+    pub(crate) fn behaviour(&self) -> Behaviour {
+        let is_mariadb = self.is_mariadb();
+        Behaviour {
+            keeps_old_warnings: is_mariadb,
+            shows_own_hash: is_mariadb,
+            has_single_role: is_mariadb,
+            has_user_variables_view: is_mariadb,
+            parses_prepared_again: !is_mariadb,
+        }
+    }
+}
+
+/// The differences between server families that affect a session at the port.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Behaviour {
+    /// Warnings stay until a statement uses a table or has warnings of its own.
+    pub(crate) keeps_old_warnings: bool,
+    /// `SHOW CREATE USER` shows every user its own password hash, and not only administrators.
+    pub(crate) shows_own_hash: bool,
+    /// `CURRENT_ROLE()` is one unquoted name instead of a quoted list.
+    pub(crate) has_single_role: bool,
+    /// `information_schema.user_variables` lists the session's variables.
+    pub(crate) has_user_variables_view: bool,
+    /// A prepared statement is parsed again when the type of a parameter changes.
+    pub(crate) parses_prepared_again: bool,
 }
 
 /// A client's handshake response.

@@ -12,7 +12,7 @@ mod relay;
 
 pub(crate) use backend::{abandon, connect, log_in};
 pub(crate) use credentials::{Credential, Credentials};
-pub(crate) use handshake::{Greeting, Handshake, auth_switch};
+pub(crate) use handshake::{Behaviour, Greeting, Handshake, auth_switch};
 pub(crate) use key::{Key, random};
 pub use native::AgentAccount;
 pub(crate) use origin::{Origin, Source};

@@ -101,8 +101,8 @@ pub(super) async fn derive(
     user: &[u8],
     challenge: &Challenge,
 ) -> Result<Option<Secret>, Failure> {
-    // MariaDB shows every user its own hash. MySQL shows it to administrators only.
-    let answer = match agent.filter(|_| !server.greeting.is_mariadb()) {
+    let agent = if server.greeting.behaviour().shows_own_hash { None } else { agent };
+    let answer = match agent {
         Some(agent) => {
             timeout(LOOKUP_TIMEOUT, Box::pin(agent.stored_hashes(user))).await.ok().and_then(Result::ok)
         }

@@ -4,6 +4,7 @@
 //! do not prevent the move: only a statement that reads a lost value fails. If a view, trigger or routine uses a lost
 //! value, any statement may read it, so the session is closed instead of moved.
 
+use crate::login::Behaviour;
 use crate::reply::Summary;
 use crate::sql::Statement;
 use crate::sql::leftover::{DIAGNOSTICS, FOUND_ROWS, ROW_COUNT, WARNINGS};
@@ -20,13 +21,12 @@ pub(crate) struct Leftovers {
 }
 
 impl Leftovers {
-    pub(super) fn on_reply(&mut self, statement: &Statement, summary: &Summary, is_mariadb: bool) {
+    pub(super) fn on_reply(&mut self, statement: &Statement, summary: &Summary, behaviour: Behaviour) {
         self.were_just_read = statement.reads & DIAGNOSTICS != 0;
         self.client_reads_counts |= statement.reads & (ROW_COUNT | FOUND_ROWS) != 0;
         self.last_statement_warned = summary.failed || summary.has_warnings;
         let mut renewed = if summary.failed { ROW_COUNT } else { statement.renews };
-        // MariaDB keeps old warnings until a statement uses a table or has warnings of its own.
-        if self.last_statement_warned || !is_mariadb && statement.reads & WARNINGS == 0 {
+        if self.last_statement_warned || !behaviour.keeps_old_warnings && statement.reads & WARNINGS == 0 {
             renewed |= WARNINGS;
         }
         if renewed & WARNINGS != 0 {

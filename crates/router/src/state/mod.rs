@@ -11,6 +11,7 @@ mod transfer;
 mod variables;
 
 use crate::command::{Command, PREPARE, QUERY};
+use crate::login::Behaviour;
 use crate::reason::PinReason;
 use crate::reply::PreparedOk;
 use crate::sql::{Kind, Statement, Syntax, TableName, leftover};
@@ -71,7 +72,7 @@ pub(crate) struct State {
     pub(crate) is_unlogged: bool,
     /// The client would get the state tracker's entries on a direct connection too.
     pub(crate) client_tracks_changes: bool,
-    is_mariadb: bool,
+    behaviour: Behaviour,
     autocommit: bool,
     syntax: Syntax,
     settings: Settings,
@@ -221,6 +222,6 @@ impl State {
     /// Returns whether a prepared statement does what it would do without a move.
     pub(crate) fn may_execute(&mut self, id: u32) -> bool {
         let context = self.prepare_context.get_or_insert_with(|| self.settings.prepare_context());
-        self.is_mariadb || self.prepared.has_same_meaning(id, context)
+        !self.behaviour.parses_prepared_again || self.prepared.has_same_meaning(id, context)
     }
 }

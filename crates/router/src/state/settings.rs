@@ -54,7 +54,7 @@ impl Settings {
         }
         let later = server.answer(Shape::Results).await?;
         let answer = answer?;
-        if answer.has_warnings && server.greeting.is_mariadb() {
+        if answer.has_warnings && server.greeting.behaviour().keeps_old_warnings {
             server.clear_warnings().await?;
         }
         let [account, schema, role, condition, time, values @ ..] = &answer.row(0)?[..] else {
@@ -144,7 +144,9 @@ impl Settings {
         if self.role != wanted.role {
             let role = match wanted.role.as_deref().map(String::from_utf8_lossy) {
                 None => "NONE".into(),
-                Some(name) if server.greeting.is_mariadb() => format!("`{}`", name.replace('`', "``")).into(),
+                Some(name) if server.greeting.behaviour().has_single_role => {
+                    format!("`{}`", name.replace('`', "``")).into()
+                }
                 Some(quoted_list) => quoted_list,
             };
             server.query(&format!("SET ROLE {role}")).await?;

@@ -35,7 +35,7 @@ impl State {
                 self.on_statement(command, statement, summary);
             }
             None if summary.failed || summary.has_warnings && command.code == PREPARE => {
-                self.leftovers.on_reply(&Statement::default(), summary, self.is_mariadb)
+                self.leftovers.on_reply(&Statement::default(), summary, self.behaviour)
             }
             None if command.code == INIT_DB => self.are_settings_stale = true,
             None => {}
@@ -53,7 +53,7 @@ impl State {
     }
 
     fn on_statement(&mut self, command: &Command, statement: &Statement, summary: &Summary) {
-        self.leftovers.on_reply(statement, summary, self.is_mariadb);
+        self.leftovers.on_reply(statement, summary, self.behaviour);
         let is_compound = statement.kind == Kind::Compound;
         if summary.failed {
             self.transaction = match (self.transaction, statement.kind) {

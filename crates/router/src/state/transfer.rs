@@ -61,7 +61,7 @@ impl State {
         }
         let (mut settings, account) = read_defaults(server, catalog).await?;
         self.client_tracks_changes = settings.value(STATE_TRACKER) == Some("1");
-        self.is_mariadb = server.greeting.is_mariadb();
+        self.behaviour = server.greeting.behaviour();
         settings.record(STATE_TRACKER, "1");
         self.adopt(settings);
         let answer = server.query(&format!("SET SESSION {STATE_TRACKER} = 1")).await?;
@@ -90,7 +90,11 @@ impl State {
 
     /// Reads the settings after a statement has changed them.
     pub(crate) async fn refresh_settings(&mut self, server: &mut Server) -> Result<(), Failure> {
-        self.leftovers.lose(if self.is_mariadb { ROW_COUNT | FOUND_ROWS } else { DIAGNOSTICS });
+        self.leftovers.lose(if self.behaviour.keeps_old_warnings {
+            ROW_COUNT | FOUND_ROWS
+        } else {
+            DIAGNOSTICS
+        });
         match Settings::read(server, Arc::clone(&self.settings.list)).await {
             Ok((settings, _)) => self.adopt(settings),
             Err(broken @ Failure::Broken(_)) => return Err(broken),
@@ -111,7 +115,11 @@ impl State {
     }
 
     pub(crate) async fn check_named_locks(&mut self, server: &mut Server) -> Result<(), Failure> {
-        self.leftovers.lose(if self.is_mariadb { ROW_COUNT | FOUND_ROWS } else { DIAGNOSTICS });
+        self.leftovers.lose(if self.behaviour.keeps_old_warnings {
+            ROW_COUNT | FOUND_ROWS
+        } else {
+            DIAGNOSTICS
+        });
         self.named_locks.check(server).await
     }
 
@@ -285,7 +293,7 @@ impl State {
         current.change_to(&self.settings, server).await?;
         let (autocommit, id) = (u8::from(self.autocommit), self.last_insert_id);
         server.query(&format!("SET SESSION autocommit = {autocommit}, last_insert_id = {id}")).await?;
-        if self.is_mariadb {
+        if self.behaviour.keeps_old_warnings {
             server.clear_warnings().await?;
         }
         let (restored, account) = Settings::read(server, current.list).await?;

@@ -30,7 +30,7 @@ impl UserVariables {
         server: &mut Server,
         peers: Option<&dyn Peers>,
     ) -> Result<bool, Failure> {
-        let names = if server.greeting.is_mariadb() {
+        let names = if server.greeting.behaviour().has_user_variables_view {
             let sql =
                 "SELECT CAST(variable_name AS BINARY) FROM information_schema.user_variables LIMIT 1000";
             match server.query(sql).await {

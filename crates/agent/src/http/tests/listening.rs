@@ -70,7 +70,7 @@ async fn tls_with_the_operators_own_certificate() {
     };
     mode(0o644);
     let why = crate::http::tls::acceptor(&files).err().expect("a key that everybody can read");
-    assert!(why.contains("everybody on this host can read"), "{why}");
+    assert!(why.to_string().contains("everybody on this host can read"), "{why}");
     mode(0o600);
     let acceptor = crate::http::tls::acceptor(&files).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

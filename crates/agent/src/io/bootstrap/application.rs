@@ -123,7 +123,7 @@ fn scripts(bootstrap: &Bootstrap) -> Result<Vec<Script>> {
         scripts.push(Script { name: "bootstrap.database".to_owned(), text });
         selection = format!("USE {};", identifier(database));
         if let Some((user, file)) = bootstrap.user.as_ref().zip(bootstrap.passwd_file.as_ref()) {
-            let password = quoted(xenon_config::load_secret(file).map_err(|error| anyhow!(error))?.expose());
+            let password = quoted(xenon_config::load_secret(file)?.expose());
             let account = format!("{}@'%'", quoted(user));
             // A grant takes the name as a pattern.
             let pattern = identifier(&database.replace('\\', "\\\\").replace('_', "\\_").replace('%', "\\%"));

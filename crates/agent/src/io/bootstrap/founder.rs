@@ -8,14 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use xenon_api::{JobKind, JobState};
 use xenon_archive::{Archive, ArchiveError, Location};
+use xenon_plan::HostError;
 use xenon_plan::store::{Founding, OwnStore};
 
 const STORE_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Returns whether this node may found a cluster of new, empty members, and starts the restore of
 /// `bootstrap.restore-from` or creates the application's database if that is due. The error says what the node is waiting for.
-pub(crate) async fn prepare_founder(context: &Arc<Context>) -> Result<(), String> {
-    prepare(context).await.map_err(|error| error.to_string())
+pub(crate) async fn prepare_founder(context: &Arc<Context>) -> Result<(), HostError> {
+    prepare(context).await.map_err(HostError::of)
 }
 
 async fn prepare(context: &Arc<Context>) -> Result<()> {

@@ -11,6 +11,7 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use xenon_api::{EventKind, Request};
 use xenon_node::{FenceAction, FenceEvent, HookFailure, Input, MemberServer};
+use xenon_plan::HostError;
 
 /// Each input line is the number of seconds to wait for the next line. The watchdog kills its process group when a line
 /// is late or the pipe closes, so it also works if the agent hangs or is killed.
@@ -57,7 +58,7 @@ async fn fence(
     target: &MemberServer,
     term: u64,
     lease: watch::Receiver<Instant>,
-) -> Result<(), String> {
+) -> Result<(), HostError> {
     let settings = &context.config.failover;
     let mut commands = mha::fence_commands(&context.config.mha, target).await;
     commands.extend(
@@ -84,7 +85,12 @@ async fn fence(
                 if is_optional {
                     continue;
                 }
-                return Err(reason.replace(char::is_control, " ").chars().take(REASON_MAX).collect());
+                return Err(reason
+                    .replace(char::is_control, " ")
+                    .chars()
+                    .take(REASON_MAX)
+                    .collect::<String>()
+                    .into());
             }
         }
     }

@@ -84,7 +84,11 @@ fn lost_tables(swap: &Swap, quarantine: Option<&Path>) -> Result<Vec<String>, Co
 }
 
 /// W3: extracts the dropped transactions. After an error, the caller must keep all of the old data.
-async fn quarantine(order: &CopyRequest, dropped: &Dropped, swap: &Swap) -> Result<Option<PathBuf>, String> {
+async fn quarantine(
+    order: &CopyRequest,
+    dropped: &Dropped,
+    swap: &Swap,
+) -> Result<Option<PathBuf>, xenon_backup::QuarantineError> {
     let data = OldData {
         mysqld: order.mysqld.clone(),
         swap: swap.clone(),

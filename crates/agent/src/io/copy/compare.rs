@@ -4,7 +4,7 @@
 //! while the leader takes its snapshot, and then applies up to exactly that position. Restarting MariaDB's applier could
 //! delete relay logs (S3), so there the leader holds its commits while both snapshots are taken.
 
-use crate::io::{Context, error_text};
+use crate::io::Context;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use xenon_gtid::Uuid;
 use xenon_mysql::{Applied, Control, MysqlClient, Snapshot};
 use xenon_mysqld::{Table, read_summary};
 use xenon_node::ComparedTables;
-use xenon_plan::SqlError;
+use xenon_plan::{HostError, SqlError};
 
 /// How long the applier may pause: a vote for a candidate waits for it.
 const APPLIER_PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -57,7 +57,7 @@ impl CompareRequest {
 }
 
 /// Compares the tables. An error says why that is not possible now.
-pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<Comparison, String> {
+pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<Comparison, HostError> {
     let mut comparison = Comparison::default();
     let (tables, table_timeout) = match &order.tables {
         ComparedTables::Requested(tables) => (tables.clone(), REQUESTED_TABLE_TIMEOUT),
@@ -77,15 +77,16 @@ pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<
 }
 
 /// Returns the tables that the summary in a quarantine directory names, and notes those that are left out.
-async fn rewound_tables(dir: PathBuf, comparison: &mut Comparison) -> Result<Vec<Table>, String> {
-    let summary = match tokio::task::spawn_blocking(move || read_summary(&dir)).await.map_err(error_text)? {
-        Ok(summary) => summary,
-        Err(error) => {
-            // An operator has probably reviewed and removed the quarantine, so a retry would not help.
-            comparison.left_out.push(format!("all of them (their list cannot be read: {error})"));
-            return Ok(Vec::new());
-        }
-    };
+async fn rewound_tables(dir: PathBuf, comparison: &mut Comparison) -> Result<Vec<Table>, HostError> {
+    let summary =
+        match tokio::task::spawn_blocking(move || read_summary(&dir)).await.map_err(HostError::of)? {
+            Ok(summary) => summary,
+            Err(error) => {
+                // An operator has probably reviewed and removed the quarantine, so a retry would not help.
+                comparison.left_out.push(format!("all of them (their list cannot be read: {error})"));
+                return Ok(Vec::new());
+            }
+        };
     let mut tables = summary.tables;
     if summary.more_tables {
         comparison.left_out.push("tables that appear only in statement text".to_owned());
@@ -110,7 +111,7 @@ impl SnapshotPair {
         tables: &[Table],
         table_timeout: Duration,
         comparison: &mut Comparison,
-    ) -> Result<(), String> {
+    ) -> Result<(), HostError> {
         comparison.inexact = !self.exact;
         for table in tables {
             let name = format!("{}.{}", table.0, table.1);
@@ -129,23 +130,30 @@ impl SnapshotPair {
     }
 }
 
-async fn begin(context: &Context, order: &CompareRequest, tables: &[Table]) -> Result<SnapshotPair, String> {
-    let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(error_text)?;
-    if order.is_requested() && control.dialect().map_err(error_text)?.is_mariadb() {
+async fn begin(
+    context: &Context,
+    order: &CompareRequest,
+    tables: &[Table],
+) -> Result<SnapshotPair, HostError> {
+    let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
+    if order.is_requested() && control.dialect().map_err(HostError::of)?.has_snapshot_position() {
         let (answers, head) = ask_leader(context, order, tables).await?;
-        let own =
-            context.mysql_client.snapshot_at(&head.position, APPLIER_PAUSE_MAX).await.map_err(error_text)?;
+        let own = context
+            .mysql_client
+            .snapshot_at(&head.position, APPLIER_PAUSE_MAX)
+            .await
+            .map_err(HostError::of)?;
         return Ok(SnapshotPair { answers, exact: head.exact, own });
     }
     // If the pause fails, the applier either keeps running or stops late. The node then notices and restarts it.
-    control.pause_applier(APPLIER_PAUSE_MAX).await.map_err(error_text)?;
+    control.pause_applier(APPLIER_PAUSE_MAX).await.map_err(HostError::of)?;
     let begun = timeout(APPLIER_PAUSE_MAX, take_snapshots(context, order, tables, &mut control)).await;
     if !control.is_usable() {
         drop(control);
-        control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(error_text)?;
+        control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
     }
-    control.resume_applier(STATEMENT_TIMEOUT).await.map_err(error_text)?;
-    begun.unwrap_or_else(|_| Err("the two servers did not reach a common position in time".to_owned()))
+    control.resume_applier(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
+    begun.unwrap_or_else(|_| Err("the two servers did not reach a common position in time".into()))
 }
 
 /// Has the leader take its snapshot.
@@ -153,7 +161,7 @@ async fn ask_leader(
     context: &Context,
     order: &CompareRequest,
     tables: &[Table],
-) -> Result<(Answers, ChecksumsHead), String> {
+) -> Result<(Answers, ChecksumsHead), HostError> {
     let request = StreamRequest {
         version: PROTOCOL_VERSION,
         from: context.me.clone(),
@@ -166,7 +174,7 @@ async fn ask_leader(
         .client
         .open(leader, PATH_STREAM, &request, APPLIER_PAUSE_MAX, bounds)
         .await
-        .map_err(error_text)?;
+        .map_err(HostError::of)?;
     let mut answers = Answers { inflow, read: Vec::new() };
     let head = answers.next().await?;
     Ok((answers, head))
@@ -177,15 +185,16 @@ async fn take_snapshots(
     order: &CompareRequest,
     tables: &[Table],
     control: &mut Control,
-) -> Result<SnapshotPair, String> {
+) -> Result<SnapshotPair, HostError> {
     let (answers, head) = ask_leader(context, order, tables).await?;
-    if control.apply_until(&head.position, APPLIER_PAUSE_MAX).await.map_err(error_text)? == Applied::TimedOut
+    if control.apply_until(&head.position, APPLIER_PAUSE_MAX).await.map_err(HostError::of)?
+        == Applied::TimedOut
     {
-        return Err("this server has not caught up".to_owned());
+        return Err("this server has not caught up".into());
     }
-    let own = context.mysql_client.snapshot(APPLIER_PAUSE_MAX).await.map_err(error_text)?;
+    let own = context.mysql_client.snapshot(APPLIER_PAUSE_MAX).await.map_err(HostError::of)?;
     if *own.position() != head.position {
-        return Err("this server is at another position than the leader's snapshot".to_owned());
+        return Err("this server is at another position than the leader's snapshot".into());
     }
     Ok(SnapshotPair { answers, exact: head.exact, own })
 }
@@ -197,7 +206,7 @@ struct Answers {
 }
 
 impl Answers {
-    async fn next<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, String> {
+    async fn next<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, HostError> {
         loop {
             if let Some(end) = self.read.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = self.read.drain(..=end).collect();
@@ -205,11 +214,15 @@ impl Answers {
                     continue;
                 }
                 return serde_json::from_slice(&line)
-                    .map_err(|error| format!("invalid reply from the leader: {error}"));
+                    .map_err(|error| format!("invalid reply from the leader: {error}").into());
             }
             // The stream's size limit also bounds an unterminated line.
-            let piece =
-                self.inflow.next().await.map_err(error_text)?.ok_or("the leader's answer ends too early")?;
+            let piece = self
+                .inflow
+                .next()
+                .await
+                .map_err(HostError::of)?
+                .ok_or("the leader's answer ends too early")?;
             self.read.extend_from_slice(&piece);
         }
     }
@@ -242,15 +255,15 @@ async fn write(
     tables: &[Table],
     is_requested: bool,
     writer: &mut StreamWriter,
-) -> Result<(), String> {
-    let dialect = mysql_client.settings(STATEMENT_TIMEOUT).await.map_err(error_text)?.dialect();
-    if is_requested && dialect.is_mariadb() {
+) -> Result<(), HostError> {
+    let dialect = mysql_client.settings(STATEMENT_TIMEOUT).await.map_err(HostError::of)?.dialect();
+    if is_requested && dialect.has_snapshot_position() {
         let holder = mysql_client.clone();
         // If the hold fails, the replica misses the position and asks again.
         tokio::spawn(async move { holder.hold_commits(HOLD, STATEMENT_TIMEOUT).await });
         tokio::time::sleep(HOLD_DELAY).await;
     }
-    let mut snapshot = mysql_client.snapshot(SNAPSHOT_TIMEOUT).await.map_err(error_text)?;
+    let mut snapshot = mysql_client.snapshot(SNAPSHOT_TIMEOUT).await.map_err(HostError::of)?;
     send(writer, &ChecksumsHead { position: snapshot.position().clone(), exact: snapshot.is_exact() })
         .await?;
     let written = if is_requested {
@@ -269,14 +282,14 @@ async fn write_all_checksums(
     snapshot: &mut Snapshot,
     tables: &[Table],
     writer: &mut StreamWriter,
-) -> Result<(), String> {
+) -> Result<(), HostError> {
     for table in tables.iter().take(COMPARED_TABLES_MAX) {
         let mut checksum = pin!(checksums(snapshot, table, true, REQUESTED_TABLE_TIMEOUT));
         let answer = loop {
             match timeout(KEEP_ALIVE_INTERVAL, &mut checksum).await {
                 Ok(Ok(answer)) => break answer,
                 Ok(Err(error)) => break skipped(error.to_string()),
-                Err(_) => writer.send(Bytes::from_static(b"\n")).await.map_err(error_text)?,
+                Err(_) => writer.send(Bytes::from_static(b"\n")).await.map_err(HostError::of)?,
             }
         };
         send(writer, &answer).await?;
@@ -288,7 +301,7 @@ async fn write_checksums(
     snapshot: &mut Snapshot,
     tables: &[Table],
     writer: &mut StreamWriter,
-) -> Result<(), String> {
+) -> Result<(), HostError> {
     let until = Instant::now() + LEADER_TOTAL_TIMEOUT;
     let mut bytes_left = ALL_BYTES_MAX;
     for table in tables.iter().take(TABLES_MAX) {
@@ -338,8 +351,8 @@ fn skipped(why: String) -> TableChecksum {
     TableChecksum { why: Some(why), ..TableChecksum::default() }
 }
 
-async fn send(writer: &mut StreamWriter, answer: &impl serde::Serialize) -> Result<(), String> {
-    let mut line = serde_json::to_vec(answer).map_err(error_text)?;
+async fn send(writer: &mut StreamWriter, answer: &impl serde::Serialize) -> Result<(), HostError> {
+    let mut line = serde_json::to_vec(answer).map_err(HostError::of)?;
     line.push(b'\n');
-    writer.send(Bytes::from(line)).await.map_err(error_text)
+    writer.send(Bytes::from(line)).await.map_err(HostError::of)
 }

@@ -19,9 +19,9 @@ pub(crate) async fn describe_for_streams(
     facts: DonorFacts,
 ) -> Result<DonorFacts> {
     let no_tool = physical_copy_obstacle(mysql_client, CopyMethod::Xtrabackup, SCAN_TIMEOUT).await?;
-    let describe = |seen: BackupToolInfo| match no_tool.clone().map_or(seen.found, Err) {
+    let describe = |seen: BackupToolInfo| match no_tool.clone().map_or(seen.found, |why| Err(why.into())) {
         Ok(version) => ToolFacts { method: seen.method, version: Some(version), lacks: String::new() },
-        Err(lacks) => ToolFacts { method: seen.method, version: None, lacks },
+        Err(lacks) => ToolFacts { method: seen.method, version: None, lacks: lacks.into() },
     };
     let tools = tools(places).await.into_iter().map(describe).collect();
     let no_logical = logical_copy_obstacle(mysql_client, SCAN_TIMEOUT)
@@ -61,7 +61,7 @@ fn log_bytes(data: &Path) -> u64 {
 
 /// Prepares a CLONE donor: checks that all tables can be copied, loads the plugin, and returns the data size.
 pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64> {
-    if mysql_client.is_mariadb(QUERY_TIMEOUT).await? {
+    if mysql_client.server_dialect(QUERY_TIMEOUT).await?.is_mariadb() {
         return Err(JobError::Unsuitable("its server is MariaDB, which has no CLONE".to_owned()));
     }
     let obstacle = physical_copy_obstacle(mysql_client, CopyMethod::Clone, SCAN_TIMEOUT).await;

@@ -35,6 +35,12 @@ pub(crate) enum JobError {
     ServerId(RewindError),
 }
 
+impl JobError {
+    pub(crate) fn unsuitable(obstacle: impl std::error::Error) -> Self {
+        Self::Unsuitable(obstacle.to_string())
+    }
+}
+
 impl From<SqlError> for JobError {
     fn from(error: SqlError) -> Self {
         Self::Copy(error.into())

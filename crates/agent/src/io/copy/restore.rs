@@ -26,7 +26,7 @@ pub(crate) struct BackupFacts {
 
 pub(crate) async fn backup_facts(order: &CopyRequest, backup: &Path) -> Result<BackupFacts> {
     let manifest = xenon_backup::read_backup(backup).await?;
-    manifest.suits(&order.mysqld.mysqld).await.map_err(JobError::Unsuitable)?;
+    manifest.suits(&order.mysqld.mysqld).await.map_err(JobError::unsuitable)?;
     let room = room(&order.mysqld).await?;
     if backup.starts_with(&room.data) {
         return Err(JobError::BackupInsideData(backup.to_owned()));

@@ -65,7 +65,10 @@ pub(crate) async fn tools(places: &BackupToolPaths) -> Vec<BackupToolInfo> {
     let find = |method, tool| async move {
         BackupToolInfo {
             method,
-            found: find_backup_tools(tool, places).await.map(|backup_tool| backup_tool.version),
+            found: find_backup_tools(tool, places)
+                .await
+                .map(|backup_tool| backup_tool.version)
+                .map_err(xenon_plan::HostError::of),
         }
     };
     let (xtrabackup, mariabackup) = tokio::join!(
@@ -92,7 +95,7 @@ pub(super) async fn copy(
         let Some(tool) = tool_of(stream.method) else {
             return logical::receive(&order.mysqld, stream, &work, progress_tx).await;
         };
-        let backup_tool = find_backup_tools(tool, &stream.places).await.map_err(JobError::Unsuitable)?;
+        let backup_tool = find_backup_tools(tool, &stream.places).await.map_err(JobError::unsuitable)?;
         receive(stream, &backup_tool, &work, limits, progress_tx).await?;
         prepare(&order.mysqld, stream, &backup_tool, &work, limits, progress_tx).await
     });
@@ -276,7 +279,7 @@ async fn pump(
     places: &BackupToolPaths,
     writer: &mut StreamWriter,
 ) -> Result<u64> {
-    let backup_tool = find_backup_tools(tool, places).await.map_err(JobError::Unsuitable)?;
+    let backup_tool = find_backup_tools(tool, places).await.map_err(JobError::unsuitable)?;
     let mut serve_copy = BackupSender::start(&backup_tool, order, StreamLimits::default()).await?;
     loop {
         let piece = tokio::select! {

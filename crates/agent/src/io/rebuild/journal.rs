@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use xenon_host::replace_file;
+use xenon_plan::HostError;
 use xenon_plan::rebuild::Journal;
 
 /// The journal's name in `raft.meta-datadir`.
@@ -37,15 +38,16 @@ pub(crate) fn load(dir: &Path) -> Option<JournalFile> {
 }
 
 /// Replaces the journal atomically and durably.
-pub(super) async fn save(file: &Path, kept: JournalFile) -> Result<(), String> {
+pub(super) async fn save(file: &Path, kept: JournalFile) -> Result<(), HostError> {
     let text = serde_json::to_vec_pretty(&kept).map_err(|error| error.to_string())?;
     let path = file.to_owned();
     let write = move || replace_file(&path, &text, None);
     match tokio::time::timeout(SAVE_TIMEOUT, tokio::task::spawn_blocking(write)).await {
-        Ok(Ok(result)) => result.map_err(|error| format!("{}: {error}", file.display())),
-        Ok(Err(_)) => Err("its worker thread has exited".to_owned()),
+        Ok(Ok(result)) => result.map_err(|error| format!("{}: {error}", file.display()).into()),
+        Ok(Err(_)) => Err("its worker thread has exited".into()),
         Err(_) => {
-            Err(format!("{}: the disk does not answer within {} s", file.display(), SAVE_TIMEOUT.as_secs()))
+            Err(format!("{}: the disk does not answer within {} s", file.display(), SAVE_TIMEOUT.as_secs())
+                .into())
         }
     }
 }

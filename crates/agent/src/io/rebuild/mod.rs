@@ -7,7 +7,7 @@ pub(crate) use journal::{JournalFile, load};
 
 use super::copy::{self, CopyPaths, ServeRequest, StreamCopyRequest};
 use super::host::RealHost;
-use super::{Context, error_text, process};
+use super::{Context, process};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -21,10 +21,10 @@ use xenon_node::{
     Admission, Caller, CheckRequest, DonorRequest, Input, PhaseEvent, PhaseOutcome, PhaseRequest,
     RebuildWork, admission, refuse_while_importing,
 };
-use xenon_plan::SqlError;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::Phase;
 use xenon_plan::retry::Failure;
+use xenon_plan::{HostError, SqlError};
 
 /// Timeout for each statement that detaches the copy from its donor.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -99,7 +99,7 @@ async fn carry_out(
             }))
         }
         RebuildWork::CheckSwap(check) => PhaseOutcome::SwapChecked(admission::admit_swap(host, *check).await),
-        RebuildWork::Swap => PhaseOutcome::Swapped(copy::swap(&for_copy).await.map_err(error_text)),
+        RebuildWork::Swap => PhaseOutcome::Swapped(copy::swap(&for_copy).await.map_err(HostError::of)),
         RebuildWork::VerifyServer => {
             let wanted = order.journal.donor.map(|donor| donor.executed).unwrap_or_default();
             // For a restore, `wanted` is the backup's own GTID set.
@@ -107,9 +107,9 @@ async fn carry_out(
             PhaseOutcome::ServerVerified(settle(&context.mysql_client, &wanted, has).await)
         }
         RebuildWork::RollBack => {
-            PhaseOutcome::RolledBack(copy::put_back(&for_copy).await.map_err(error_text))
+            PhaseOutcome::RolledBack(copy::put_back(&for_copy).await.map_err(HostError::of))
         }
-        RebuildWork::Clean => PhaseOutcome::Cleaned(copy::clean(&for_copy).await.map_err(error_text)),
+        RebuildWork::Clean => PhaseOutcome::Cleaned(copy::clean(&for_copy).await.map_err(HostError::of)),
         RebuildWork::Abort => {
             // Save first: removal can be slow, and an agent that is killed meanwhile must not resume the rebuild.
             let noted = journal::save(&file, kept).await;
@@ -179,7 +179,7 @@ fn stream_request(context: &Context, order: &PhaseRequest) -> Option<StreamCopyR
 /// donor. That state names missing relay logs, so replication would fail with error 1872 (seen on 9.7.4).
 /// Skips the reset if this node has already replicated onto the copy without the agent recording it, because received
 /// transactions must be kept (S3). `has` is the copy's full GTID set, which MariaDB's files do not record.
-async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> Result<(), String> {
+async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> Result<(), HostError> {
     let settled = async {
         let state = mysql_client.observe(STATEMENT_TIMEOUT).await?;
         let runs = state.replication.as_ref().is_some_and(|replication| {
@@ -203,7 +203,8 @@ async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> 
         "the copy lacks {} transaction(s) that the donor had: {}",
         lacks.count(),
         xenon_plan::brief(&lacks)
-    ))
+    )
+    .into())
 }
 
 /// Replies with the plan of a rebuild, without changing anything.
@@ -279,6 +280,6 @@ pub(super) async fn serve_copy(context: Arc<Context>, donation: Donation, writer
         throttle_mib_s,
     };
     let result =
-        copy::serve_copy(order, method, context.backup_tool_paths(), writer).await.map_err(error_text);
+        copy::serve_copy(order, method, context.backup_tool_paths(), writer).await.map_err(HostError::of);
     context.report(Input::CopyServed { to, result }).await;
 }

@@ -1,7 +1,7 @@
 //! Runs a scheduled restore drill, and records its result in the store for this and later leaders.
 
 use super::{isolated, location, status_of};
-use crate::io::{Context, error_text};
+use crate::io::Context;
 use crate::storage::events::unix_ms;
 use anyhow::Result;
 use std::path::PathBuf;
@@ -10,6 +10,7 @@ use std::time::Instant;
 use xenon_api::{DrillResult, EventKind};
 use xenon_archive::Archive;
 use xenon_node::Input;
+use xenon_plan::HostError;
 use xenon_restore::Workspace;
 
 pub(super) const NOTE: &str = "last-drill";
@@ -18,7 +19,7 @@ const WORK_DIR: &str = "xenon-drill";
 
 pub(crate) async fn run(context: Arc<Context>, data_dir: Option<PathBuf>) {
     let result = isolated(Box::pin(drill_and_record(Arc::clone(&context), data_dir))).await;
-    context.report(Input::DrillEnded(result.map_err(error_text))).await;
+    context.report(Input::DrillEnded(result.map_err(HostError::of))).await;
 }
 
 async fn drill_and_record(context: Arc<Context>, data_dir: Option<PathBuf>) -> Result<String> {

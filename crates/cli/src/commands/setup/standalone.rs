@@ -76,7 +76,9 @@ pub(super) fn install(
     let mut options: Vec<(&str, String)> =
         supplied.map(|setting| (setting.name, setting.value.to_owned())).collect();
     options.extend(server_id.map(|id| ("server_id", id.to_string())));
-    if let Some(data_dir) = defaults.data_dir().filter(|_| dialect.is_mariadb()) {
+    if dialect.has_ignore_db_dirs_variable()
+        && let Some(data_dir) = defaults.data_dir()
+    {
         let hidden = xenon_mysqld::own_directories(&data_dir).into_iter().chain(["lost+found".to_owned()]);
         options.extend(hidden.map(|name| ("ignore_db_dirs", name)));
     }

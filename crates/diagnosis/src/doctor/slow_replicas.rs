@@ -2,15 +2,15 @@
 
 use super::Findings;
 use xenon_api::Level;
-use xenon_mysql::ServerSettings;
-use xenon_plan::SqlError;
+use xenon_plan::{ServerSettings, SqlError};
 
 /// The time for updating a whole table without a key grows with the square of its rows. Smaller tables are ignored.
-pub(in crate::admin) const KEYLESS_ROWS_MIN: u64 = 10_000;
+pub const KEYLESS_ROWS_MIN: u64 = 10_000;
 const NAMED_MAX: usize = 20;
 const SYNCED_EVENT_BYTES: u64 = 1 << 20;
 
-pub(in crate::admin) fn primary_keys(tables: Result<Vec<(String, u64)>, SqlError>, found: &mut Findings) {
+/// Reports large tables without a primary key, each with its number of rows.
+pub fn primary_keys(tables: Result<Vec<(String, u64)>, SqlError>, found: &mut Findings) {
     let check = "primary-keys";
     let tables = match tables {
         Ok(tables) if tables.is_empty() => return found.ok(check, "every large table has a primary key"),
@@ -36,7 +36,8 @@ pub(in crate::admin) fn primary_keys(tables: Result<Vec<(String, u64)>, SqlError
     );
 }
 
-pub(in crate::admin) fn event_size(settings: &ServerSettings, found: &mut Findings) {
+/// Warns if a large transaction causes many syncs of the relay log.
+pub fn event_size(settings: &ServerSettings, found: &mut Findings) {
     let number = |name: &str| settings.variables.get(name)?.parse::<u64>().ok();
     if let (Some(1), Some(bytes)) = (number("sync_relay_log"), number("binlog_row_event_max_size"))
         && bytes < SYNCED_EVENT_BYTES

@@ -3,7 +3,7 @@
 use super::Findings;
 use xenon_api::Level;
 use xenon_dialect::{Dialect, Flavor};
-use xenon_mysql::ServerSettings;
+use xenon_plan::ServerSettings;
 
 const TESTED_MYSQL: &[&str] = &["5.7", "8.0", "8.4", "9.7"];
 const TESTED_MARIADB: &[&str] = &["10.11", "11.8"];

@@ -6,7 +6,7 @@ use xenon_api::{Code, Level, NodeStatus};
 const WARNINGS_MAX: usize = 20;
 
 /// Findings from the node's own status: cluster, replication, a repair under way.
-pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
+pub fn check(status: &NodeStatus, found: &mut Findings) {
     let check = "cluster";
     if status.cluster.is_none() {
         found.add(
@@ -58,7 +58,7 @@ pub(in crate::admin) fn check(status: &NodeStatus, found: &mut Findings) {
 }
 
 /// Returns the hint for an unresponsive server. The hint never suggests an action that the agent takes itself.
-pub(in crate::admin) fn server_down_hint(status: &NodeStatus) -> &'static str {
+pub fn server_down_hint(status: &NodeStatus) -> &'static str {
     match (status.repair.is_some(), status.mysqld.monitor) {
         (true, _) => "nothing: its agent repairs its data and starts it (xenoncli status)",
         (false, true) => "its agent starts it; if it stays down, check its error log",
@@ -67,7 +67,7 @@ pub(in crate::admin) fn server_down_hint(status: &NodeStatus) -> &'static str {
 }
 
 /// The node's own warnings that no other check has found.
-pub(in crate::admin) fn warnings(status: &NodeStatus, found: &mut Findings) {
+pub fn warnings(status: &NodeStatus, found: &mut Findings) {
     for warning in status.typed_warnings().iter().take(WARNINGS_MAX) {
         // The subject of these warnings is the name of the check that reports the same problem.
         let is_duplicate = matches!(warning.code, Code::UnsafeSetting | Code::ForeignReplica)

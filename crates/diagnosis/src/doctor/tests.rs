@@ -1,7 +1,6 @@
 //! Tests each doctor check of server settings and host facts in isolation.
 
 use super::*;
-use crate::admin::host_facts::{Content, DiskUsage};
 use std::path::PathBuf;
 use xenon_config::Config;
 
@@ -247,7 +246,14 @@ fn an_account_gets_its_rights_from_the_agent() {
 /// A manual repair would interfere with the agent's.
 #[test]
 fn suggests_no_action_during_a_repair() {
-    let mut status = crate::metrics::tests::full().node.status;
+    let mut status: xenon_api::NodeStatus = serde_json::from_value(serde_json::json!({
+        "id": "n1:1", "state": "INVALID", "view_id": 1, "epoch_id": 1, "members": [],
+        "mysqld": xenon_api::MysqldStatus::default(), "mysql": xenon_api::MysqlStatus::default(),
+        "backup": xenon_api::BackupStatus::default(), "counters": xenon_api::Counters::default(),
+        "errant": "3e11fa47-71ca-11e1-9e33-c80aa9429562:5", "doing": [], "troubles": [], "config_path": "",
+        "version": "", "pid": 1, "uptime_s": 1, "state_uptime_s": 1,
+    }))
+    .expect("a status");
     let told = |status: &xenon_api::NodeStatus| {
         let mut found = Findings::default();
         node_status::check(status, &mut found);

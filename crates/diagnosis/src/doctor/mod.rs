@@ -1,50 +1,47 @@
-//! Doctor checks that turn observed facts into findings with hints. This module does no IO.
+//! The rules of `xenoncli doctor`: they turn the facts that an agent has collected into findings with hints.
 
-pub(super) mod connectivity;
-pub(super) mod definers;
-pub(super) mod encryption;
+pub mod connectivity;
+pub mod definers;
+pub mod encryption;
+mod host_facts;
 mod machine;
-pub(super) mod mariadb;
-pub(super) mod mysql57;
-pub(super) mod node_status;
-pub(super) mod passwords;
-pub(super) mod production;
-pub(super) mod rights;
+pub mod mariadb;
+pub mod mysql57;
+pub mod node_status;
+pub mod passwords;
+pub mod production;
+pub mod rights;
 mod series;
-pub(super) mod slow_replicas;
+pub mod slow_replicas;
 #[cfg(test)]
 mod tests;
-pub(super) mod variables;
+pub mod variables;
 
-pub(super) use machine::{host, network_security};
+pub use host_facts::{APPARMOR_LOCAL, APPARMOR_PROFILE, Content, DiskUsage, Host};
+pub use machine::{host, network_security};
 
-use super::host_facts::Host;
 use std::collections::BTreeMap;
 use xenon_api::Level;
-use xenon_mysql::ServerSettings;
+use xenon_plan::ServerSettings;
 use xenon_plan::UnsafeSetting;
 
 /// One node's findings in order, each as (check, level, text, hint).
 #[derive(Debug, Default)]
-pub(super) struct Findings(pub(super) Vec<(String, Level, String, String)>);
+pub struct Findings(pub Vec<(String, Level, String, String)>);
 
 impl Findings {
-    pub(super) fn ok(&mut self, check: &str, text: impl Into<String>) {
+    /// Adds a check that has passed.
+    pub fn ok(&mut self, check: &str, text: impl Into<String>) {
         self.add(check, Level::Ok, text, "");
     }
 
-    pub(super) fn add(
-        &mut self,
-        check: &str,
-        level: Level,
-        text: impl Into<String>,
-        hint: impl Into<String>,
-    ) {
+    /// Adds a finding, with a hint that says what to do.
+    pub fn add(&mut self, check: &str, level: Level, text: impl Into<String>, hint: impl Into<String>) {
         self.0.push((check.to_owned(), level, text.into(), hint.into()));
     }
 
     /// Clears the shared-disk warning, which is unavoidable when all nodes run on one machine, as in the playground.
-    pub(super) fn allow_shared_disk(&mut self) {
+    pub fn allow_shared_disk(&mut self) {
         for (check, level, _, hint) in &mut self.0 {
             if *level == Level::Warn && check == "own-disk" {
                 *level = Level::Ok;
@@ -55,30 +52,30 @@ impl Findings {
 
     /// Adds an `Ok` finding if `good`, and otherwise a finding of `level`.
     fn is(&mut self, check: &str, good: bool, level: Level, text: String, hint: &str) {
-        match good {
-            true => self.ok(check, text),
-            false => self.add(check, level, text, hint),
-        }
+        if good { self.ok(check, text) } else { self.add(check, level, text, hint) }
     }
 }
 
 /// Facts about the node that the checks need in addition to the server settings.
-pub(super) struct CheckContext {
-    pub(super) leads: bool,
+pub struct CheckContext {
+    /// The node is the leader.
+    pub leads: bool,
     /// The agent purges binary logs.
-    pub(super) agent_purges: bool,
+    pub agent_purges: bool,
     /// The agent starts mysqld.
-    pub(super) agent_starts: bool,
+    pub agent_starts: bool,
     /// The host has enough memory for many applier threads.
-    pub(super) has_applier_memory: bool,
-    pub(super) now_s: i64,
+    pub has_applier_memory: bool,
+    /// The time in Unix seconds.
+    pub now_s: i64,
 }
 
 fn is_on(value: &str) -> bool {
     value.eq_ignore_ascii_case("ON") || value == "1"
 }
 
-pub(super) fn server(
+/// Checks the server's variables, plugins and privileges.
+pub fn server(
     settings: &ServerSettings,
     host: Option<&Host>,
     check_context: &CheckContext,
@@ -124,7 +121,7 @@ pub(super) fn server(
 }
 
 /// L5: returns why this MySQL server could come up writable unless its agent starts it.
-pub(super) fn writable_start(settings: &ServerSettings) -> Option<UnsafeSetting> {
+pub fn writable_start(settings: &ServerSettings) -> Option<UnsafeSetting> {
     let (why, hint) = if settings.dialect().is_mysql57() {
         (
             "MySQL 5.7 cannot persist variables",

@@ -2,8 +2,8 @@
 
 use super::{CheckContext, Findings};
 use xenon_api::Level;
-use xenon_mysql::ServerSettings;
 use xenon_options::{Condition, SETTINGS, Setting, Severity, Template};
+use xenon_plan::ServerSettings;
 
 pub(super) fn check(server: &ServerSettings, check_context: &CheckContext, found: &mut Findings) {
     let template = Template::of(&server.dialect());
@@ -22,7 +22,7 @@ pub(super) fn check(server: &ServerSettings, check_context: &CheckContext, found
 }
 
 /// Points a finding's hint at xenon.json if the bad value is set there, because that overrides the option file.
-pub(in crate::admin) fn blame_role_variables(config: &xenon_config::Config, found: &mut Findings) {
+pub fn blame_role_variables(config: &xenon_config::Config, found: &mut Findings) {
     let roles =
         [("master-sysvars", &config.mysql.master_sysvars), ("slave-sysvars", &config.mysql.slave_sysvars)];
     for (check, _, _, hint) in found.0.iter_mut().filter(|(_, level, ..)| *level != Level::Ok) {

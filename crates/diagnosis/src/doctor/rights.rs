@@ -2,8 +2,7 @@
 
 use super::Findings;
 use xenon_api::Level;
-use xenon_mysql::ServerSettings;
-use xenon_plan::SqlError;
+use xenon_plan::{ServerSettings, SqlError};
 
 /// `ER_SERVER_OFFLINE_MODE`.
 const OFFLINE_MODE: u16 = 3032;
@@ -147,7 +146,7 @@ fn report_privileges(
 }
 
 /// Checks the replication account. `outcome` holds its grants on the local server, or the login error.
-pub(in crate::admin) fn replication_account(
+pub fn replication_account(
     outcome: &Result<Vec<String>, SqlError>,
     user: &str,
     settings: &ServerSettings,

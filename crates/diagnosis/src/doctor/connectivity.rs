@@ -1,30 +1,41 @@
 //! Doctor findings for failed connections. Each names both ends, because the findings of all nodes are shown together.
 
 use super::Findings;
+use std::time::Duration;
 use xenon_api::Level;
-use xenon_channel::ChannelError;
 use xenon_config::Endpoint;
 use xenon_election::NodeId;
 use xenon_plan::SqlError;
 
+/// The reason why another agent gave no answer.
+#[derive(Debug)]
+pub enum AgentSilence {
+    /// No connection could be opened, for this reason.
+    Unreachable(String),
+    /// The agent did not answer in time.
+    Timeout {
+        /// The time that was allowed.
+        after: Duration,
+        /// What the caller was doing then.
+        stage: &'static str,
+    },
+    /// The agents cannot communicate, for example because their secrets differ.
+    Incompatible(String),
+}
+
 /// `me` got no answer from the agent of `peer`.
-pub(in crate::admin) fn agent_unreachable(
-    me: &NodeId,
-    peer: &NodeId,
-    error: &ChannelError,
-    found: &mut Findings,
-) {
-    let (why, hint) = match error {
-        ChannelError::Unreachable { reason, .. } => (
-            reason.clone(),
+pub fn agent_unreachable(me: &NodeId, peer: &NodeId, silence: AgentSilence, found: &mut Findings) {
+    let (why, hint) = match silence {
+        AgentSilence::Unreachable(reason) => (
+            reason,
             format!("if other nodes reach it, {}; if none does, start xenon there", firewall_hint(me, peer)),
         ),
-        ChannelError::Timeout { after, stage, .. } => (
+        AgentSilence::Timeout { after, stage } => (
             format!("the connection timed out after {} ms while {stage}", after.as_millis()),
             "check that host: its agent hangs or is overloaded".to_owned(),
         ),
-        other => (
-            other.to_string(),
+        AgentSilence::Incompatible(reason) => (
+            reason,
             "compare server.secret, the certificates and the version of xenon on both hosts".to_owned(),
         ),
     };
@@ -38,13 +49,7 @@ pub(in crate::admin) fn agent_unreachable(
 }
 
 /// The replication account of `me` cannot log in to the server of `peer`, which answers its own agent.
-pub(in crate::admin) fn server_unreachable(
-    me: &NodeId,
-    peer: &NodeId,
-    at: &Endpoint,
-    error: &SqlError,
-    found: &mut Findings,
-) {
+pub fn server_unreachable(me: &NodeId, peer: &NodeId, at: &Endpoint, error: &SqlError, found: &mut Findings) {
     let why = match error {
         SqlError::Timeout { after_ms, .. } => format!("no answer within {after_ms} ms"),
         SqlError::Unreachable { cause, .. } => cause.clone(),
@@ -78,7 +83,6 @@ fn firewall_hint(me: &NodeId, to: impl std::fmt::Display) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     fn nodes() -> (NodeId, NodeId) {
         (NodeId::new("10.0.0.1:8801"), NodeId::new("10.0.0.2:8802"))
@@ -87,30 +91,22 @@ mod tests {
     #[test]
     fn reports_unreachable_agent() {
         let (me, peer) = nodes();
-        let told = |error: ChannelError| {
+        let told = |silence: AgentSilence| {
             let mut found = Findings::default();
-            agent_unreachable(&me, &peer, &error, &mut found);
+            agent_unreachable(&me, &peer, silence, &mut found);
             let (_, _, text, hint) = found.0.swap_remove(0);
             format!("{text} | {hint}")
         };
-        let name = peer.to_string();
         assert_eq!(
-            told(ChannelError::Unreachable {
-                peer: name.clone(),
-                reason: "connection refused".to_owned(),
-                host_silent: false
-            }),
+            told(AgentSilence::Unreachable("connection refused".to_owned())),
             "10.0.0.1:8801 cannot reach the agent of 10.0.0.2:8802: connection refused | if other nodes reach it, \
              open the firewalls for connections from the host of 10.0.0.1:8801 to 10.0.0.2:8802; if none does, start xenon there"
         );
-        let hangs = ChannelError::Timeout {
-            peer: name.clone(),
-            path: "/x".to_owned(),
-            after: Duration::from_secs(2),
-            stage: "waiting for its answer",
-        };
+        let hangs = AgentSilence::Timeout { after: Duration::from_secs(2), stage: "waiting for its answer" };
         assert!(told(hangs).ends_with("| check that host: its agent hangs or is overloaded"));
-        assert!(told(ChannelError::WrongSecret { peer: name }).contains("| compare server.secret"));
+        assert!(
+            told(AgentSilence::Incompatible("wrong secret".to_owned())).contains("| compare server.secret")
+        );
     }
 
     #[test]

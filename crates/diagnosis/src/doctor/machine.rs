@@ -1,10 +1,9 @@
 //! Doctor checks of the host: files, disks, resource limits and network security.
 
-use super::{CheckContext, Findings};
-use crate::admin::apparmor::{LOCAL, PROFILE};
-use crate::admin::host_facts::{Content, DiskUsage, Host};
+use super::{APPARMOR_LOCAL, APPARMOR_PROFILE, CheckContext, Content, DiskUsage, Findings, Host};
 use xenon_api::Level;
 use xenon_config::{ClusterSecretSource, Config, Exposure};
+use xenon_plan::HostError;
 
 /// A disk with less free space counts as nearly full.
 const FREE_PERCENT_WARN: u64 = 15;
@@ -14,7 +13,8 @@ const OPEN_FILES_MIN: u64 = 4096;
 /// Doctor warns this many days before a certificate expires.
 const CERTIFICATE_WARNING_DAYS: i64 = 30;
 
-pub(in crate::admin) fn host(host: &Host, check_context: &CheckContext, found: &mut Findings) {
+/// Checks the host's files, disks, limits and names.
+pub fn host(host: &Host, check_context: &CheckContext, found: &mut Findings) {
     let level = |mode| if mode & 0o007 == 0 { Level::Warn } else { Level::Error };
     match host.config_exposure {
         Some(Exposure::OwnerOnly) => found.ok("config-file", "only its owner can read xenon.json"),
@@ -84,7 +84,7 @@ pub(in crate::admin) fn host(host: &Host, check_context: &CheckContext, found: &
             "apparmor",
             Level::Warn,
             format!("AppArmor prevents mysqld from writing to {text}, which the agent requires"),
-            format!("add to {LOCAL}: {rules} then apparmor_parser -r {PROFILE}"),
+            format!("add to {APPARMOR_LOCAL}: {rules} then apparmor_parser -r {APPARMOR_PROFILE}"),
         );
     }
     if host.services.is_empty() {
@@ -121,7 +121,7 @@ pub(in crate::admin) fn host(host: &Host, check_context: &CheckContext, found: &
     }
 }
 
-fn certificate(key: &str, ends: &Result<i64, String>, now_s: i64, found: &mut Findings) {
+fn certificate(key: &str, ends: &Result<i64, HostError>, now_s: i64, found: &mut Findings) {
     let ends = match ends {
         Ok(ends) => ends,
         Err(why) => {
@@ -140,7 +140,7 @@ fn certificate(key: &str, ends: &Result<i64, String>, now_s: i64, found: &mut Fi
 }
 
 /// Checks the cluster secret and the HTTP API's encryption. The channel between agents always uses TLS.
-pub(in crate::admin) fn network_security(config: &Config, found: &mut Findings) {
+pub fn network_security(config: &Config, found: &mut Findings) {
     let server = &config.server;
     cluster_secret(config, found);
     if !server.enable_apis {

@@ -2,13 +2,13 @@
 
 use super::Findings;
 use xenon_api::Level;
-use xenon_mysql::PrivilegedObject;
-use xenon_plan::SqlError;
+use xenon_plan::{PrivilegedObject, SqlError};
 
 const CHECK: &str = "privileged-definers";
 const NAMED_MAX: usize = 20;
 
-pub(in crate::admin) fn check(objects: Result<Vec<PrivilegedObject>, SqlError>, found: &mut Findings) {
+/// Reports the privileged objects, or that they could not be listed.
+pub fn check(objects: Result<Vec<PrivilegedObject>, SqlError>, found: &mut Findings) {
     let objects = match objects {
         Ok(objects) if objects.is_empty() => {
             return found.ok(CHECK, "no routine, trigger, view or event has a definer that passes read_only");

@@ -3,16 +3,13 @@
 use super::{CheckContext, Findings, rights};
 use std::collections::BTreeSet;
 use xenon_api::Level;
-use xenon_mysql::ServerSettings;
+use xenon_plan::{HostError, ServerSettings};
 
 /// Limit on the accounts that one finding lists.
 const LISTED_ACCOUNTS_MAX: usize = 10;
 
-pub(in crate::admin) fn server(
-    settings: &ServerSettings,
-    check_context: &CheckContext,
-    found: &mut Findings,
-) {
+/// Checks the plugins, GTID domains and accounts of a MariaDB server.
+pub fn server(settings: &ServerSettings, check_context: &CheckContext, found: &mut Findings) {
     let variables = &settings.variables;
     if !settings.plugins.contains_key("metadata_lock_info") {
         found.add(
@@ -83,7 +80,7 @@ fn read_only_bypass(accounts: &[String], found: &mut Findings) {
 }
 
 /// Reports on mariadb-backup. `tool` is its version, or the reason why it is unavailable.
-pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut Findings) {
+pub fn backup_tool(tool: &Result<String, HostError>, found: &mut Findings) {
     let check = "backup-tool";
     match tool {
         Ok(version) => found.ok(check, format!("mariadb-backup {version} is installed")),
@@ -97,7 +94,7 @@ pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut F
 }
 
 /// Reports required options that are missing from the option file of a server that the agent does not start.
-pub(in crate::admin) fn start(lacks: &[&str], found: &mut Findings) {
+pub fn start(lacks: &[&str], found: &mut Findings) {
     let check = "closed-start";
     if lacks.is_empty() {
         return found.ok(check, "the option file has the server start read-only, without replication");
@@ -225,7 +222,7 @@ mod tests {
     fn reports_unsafe_external_start_and_missing_tool() {
         let mut found = Findings::default();
         start(&["read_only = ON"], &mut found);
-        backup_tool(&Err("mariadb-backup is not on PATH".to_owned()), &mut found);
+        backup_tool(&Err("mariadb-backup is not on PATH".into()), &mut found);
         start(&[], &mut found);
         backup_tool(&Ok("10.11.19-MariaDB".to_owned()), &mut found);
         let levels: Vec<Level> = found.0.iter().map(|(_, level, ..)| *level).collect();

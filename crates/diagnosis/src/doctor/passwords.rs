@@ -7,7 +7,8 @@ use xenon_plan::{SqlError, brief_list};
 const CHECK: &str = "empty-passwords";
 const NAMED_MAX: usize = 10;
 
-pub(in crate::admin) fn check(accounts: Result<Vec<String>, SqlError>, found: &mut Findings) {
+/// Reports the accounts that have no password.
+pub fn check(accounts: Result<Vec<String>, SqlError>, found: &mut Findings) {
     match accounts {
         Ok(accounts) if accounts.is_empty() => found.ok(CHECK, "no account accepts an empty password"),
         Ok(accounts) => found.add(

@@ -2,9 +2,10 @@
 
 use super::{Findings, is_on};
 use xenon_api::Level;
-use xenon_mysql::ServerSettings;
+use xenon_plan::ServerSettings;
 
-pub(in crate::admin) fn check(settings: &ServerSettings, found: &mut Findings) {
+/// Warns if the binary log is encrypted.
+pub fn check(settings: &ServerSettings, found: &mut Findings) {
     let name = if settings.dialect().is_mariadb() { "encrypt_binlog" } else { "binlog_encryption" };
     if settings.variables.get(name).is_some_and(|value| is_on(value)) {
         found.add(

@@ -3,7 +3,7 @@
 use super::Findings;
 use xenon_api::Level;
 use xenon_dialect::ServerVersion;
-use xenon_mysql::ServerSettings;
+use xenon_plan::{HostError, ServerSettings};
 
 const FINAL_RELEASE: &str = "5.7.44";
 
@@ -25,7 +25,7 @@ pub(super) fn server(settings: &ServerSettings, found: &mut Findings) {
 }
 
 /// Reports on xtrabackup. `tool` is its version, or the reason why it is unavailable.
-pub(in crate::admin) fn backup_tool(tool: &Result<String, String>, found: &mut Findings) {
+pub fn backup_tool(tool: &Result<String, HostError>, found: &mut Findings) {
     let check = "backup-tool";
     let hint = "install Percona XtraBackup 2.4 on every node: without it, rebuilds and backups use the slower logical copy";
     match tool {
@@ -89,7 +89,7 @@ mod tests {
     fn requires_xtrabackup_2_4() {
         let level = |tool: Result<&str, &str>| {
             let mut found = Findings::default();
-            backup_tool(&tool.map(str::to_owned).map_err(str::to_owned), &mut found);
+            backup_tool(&tool.map(str::to_owned).map_err(HostError::from), &mut found);
             found.0[0].1
         };
         assert_eq!(level(Ok("2.4.29")), Level::Ok);

@@ -2,13 +2,13 @@
 
 use super::Findings;
 use xenon_api::Level;
-use xenon_mysql::ServerSettings;
 use xenon_options::{DEFAULT_BUFFER_POOL, buffer_pool_bytes};
-use xenon_plan::{SqlError, brief_list};
+use xenon_plan::{ServerSettings, SqlError, brief_list};
 
 const ACCOUNTS_SHOWN: usize = 10;
 
-pub(in crate::admin) fn buffer_pool(settings: &ServerSettings, memory_bytes: u64, found: &mut Findings) {
+/// Compares the buffer pool with the host's memory.
+pub fn buffer_pool(settings: &ServerSettings, memory_bytes: u64, found: &mut Findings) {
     let Some(bytes) =
         settings.variables.get("innodb_buffer_pool_size").and_then(|text| text.parse::<u64>().ok())
     else {
@@ -24,7 +24,8 @@ pub(in crate::admin) fn buffer_pool(settings: &ServerSettings, memory_bytes: u64
     found.is("buffer-pool", bytes != DEFAULT_BUFFER_POOL || suggested == bytes, Level::Warn, text, &hint);
 }
 
-pub(in crate::admin) fn native_passwords(accounts: Result<Vec<String>, SqlError>, found: &mut Findings) {
+/// Reports the accounts that use `mysql_native_password`.
+pub fn native_passwords(accounts: Result<Vec<String>, SqlError>, found: &mut Findings) {
     const CHECK: &str = "native-passwords";
     match accounts {
         Ok(accounts) if accounts.is_empty() => found.ok(CHECK, "no account uses mysql_native_password"),
