@@ -40,8 +40,11 @@ released = { ! scripts/setup --find $(1)-release || scripts/released $(1); } >/d
 # Where `make install` puts the two programs: $(PREFIX)/sbin.
 PREFIX ?= /usr/local
 
+# The architecture for deb, dist and release: x86_64 or aarch64. The default is this machine's.
+ARCH ?=
+
 .DEFAULT_GOAL := help
-.PHONY: help build install play check test test-hosts test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint advisories manual deb dist bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play check test test-hosts test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint lint-files clippy advisories manual deb dist release bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -143,10 +146,12 @@ nightly-tests: ## Run the tests named nightly_…, in four shards of at most 55 
 			--partition hash:$$shard/4 $(ARGS) || failed=1; \
 	done && exit $$failed
 
-nightly-packages: ## Test the Debian package, its systemd unit, and `cargo install`
+nightly-packages: ## Test the Debian package, its systemd unit, `cargo install`, and the artifacts of a release (as root)
 	@$(call setup,packages) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	packaging/test && packaging/test-systemd && packaging/test-cargo-install
+	@$(MAKE) --no-print-directory release PROFILE=$(PROFILE)
+	packaging/test-release '$(TARGET)/$(PROFILE)-artifacts' --install
 
 nightly-bare: ## Run the README's commands as an ordinary user on bare Debian 12 and 13 systems (as root)
 	@scripts/setup bare
@@ -164,7 +169,12 @@ api-fuzz: ## Send generated requests to a real agent's HTTP API, and validate th
 	@cargo build --profile $(PROFILE) -p xenon --bin xenon && \
 	scripts/schemathesis $(ARGS)
 
-lint: ## Lint the Rust code, dependencies, scripts, workflows, Helm chart, manual, dashboard and driver tests, and check that the pure crates do no IO
+lint: lint-files clippy ## Lint the Rust code, dependencies, scripts, workflows, Helm chart, manual, dashboard and driver tests, and check that the pure crates do no IO
+
+clippy:
+	cargo clippy --workspace --all-targets -- -D warnings
+
+lint-files:
 	@scripts/setup lint
 	cargo fmt --all --check
 	shellcheck scripts/prerequisites $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/bare/* scripts/hosts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
@@ -179,7 +189,6 @@ lint: ## Lint the Rust code, dependencies, scripts, workflows, Helm chart, manua
 	helm=$$(scripts/helm) && for values in packaging/helm/xenon/ci/*.yaml; do \
 		"$$helm" lint --strict --quiet packaging/helm/xenon --values "$$values" || exit; \
 	done
-	cargo clippy --workspace --all-targets -- -D warnings
 
 advisories: ## Check the dependencies against the RustSec advisories, which it downloads
 	"$$(scripts/conda-tool cargo-deny)" check advisories
@@ -188,13 +197,20 @@ manual: ## Build the manual into target/manual, and check its links
 	@scripts/setup manual
 	@scripts/manual
 
+deb dist release: PACKAGING = PROFILE=$(if $(filter file,$(origin PROFILE)),release,$(PROFILE)) ARCH=$(ARCH)
+
 deb: ## Build the Debian package (PROFILE=dev: quickly, not optimised)
 	@scripts/setup deb
-	@PROFILE=$(if $(filter file,$(origin PROFILE)),release,$(PROFILE)) packaging/build
+	@export $(PACKAGING) && programs=$$(packaging/compile) && packaging/pack "$$programs" deb
 
-dist: ## Build a package and an archive with static programs, for any x86-64 Linux (PROFILE=dev: quickly)
+dist: ## Build an archive, a Debian package and an RPM with static programs (PROFILE=dev: quickly)
 	@scripts/setup dist
-	@PROFILE=$(if $(filter file,$(origin PROFILE)),release,$(PROFILE)) packaging/dist
+	@export $(PACKAGING) && programs=$$(packaging/compile --static) && packaging/pack "$$programs" archive deb rpm
+
+release: ## Build and check target/release-artifacts: the files of `make dist`, the chart, the manual, licences and checksums
+	@scripts/setup dist
+	@scripts/setup manual
+	@$(PACKAGING) packaging/release
 
 bench: override PROFILE = release
 
