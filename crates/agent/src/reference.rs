@@ -53,8 +53,14 @@ fn compact_code(path: &Path) -> String {
 
 #[test]
 fn every_doctor_check_is_described() {
-    let sources =
-        ["src/admin", "src/http/doctor.rs", "../api/src/doctor", "../cli/src/commands/doctor", "../plan/src"];
+    let sources = [
+        "src/admin",
+        "src/http/doctor.rs",
+        "../api/src/doctor",
+        "../cli/src/commands/doctor",
+        "../diagnosis/src/doctor",
+        "../plan/src",
+    ];
     let code: String = sources.iter().map(|path| compact_code(Path::new(path))).collect();
     // A check's name is a string literal after one of these.
     let before = ".ok( add( .is( check= check: CHECK:&str= unique( equal( finding(node, privileges(";
