@@ -10,7 +10,7 @@ use xenon_testkit::{Flavor, LocalCluster, Process, Signal};
 use xenon_tests::{COMES_UP, HEALS, http, options_of, strike};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn survives_rollout_stop_and_kill_on_mysql() -> Result<()> {
+async fn nightly_survives_rollout_stop_and_kill_on_mysql() -> Result<()> {
     survives_rollout_stop_and_kill(Flavor::MySql).await
 }
 

@@ -25,7 +25,7 @@ async fn behave_as_with_a_direct_connection_on_mysql() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn behave_as_with_a_direct_connection_on_mariadb() -> Result<()> {
+async fn nightly_behave_as_with_a_direct_connection_on_mariadb() -> Result<()> {
     run_drivers(Flavor::MariaDb).await
 }
 

@@ -68,7 +68,7 @@ async fn nightly_hung_replica_is_disconnected() -> Result<()> {
 
 /// As change data capture does, too: it must look for the new primary by itself, or somebody points it there.
 #[tokio::test(flavor = "multi_thread")]
-async fn binlog_reader_is_reported_after_failover() -> Result<()> {
+async fn nightly_binlog_reader_is_reported_after_failover() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;
     add_external_replica(&story, leader, false).await?;
     let user = story.cluster.accounts().replication.user;

@@ -86,7 +86,7 @@ async fn acknowledged_rows_win(flavor: Flavor, before: &str, after: &str) -> Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_with_all_appliers_stopped() -> Result<()> {
+async fn nightly_mysql_with_all_appliers_stopped() -> Result<()> {
     acknowledged_rows_win(
         Flavor::MySql,
         "SET sql_log_bin = 0; SET GLOBAL super_read_only = 0; ",
@@ -183,7 +183,7 @@ async fn skips_only_announced_changes(cluster: LocalCluster, flavor: Flavor, exp
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_with_rows_that_cannot_be_restored() -> Result<()> {
+async fn nightly_mysql_with_rows_that_cannot_be_restored() -> Result<()> {
     let cluster = LocalCluster::create(options_of(Flavor::MySql, 3)?)?;
     skips_only_announced_changes(cluster, Flavor::MySql, &[1, 2, 3, 4]).await
 }

@@ -159,7 +159,7 @@ async fn with_component() -> Result<Option<(TempDir, Scenario)>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_is_rebuilt_and_restored_only_with_the_keys() -> Result<()> {
+async fn nightly_mysql_is_rebuilt_and_restored_only_with_the_keys() -> Result<()> {
     let Some((_programs, it)) = with_component().await? else { return Ok(()) };
     it.expect_doctor_to_pass().await?;
     let (from, keys) = it.back_up().await?;

@@ -35,15 +35,21 @@ async fn under_writes<T>(story: &Story, primary: usize, work: impl Future<Output
 }
 
 async fn assert_equal(story: &Story, primary: usize, replica: usize) -> Result<()> {
+    const DISABLED: &str = "| SLAVESIDE_DISABLED |";
     let cluster = &story.cluster;
     let mut sql = cluster.admin(primary).await?;
     sql.run("CREATE TABLE app.barrier (id INT)", HEALS).await?;
     let applied =
         async || cluster.admin(replica).await.ok()?.run("SELECT * FROM app.barrier", HEALS).await.ok();
     cluster.wait_until(REBUILT, "the replica has applied all writes", applied).await?;
-    // A restore disables events as on a replica, which the servers spell in two ways.
+    // A restore disables events as on a replica, which the servers spell in two ways. That ALTER EVENT also changes the
+    // last column, the event's originator.
     let respelled = |lines: BTreeSet<String>, state: &str| -> BTreeSet<String> {
-        lines.iter().map(|line| line.replace(state, "| SLAVESIDE_DISABLED |")).collect()
+        let respell = |line: String| match line.replace(state, DISABLED).rsplit_once('|') {
+            Some((event, _)) if event.contains(DISABLED) => event.to_owned(),
+            _ => line,
+        };
+        lines.into_iter().map(respell).collect()
     };
     let wanted = respelled(fixture::contents(sql).await?, "| ENABLED |");
     let found =
@@ -108,7 +114,7 @@ async fn rebuilds_backs_up_and_restores(mut options: Options) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn copies_mysql_with_myisam_tables() -> Result<()> {
+async fn nightly_copies_mysql_with_myisam_tables() -> Result<()> {
     rebuilds_backs_up_and_restores(options_of(Flavor::MySql, 2)?).await
 }
 

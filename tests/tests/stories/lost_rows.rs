@@ -82,7 +82,7 @@ async fn a_replica_that_lost_power_is_rebuilt() -> Result<()> {
 
 /// C6: each node needs a rebuild, and a rebuild needs a leader.
 #[tokio::test(flavor = "multi_thread")]
-async fn status_names_the_command_when_all_nodes_may_lack_rows() -> Result<()> {
+async fn nightly_status_names_the_command_when_all_nodes_may_lack_rows() -> Result<()> {
     let (story, _) = Story::begin(3).await?;
     for node in 0..3 {
         story

@@ -120,7 +120,7 @@ async fn lose_replicas_with_unlogged_branch(
 
 /// The primary's waiting commits block mariadb-backup. `imported_dump` has the same case for CLONE.
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
+async fn nightly_mariadb_rebuilds_from_a_primary_whose_commits_wait() -> Result<()> {
     let (story, leader, [empty, lost]) = begin(Flavor::MariaDb).await?;
     let _session = lose_replicas_with_unlogged_branch(&story, leader, [empty, lost]).await?;
     story.rebuilt(empty, REBUILT).await?;
@@ -180,7 +180,7 @@ async fn force_replaces_a_waiting_rebuild() -> Result<()> {
 
 /// The account admits only the endpoints' addresses, but connections come from 127.0.0.1.
 #[tokio::test(flavor = "multi_thread")]
-async fn admits_a_second_address_and_reports_a_rejected_login() -> Result<()> {
+async fn nightly_admits_a_second_address_and_reports_a_rejected_login() -> Result<()> {
     let cluster = LocalCluster::create(options_of(Flavor::MySql, 2)?)?;
     configure(&cluster, "replication.user", |_, _| "narrow".into())?;
     configure(&cluster, "replication.passwd", |node, _| ["Right-1", "Wrong-2"][node].into())?;

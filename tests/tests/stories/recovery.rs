@@ -27,7 +27,7 @@ async fn survives_drop_table_and_loss_of_all_hosts_with_s3() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn survives_drop_table_and_loss_of_all_hosts_on_mariadb() -> Result<()> {
+async fn nightly_survives_drop_table_and_loss_of_all_hosts_on_mariadb() -> Result<()> {
     let options = mariadb_options(3)?;
     Box::pin(survives_drop_table_and_loss_of_all_hosts(options, &Store::directory()?)).await
 }

@@ -82,7 +82,7 @@ async fn watch(story: &Story, node: usize, is_there: impl Fn(&Value) -> bool) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn starts_monitors_and_cancels_over_http() -> Result<()> {
+async fn nightly_starts_monitors_and_cancels_over_http() -> Result<()> {
     let mut options = options(3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;

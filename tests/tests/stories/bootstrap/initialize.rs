@@ -137,7 +137,7 @@ async fn initializes_mysql() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn initializes_mariadb() -> Result<()> {
+async fn nightly_initializes_mariadb() -> Result<()> {
     initializes(NewNodes::unprivileged(Flavor::MariaDb, 1)?).await
 }
 

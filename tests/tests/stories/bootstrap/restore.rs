@@ -137,6 +137,6 @@ async fn nightly_mysql_returns_from_its_store() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb_returns_from_its_store() -> Result<()> {
+async fn nightly_mariadb_returns_from_its_store() -> Result<()> {
     returns_from_its_store(Flavor::MariaDb).await
 }

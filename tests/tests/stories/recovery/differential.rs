@@ -14,7 +14,7 @@ use xenon_tests::archive::{self, RestoredServer, Store};
 use xenon_tests::{HEALS, Story, options_of};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_method_restores_the_source_on_mysql() -> Result<()> {
+async fn nightly_every_method_restores_the_source_on_mysql() -> Result<()> {
     Box::pin(compare_methods(Flavor::MySql, 1)).await
 }
 
