@@ -16,7 +16,7 @@ pub enum AgentSilence {
     Timeout {
         /// The time that was allowed.
         after: Duration,
-        /// What the caller was doing then.
+        /// The stage of the request that timed out.
         stage: &'static str,
     },
     /// The agents cannot communicate, for example because their secrets differ.

@@ -32,7 +32,7 @@ impl Content {
 /// Disk usage of one directory.
 #[derive(Debug, Clone)]
 pub struct DiskUsage {
-    /// What the directory holds.
+    /// The content of the directory.
     pub what: Content,
     /// The directory.
     pub path: PathBuf,

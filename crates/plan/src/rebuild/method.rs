@@ -152,9 +152,9 @@ pub enum NoCopyMethod {
     /// The method that the operator has named is not possible.
     #[error("no copy by {}: {}{hint}", method.word(), objections.join("; "))]
     Named {
-        /// That method.
+        /// The requested method.
         method: CopyMethod,
-        /// What prevents it.
+        /// The reasons why the method is not possible.
         objections: Vec<String>,
         /// An alternative to try; may be empty.
         hint: &'static str,
