@@ -303,14 +303,20 @@ impl HistoryFile {
         out.act(Action::WriteState(if is_urgent { write.awaited() } else { write }));
     }
 
-    /// Returns whether an accepted loss, the end of C9's wait or a reason against a rewind is not on disk yet.
+    /// Returns whether an accepted loss, the end of C9's wait, the original connection limit or a reason against a
+    /// rewind is not on disk yet.
     fn is_urgent(&self) -> bool {
         let HistoryFile { current, submitted } = self;
         let accepts_crash_loss = submitted.before.is_some() && current.before.is_none();
         let accepts_holes = submitted.holes.is_some() && current.holes.is_none();
         let ends_first_wait = submitted.is_new && !current.is_new;
         let forbids_rewind = current.history.degraded.is_some() || current.start.is_empty();
-        accepts_crash_loss || accepts_holes || ends_first_wait || (forbids_rewind && current != submitted)
+        let raises_limit = submitted.connection_limit.is_none() && current.connection_limit.is_some();
+        accepts_crash_loss
+            || accepts_holes
+            || ends_first_wait
+            || raises_limit
+            || (forbids_rewind && current != submitted)
     }
 }
 
@@ -419,6 +425,16 @@ mod tests {
             HistoryFile::new(Some(b"{\"start\":\"1\",".to_vec())).known().is_none(),
             "half a note is none"
         );
+    }
+
+    #[test]
+    fn original_connection_limit_is_saved_before_it_is_raised() {
+        let mut history = HistoryFile::new(None);
+        history.begin_run("1".to_owned(), None, true);
+        history.submitted = history.current.clone();
+        assert!(!history.is_urgent());
+        history.set_connection_limit(Some(ConnectionLimit { usual: 151, limit: 155, was: 151 }));
+        assert!(history.is_urgent());
     }
 
     #[test]

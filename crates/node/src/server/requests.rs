@@ -8,10 +8,10 @@ use xenon_election::{Request, State};
 
 impl Server {
     pub(crate) fn mysql_start(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
+        // A requested shutdown may still be in progress. Make sure that mysqld is restarted after it.
+        self.local.shutdown_after_handover = false;
         if let Some(mysqld) = self.local.mysqld() {
             let pid = mysqld.pid;
-            // A requested shutdown may still be in progress. Make sure that mysqld is restarted after it.
-            self.local.shutdown_after_handover = false;
             self.local.restarts.reset();
             if self.local.monitor {
                 return Reply::done(format!("mysqld runs already, as process {pid}"));
@@ -45,7 +45,15 @@ impl Server {
         out: &mut Out,
         caller: Caller,
     ) -> Option<CoreRequest> {
-        let answer = if self.local.mysqld().is_none() {
+        let answer = if self.local.is_out_of_reach() {
+            process_unknown()
+        } else if self.local.is_in_transit() {
+            self.local.monitor = false;
+            self.local.shutdown_after_handover = true;
+            Reply::done(
+                "mysqld is starting or ending; then it shuts down and stays down until: xenoncli mysql start",
+            )
+        } else if self.local.mysqld().is_none() {
             self.local.monitor = false;
             Reply::done("mysqld does not run; the monitor is off, so it stays down")
         } else if cx.core.state() == State::Leader {
@@ -79,6 +87,9 @@ impl Server {
                 "this agent does not start its mysqld (mysql.monitor-disabled)",
                 "restart mysqld through its service manager",
             );
+        }
+        if self.local.is_out_of_reach() {
+            return process_unknown();
         }
         let Some(pid) = self.local.pid() else {
             return self.mysql_start(cx, out);
@@ -159,13 +170,18 @@ impl Server {
     /// Shuts mysqld down once the preceding handover has ended, or cancels the shutdown if that was aborted.
     pub(crate) fn shut_down_after_handover(&mut self, cx: &ServerContext, out: &mut Out) {
         self.shut_down_for_restart(cx, out);
-        if !self.local.shutdown_after_handover || cx.core.is_handing_over() {
+        if !self.local.shutdown_after_handover || cx.core.is_handing_over() || self.local.is_in_transit() {
             return;
         }
         if cx.core.state() == State::Leader {
             self.local.shutdown_after_handover = false;
             let why = "mysqld was not shut down: the preceding handover was aborted";
             return out.log_warning(why);
+        }
+        if self.local.mysqld().is_none() {
+            self.local.shutdown_after_handover = false;
+            self.local.monitor = false;
+            return;
         }
         // Wait until fencing has killed the former primary's sessions.
         if self.local.sessions_killed && self.local.op.is_none() {
@@ -175,6 +191,9 @@ impl Server {
     }
 
     pub(crate) fn mysql_kill(&self, out: &mut Out) -> Reply {
+        if self.local.is_out_of_reach() {
+            return process_unknown();
+        }
         let Some(pid) = self.local.pid() else {
             return Reply::refused("mysqld does not run", "nothing to kill");
         };
@@ -194,4 +213,11 @@ impl Server {
         }
         Reply::done(if on { "mysqld is started again whenever it ends" } else { "mysqld is left as it is" })
     }
+}
+
+fn process_unknown() -> Reply {
+    Reply::refused(
+        "mysqld answers, but this agent has not found its process",
+        "use mysqld's service manager; on the primary, switch over first: xenoncli switchover",
+    )
 }
