@@ -123,6 +123,36 @@ fn nightly_mariadb_finds_its_relay_logs_with_relay_log_index_alone() -> Result<(
     with_default_relay_log_names(Flavor::MariaDb, &["relay-log-index=relays.index"], |_, _| Ok(()))
 }
 
+/// The holder leaves 19 acknowledged rows in its former relay logs, and must fetch them again.
+async fn follows_after_a_change_of_relay_log(flavor: Flavor) -> Result<()> {
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(flavor, 3)?)?).await?;
+    let (cluster, holder) = (&story.cluster, (primary + 1) % 3);
+    story.insert_ids(primary, 0..1).await?;
+    story.wait_for_count(holder, "app.t", 1).await?;
+    let mut lock = cluster.admin(holder).await?;
+    lock.run("LOCK TABLES app.t READ", HEALS).await?;
+    story.insert_ids(primary, 1..20).await?;
+    cluster.kill_node(holder)?;
+
+    cluster.set_server_option(holder, "relay-log", Some("renamed-relay"))?;
+    cluster.start_agent(holder)?;
+    story.insert_ids(primary, 20..30).await?;
+    story.wait_for_count(holder, "app.t", 30).await?;
+    let status = cluster.status(holder).await?;
+    ensure!(status.job.is_none(), "{status:#?}");
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mysql_follows_after_a_change_of_relay_log() -> Result<()> {
+    follows_after_a_change_of_relay_log(Flavor::MySql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_follows_after_a_change_of_relay_log() -> Result<()> {
+    follows_after_a_change_of_relay_log(Flavor::MariaDb).await
+}
+
 /// Copies the data directory of a running server, as a snapshot of its volume would.
 fn take_snapshot(cluster: &LocalCluster, index: usize) -> Result<()> {
     let node = cluster.node(index)?;

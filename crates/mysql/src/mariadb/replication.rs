@@ -232,7 +232,14 @@ impl Control {
         if !applier_runs && !state.unapplied().is_empty() {
             return Err(SqlError::unsupported(what, LEFT));
         }
-        self.link()?.run(what, "START SLAVE IO_THREAD", until).await
+        let link = self.link()?;
+        match link.run(what, "START SLAVE IO_THREAD", until).await {
+            // The saved position names a file that is not in the index, as after a change of `relay_log` (seen on 10.11).
+            Err(error) if error.is_code(CHANNEL_NOT_INITIALIZED) && !applier_runs => {
+                link.run(what, "RESET SLAVE; START SLAVE IO_THREAD", until).await
+            }
+            result => result,
+        }
     }
 
     /// Points replication at another source, from what is applied here on.
