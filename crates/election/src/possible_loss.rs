@@ -114,8 +114,10 @@ impl Election {
         } else if let Some(why) = &server.lost_rows
             && self.rules.keep(Rule::NoticeLostRows)
             && !self.has_the_only_data()
+            && !self.is_witness()
         {
-            self.possible_loss(why, PossibleLoss::of_rows, out);
+            // Also before the first term. A doubt that appeared only with that term would undo an operator's choice (I8).
+            self.record_possible_loss(why, PossibleLoss::of_rows, out);
         }
         if self.record.possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.by_reboot)
             && server.synced
@@ -239,9 +241,14 @@ impl Election {
     }
 
     pub(crate) fn possible_loss(&mut self, reason: &str, kind: fn(String) -> PossibleLoss, out: &mut Out) {
-        if self.record.config.is_none() || self.record.term == 0 || self.is_witness() {
-            return;
+        let may_have_acknowledged =
+            self.record.config.is_some() && self.record.term > 0 && !self.is_witness();
+        if may_have_acknowledged {
+            self.record_possible_loss(reason, kind, out);
         }
+    }
+
+    fn record_possible_loss(&mut self, reason: &str, kind: fn(String) -> PossibleLoss, out: &mut Out) {
         self.recovery = None;
         let mut possible_loss = kind(reason.to_owned());
         if let Some(before) = &self.record.possible_loss {
