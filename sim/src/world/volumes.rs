@@ -78,9 +78,14 @@ impl World {
             core.has_member(&node.id) && !core.has_the_only_data()
         });
         // S3.20: a recent snapshot of MariaDB looks like a crash, so it must not take the last copy of anything.
+        // A relay log that is not synced is no such copy, because a later power loss can shorten it.
         let others = self.nodes.iter().filter(|other| other.at != at);
         let nowhere = others.fold(self.history.all_acknowledged().subtract(kept), |rest, other| {
-            rest.subtract(&other.mysqld.on_disk())
+            if other.synced {
+                rest.subtract(&other.mysqld.on_disk())
+            } else {
+                rest.subtract(&other.mysqld.in_binlog)
+            }
         });
         let is_noticed =
             shows("settled") || shows("executed") && (!node.mysqld.is_mariadb || nowhere.is_empty());
