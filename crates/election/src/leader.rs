@@ -85,8 +85,8 @@ pub(crate) struct NonVoterAcks {
     pub(crate) observation: u64,
     /// The data of those nodes that answer.
     pub(crate) data: GtidSet,
-    /// The part of it that a leader was seen not to have.
-    pub(crate) errant: GtidSet,
+    /// The part of it that is errant or harmless.
+    pub(crate) unreplicated: GtidSet,
     /// One of those nodes does not answer.
     pub(crate) silent: bool,
 }

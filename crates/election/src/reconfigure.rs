@@ -293,7 +293,7 @@ impl Election {
                     // Commits may be waiting for the lower W, so they would never come to rest.
                     (Some(before), Some(had)) if before.silent && !had.silent => Some(had),
                     (Some(mut before), Some(had)) => {
-                        before.errant.union_with(&had.errant);
+                        before.unreplicated.union_with(&had.unreplicated);
                         Some(before)
                     }
                     (before, had) => before.or(had),
@@ -344,7 +344,8 @@ impl Election {
             match position.filter(|_| leader.hears(id)) {
                 Some(position) => {
                     had.data.union_with(&position.data);
-                    had.errant.union_with(&position.errant);
+                    had.unreplicated.union_with(&position.errant);
+                    had.unreplicated.union_with(&position.harmless);
                 }
                 None => had.silent |= member.standing == Standing::Leaving,
             }
@@ -354,14 +355,15 @@ impl Election {
 
     /// L4: returns whether W may fall. The server then recounts old acknowledgements (seen on 9.7.4), so a majority of
     /// voters must have everything that former voters had. If a former voter is unreachable, no commit may be waiting.
-    /// Errant transactions of other servers are excluded: they never waited here, and no voter will get them.
+    /// Errant and harmless transactions of other servers are excluded: they never waited here, and a voter may never get
+    /// them.
     fn may_lower_wait(&self, leader: &Leader) -> bool {
         let (Some(config), Some(server), Some(had)) =
             (self.config(), &self.local.server, &leader.non_voter_acks)
         else {
             return false;
         };
-        let wanted = had.data.subtract(&had.errant.without_uuid(&server.server_uuid));
+        let wanted = had.data.subtract(&had.unreplicated.without_uuid(&server.server_uuid));
         let has = |id: &NodeId| {
             let position = leader.peers.get(id).and_then(|peer| peer.report.position.as_ref());
             position.is_some_and(|position| position.data.contains_set(&wanted))

@@ -58,7 +58,11 @@ impl World {
         if let Some((id, _)) = members.find(|(_, member)| member.standing == Standing::Leaving) {
             return Some(format!("{id} no longer votes, and is not let go"));
         }
-        if let Some(waits_for) = core.site_move_waits_for() {
+        // An operator who sets priority 0 on all servers of the target site has stopped the move.
+        let may_move = |site| config.servers_of(site).any(|id| config.priority(id) > 0);
+        if let Some(waits_for) = core.site_move_waits_for()
+            && config.active_site().is_none_or(may_move)
+        {
             return Some(format!("the site switchover waits for {waits_for}"));
         }
         if let Some(id) = self.lost_site_members().first() {

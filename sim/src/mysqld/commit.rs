@@ -84,7 +84,7 @@ impl World {
             for number in first..=last {
                 let gtid = Gtid { uuid, tag, number };
                 let server = &self.nodes[at].mysqld;
-                if !server.in_binlog.contains(&gtid) && !server.disk_full {
+                if !server.in_binlog.contains(&gtid) && !server.refuses(&gtid) && !server.disk_full {
                     let tx = Tx { gtid, content: NO_ROWS, term: server.term };
                     self.append(at, tx, Waiter::Marker);
                 }

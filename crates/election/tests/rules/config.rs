@@ -130,6 +130,22 @@ fn l4_keeps_w_while_commit_may_depend_on_removed_voter() {
 }
 
 #[test]
+fn l4_does_not_wait_for_harmless_transactions_of_a_removed_voter() {
+    // MariaDB removes such a transaction from the replica's log, so no voter ever gets it.
+    let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4"), "n1:1");
+    node.observe("n1:1,M:2");
+    remove(&mut node, &["n4"]);
+    node.observe("n1:1,M:2");
+    let config = node.core.record().config.clone().unwrap().id;
+    let position = at("n1:1,M:2,n4:1").with_harmless(&gtids("n4:1"));
+    let report = Report { position: Some(position), ..Report::default() };
+    node.hear("n4", Message::HeartbeatReply { term: 2, round: 1, config, report });
+    node.reply("n2", 1, "n1:1,M:2").reply("n3", 1, "n1:1,M:2");
+    node.observe("n1:1,M:2").observe("n1:1,M:2");
+    assert_eq!(node.waits().0, 1);
+}
+
+#[test]
 fn l4_keeps_w_while_removed_voter_acknowledges() {
     let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4"), "");
     remove(&mut node, &["n4"]);
