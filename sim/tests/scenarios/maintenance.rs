@@ -138,6 +138,20 @@ fn a_shutdown_right_after_the_handover_is_clean() {
 }
 
 #[test]
+fn a_shutdown_during_a_start_leaves_the_server_down() {
+    of_three(|cluster, leader| {
+        let (replica, _) = others(leader);
+        ask(cluster, replica, Request::MysqlShutdown);
+        cluster.run_until("mysqld has ended", 20 * SECOND, |it| !status(it, replica).mysqld.running);
+        cluster.run_for(5 * SECOND);
+        ask(cluster, replica, Request::MysqlStart);
+        ask(cluster, replica, Request::MysqlShutdown);
+        cluster.run_for(30 * SECOND);
+        assert!(!status(cluster, replica).mysqld.running);
+    });
+}
+
+#[test]
 fn a_pause_ends_at_its_time_while_a_leader_serves() {
     of_three(|cluster, leader| {
         let paused = |cluster: &Scenario, node| {

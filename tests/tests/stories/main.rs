@@ -32,6 +32,7 @@ mod double_failure;
 mod drain;
 mod drivers;
 mod dump_files;
+mod early_shutdown;
 mod encrypted_logs;
 mod existing_data;
 mod external_replica;

@@ -111,7 +111,7 @@ pub(crate) struct Local {
     pub(super) primary_died: bool,
     /// This server was the primary since the agent started.
     pub(super) was_primary: bool,
-    /// An operator asked to shut down the primary's mysqld. The shutdown waits for the handover.
+    /// An operator asked to shut down mysqld. The shutdown waits for a handover, or for a start in progress.
     pub(super) shutdown_after_handover: bool,
     /// An operator asked for a restart of mysqld, which has not ended yet.
     pub(super) restart: Option<Restart>,

@@ -47,6 +47,12 @@ impl Server {
     ) -> Option<CoreRequest> {
         let answer = if self.local.is_out_of_reach() {
             process_unknown()
+        } else if self.local.is_in_transit() {
+            self.local.monitor = false;
+            self.local.shutdown_after_handover = true;
+            Reply::done(
+                "mysqld is starting or ending; then it shuts down and stays down until: xenoncli mysql start",
+            )
         } else if self.local.mysqld().is_none() {
             self.local.monitor = false;
             Reply::done("mysqld does not run; the monitor is off, so it stays down")
@@ -164,7 +170,12 @@ impl Server {
     /// Shuts mysqld down once the preceding handover has ended, or cancels the shutdown if that was aborted.
     pub(crate) fn shut_down_after_handover(&mut self, cx: &ServerContext, out: &mut Out) {
         self.shut_down_for_restart(cx, out);
-        if !self.local.shutdown_after_handover || cx.core.is_handing_over() {
+        if !self.local.shutdown_after_handover || cx.core.is_handing_over() || self.local.is_in_transit() {
+            return;
+        }
+        if self.local.mysqld().is_none() {
+            self.local.shutdown_after_handover = false;
+            self.local.monitor = false;
             return;
         }
         if cx.core.state() == State::Leader {
