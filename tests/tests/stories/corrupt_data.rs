@@ -21,7 +21,7 @@ async fn a_replica_that_innodb_cannot_recover_is_rebuilt() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rebuild_rejects_a_damaged_page_and_keeps_an_unlogged_table() -> Result<()> {
+async fn nightly_a_rebuild_rejects_a_damaged_page_and_keeps_an_unlogged_table() -> Result<()> {
     let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MySql, 3)?)?).await?;
     let damaged = (primary + 1) % 3;
     let recipient = (primary + 2) % 3;

@@ -79,7 +79,7 @@ impl Import {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysqldump_files_reach_every_node() -> Result<()> {
+async fn nightly_mysqldump_files_reach_every_node() -> Result<()> {
     let import = Import::begin(Flavor::MySql).await?;
     let dump = manual_step("1. Dump:")?;
     import.run(&dump)?;

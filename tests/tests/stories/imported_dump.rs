@@ -36,7 +36,7 @@ async fn end_with_rebuilt_replicas(story: Story, leader: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rebuilds_replicas_when_the_import_has_ended() -> Result<()> {
+async fn nightly_rebuilds_replicas_when_the_import_has_ended() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let mut session = begin_import(&story, leader).await?;
     let began = Instant::now();
@@ -50,7 +50,7 @@ async fn rebuilds_replicas_when_the_import_has_ended() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rebuilds_replicas_that_cannot_reconnect() -> Result<()> {
+async fn nightly_rebuilds_replicas_that_cannot_reconnect() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;
     let mut session = begin_import(&story, leader).await?;
     finish_import(&mut session).await?;

@@ -120,7 +120,7 @@ async fn only_real_write_is_errant() -> Result<()> {
 
 /// Nobody else can acknowledge to the one that is elected, and nobody can be rebuilt before it serves.
 #[tokio::test(flavor = "multi_thread")]
-async fn with_all_replicas_invalid_a_crashed_primary_serves_again() -> Result<()> {
+async fn nightly_with_all_replicas_invalid_a_crashed_primary_serves_again() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     story.rejoin(Rejoin::Ask).await?;
     for node in others(leader) {

@@ -28,7 +28,7 @@ async fn end_with_rebuilt(story: Story, replicas: [usize; 2]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rebuilds_two_replicas_that_may_lack_rows() -> Result<()> {
+async fn nightly_rebuilds_two_replicas_that_may_lack_rows() -> Result<()> {
     let (story, _, replicas) = begin(Flavor::MySql).await?;
     for node in replicas {
         run(&story.cluster, node, "SET GLOBAL replica_exec_mode = IDEMPOTENT").await?;

@@ -10,7 +10,10 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::ops::Range;
 
-crate::on_both_families!(planned_moves_change_nothing, forced_moves_give_the_same_result_or_an_error);
+crate::on_both_families!(
+    nightly_on_mariadb: planned_moves_change_nothing,
+    forced_moves_give_the_same_result_or_an_error
+);
 
 // `#` stands for a random number, and `|` separates commands.
 const SETTINGS: &[&str] = &[

@@ -14,9 +14,13 @@ mod stored_objects;
 mod transactions;
 mod upgrades;
 
-/// Declares one test for each server family, which runs the cases on a shared server.
+/// Declares one test for each server family, which runs the cases on a shared server. An optional first
+/// argument names the MariaDB test.
 macro_rules! on_both_families {
     ($($case:ident),+ $(,)?) => {
+        $crate::on_both_families!(on_mariadb: $($case),+);
+    };
+    ($on_mariadb:ident: $($case:ident),+ $(,)?) => {
         const CASES: &[$crate::fixture::Case] = &[$((stringify!($case), $case)),+];
 
         #[test]
@@ -25,7 +29,7 @@ macro_rules! on_both_families {
         }
 
         #[test]
-        fn on_mariadb() {
+        fn $on_mariadb() {
             $crate::fixture::run(xenon_testkit::Flavor::MariaDb, CASES);
         }
     };

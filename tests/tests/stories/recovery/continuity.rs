@@ -9,7 +9,7 @@ use xenon_tests::archive::{self, Catalog, Store};
 use xenon_tests::{HEALS, REBUILT, Story, options_of, wait_for_success};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn continues_after_a_rebuild_and_forks_after_a_forced_majority() -> Result<()> {
+async fn nightly_continues_after_a_rebuild_and_forks_after_a_forced_majority() -> Result<()> {
     let options = mariadb_options(2)?;
     let mut store = Store::minio().await?;
     let mut shop = Shop::start(options, &store).await?;

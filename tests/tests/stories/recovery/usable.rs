@@ -62,7 +62,7 @@ async fn clean_stop_archives_the_last_commits() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restored_events_stay_disabled_on_mysql() -> Result<()> {
+async fn nightly_restored_events_stay_disabled_on_mysql() -> Result<()> {
     Box::pin(restored_events_stay_disabled(Flavor::MySql)).await
 }
 
