@@ -5,7 +5,7 @@ use crate::io::process;
 use crate::storage::record::{Store, StoreError};
 use anyhow::{bail, ensure};
 use std::convert::Infallible;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use xenon_config::Config;
 use xenon_mysql::{MysqlClient, ReadOnlyOutcome};
@@ -14,6 +14,7 @@ use xenon_plan::SqlError;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 const CLOSE_IDLE_INTERVAL: Duration = Duration::from_millis(100);
+const SOCKETS_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for running statements and commits to finish on a server that is still the primary.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Flushing a large buffer pool takes minutes. The unit's `TimeoutStopSec` is the limit that operators adjust.
@@ -42,7 +43,13 @@ pub(crate) async fn shut_down(options: &MysqldOptions, client: &MysqlClient) -> 
         return Ok(());
     };
     let pid = mysqld.pid();
-    match drain_commits(client, Path::new(&format!("/proc/{pid}/fd"))).await {
+    let descriptors = PathBuf::from(format!("/proc/{pid}/fd"));
+    tokio::time::timeout(SHUTDOWN_TIMEOUT, wait_for_sockets(&mysqld, &descriptors)).await?;
+    if !mysqld.is_alive() {
+        tracing::info!("mysqld has stopped");
+        return Ok(());
+    }
+    match drain_commits(client, &descriptors).await {
         Ok(()) => {
             tracing::info!("shutting down mysqld (process {pid})");
             client.terminate(&mysqld)?;
@@ -62,6 +69,13 @@ pub(crate) async fn shut_down(options: &MysqldOptions, client: &MysqlClient) -> 
     Ok(())
 }
 
+/// Waits while the server is starting or shutting down. MariaDB can hang for good if SIGTERM arrives during its start.
+async fn wait_for_sockets(mysqld: &Mysqld, descriptors: &Path) {
+    while mysqld.is_alive() && matches!(has_sockets(descriptors), Ok(false)) {
+        tokio::time::sleep(SOCKETS_INTERVAL).await;
+    }
+}
+
 /// MySQL waits up to ten seconds for idle connections to close. A query that still runs returns its connection later.
 async fn close_idle_connections(client: &MysqlClient) -> Infallible {
     loop {
@@ -73,7 +87,7 @@ async fn close_idle_connections(client: &MysqlClient) -> Infallible {
 /// D2: a shutdown reports success for commits that wait for a replica, so there must be none, and no new ones.
 async fn drain_commits(client: &MysqlClient, descriptors: &Path) -> anyhow::Result<()> {
     let source = match client.observe(QUERY_TIMEOUT).await {
-        // A server without sockets is starting or shutting down. Any other one may have clients that the agent cannot see.
+        // A server without sockets is shutting down. Any other one may have clients that the agent cannot see.
         Err(SqlError::Unreachable { .. }) if matches!(has_sockets(descriptors), Ok(false)) => return Ok(()),
         observed => observed?.semi_sync_source,
     };

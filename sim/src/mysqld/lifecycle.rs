@@ -17,7 +17,6 @@ impl World {
         server.number += 1;
         server.hung = false;
         server.shutdown_had_begun = false;
-        server.is_shutdown_pending = false;
         server.relay_log_recovery = std::mem::take(&mut server.starts_with_recovery);
         if server.relay_log_recovery {
             let lost: Vec<_> = server.relay.drain(..).collect();
@@ -56,9 +55,6 @@ impl World {
         server.acknowledged.clear();
         // L5: MariaDB must start as a semi-sync replica, or it would skip its own transactions from the source.
         server.replica_on = server.is_mariadb;
-        if server.is_shutdown_pending {
-            return self.shut_server_down(at);
-        }
         self.log_event(at, "mysqld", || "answers".to_owned());
         self.wake_operation(at);
     }
@@ -129,10 +125,9 @@ impl World {
         self.wake_operation(at);
     }
 
-    /// SIGTERM: begins a clean shutdown.
+    /// SIGTERM: begins a clean shutdown. A starting server misses the signal, as MariaDB can.
     pub(crate) fn shut_server_down(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
-        server.is_shutdown_pending = server.process == Process::Starting;
         if server.process != Process::Running {
             return;
         }

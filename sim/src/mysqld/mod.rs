@@ -205,8 +205,6 @@ pub(crate) struct Mysqld {
     pub(crate) marker: Option<Gtid>,
     /// The error log shows that a shutdown had begun.
     pub(crate) shutdown_had_begun: bool,
-    /// A SIGTERM arrived during the start, and takes effect after it.
-    pub(crate) is_shutdown_pending: bool,
 }
 
 /// The contents of a data directory.
@@ -306,7 +304,6 @@ impl Mysqld {
             term: 0,
             marker: None,
             shutdown_had_begun: false,
-            is_shutdown_pending: false,
         }
     }
 

@@ -1,13 +1,14 @@
-//! `mysql shutdown` stops a server at any moment of its start.
+//! `mysql shutdown` and `xenon --stop-mysqld` stop a server at any moment of its start.
 
-use anyhow::Result;
+use crate::host_setup::stop_mysqld;
+use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_api::{NodeStatus, Request};
 use xenon_testkit::{Flavor, LocalCluster};
-use xenon_tests::{STATEMENT_TIMEOUT, Story, options_of};
+use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, options_of};
 
 /// The times between the requests to start and to shut down. They cover the start of an idle server.
-const DELAYS_MS: [u64; 9] = [0, 20, 50, 100, 200, 400, 700, 1_100, 1_600];
+const DELAYS_MS: [u64; 12] = [0, 20, 40, 60, 80, 100, 150, 200, 400, 700, 1_100, 1_600];
 
 async fn stops_a_starting_server(flavor: Flavor) -> Result<()> {
     let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(flavor, 3)?)?).await?;
@@ -41,4 +42,20 @@ async fn nightly_mysql_stops_during_its_start() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_mariadb_stops_during_its_start() -> Result<()> {
     stops_a_starting_server(Flavor::MariaDb).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_stops_with_its_host_during_its_start() -> Result<()> {
+    let (story, node) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 1)?)?).await?;
+    let cluster = &story.cluster;
+    for delay in DELAYS_MS {
+        let mysqld = cluster.mysqld(node)?;
+        cluster.kill_agent(node)?;
+        tokio::time::sleep(Duration::from_millis(delay)).await;
+        let output = stop_mysqld(cluster, node).await?;
+        ensure!(output.status.success() && mysqld.wait_dead(HEALS), "after {delay} ms: {output:?}");
+        cluster.start_agent(node)?;
+        story.wait_for_status(node, "mysqld is started", |status| status.mysqld.running).await?;
+    }
+    cluster.end()
 }

@@ -16,7 +16,7 @@ async fn restarted(cluster: &LocalCluster, node: usize, old: i32) -> Result<()> 
     cluster.wait_until(HEALS, "a new mysqld answers", answers).await.map(drop)
 }
 
-async fn stop_mysqld(cluster: &LocalCluster, node: usize) -> Result<Output> {
+pub(crate) async fn stop_mysqld(cluster: &LocalCluster, node: usize) -> Result<Output> {
     let mut command = Command::new(&cluster.bins().xenon);
     command.arg("--stop-mysqld").arg("-c").arg(cluster.node(node)?.config()).kill_on_drop(true);
     Ok(tokio::time::timeout(HEALS, command.output()).await??)

@@ -200,7 +200,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.server.log_warnings(&server_context!(node), &mut node.out),
     |node| node.reports.flush_reports(&context!(node), &mut node.out),
     |node| node.members.roster.check(&context!(node), &mut node.out),
-    |node| node.server.shut_down_after_handover(&server_context!(node), &mut node.out),
+    |node| node.server.continue_shutdown(&server_context!(node), &mut node.out),
     Node::update_readiness,
     |node| node.reports.count_turn(&context!(node), node.rebuild.outcomes()),
     |node| node.server.observe_if_wanted(&mut node.out),

@@ -111,8 +111,10 @@ pub(crate) struct Local {
     pub(super) primary_died: bool,
     /// This server was the primary since the agent started.
     pub(super) was_primary: bool,
-    /// An operator asked to shut down mysqld. The shutdown waits for a handover, or for a start in progress.
+    /// An operator asked to shut down the primary's mysqld. The shutdown waits for the handover.
     pub(super) shutdown_after_handover: bool,
+    /// An operator asked to shut down a mysqld that is starting. The shutdown waits until it answers.
+    pub(super) shutdown_after_start: bool,
     /// An operator asked for a restart of mysqld, which has not ended yet.
     pub(super) restart: Option<Restart>,
     /// The pending steps, as the status shows them.
@@ -259,6 +261,7 @@ impl Local {
             primary_died: false,
             was_primary: primary,
             shutdown_after_handover: false,
+            shutdown_after_start: false,
             restart: None,
             doing: Vec::new(),
             plan_warnings: Vec::new(),
@@ -330,6 +333,11 @@ impl Local {
 
     pub(super) fn is_in_transit(&self) -> bool {
         self.process == ProcessState::InTransit
+    }
+
+    /// Returns whether a shutdown must wait. MariaDB can hang for good if SIGTERM arrives during its start (seen on 10.11).
+    pub(super) fn may_be_starting(&self) -> bool {
+        self.is_in_transit() || (self.mysqld().is_some() && self.health.verdict() == Verdict::Starting)
     }
 
     pub(super) fn end_transit(&mut self) {

@@ -10,6 +10,7 @@ impl Server {
     pub(crate) fn mysql_start(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
         // A requested shutdown may still be in progress. Make sure that mysqld is restarted after it.
         self.local.shutdown_after_handover = false;
+        self.local.shutdown_after_start = false;
         if let Some(mysqld) = self.local.mysqld() {
             let pid = mysqld.pid;
             self.local.restarts.reset();
@@ -47,22 +48,19 @@ impl Server {
     ) -> Option<CoreRequest> {
         let answer = if self.local.is_out_of_reach() {
             process_unknown()
-        } else if self.local.is_in_transit() {
-            self.local.monitor = false;
-            self.local.shutdown_after_handover = true;
-            Reply::done(
-                "mysqld is starting or ending; then it shuts down and stays down until: xenoncli mysql start",
-            )
-        } else if self.local.mysqld().is_none() {
+        } else if self.local.process == ProcessState::Absent {
             self.local.monitor = false;
             Reply::done("mysqld does not run; the monitor is off, so it stays down")
-        } else if cx.core.state() == State::Leader {
+        } else if cx.core.state() == State::Leader && self.local.mysqld().is_some() {
             return Some((Request::HandOver { target: None }, ReplyTo::Shutdown(caller)));
-        } else if !self.local.sessions_killed
-            && self.observed().is_some()
-            && cx.core.state() != State::Stopped
-        {
-            // A former primary that shuts down before its sessions have ended would be killed (D2).
+        } else if self.local.may_be_starting() {
+            self.local.monitor = false;
+            self.local.shutdown_after_start = true;
+            Reply::done(
+                "mysqld shuts down when it has finished starting, and stays down until: xenoncli mysql start. To end it \
+                 at once: xenoncli mysql kill",
+            )
+        } else if self.has_former_sessions(cx) {
             self.local.shutdown_after_handover = true;
             Reply::done(
                 "the former primary's sessions are ended; then mysqld shuts down and stays down until: xenoncli mysql start",
@@ -72,6 +70,30 @@ impl Server {
         };
         out.answer(caller, answer);
         None
+    }
+
+    /// A former primary that shuts down before its sessions have ended would be killed (D2).
+    fn has_former_sessions(&self, cx: &ServerContext) -> bool {
+        !self.local.sessions_killed && self.observed().is_some() && cx.core.state() != State::Stopped
+    }
+
+    /// Continues a shutdown that was requested during the start.
+    fn shut_down_after_start(&mut self, cx: &ServerContext, out: &mut Out) {
+        if !self.local.shutdown_after_start || self.local.may_be_starting() {
+            return;
+        }
+        self.local.shutdown_after_start = false;
+        if self.local.mysqld().is_none() {
+            return;
+        }
+        if cx.core.state() == State::Leader {
+            out.log_warning("mysqld was not shut down: this node has become the leader");
+            self.local.monitor = true;
+        } else if self.has_former_sessions(cx) {
+            self.local.shutdown_after_handover = true;
+        } else {
+            self.terminate_mysqld(out);
+        }
     }
 
     /// Restarts mysqld, even if the caller disconnects.
@@ -119,6 +141,9 @@ impl Server {
                     .log(EventKind::Mysqld, "mysqld is not restarted: this node leads, or it has ended");
             }
         };
+        if self.local.may_be_starting() {
+            return;
+        }
         if self.local.sessions_killed && self.local.op.is_none() {
             self.local.restart = Some(Restart::ShuttingDown);
             out.act(Action::TerminateMysqld { pid });
@@ -167,15 +192,16 @@ impl Server {
         ))
     }
 
-    /// Shuts mysqld down once the preceding handover has ended, or cancels the shutdown if that was aborted.
-    pub(crate) fn shut_down_after_handover(&mut self, cx: &ServerContext, out: &mut Out) {
+    /// Continues the shutdowns that had to wait.
+    pub(crate) fn continue_shutdown(&mut self, cx: &ServerContext, out: &mut Out) {
         self.shut_down_for_restart(cx, out);
-        if !self.local.shutdown_after_handover || cx.core.is_handing_over() || self.local.is_in_transit() {
-            return;
-        }
-        if self.local.mysqld().is_none() {
-            self.local.shutdown_after_handover = false;
-            self.local.monitor = false;
+        self.shut_down_after_start(cx, out);
+        self.shut_down_after_handover(cx, out);
+    }
+
+    /// Shuts mysqld down once the preceding handover has ended, or cancels the shutdown if that was aborted.
+    fn shut_down_after_handover(&mut self, cx: &ServerContext, out: &mut Out) {
+        if !self.local.shutdown_after_handover || cx.core.is_handing_over() {
             return;
         }
         if cx.core.state() == State::Leader {
