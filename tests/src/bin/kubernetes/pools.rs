@@ -87,7 +87,7 @@ async fn run_client(release: &Release, pool: Pool, has_ended: &AtomicBool) -> Ta
                 tally.commits += 1;
                 idle = Some(connection);
             }
-            Err(error) => tally.errors.push(format!("{error:#}")),
+            Err(error) => tally.errors.push(format!("at {:.3}: {error:#}", jiff::Timestamp::now())),
         }
         tokio::time::sleep(THINK_TIME).await;
     }
