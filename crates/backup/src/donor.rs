@@ -12,7 +12,7 @@ use xenon_plan::rebuild::CopyMethod;
 /// The maximum number of tables that a message names.
 const NAMED_MAX: usize = 20;
 
-/// Tables that would be empty in a copy because of their storage engine.
+/// Tables that a physical method cannot copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UncopiedTables {
     /// The total number of such tables.
@@ -36,7 +36,7 @@ pub async fn physical_copy_obstacle(
             left_out_by_clone(client, deadline).await?,
             "that are not InnoDB, whose rows CLONE does not copy",
         ),
-        _ => (left_out_by_stream(client, deadline).await?, "whose rows no backup tool copies"),
+        _ => (left_out_by_stream(client, deadline).await?, "that the backup tool cannot copy"),
     };
     Ok((count > 0).then(|| format!("it has {count} table(s) {which}: {}", names.join(", "))))
 }
@@ -44,27 +44,41 @@ pub async fn physical_copy_obstacle(
 /// Lists the user tables whose rows CLONE does not copy, such as MyISAM, CSV and ARCHIVE tables.
 pub async fn left_out_by_clone(client: &MysqlClient, deadline: Duration) -> Result<UncopiedTables, SqlError> {
     // MEMORY tables are empty after each restart anyway, and the rows of the others live elsewhere.
-    let engines = "NOT IN ('InnoDB', 'MEMORY', 'BLACKHOLE', 'FEDERATED', 'PERFORMANCE_SCHEMA', 'MRG_MYISAM')";
-    tables_of(client, "looking for tables that CLONE leaves out", engines, deadline).await
+    let condition = |_: &Dialect| {
+        "ENGINE NOT IN ('InnoDB', 'MEMORY', 'BLACKHOLE', 'FEDERATED', 'PERFORMANCE_SCHEMA', 'MRG_MYISAM')"
+            .to_owned()
+    };
+    tables_of(client, "looking for tables that CLONE leaves out", condition, deadline).await
 }
 
-/// Lists the user tables of third-party engines, whose files the backup tools do not copy.
+/// Lists the user tables of third-party engines, whose files the backup tools do not copy. mariadb-backup also fails on
+/// a table outside InnoDB whose name has a backtick, because it locks such tables without escaping their names.
 async fn left_out_by_stream(client: &MysqlClient, deadline: Duration) -> Result<UncopiedTables, SqlError> {
-    let engines = "IN ('Columnstore', 'Mroonga', 'TokuDB')";
-    tables_of(client, "looking for tables that a stream leaves out", engines, deadline).await
+    let condition = |dialect: &Dialect| {
+        let third_party = "ENGINE IN ('Columnstore', 'Mroonga', 'TokuDB')";
+        if dialect.has_mariadb_backup() {
+            format!(
+                "{third_party} OR (ENGINE <> 'InnoDB' AND INSTR(CONCAT(TABLE_SCHEMA, TABLE_NAME), '`') > 0)"
+            )
+        } else {
+            third_party.to_owned()
+        }
+    };
+    tables_of(client, "looking for tables that a stream leaves out", condition, deadline).await
 }
 
 async fn tables_of(
     client: &MysqlClient,
     what: &str,
-    engines: &str,
+    condition: fn(&Dialect) -> String,
     deadline: Duration,
 ) -> Result<UncopiedTables, SqlError> {
-    let from = format!(
-        "FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE {engines} \
-         AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
-    );
     let sql = |dialect: &Dialect| {
+        let from = format!(
+            "FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ({}) \
+             AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')",
+            condition(dialect)
+        );
         // 5.7 has no window functions.
         let all = if dialect.has_window_functions() {
             "COUNT(*) OVER ()".into()

@@ -122,8 +122,11 @@ impl Cluster<'_> {
         }
         let Some(primary) = self.primary() else {
             let leader = self.statuses().find_map(|status| status.leader.as_ref());
-            let who = leader.map_or("nobody".to_owned(), ToString::to_string);
-            return (worst.min(State::NodeDown), format!("{who} leads, but is unreachable from this host"));
+            let text = match leader {
+                Some(leader) => format!("{leader} leads, but is unreachable from this host"),
+                None => "no node that answers knows a primary".to_owned(),
+            };
+            return (worst.min(State::NodeDown), text);
         };
         let text = format!("{} has been the primary for {}", primary.id, text::span(primary.state_uptime_s));
         if primary.warns_of(&[Code::Degraded, Code::NoVotingReplica]) {

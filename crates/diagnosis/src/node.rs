@@ -70,6 +70,11 @@ impl Cluster<'_> {
             _ if has_moved => Code::NodeDown.warning("no answer at this endpoint from the member list"),
             Silence::HostUnreachable(reason) if self.in_containers => Code::NodeDown
                 .warning(format!("unreachable ({reason}); check that its container exists and runs")),
+            // Only a leader can change the members.
+            Silence::HostUnreachable(reason) if self.leader().is_none() => Code::NodeDown.warning(format!(
+                "host unreachable ({reason}); check its power, network and firewall. If it is lost and no primary is \
+                 elected: xenoncli repair"
+            )),
             Silence::HostUnreachable(reason) => Code::NodeDown
                 .warning(format!("host unreachable ({reason}); check its power, network and firewall. If it is lost, replace it (xenoncli setup --replace) or remove it (xenoncli cluster remove)")),
             Silence::Unreachable(reason) => self.with_start_advice(
@@ -102,6 +107,11 @@ impl Cluster<'_> {
                             upgrade or restart its agent";
                 found.push(finding(State::Attention, Code::ArchiveFailing.warning(text)));
             }
+            if self.would_stop_archiving(status) {
+                let text = "has no backup store, so archiving stops if it becomes the primary; copy the primary's backup \
+                            settings there, and restart its agent";
+                found.push(finding(State::Attention, Code::ArchiveFailing.warning(text)));
+            }
             if status.mysql.alive && !status.mysqld.monitor {
                 let text =
                     "its monitor is off, so the agent would not restart mysqld (xenoncli mysql startmonitor)";
@@ -114,6 +124,15 @@ impl Cluster<'_> {
             }
         }
         found
+    }
+
+    /// Returns whether the leader archives, and this node could replace it but would not archive.
+    fn would_stop_archiving(&self, status: &NodeStatus) -> bool {
+        let may_lead = self
+            .member(status.id.as_str())
+            .is_some_and(|member| member.standing == Standing::Voter && !member.witness);
+        let leader_archives = self.statuses().any(|it| it.leads() && it.archive.is_some());
+        may_lead && leader_archives && status.archive.is_none()
     }
 
     /// Turns a symptom into a finding, unless it is intended or another finding covers it.

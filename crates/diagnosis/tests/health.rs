@@ -209,6 +209,29 @@ fn advises_starting_an_agent_only_on_a_reachable_host() {
 }
 
 #[test]
+fn advises_repair_for_lost_hosts_without_a_leader() {
+    let mut statuses = cluster(3);
+    statuses[1].leader = None;
+    let mut nodes: Vec<_> = statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect();
+    for lost in [0, 2] {
+        nodes[lost].status = Err(Silence::HostUnreachable("timed out".to_owned()));
+    }
+    let health = Cluster::new("n1:1", nodes).health();
+    let lost: Vec<_> = health.findings.iter().filter(|it| it.code == Code::NodeDown).collect();
+    assert!(!lost.is_empty() && lost.iter().all(|it| it.text.ends_with("xenoncli repair")), "{health:?}");
+}
+
+#[test]
+fn warns_of_a_voter_that_would_stop_the_archive() {
+    let mut statuses = cluster(3);
+    statuses[0].archive = Some(Box::default());
+    statuses[1].archive = Some(Box::default());
+    assert_eq!(codes(&health(&statuses)), [Code::ArchiveFailing]);
+    statuses[2].archive = Some(Box::default());
+    assert_eq!(health(&statuses).state, State::Healthy);
+}
+
+#[test]
 fn advice_for_containers_does_not_use_systemd() {
     let statuses = cluster(3);
     let mut nodes: Vec<_> = statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect();

@@ -329,8 +329,13 @@ fn nightly_mariadb_imports_from_the_configuration_and_moves_the_events() -> Resu
     create_on_hosts(nodes, async |cluster| {
         let members: Vec<String> = cluster.nodes().into_iter().map(|node| node.endpoint).collect();
         configure(&cluster, "raft.members", |_, _| members.clone().into())?;
-        configure(&cluster, "bootstrap.import-from", |_, _| {
-            login_file(&cluster).display().to_string().into()
+        // The first node has the login in its own directory, as after setup.
+        let (own_login, operators_login) = (cluster.node(0)?.meta().join("import.cnf"), login_file(&cluster));
+        std::fs::create_dir_all(cluster.node(0)?.meta())?;
+        std::os::unix::fs::symlink(&operators_login, &own_login)?;
+        configure(&cluster, "bootstrap.import-from", |node, _| {
+            let login = if node == 0 { &own_login } else { &operators_login };
+            login.display().to_string().into()
         })?;
         let mut import = Import::begin(cluster, &base, &lines).await?;
         import.wait_until_following().await?;
@@ -352,6 +357,14 @@ fn nightly_mariadb_imports_from_the_configuration_and_moves_the_events() -> Resu
             })
             .await?;
         println!("{}", import.check_nodes().await?);
+
+        xenoncli(&import.cluster, leader, &["import", "finish", "--yes"])?;
+        for node in 0..3 {
+            let forgot = async || import.cluster.status(node).await.ok().filter(|it| it.import.is_none());
+            import.cluster.wait_until(HEALS, "the node forgets the source", forgot).await?;
+        }
+        ensure!(!own_login.is_symlink(), "the agent's copy of the password remains");
+        ensure!(operators_login.exists(), "the operator's file was removed");
         import.cluster.end()
     })
 }

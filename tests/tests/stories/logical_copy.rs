@@ -141,6 +141,28 @@ async fn copies_mariadb_without_its_backup_tool() -> Result<()> {
     rebuilds_backs_up_and_restores(options).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_copies_mariadb_with_a_name_that_its_backup_tool_cannot_lock() -> Result<()> {
+    let cluster = xenon_testkit::LocalCluster::create(options_of(Flavor::MariaDb, 2)?)?;
+    let (story, primary) = Story::quiet_on(cluster).await?;
+    let replica = 1 - primary;
+    for (engine, is_logical) in [("InnoDB", false), ("MyISAM", true)] {
+        let table = format!("app.`old``{engine}`");
+        let create =
+            format!("CREATE TABLE {table} (id INT) ENGINE = {engine}; INSERT INTO {table} VALUES (1)");
+        story.cluster.admin(primary).await?.run(&create, HEALS).await?;
+        story.wait_for_count(replica, &table, 1).await?;
+        let backup = story.cluster.dir().join(engine);
+        xenoncli(&story, replica, &["mysql", "backup", "--to", &backup.to_string_lossy()]).await?;
+        let manifest: Manifest = serde_json::from_slice(&std::fs::read(backup.join("manifest.json"))?)?;
+        ensure!((manifest.method == "logical") == is_logical, "{engine}: {}", manifest.method);
+    }
+    xenoncli(&story, replica, &["mysql", "rebuildme"]).await?;
+    story.cluster.wait_all_following(1, REBUILT).await?;
+    story.wait_for_count(replica, "app.`old``MyISAM`", 1).await?;
+    story.cluster.end()
+}
+
 /// The primary's commits wait for the node that is being rebuilt, so the global read lock is not available.
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_a_primary_whose_commits_wait() -> Result<()> {

@@ -149,6 +149,15 @@ pub(crate) async fn run(cx: Arc<Context>) {
     }
 }
 
+/// Removes the files that hold the source's password. A login file outside the agent's directory is the operator's.
+async fn remove_logins(cx: &Context) -> Result<(), Refusal> {
+    let login = cx.config.bootstrap.import_from.as_deref();
+    if let Some(login) = login.filter(|path| path.parent() == Some(cx.meta_dir())) {
+        record::remove_login(login).await?;
+    }
+    Record::remove(cx.meta_dir()).await
+}
+
 /// Fails only when the agent stops.
 async fn take_turn(cx: &Arc<Context>) -> Result<(), Refusal> {
     let mut slot = cx.importer.import.lock().await;
@@ -156,8 +165,7 @@ async fn take_turn(cx: &Arc<Context>) -> Result<(), Refusal> {
     let view = ask_node(cx, None).await?;
     import.stage = view.stage;
     let is_finished = view.cluster.is_some() && view.stage.is_none();
-    let result =
-        if is_finished { Record::remove(cx.meta_dir()).await } else { import.take_turn(cx, &view).await };
+    let result = if is_finished { remove_logins(cx).await } else { import.take_turn(cx, &view).await };
     if is_finished && result.is_ok() {
         *slot = None;
     } else {

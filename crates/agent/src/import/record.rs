@@ -71,6 +71,16 @@ impl Record {
     }
 }
 
+/// Removes the file of `bootstrap.import-from`.
+pub(super) async fn remove_login(path: &Path) -> Result<(), Refusal> {
+    match tokio::fs::remove_file(path).await {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(Refusal::new(format!("{} cannot be removed: {error}", path.display()), "remove it by hand"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Has no deadline, because a write that was given up could later replace a newer record.
 async fn write(work: impl FnOnce() -> io::Result<()> + Send + 'static) -> Result<(), Refusal> {
     let written = tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(error.into()));

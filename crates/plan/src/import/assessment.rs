@@ -197,8 +197,7 @@ impl Assessment {
 
     fn check_binary_log(&mut self, source: &ImportFacts) {
         if source.variable("log_bin") != "ON" {
-            return self
-                .refuse("the source has no binary log", "set log_bin in its option file, and restart it");
+            self.refuse("the source has no binary log", "set log_bin in its option file, and restart it");
         }
         if source.dialect.has_gtid_sets() && source.variable("gtid_mode") != "ON" {
             self.refuse(

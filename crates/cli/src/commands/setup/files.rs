@@ -20,7 +20,8 @@ pub(crate) const OPTION_FILE: &str = "/etc/mysql/xenon.cnf";
 /// The certificate and its key.
 pub(super) const CERTIFICATE_FILE: &str = "/etc/mysql/xenon-server.pem";
 pub(super) const LOGIN_FILE: &str = "/etc/xenon/admin.cnf";
-const IMPORT_FILE: &str = "/etc/xenon/import.cnf";
+/// The login at the source of an import. It is in the state directory, so that the agent can remove it.
+pub(super) const IMPORT_FILE: &str = "/var/lib/xenon/import.cnf";
 
 /// The validated contents.
 pub(super) struct Files {

@@ -188,7 +188,10 @@ async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
 fn require_unused(server: &Server, units: &[Unit]) -> Outcome {
     data_dir::require_unused(&server.data_dir)?;
     server.require_no_external_files()?;
-    if !data_dir::entries(Path::new(STATE_DIR))?.is_empty() {
+    // An interrupted setup may have written the import's login.
+    let is_state =
+        |name: &std::ffi::OsString| Path::new(STATE_DIR).join(name) != Path::new(files::IMPORT_FILE);
+    if data_dir::entries(Path::new(STATE_DIR))?.iter().any(is_state) {
         return Err(Failure::new(format!("{STATE_DIR} holds the state of an earlier node"))
             .hint(format!("restore {DEFAULT_PATH}, or move that directory away to start over")));
     }

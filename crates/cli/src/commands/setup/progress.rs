@@ -12,7 +12,7 @@ use crate::warnings;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use xenon_api::{NodeStatus, Request};
+use xenon_api::{Code, NodeStatus, Request};
 use xenon_channel::ChannelError;
 use xenon_config::{Config, DEFAULT_PATH};
 use xenon_diagnosis::State;
@@ -28,6 +28,7 @@ pub(super) async fn wait_and_report(config: &Config, arguments: &SetupArguments,
     let limit = Duration::from_secs(arguments.wait.into());
     let deadline = Instant::now() + limit;
     let mut announced = "";
+    let mut reasons = BTreeSet::new();
     let replaced = arguments.replace.as_ref().map(|old| NodeId::new(old.to_string()));
     let mut has_removed = false;
     loop {
@@ -76,13 +77,36 @@ pub(super) async fn wait_and_report(config: &Config, arguments: &SetupArguments,
         if std::mem::replace(&mut announced, awaited) != awaited {
             note(&format!("waiting for {awaited}"));
         }
+        if config.bootstrap.import_from.is_some() {
+            for reason in formation_reasons(&answers) {
+                if reasons.insert(reason.clone()) {
+                    note(&reason);
+                }
+            }
+        }
         if Instant::now() >= deadline {
             note(&status::table(&session, &answers));
-            return Err(Failure::new(format!("still waiting for {awaited} after {} s", limit.as_secs()))
-                .hint("the agent continues; see xenoncli status, xenoncli doctor and journalctl -u xenon"));
+            let hint = match (leader, &replaced) {
+                (None, Some(_)) => {
+                    "the agent continues; if the cluster has no primary, run on a member: xenoncli repair"
+                }
+                _ => "the agent continues; see xenoncli status, xenoncli doctor and journalctl -u xenon",
+            };
+            return Err(
+                Failure::new(format!("still waiting for {awaited} after {} s", limit.as_secs())).hint(hint)
+            );
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns the members' reasons for not forming the cluster, which include the obstacles to an import.
+fn formation_reasons(answers: &[Answer]) -> impl Iterator<Item = String> {
+    let warnings =
+        answers.iter().filter_map(Answer::status).flat_map(|status| status.typed_warnings().to_vec());
+    warnings
+        .filter(|it| [Code::FormationWaiting, Code::FormationRefused].contains(&it.code))
+        .map(|it| it.message)
 }
 
 /// Returns the leaders that the listed members follow, and that the list lacks, such as the host that is being replaced.

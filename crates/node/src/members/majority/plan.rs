@@ -60,7 +60,11 @@ impl<'a> MemberReplies<'a> {
         let lost = self.lost.iter().map(|(id, why)| LeftOrLost {
             node: id.clone(),
             is_lost: true,
-            text: format!("{why}; {}", self.last_heard(id)),
+            text: if self.was_in_contact(id) {
+                format!("{why}; {}", self.last_heard(id))
+            } else {
+                why.clone()
+            },
         });
         let survivors = self.survivors();
         let kept = self.facts.get(keep).and_then(|facts| facts.position.as_ref());
@@ -260,6 +264,12 @@ impl<'a> MemberReplies<'a> {
         Ok(id)
     }
 
+    /// Replicas hear only from the primary, so their last message from another replica says nothing about its loss.
+    fn was_in_contact(&self, id: &NodeId) -> bool {
+        let mut primaries = self.facts.values().filter_map(|facts| facts.primary.as_ref());
+        primaries.any(|primary| primary.node == *id || self.facts.contains_key(&primary.node))
+    }
+
     fn last_heard(&self, id: &NodeId) -> String {
         let ago = self.facts.values().filter_map(|facts| facts.heard_ms_ago.get(id)).min();
         match ago {
@@ -452,8 +462,8 @@ mod tests {
             format!(
                 "keep n5\n\
                  n1: does not answer; last seen 12 min ago\n\
-                 n2: does not answer; time of last contact unknown\n\
-                 n3: does not answer; time of last contact unknown\n\
+                 n2: does not answer\n\
+                 n3: does not answer\n\
                  n4: lacks 2 transaction(s), and gets them from n5\n\
                  n5: becomes the primary: no survivor has more recent data\n\
                  lost: 2 transaction(s) that n1, the primary, had committed, and no survivor has: {PRIMARY}:8-9\n\
