@@ -21,8 +21,8 @@ pub(crate) enum ReplyTo {
     Form { caller: Caller, what: Option<String> },
     /// A switchover has no blockers left.
     Switchover,
-    /// mysqld is shut down after the handover.
-    Shutdown(Caller),
+    /// mysqld is shut down after the handover. The caller of a postponed shutdown has had its answer.
+    Shutdown(Option<Caller>),
     /// The agent ends after the handover.
     Stop,
     /// The node is disabled after the handover.

@@ -152,6 +152,39 @@ fn a_shutdown_during_a_start_leaves_the_server_down() {
 }
 
 #[test]
+fn a_restart_during_a_start_waits_for_the_server() {
+    of_three(|cluster, leader| {
+        let (replica, _) = others(leader);
+        ask(cluster, replica, Request::MysqlKill);
+        cluster.run_until("mysqld has ended", 20 * SECOND, |it| !status(it, replica).mysqld.running);
+        cluster.run_until("mysqld is started", 20 * SECOND, |it| status(it, replica).mysqld.pid.is_some());
+        let starting = status(cluster, replica).mysqld.pid;
+        ask(cluster, replica, Request::MysqlRestart);
+        cluster.run_until("another process follows", 30 * SECOND, |it| {
+            let pid = status(it, replica).mysqld.pid;
+            pid.is_some() && pid != starting && it.follows(replica, leader)
+        });
+    });
+}
+
+#[test]
+fn a_shutdown_right_after_the_restart_of_the_leaders_agent_hands_over() {
+    for delay_ms in [0, 5, 20, 100] {
+        of_three(|cluster, leader| {
+            cluster.run_for(5 * SECOND);
+            cluster.fault(&format!("agent-kill n{leader} 200"));
+            cluster.run_until("the agent runs", SECOND, |it| it.status(leader).is_some());
+            cluster.run_for(Duration::from_millis(delay_ms));
+            if let Reply::Refused(_) = cluster.command(leader, Request::MysqlShutdown) {
+                return serves_for(cluster, SECOND);
+            }
+            cluster.run_until("mysqld has ended", 20 * SECOND, |it| !status(it, leader).mysqld.running);
+            another_serves(cluster, leader, 10 * SECOND);
+        });
+    }
+}
+
+#[test]
 fn a_pause_ends_at_its_time_while_a_leader_serves() {
     of_three(|cluster, leader| {
         let paused = |cluster: &Scenario, node| {

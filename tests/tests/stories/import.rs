@@ -339,6 +339,9 @@ fn nightly_mariadb_imports_from_the_configuration_and_moves_the_events() -> Resu
         })?;
         let mut import = Import::begin(cluster, &base, &lines).await?;
         import.wait_until_following().await?;
+        continue_from_existing_data(&import).await?;
+        ensure!(!own_login.is_symlink(), "the agent's copy of the password remains after an abort");
+        std::os::unix::fs::symlink(&operators_login, &own_login)?;
         let mut source = import.source_admin().await?;
         source
             .run("CREATE TABLE app.ticks (id INT AUTO_INCREMENT PRIMARY KEY, server INT)", STATEMENT_TIMEOUT)

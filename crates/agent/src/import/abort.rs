@@ -1,8 +1,10 @@
 //! M4: gives an import up before its cutover.
 
 use super::follow::own_control;
-use super::record::Record;
-use super::{CHANNEL_TIMEOUT, Import, TIMEOUT, ask_agent, ask_node, ask_others, local_failure, no_import};
+use super::{
+    CHANNEL_TIMEOUT, Import, TIMEOUT, ask_agent, ask_node, ask_others, local_failure, no_import, own_login,
+    remove_logins,
+};
 use crate::io::Context;
 use std::time::Duration;
 use xenon_api::{EventKind, ImportRequest, Refusal, Request};
@@ -51,6 +53,9 @@ pub(super) async fn abort(cx: &Context, slot: &mut Option<Import>) -> Result<Str
     if !left_behind.is_empty() {
         message += &format!(". Repeat the command on {}, which did not answer", left_behind.join(", "));
     }
+    if cx.config.bootstrap.import_from.is_some() && own_login(cx).is_none() {
+        message += ". Empty nodes begin it again while bootstrap.import-from names a login: remove that file";
+    }
     Ok(message)
 }
 
@@ -81,7 +86,7 @@ pub(super) async fn leave(cx: &Context, slot: &mut Option<Import>, id: Uuid) -> 
     // From here on the node refuses the import's cluster. The caller publishes the status again after a failure.
     cx.importer.publish(None);
     require_no_cluster(cx).await?;
-    Record::remove(cx.meta_dir()).await?;
+    remove_logins(cx).await?;
     cx.events.push(EventKind::Job, format!("import: this node no longer imports from {}", import.source));
     *slot = None;
     Ok("this node has left the import".to_owned())

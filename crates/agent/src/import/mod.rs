@@ -149,13 +149,14 @@ pub(crate) async fn run(cx: Arc<Context>) {
     }
 }
 
-/// Removes the files that hold the source's password. A login file outside the agent's directory is the operator's.
+/// Returns the file of `bootstrap.import-from` if it is in the agent's directory. Any other file is the operator's.
+fn own_login(cx: &Context) -> Option<&Path> {
+    cx.config.bootstrap.import_from.as_deref().filter(|path| path.parent() == Some(cx.meta_dir()))
+}
+
+/// Removes the agent's files that hold the source's password.
 async fn remove_logins(cx: &Context) -> Result<(), Refusal> {
-    let login = cx.config.bootstrap.import_from.as_deref();
-    if let Some(login) = login.filter(|path| path.parent() == Some(cx.meta_dir())) {
-        record::remove_login(login).await?;
-    }
-    Record::remove(cx.meta_dir()).await
+    Record::remove(cx.meta_dir(), own_login(cx)).await
 }
 
 /// Fails only when the agent stops.

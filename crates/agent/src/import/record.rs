@@ -64,20 +64,18 @@ impl Record {
         write(move || xenon_host::replace_file(&path, &text?, None)).await
     }
 
-    pub(super) async fn remove(dir: &Path) -> Result<(), Refusal> {
+    /// Removes the record, and the login file from which the import would begin again.
+    pub(super) async fn remove(dir: &Path, login: Option<&Path>) -> Result<(), Refusal> {
         let dir = dir.to_owned();
-        write(move || xenon_host::remove_if_exists(&dir.join(FILE)).and_then(|()| xenon_host::sync_dir(&dir)))
-            .await
-    }
-}
-
-/// Removes the file of `bootstrap.import-from`.
-pub(super) async fn remove_login(path: &Path) -> Result<(), Refusal> {
-    match tokio::fs::remove_file(path).await {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(Refusal::new(format!("{} cannot be removed: {error}", path.display()), "remove it by hand"))
-        }
-        _ => Ok(()),
+        let login = login.map(Path::to_owned);
+        write(move || {
+            if let Some(login) = login {
+                xenon_host::remove_if_exists(&login)?;
+            }
+            xenon_host::remove_if_exists(&dir.join(FILE))?;
+            xenon_host::sync_dir(&dir)
+        })
+        .await
     }
 }
 

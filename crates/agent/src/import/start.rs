@@ -5,6 +5,7 @@ use super::record::Record;
 use super::source::{Source, settle_tls};
 use super::{Import, TIMEOUT, answer, ask_node, ask_others, no_import};
 use crate::io::Context;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +22,13 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) async fn start_from_file(cx: &Arc<Context>, path: &Path) -> String {
     let login = match tokio::fs::read(path).await {
         Ok(file) => SourceLogin::parse(&file).map_err(|error| error.to_string()),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            return format!(
+                "bootstrap.import-from, {}, does not exist. To import: xenoncli import start. To start empty, remove the \
+                 key and restart the agents",
+                path.display()
+            );
+        }
         Err(error) => Err(error.to_string()),
     };
     let source = match login {

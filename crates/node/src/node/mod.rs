@@ -200,7 +200,10 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.server.log_warnings(&server_context!(node), &mut node.out),
     |node| node.reports.flush_reports(&context!(node), &mut node.out),
     |node| node.members.roster.check(&context!(node), &mut node.out),
-    |node| node.server.continue_shutdown(&server_context!(node), &mut node.out),
+    |node| {
+        let request = node.server.continue_shutdown(&server_context!(node), &mut node.out);
+        node.ask_core_if(request);
+    },
     Node::update_readiness,
     |node| node.reports.count_turn(&context!(node), node.rebuild.outcomes()),
     |node| node.server.observe_if_wanted(&mut node.out),

@@ -52,12 +52,12 @@ impl Server {
             self.local.monitor = false;
             Reply::done("mysqld does not run; the monitor is off, so it stays down")
         } else if cx.core.state() == State::Leader && self.local.mysqld().is_some() {
-            return Some((Request::HandOver { target: None }, ReplyTo::Shutdown(caller)));
+            return Some((Request::HandOver { target: None }, ReplyTo::Shutdown(Some(caller))));
         } else if self.local.may_be_starting() {
             self.local.monitor = false;
             self.local.shutdown_after_start = true;
             Reply::done(
-                "mysqld shuts down when it has finished starting, and stays down until: xenoncli mysql start. To end it \
+                "mysqld is starting or ending; then it shuts down and stays down until: xenoncli mysql start. To end it \
                  at once: xenoncli mysql kill",
             )
         } else if self.has_former_sessions(cx) {
@@ -78,22 +78,23 @@ impl Server {
     }
 
     /// Continues a shutdown that was requested during the start.
-    fn shut_down_after_start(&mut self, cx: &ServerContext, out: &mut Out) {
+    fn shut_down_after_start(&mut self, cx: &ServerContext, out: &mut Out) -> Option<CoreRequest> {
         if !self.local.shutdown_after_start || self.local.may_be_starting() {
-            return;
+            return None;
         }
         self.local.shutdown_after_start = false;
-        if self.local.mysqld().is_none() {
-            return;
-        }
+        self.local.mysqld()?;
         if cx.core.state() == State::Leader {
-            out.log_warning("mysqld was not shut down: this node has become the leader");
+            // The server stays under the monitor if the handover fails.
             self.local.monitor = true;
-        } else if self.has_former_sessions(cx) {
+            return Some((Request::HandOver { target: None }, ReplyTo::Shutdown(None)));
+        }
+        if self.has_former_sessions(cx) {
             self.local.shutdown_after_handover = true;
         } else {
             self.terminate_mysqld(out);
         }
+        None
     }
 
     /// Restarts mysqld, even if the caller disconnects.
@@ -159,7 +160,7 @@ impl Server {
     }
 
     /// Handles the election core's reply to the handover that precedes a shutdown.
-    pub(crate) fn on_handover_to_shut_down(&mut self, out: &mut Out, reply: Reply, caller: Caller) {
+    pub(crate) fn on_handover_to_shut_down(&mut self, out: &mut Out, reply: Reply, caller: Option<Caller>) {
         let answer = match reply {
             Reply::Refused(mut refusal) => {
                 refusal.what =
@@ -177,7 +178,13 @@ impl Server {
                 )
             }
         };
-        out.answer(caller, answer);
+        match (caller, answer) {
+            (Some(caller), answer) => out.answer(caller, answer),
+            (None, Reply::Refused(refusal)) => {
+                out.log_warning(format!("mysqld was not shut down: {refusal}"))
+            }
+            (None, Reply::Ok(_)) => {}
+        }
     }
 
     fn terminate_mysqld(&mut self, out: &mut Out) -> Reply {
@@ -193,10 +200,12 @@ impl Server {
     }
 
     /// Continues the shutdowns that had to wait.
-    pub(crate) fn continue_shutdown(&mut self, cx: &ServerContext, out: &mut Out) {
+    #[must_use]
+    pub(crate) fn continue_shutdown(&mut self, cx: &ServerContext, out: &mut Out) -> Option<CoreRequest> {
         self.shut_down_for_restart(cx, out);
-        self.shut_down_after_start(cx, out);
+        let hand_over = self.shut_down_after_start(cx, out);
         self.shut_down_after_handover(cx, out);
+        hand_over
     }
 
     /// Shuts mysqld down once the preceding handover has ended, or cancels the shutdown if that was aborted.
