@@ -141,7 +141,7 @@ async fn nightly_rebuilds_late_server_with_local_accounts() -> Result<()> {
 
 /// The status and `explain` print the command with which the operator chooses the data to keep.
 #[tokio::test(flavor = "multi_thread")]
-async fn late_server_with_database_requires_keep_flag() -> Result<()> {
+async fn nightly_late_server_with_database_requires_keep_flag() -> Result<()> {
     let cluster = servers(2).await?;
     write_locally(&cluster, 0, SHOP).await?;
     write_locally(&cluster, 1, &format!("{SHOP}; INSERT INTO shop.orders VALUES (8)")).await?;

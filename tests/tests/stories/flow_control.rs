@@ -214,7 +214,7 @@ async fn paces_a_job_or_reports_it(flavor: Flavor) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_paces_a_job_or_reports_it() -> Result<()> {
+async fn nightly_mysql_paces_a_job_or_reports_it() -> Result<()> {
     paces_a_job_or_reports_it(Flavor::MySql).await
 }
 

@@ -119,7 +119,7 @@ async fn nightly_copies_mysql_with_myisam_tables() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn copies_mysql_5_7_without_xtrabackup() -> Result<()> {
+async fn nightly_copies_mysql_5_7_without_xtrabackup() -> Result<()> {
     let options = options_of_release("5.7.20", 2)?;
     rebuilds_backs_up_and_restores(options).await
 }
@@ -165,7 +165,7 @@ async fn nightly_copies_mariadb_with_a_name_that_its_backup_tool_cannot_lock() -
 
 /// The primary's commits wait for the node that is being rebuilt, so the global read lock is not available.
 #[tokio::test(flavor = "multi_thread")]
-async fn copies_a_primary_whose_commits_wait() -> Result<()> {
+async fn nightly_copies_a_primary_whose_commits_wait() -> Result<()> {
     let options = options_of_release("5.7.20", 3)?;
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
     let (empty, lost) = ((primary + 1) % 3, (primary + 2) % 3);

@@ -99,7 +99,7 @@ impl Pods {
 
 /// DNS never learns a new address, so no step can succeed by waiting for it.
 #[test]
-fn all_members_are_replaced_while_dns_is_outdated() -> Result<()> {
+fn nightly_all_members_are_replaced_while_dns_is_outdated() -> Result<()> {
     on_pods(options(3)?, async |pods, nodes @ [leader, first, second]| {
         let freed = pods.story.cluster.node(first)?.address;
         pods.delete(first).await?;

@@ -118,7 +118,7 @@ async fn purges_all_nodes_but_retains_logs_for_absent_replica() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keeps_logs_back_to_the_newest_backup() -> Result<()> {
+async fn nightly_keeps_logs_back_to_the_newest_backup() -> Result<()> {
     let (story, leader) = Story::begin_with(purging(2, DAY_MS)?, COMES_UP).await?;
     let cluster = &story.cluster;
     let back_up = async |node: usize| {

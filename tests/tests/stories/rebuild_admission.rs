@@ -47,7 +47,7 @@ async fn nightly_rebuilds_two_replicas_that_may_lack_rows() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rebuilds_two_replicas_with_stopped_appliers_without_force() -> Result<()> {
+async fn nightly_rebuilds_two_replicas_with_stopped_appliers_without_force() -> Result<()> {
     let (story, leader, replicas) = begin(Flavor::MySql).await?;
     let delete_unknown_row = "CREATE TABLE app.stray (id INT PRIMARY KEY); SET sql_log_bin = 0; \
                               INSERT INTO app.stray VALUES (1); SET sql_log_bin = 1; DELETE FROM app.stray";
@@ -80,7 +80,7 @@ async fn rebuilds_from_an_elected_leader(flavor: Flavor) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_rebuilds_from_an_elected_leader() -> Result<()> {
+async fn nightly_mysql_rebuilds_from_an_elected_leader() -> Result<()> {
     rebuilds_from_an_elected_leader(Flavor::MySql).await
 }
 

@@ -86,7 +86,7 @@ async fn seeds_once_and_copies_to_a_node_that_cannot_start(flavor: Flavor) -> Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn creates_the_first_data_on_mariadb() -> Result<()> {
+async fn nightly_creates_the_first_data_on_mariadb() -> Result<()> {
     seeds_once_and_copies_to_a_node_that_cannot_start(Flavor::MariaDb).await
 }
 

@@ -54,7 +54,7 @@ async fn forced_majority_leaves_the_degraded_primarys_history(shop: &mut Shop) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn covers_idle_time_and_reports_imports() -> Result<()> {
+async fn nightly_covers_idle_time_and_reports_imports() -> Result<()> {
     let store = Store::directory()?;
     let mut shop = Shop::start(options_of(Flavor::MySql, 1)?, &store).await?;
     shop.run_on(0, "SET GLOBAL gtid_purged = '+aaaaaaaa-0000-0000-0000-000000000001:1-9'").await?;

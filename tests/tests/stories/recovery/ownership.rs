@@ -13,7 +13,7 @@ use xenon_tests::{COMES_UP, HEALS, Story, configure, wait_for_success};
 const SILENCE_MS: u64 = 5_600;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn staging_copy_takes_over_only_on_command() -> Result<()> {
+async fn nightly_staging_copy_takes_over_only_on_command() -> Result<()> {
     let store = Store::directory()?;
     let mut production = Shop::start(mariadb_options(1)?, &store).await?;
     production.add_orders().await?;

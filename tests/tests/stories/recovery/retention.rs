@@ -8,7 +8,7 @@ use xenon_tests::archive::{self, Catalog, Store, Transaction};
 use xenon_tests::{HEALS, REBUILT, wait_for_success};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keeps_the_logs_for_a_lagging_replicas_backup() -> Result<()> {
+async fn nightly_keeps_the_logs_for_a_lagging_replicas_backup() -> Result<()> {
     let mut options = mariadb_options(3)?;
     set(&mut options, "backup", "keep", "1s");
     let store = Store::directory()?;
