@@ -186,9 +186,11 @@ async fn nightly_expired_retention_warns_and_requires_rebuild() -> Result<()> {
     story.warning(leader, &format!("{id} {lacks}"), at, HEALS).await?;
     // It does not hold anything any more.
     wait_for_purge(&story, leader).await?;
-    // Left to itself it is rebuilt, and finds what its copy lacks: nothing is purged meanwhile.
+    // The short time limit also applies to the rebuild, which can take longer.
+    send_request(&story, leader, Request::PurgeBinlog { on: false }).await?;
     story.rejoin(Rejoin::Auto).await?;
     story.rebuilt(replica, REBUILT).await?;
+    send_request(&story, leader, Request::PurgeBinlog { on: true }).await?;
     wait_for_purge(&story, leader).await?;
     wait_for_purge(&story, replica).await?;
     story.end(2, Vec::new()).await?;
