@@ -79,10 +79,20 @@ fn nightly_a_mariadb_leader_that_cannot_open_is_not_elected_again() -> Result<()
 
 async fn replaces_an_exhausted_primary(options: Options, resource: Resource) -> Result<()> {
     let (mut story, old) = Story::begin_with(options, COMES_UP).await?;
+    // The successor does not wait for the fence (T2), which can be slow on such a server (D1.4, D3).
+    story.allow_unfenced_old_primary();
+    let mut session = story.cluster.admin(old).await?;
     let struck = story.strike(Fault::Exhausted(old, resource)).await?;
     let new = wait_for_primary(&story, |leader| leader != old).await?;
     println!("replaced after {:?}", struck.at.elapsed());
     story.insert_ids(new, 0..1).await?;
+    let is_fenced = async || {
+        // The fence ends the sessions only after it has closed the server (D1).
+        let read_only = session.row::<u8>("SELECT @@read_only + 0", 2 * HEALS).await;
+        (!matches!(read_only, Ok(0))).then_some(())
+    };
+    story.cluster.wait_until(HEALS, "the old primary is closed or killed", is_fenced).await?;
+    println!("fenced after {:?}", struck.at.elapsed());
     story.heal(struck).await?;
     story.end(2, Vec::new()).await.map(drop)
 }
