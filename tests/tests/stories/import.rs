@@ -148,6 +148,44 @@ fn nightly_mysql_from_8_0_to_8_4_and_back() -> Result<()> {
     importing(&options_of_release("8.0", 1)?.base, &[], options_of_release("8.4", 3)?, there_and_back)
 }
 
+/// The comparison stops the receiver inside an XA transaction, which takes seconds to cross the slow link.
+async fn verify_during_a_large_xa_transaction(import: Import) -> Result<()> {
+    import.workload.set_migrations(false);
+    let mut source = import.source_admin().await?;
+    let create = "CREATE TABLE app.bulk (id INT AUTO_INCREMENT PRIMARY KEY, body MEDIUMTEXT)";
+    source.run(create, STATEMENT_TIMEOUT).await?;
+    import.run_from_source("start", &[])?;
+    import.wait_until_following().await?;
+
+    source.run("XA START 'bulk'", STATEMENT_TIMEOUT).await?;
+    for _ in 0..64 {
+        source.run("INSERT INTO app.bulk (body) VALUES (REPEAT('x', 1000000))", STATEMENT_TIMEOUT).await?;
+    }
+    source.run("XA END 'bulk'", STATEMENT_TIMEOUT).await?;
+    source.run("XA COMMIT 'bulk' ONE PHASE", STATEMENT_TIMEOUT).await?;
+    let mut node = import.cluster.admin(0).await?;
+    node.run("SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED", STATEMENT_TIMEOUT).await?;
+    let first_row = async || node.row::<u32>("SELECT id FROM app.bulk LIMIT 1", STATEMENT_TIMEOUT).await.ok();
+    import.cluster.wait_until(HEALS, "the node begins the transaction", first_row).await?;
+
+    println!("{}", xenoncli(&import.cluster, 0, &["import", "verify"])?);
+    ensure!(node.row::<u32>("SELECT COUNT(*) FROM app.bulk", STATEMENT_TIMEOUT).await? == 64);
+    import.wait_until_following().await?;
+    import.cluster.end()
+}
+
+#[test]
+fn nightly_mysql_verifies_during_a_large_xa_transaction() -> Result<()> {
+    let nodes = options_of_release("8.4", 1)?;
+    importing(&nodes.base.clone(), &[], nodes, verify_during_a_large_xa_transaction)
+}
+
+#[test]
+fn nightly_mariadb_verifies_during_a_large_xa_transaction() -> Result<()> {
+    let nodes = options_of(Flavor::MariaDb, 1)?;
+    importing(&nodes.base.clone(), &[], nodes, verify_during_a_large_xa_transaction)
+}
+
 #[test]
 fn nightly_galera_is_imported() -> Result<()> {
     xenon_skip::require("galera");

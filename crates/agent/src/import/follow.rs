@@ -1,19 +1,18 @@
 //! M1: copies the source, follows it, and compares the tables, while the node has no cluster.
 
 use super::source::Source;
+use super::verify::verify;
 use super::{CHANNEL_TIMEOUT, Import, SEE_STATUS, TIMEOUT, ask_node, is_due, local_failure};
 use crate::io::Context;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use xenon_api::{EventKind, Refusal, Verification};
-use xenon_backup::CopyError;
-use xenon_backup::{Checksums, ImportCopy, import_data};
+use xenon_backup::{CopyError, ImportCopy, import_data};
 use xenon_gtid::GtidSet;
 use xenon_mysql::{Applied, Control};
-use xenon_plan::import::is_at;
 use xenon_plan::observation::{ReceiverState, Replication};
 
 /// The least pause after a failed copy. A longer attempt is followed by a pause of its own length, to spare the source.
@@ -25,7 +24,6 @@ const RESTART_INTERVAL: Duration = Duration::from_secs(3);
 const REACH_TIMEOUT: Duration = Duration::from_secs(2);
 /// After the final set, replication stays off for this long, unless the founder ends the wait.
 const HOLD: Duration = Duration::from_secs(20);
-const DIFFERENCES_MAX: usize = 100;
 
 enum Outcome {
     Copied(Result<Vec<String>>, Duration),
@@ -227,9 +225,10 @@ impl Import {
         if !self.follower.is_busy() {
             let cx = Arc::clone(cx);
             let source = self.source.clone();
+            let login = self.record.plan.source.clone();
             let before = self.record.verification.clone();
             self.follower.job.spawn(async move {
-                Outcome::Verified(match (Box::pin(verify(&cx, &source)).await, before) {
+                Outcome::Verified(match (Box::pin(verify(&cx.mysql_client, &source, &login)).await, before) {
                     (Ok(result), _) => result,
                     // A failed comparison does not clear a known difference.
                     (Err(_), Some(known @ Verification::Different { .. })) => known,
@@ -275,33 +274,4 @@ async fn copy(cx: &Context, source: &Source, options: ImportCopy) -> Result<Vec<
         bail!("{}", refusal.what);
     }
     Ok(import_data(&source.client, &cx.mysql_client, options).await?)
-}
-
-/// Stops replication, reads the source's checksums, applies exactly up to their position, and reads the node's own.
-async fn verify(cx: &Context, source: &Source) -> Result<Verification> {
-    let local = &cx.mysql_client;
-    local.control(TIMEOUT).await?.stop_replication(CHANNEL_TIMEOUT).await?;
-    let checksums = Checksums::of(&source.client).await?;
-    let position = checksums.position.clone();
-    if !is_at(&local.executed(TIMEOUT).await?, &position) {
-        local.control(TIMEOUT).await?.replicate_until(&position, CHANNEL_TIMEOUT).await?;
-    }
-    while local.control(TIMEOUT).await?.reach(&position, REACH_TIMEOUT).await? == Applied::TimedOut {
-        let server = local.observe(TIMEOUT).await?;
-        let is_stuck = server.replication.as_ref().is_none_or(|it| {
-            !it.applier_running || !it.receiver_error.is_empty() && server.unapplied().is_empty()
-        });
-        ensure!(!is_stuck || server.reaches(&server.executed, &position), "replication has stopped");
-    }
-    local.control(TIMEOUT).await?.stop_replication(CHANNEL_TIMEOUT).await?;
-    let tables = checksums.tables();
-    let mut differences = checksums.compare(local).await?;
-    let executed = local.executed(TIMEOUT).await?;
-    ensure!(is_at(&executed, &position), "the node is at {executed}, and the source was at {position}");
-    differences.truncate(DIFFERENCES_MAX);
-    Ok(if differences.is_empty() {
-        Verification::Equal { tables }
-    } else {
-        Verification::Different { differences }
-    })
 }

@@ -10,6 +10,7 @@ mod follow;
 mod record;
 mod source;
 mod start;
+mod verify;
 mod way_back;
 
 pub(crate) use start::start_from_file;

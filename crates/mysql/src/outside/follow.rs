@@ -27,6 +27,19 @@ impl Control {
         tls: &PeerTls,
         deadline: Duration,
     ) -> Result<(), SqlError> {
+        self.replace_channel(from, user, password, tls, deadline).await?;
+        self.replica_statement(&format!("following {from}"), "START", " FOR CHANNEL ''", deadline).await
+    }
+
+    /// Replaces the default channel with a stopped one that begins at the executed GTIDs. Relay logs are discarded.
+    pub async fn replace_channel(
+        &mut self,
+        from: &SourceAddress,
+        user: &str,
+        password: &Secret,
+        tls: &PeerTls,
+        deadline: Duration,
+    ) -> Result<(), SqlError> {
         let what = &format!("following {from}");
         self.remove_channel(deadline).await?;
         let until = until(deadline);
@@ -60,8 +73,7 @@ impl Control {
             link.run(what, mariadb_set_position_sql(&executed), until).await?;
             options += ", MASTER_USE_GTID = slave_pos";
         }
-        link.run(what, format!("{} {options} FOR CHANNEL ''", keywords.change_source), until).await?;
-        self.replica_statement(what, "START", " FOR CHANNEL ''", deadline).await
+        link.run(what, format!("{} {options} FOR CHANNEL ''", keywords.change_source), until).await
     }
 
     /// Stops and removes the default channel with its relay logs, if there is one.
