@@ -3,6 +3,7 @@
 use crate::{SECOND, another_serves, ask, heals_below, of_three, others, serves_for, state, status};
 use std::time::Duration;
 use xenon_api::Request;
+use xenon_sim::Scenario;
 
 #[test]
 fn three_agents_elect_a_leader_that_serves() {
@@ -214,4 +215,24 @@ fn l6_a_former_leader_does_not_claim_that_it_still_leads() {
         cluster.run_for(2 * SECOND);
         assert!(!claims_to_lead(cluster));
     });
+}
+
+/// A vote can be the first contact with a restarted server.
+#[test]
+fn a_restarted_server_that_was_read_is_not_reported_as_unreachable() {
+    for seed in 1..=32 {
+        let mut cluster = Scenario::formed(&format!("seed {seed} nodes 3"));
+        for node in 1..=3 {
+            cluster.fault(&format!("server-kill n{node}"));
+        }
+        let are_all_down = |it: &Scenario| (1..=3).all(|node| status(it, node).mysql.server_uuid.is_none());
+        cluster.run_until("all servers are down", SECOND, are_all_down);
+        cluster.run_until("all servers answer again", 60 * SECOND, |it| {
+            let servers = [1, 2, 3].map(|node| status(it, node).mysql);
+            for server in servers.iter().filter(|server| server.server_uuid.is_some()) {
+                assert_eq!(server.last_error, "", "seed {seed}");
+            }
+            servers.iter().all(|server| server.alive)
+        });
+    }
 }

@@ -114,6 +114,12 @@ impl Server {
         let observed_leader = cx.core.followed().filter(|(_, leader)| leader.observation > 0);
         let leader_history = observed_leader.map(|(_, leader)| (cx.core.record().term, &leader.received));
         self.local.leader_history.on_observation(&state, leader_history);
+        // An operation can be the first to read a server that has just started, and the status must not call that server
+        // unreachable. An operation's old connection does not prove that a refused login works again.
+        let is_first_answer = self.local.server.is_none() && self.local.mysqld().is_some();
+        if is_first_answer && !self.local.access_denied {
+            self.local.observe_error.clear();
+        }
         self.local.stale = false;
         self.local.server = Some(Arc::new(state));
         self.local.observed_at = Some(cx.now);
