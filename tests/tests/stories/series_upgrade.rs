@@ -107,7 +107,7 @@ impl Upgrade {
         ensure!(status.errant.is_empty(), "the upgrade wrote transactions: {}", status.errant);
         self.story.wait_for_writes().await?;
         let gap = self.story.longest_gap(begun).context("the client was served")?;
-        println!("node{} upgraded; longest gap meanwhile: {:.1} ms", node + 1, gap.as_secs_f64() * 1e3);
+        println!("node{} upgraded in {:.1?}; longest gap meanwhile: {gap:.1?}", node + 1, begun.elapsed());
         Ok(())
     }
 }
