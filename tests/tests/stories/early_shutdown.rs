@@ -49,7 +49,9 @@ async fn nightly_mariadb_stops_with_its_host_during_its_start() -> Result<()> {
     let (story, node) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 1)?)?).await?;
     let cluster = &story.cluster;
     for delay in DELAYS_MS {
-        let mysqld = cluster.mysqld(node)?;
+        // A wrapper script may run before the server's own program.
+        let runs = async || cluster.mysqld(node).ok();
+        let mysqld = cluster.wait_until(HEALS, "the server's program runs", runs).await?.value;
         cluster.kill_agent(node)?;
         tokio::time::sleep(Duration::from_millis(delay)).await;
         let output = stop_mysqld(cluster, node).await?;

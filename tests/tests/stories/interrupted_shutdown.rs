@@ -5,11 +5,14 @@ use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_api::NodeState;
 use xenon_election::Rejoin;
-use xenon_tests::{End, HEALS, STATEMENT_TIMEOUT, Story};
+use xenon_testkit::LocalCluster;
+use xenon_tests::{End, HEALS, STATEMENT_TIMEOUT, Story, slow_election_options};
 
 async fn is_not_rewound(end: End) -> Result<()> {
+    // The primary takes a second to notice that its replicas have left, and its lease must outlast that.
+    let cluster = LocalCluster::create(slow_election_options(3)?)?;
     // Nobody else writes: what is told OK here is lost to the others, and a story's client would say so.
-    let (story, leader) = Story::quiet(3).await?;
+    let (story, leader) = Story::quiet_on(cluster).await?;
     story.rejoin(Rejoin::Ask).await?;
     let mut sql = story.cluster.admin(leader).await?;
     sql.run("CREATE TABLE app.t (id INT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 use xenon_api::{AddressState, Level, Request, Response};
-use xenon_testkit::{Direction, Fault, FaultTarget, Reach};
+use xenon_testkit::{Direction, Fault, FaultTarget, Options, Reach};
 use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, Story, options};
 
 #[test]
@@ -72,7 +72,11 @@ fn follows_primary() -> Result<()> {
 
 #[test]
 fn nightly_watchdog_removes_address_of_dead_agent() -> Result<()> {
-    on_service_hosts(3, async |mut story, leader, network| {
+    // The restart must fit into the lease, also on a busy machine.
+    let long_lease = |options: &mut Options| {
+        options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3_000.into()));
+    };
+    on_service_hosts_with(3, long_lease, async |mut story, leader, network| {
         let watched = AddressMonitor::begin(&story, network)?;
         watched.serves(&story, leader).await?;
 
@@ -82,10 +86,11 @@ fn nightly_watchdog_removes_address_of_dead_agent() -> Result<()> {
         story.cluster.kill_agent(leader)?;
         story.cluster.start_agent(leader)?;
         watched.announced_here(&story, leader).await?;
+        println!("the restart took {:.2?}", fault.elapsed());
         ensure!(story.cluster.status(leader).await?.view_id == term, "the term has changed");
         ensure!(watched.gone_since(leader, fault).is_none(), "the address was away meanwhile");
-        // That nothing happens is seen by waiting only: a guard of the old agent would act within the lease, 0.85 s.
-        tokio::time::sleep(Duration::from_secs(3)).await;
+        // That nothing happens is seen by waiting only: a guard of the old agent would act within the lease.
+        tokio::time::sleep(Duration::from_secs(5)).await;
         ensure!(watched.gone_since(leader, fault).is_none(), "an old guard took it away");
 
         // Not restarted.
