@@ -186,6 +186,21 @@ fn nightly_mariadb_verifies_during_a_large_xa_transaction() -> Result<()> {
     importing(&nodes.base.clone(), &[], nodes, verify_during_a_large_xa_transaction)
 }
 
+/// Each comparison begins while the nodes catch up after the one before.
+#[test]
+fn nightly_mariadb_verifies_repeatedly() -> Result<()> {
+    let nodes = options_of(Flavor::MariaDb, 3)?;
+    importing(&nodes.base.clone(), &[], nodes, async |import| {
+        import.workload.set_migrations(false);
+        import.run_from_source("start", &[])?;
+        for round in 1..=10 {
+            xenoncli(&import.cluster, 0, &["import", "verify"]).with_context(|| format!("round {round}"))?;
+        }
+        import.wait_until_following().await?;
+        import.cluster.end()
+    })
+}
+
 #[test]
 fn nightly_galera_is_imported() -> Result<()> {
     xenon_skip::require("galera");

@@ -49,15 +49,14 @@ pub(super) async fn verify(
     })
 }
 
-/// Stops the receiver and applies the relay logs, because the source may have purged their transactions.
+/// Waits for the transactions received so far, because the source may have purged them. The receiver keeps running, so
+/// that the applier is not left with a partial transaction.
 async fn apply_backlog(local: &MysqlClient) -> Result<()> {
     let server = local.observe(TIMEOUT).await?;
-    if !server.replication.is_some_and(|channel| channel.applier_running) {
+    if !server.replication.as_ref().is_some_and(|channel| channel.applier_running) {
         return Ok(());
     }
-    local.control(TIMEOUT).await?.stop_receiver(CHANNEL_TIMEOUT).await?;
-    let received = local.observe(TIMEOUT).await?.received();
-    wait_for_position(local, &received).await
+    wait_for_position(local, &server.received()).await
 }
 
 /// Waits for as long as replication can still reach `position`.
