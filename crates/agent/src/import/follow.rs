@@ -228,7 +228,7 @@ impl Import {
             let login = self.record.plan.source.clone();
             let before = self.record.verification.clone();
             self.follower.job.spawn(async move {
-                Outcome::Verified(match (Box::pin(verify(&cx.mysql_client, &source, &login)).await, before) {
+                Outcome::Verified(match (Box::pin(verify(&cx, &source, &login)).await, before) {
                     (Ok(result), _) => result,
                     // A failed comparison does not clear a known difference.
                     (Err(_), Some(known @ Verification::Different { .. })) => known,

@@ -1,8 +1,10 @@
 //! Compares a node with the source at one position, while the source's clients go on writing.
 
+use super::follow::own_control;
 use super::source::Source;
 use super::{CHANNEL_TIMEOUT, TIMEOUT};
-use anyhow::{Context, Result, bail, ensure};
+use crate::io::Context;
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use std::time::Duration;
 use xenon_api::{SourceLogin, Verification};
 use xenon_backup::Checksums;
@@ -16,15 +18,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const DIFFERENCES_MAX: usize = 100;
 
 /// Stops replication, reads the source's checksums, applies exactly up to their position, and reads the node's own.
-pub(super) async fn verify(
-    local: &MysqlClient,
-    source: &Source,
-    login: &SourceLogin,
-) -> Result<Verification> {
+pub(super) async fn verify(cx: &Context, source: &Source, login: &SourceLogin) -> Result<Verification> {
+    let local = &cx.mysql_client;
+    // A cutover may end meanwhile, and a member's relay logs hold acknowledged transactions (S3).
+    let guarded_control = async || own_control(cx).await.map_err(|refusal| anyhow!(refusal.what));
     apply_backlog(local).await?;
     // The old relay log may end inside an XA transaction, from where MySQL cannot continue (error 1399, seen on 8.4).
     let password = login.password.expose().into();
-    let mut control = local.control(TIMEOUT).await?;
+    let mut control = guarded_control().await?;
     control.recover_from_crash(CHANNEL_TIMEOUT).await?;
     control.replace_channel(&source.address, &login.user, &password, &source.tls, CHANNEL_TIMEOUT).await?;
     drop(control);
@@ -32,10 +33,10 @@ pub(super) async fn verify(
     let checksums = Checksums::of(&source.client).await?;
     let position = checksums.position.clone();
     if !is_at(&local.executed(TIMEOUT).await?, &position) {
-        local.control(TIMEOUT).await?.replicate_until(&position, CHANNEL_TIMEOUT).await?;
+        guarded_control().await?.replicate_until(&position, CHANNEL_TIMEOUT).await?;
     }
     wait_for_position(local, &position).await?;
-    local.control(TIMEOUT).await?.stop_replication(CHANNEL_TIMEOUT).await?;
+    guarded_control().await?.stop_replication(CHANNEL_TIMEOUT).await?;
 
     let tables = checksums.tables();
     let mut differences = checksums.compare(local).await?;
