@@ -14,12 +14,10 @@ async fn finding_blocks_a_switchover_until_a_comparison_passes() -> Result<()> {
     let mut admin = cluster.admin(primary).await?;
     let app = cluster.accounts().app.user;
     let host: String = admin.row(&format!("SELECT host FROM mysql.user WHERE user = '{app}'"), HEALS).await?;
-    admin
-        .run(
-            &format!("GRANT ALL ON *.* TO '{app}'@'{host}'; CREATE TABLE app.loaded (id INT PRIMARY KEY)"),
-            HEALS,
-        )
-        .await?;
+    // The workload uses this account too. On MariaDB, `GRANT ALL` would let it write on replicas.
+    let grant = format!("GRANT SUPER /*M! , BINLOG ADMIN */ ON *.* TO '{app}'@'{host}'");
+    admin.run(&grant, HEALS).await?;
+    admin.run("CREATE TABLE app.loaded (id INT PRIMARY KEY)", HEALS).await?;
 
     let mut loader = connect(cluster, &cluster.node(target)?.clients(), false).await?;
     run(&mut loader, "SET sql_log_bin = 0").await?;
