@@ -222,3 +222,29 @@ async fn nightly_mysql_paces_a_job_or_reports_it() -> Result<()> {
 async fn nightly_mariadb_paces_a_job_or_reports_it() -> Result<()> {
     paces_a_job_or_reports_it(Flavor::MariaDb).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_writes_on_an_invalid_mariadb_replica_do_not_throttle_the_primary() -> Result<()> {
+    const INCREMENT: &str = "UPDATE app.counter SET n = n + 1 WHERE id = 1";
+    let (cluster, leader) = start_cluster(Flavor::MariaDb).await?;
+    cluster.wait_for_replication(leader, TIMEOUT).await?;
+    let invalid = (leader + 1) % 3;
+    let mut on_primary = cluster.admin(leader).await?;
+    let mut on_replica = cluster.admin(invalid).await?;
+    on_replica.run(INCREMENT, TIMEOUT).await?;
+    on_primary.run(INCREMENT, TIMEOUT).await?;
+    let is_invalid = async || cluster.status(invalid).await.ok().filter(|status| !status.errant.is_empty());
+    cluster.wait_until(TIMEOUT, "the replica is INVALID", is_invalid).await?;
+
+    let mut ticks = interval(BATCH_INTERVAL);
+    for write in 0..300 {
+        ticks.tick().await;
+        on_primary.run(INCREMENT, TIMEOUT).await?;
+        if write % 25 == 0 {
+            on_replica.run(INCREMENT, TIMEOUT).await?;
+            let flow = cluster.status(leader).await?.flow_control.expect("the primary's flow control");
+            assert!(flow.held_percent == 0 && !flow.misses_target, "{flow:?}");
+        }
+    }
+    cluster.end()
+}

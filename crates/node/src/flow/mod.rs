@@ -70,7 +70,9 @@ impl Flow {
             (Message::HeartbeatReply { .. }, _) => {
                 let mut backlog = self.meter.backlog();
                 let is_old = cx.server.observed_at().is_none_or(|at| cx.now > at + MEASUREMENT_MAX_AGE);
-                if is_old || cx.server.observed().is_some_and(is_delayed) {
+                // Local writes would count as progress of an applier that they have stopped.
+                let is_invalid = !cx.core.record().errant.is_empty();
+                if is_old || is_invalid || cx.server.observed().is_some_and(is_delayed) {
                     backlog.pace = Pace::Stalled;
                 }
                 envelope.backlog = Some(backlog);
