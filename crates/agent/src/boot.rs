@@ -9,7 +9,7 @@ use crate::io::address::ServiceAddress;
 use crate::io::binlog::{self, DeadServer};
 use crate::io::process::{self, Process};
 use crate::io::rebuild::{self, Rebuild};
-use crate::io::{Context, Io, backup, copy, observer};
+use crate::io::{Context, Io, backup, copy, duties, observer};
 use crate::port::{Listener, Port};
 use crate::reload::{self, Identities, Reloader};
 use crate::signals::Signals;
@@ -205,6 +205,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         observer::spawn(mysql_client, process.subscribe(), times, inputs.clone())?
     };
     let (left, dead, rebuild) = load_previous_state(dir, &events).await;
+    duties::restore_scheduler_pause(&context, server.as_ref(), left.tasks.as_deref());
     let http = http::start(
         &config,
         context.credentials.subscribe(),

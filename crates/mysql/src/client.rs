@@ -175,7 +175,8 @@ impl MysqlClient {
         &self.inner.paused_channels
     }
 
-    pub(crate) fn paused_scheduler(&self) -> &PausedScheduler {
+    /// Returns the record of whether the event scheduler resumes when the server opens for writes.
+    pub fn paused_scheduler(&self) -> &PausedScheduler {
         &self.inner.paused_scheduler
     }
 

@@ -66,8 +66,8 @@ pub use accounts::{AccountError, AccountRights, AccountRow};
 pub use administrators::{Administrator, AdministratorRole, reset_script};
 pub use client::MysqlClient;
 pub use control::{
-    Applied, Control, Ended, Frozen, MarkerWritten, ReadOnlyOutcome, RepairProgress, RescueFiles,
-    SEMI_SYNC_TIMEOUT_MS, StillWriting, Stopped,
+    Applied, Control, Ended, Frozen, MarkerWritten, PausedScheduler, ReadOnlyOutcome, RepairProgress,
+    RescueFiles, SEMI_SYNC_TIMEOUT_MS, StillWriting, Stopped,
 };
 pub use databases::{BaseTable, Databases, Tables};
 pub use error::FromDriver;

@@ -42,7 +42,8 @@ impl MysqlClient {
                 true => format!("SHOW ALL SLAVES STATUS; {}", log_readers::READERS),
                 false => OTHERS.to_owned(),
             };
-            format!("{EVENTS} LIMIT {EVENTS_MAX}; SELECT @@global.event_scheduler; {others}")
+            let scheduler = self.paused_scheduler().query(dialect);
+            format!("{EVENTS} LIMIT {EVENTS_MAX}; {scheduler}; {others}")
         };
         let sets = self.query_once(WHAT, statements, deadline).await?;
         let rows = |index: usize| sets.get(index).into_iter().flatten();
@@ -63,7 +64,7 @@ impl MysqlClient {
         } else {
             rows(2).filter(|row| text(row, 3).as_deref() != Some("1")).filter_map(channel_of).collect()
         };
-        let scheduler = if self.paused_scheduler().is_paused() {
+        let scheduler = if rows(1).any(|row| self.paused_scheduler().is_paused(row)) {
             "ON".to_owned()
         } else {
             rows(1).next().and_then(|row| text(row, 0)).unwrap_or_default().to_ascii_uppercase()
@@ -128,7 +129,7 @@ impl MysqlClient {
 
     /// Sets `event_scheduler`.
     pub async fn set_event_scheduler(&self, on: bool, deadline: Duration) -> Result<(), SqlError> {
-        self.paused_scheduler().set(false);
+        self.paused_scheduler().clear();
         let sql = format!("SET GLOBAL event_scheduler = {}", if on { "ON" } else { "OFF" });
         self.query_once("setting event_scheduler", |_| sql, deadline).await.map(drop)
     }

@@ -332,6 +332,11 @@ async fn closed_primary_runs_no_events() {
     let mut scheduler =
         async || watcher.query_first::<String, _>("SELECT @@event_scheduler").await.unwrap().unwrap();
     let mut control = server.mysql_client.control(LONG).await.unwrap();
+    assert_eq!(scheduler().await, "OFF", "the server starts with a paused scheduler");
+    server.mysql_client.paused_scheduler().on_process(true);
+    control.open_for_writes(LONG).await.unwrap();
+    assert_eq!(scheduler().await, "ON");
+
     control.set_read_only(LONG).await.unwrap();
     control.stop_external_channels(LONG).await.unwrap();
     assert_eq!(scheduler().await, "OFF");

@@ -1,8 +1,8 @@
 //! Scheduled events and channels from other systems at a change of primary.
 
 use anyhow::{Result, ensure};
-use xenon_testkit::Flavor;
-use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, options_of};
+use xenon_testkit::{Flavor, LocalCluster, Signal};
+use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, options_of, xenoncli};
 
 async fn wait_for_other_primary(story: &Story, old: usize) -> Result<usize> {
     let found = async || story.cluster.leader().await.filter(|leader| *leader != old);
@@ -29,10 +29,95 @@ async fn an_event_created_just_before_a_planned_handover_runs_afterwards() -> Re
     story.cluster.end()
 }
 
+fn mariadb_with_scheduler() -> Result<LocalCluster> {
+    let mut options = options_of(Flavor::MariaDb, 3)?;
+    options.server_lines.push("event-scheduler=ON".to_owned());
+    LocalCluster::create(options)
+}
+
+/// The event's definer is exempt from `read_only`.
+const TICK: &str = "CREATE TABLE app.ticks (id INT AUTO_INCREMENT PRIMARY KEY); \
+     CREATE EVENT app.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO app.ticks VALUES ()";
+
+async fn wait_for_tick(story: &Story, node: usize) -> Result<()> {
+    let query = "SELECT COALESCE(MAX(id), 0) FROM app.ticks";
+    let last: u64 = story.cluster.admin(node).await?.row(query, STATEMENT_TIMEOUT).await?;
+    story.wait_for_count(node, &format!("(SELECT 1 FROM app.ticks WHERE id > {last} LIMIT 1) later"), 1).await
+}
+
+async fn scheduler_runs(story: &Story, node: usize) -> Result<bool> {
+    story.cluster.admin(node).await?.row("SELECT @@event_scheduler = 'ON'", STATEMENT_TIMEOUT).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crashed_mariadb_primary_runs_no_events_until_it_leads_again() -> Result<()> {
+    let (story, old) = Story::quiet_on(mariadb_with_scheduler()?).await?;
+    story.run_on(old, TICK).await?;
+    wait_for_tick(&story, old).await?;
+
+    story.cluster.mysqld(old)?.signal(Signal::KILL)?;
+    let new = wait_for_other_primary(&story, old).await?;
+    story.cluster.wait_all_following(2, HEALS).await?;
+    ensure!(!scheduler_runs(&story, old).await?, "the former primary runs its events");
+    // The event may be newer than the last report of the old primary.
+    story.run_on(new, "ALTER EVENT app.tick ENABLE").await?;
+    wait_for_tick(&story, old).await?;
+    let status = story.cluster.status(old).await?;
+    ensure!(status.job.is_none() && status.errant.is_empty(), "{status:#?}");
+
+    story.hand_over(new, old).await?;
+    wait_for_tick(&story, old).await?;
+    story.cluster.end()
+}
+
+/// Closes the primary by taking its majority away, and restarts all agents. The primary has saved `scheduler` by then.
+async fn close_and_restart_agents(story: &Story, primary: usize, scheduler: bool) -> Result<()> {
+    let cluster = &story.cluster;
+    let saved = cluster.node(primary)?.meta().join("duties.json");
+    let wanted = format!("\"scheduler\":{scheduler}");
+    let is_saved = async || std::fs::read_to_string(&saved).ok().filter(|text| text.contains(&wanted));
+    cluster.wait_until(HEALS, "the setting is saved", is_saved).await?;
+
+    cluster.kill_agent((primary + 1) % 3)?;
+    cluster.kill_agent((primary + 2) % 3)?;
+    story.wait_for_count(primary, "DUAL WHERE @@read_only AND @@event_scheduler = 'OFF'", 1).await?;
+    cluster.kill_agent(primary)?;
+    cluster.start_agents()?;
+    ensure!(cluster.wait_all_following(2, HEALS).await?.value == primary, "the primary has changed");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_keeps_its_scheduler_setting_across_agent_restarts() -> Result<()> {
+    // One agent starts each server, and another one opens it.
+    let cluster = mariadb_with_scheduler()?;
+    cluster.start_agents()?;
+    for node in 0..3 {
+        cluster.wait_until(COMES_UP, "the server answers", async || cluster.admin(node).await.ok()).await?;
+        cluster.kill_agent(node)?;
+    }
+    let (story, primary) = Story::quiet_on(cluster).await?;
+    let cluster = &story.cluster;
+    for replica in [(primary + 1) % 3, (primary + 2) % 3] {
+        let name = cluster.node(replica)?.id().to_string();
+        xenoncli(cluster, primary, &["cluster", "set", &name, "--priority", "0"])?;
+    }
+    story.run_on(primary, TICK).await?;
+    wait_for_tick(&story, primary).await?;
+
+    close_and_restart_agents(&story, primary, true).await?;
+    wait_for_tick(&story, primary).await?;
+
+    story.run_on(primary, "SET GLOBAL event_scheduler = OFF").await?;
+    close_and_restart_agents(&story, primary, false).await?;
+    ensure!(!scheduler_runs(&story, primary).await?, "the operator has switched the scheduler off");
+    story.cluster.end()
+}
+
 /// Kills the primary's agent while it replicates from another system. With `is_busy`, a row arrives before the agent
 /// returns, and its commit waits. Otherwise rows arrive only afterwards.
 async fn rejoins_without_a_copy(is_busy: bool) -> Result<()> {
-    let cluster = xenon_testkit::LocalCluster::create(options_of(Flavor::MySql, 3)?)?;
+    let cluster = LocalCluster::create(options_of(Flavor::MySql, 3)?)?;
     let (story, old) = Story::quiet_on(cluster).await?;
     let cluster = &story.cluster;
     let outside = cluster.add_node()?;

@@ -7,12 +7,23 @@ use std::time::Duration;
 use xenon_api::{Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_node::{Input, KnownTasks, TasksOutcome};
+use xenon_plan::observation::ServerState;
 use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
 
 /// How long an agent may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long one statement at the server may take; enabling an event waits for an acknowledgement, too.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// D1: an earlier agent may have closed this primary and paused its event scheduler. If the node leads again, it has no
+/// predecessor from which to inherit the setting, so it takes that from its `saved` tasks.
+pub(crate) fn restore_scheduler_pause(context: &Context, server: Option<&ServerState>, saved: Option<&[u8]>) {
+    let known = saved.and_then(|text| serde_json::from_slice::<KnownTasks>(text).ok());
+    let ran_here = known.is_some_and(|known| known.of == context.me && known.tasks.scheduler);
+    if ran_here && server.is_some_and(|server| server.read_only) {
+        context.mysql_client.paused_scheduler().on_close();
+    }
+}
 
 /// Fetches the list from `leader`, or from the local server if this node is the primary (`None`).
 pub(super) async fn observe(

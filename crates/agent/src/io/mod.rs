@@ -12,7 +12,7 @@ mod context;
 pub(crate) mod copy;
 mod disks;
 pub(crate) mod drain;
-mod duties;
+pub(crate) mod duties;
 pub(crate) mod host;
 pub(crate) mod installation;
 mod marker;

@@ -46,6 +46,7 @@ impl Process {
     pub(crate) fn watch(&mut self, mysqld: Mysqld, context: &Arc<Context>) -> xenon_node::Mysqld {
         let known = known(&mysqld);
         context.installation.on_process(known.is_child);
+        context.mysql_client.paused_scheduler().on_process(mysqld.started_with_paused_scheduler());
         let mysqld = Arc::new(mysqld);
         tokio::spawn(report_end(Arc::clone(&mysqld), Arc::clone(context)));
         self.mysqld = Some(mysqld);

@@ -1,8 +1,6 @@
 //! Pauses external replication channels when a primary closes (T1, D1). Their appliers ignore `super_read_only`, and
-//! would give the old primary transactions that its successor lacks. So would MariaDB's scheduled events, whose definer
-//! may be exempt from `read_only`. MySQL pauses its scheduler by itself.
+//! would give the old primary transactions that its successor lacks. MariaDB's event scheduler pauses with them.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -29,20 +27,6 @@ impl PausedChannels {
     }
 }
 
-/// Whether the agent has switched the event scheduler off, until this server becomes writable again.
-#[derive(Default)]
-pub(crate) struct PausedScheduler(AtomicBool);
-
-impl PausedScheduler {
-    pub(crate) fn is_paused(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set(&self, is_paused: bool) {
-        self.0.store(is_paused, Ordering::Relaxed);
-    }
-}
-
 impl Control {
     /// D1: stops the appliers of external channels on a server that was just made read-only.
     ///
@@ -61,8 +45,7 @@ impl Control {
         let sets = self.link()?.query(what, sql, until).await?;
         let scheduler = sets.get(1).and_then(|rows| text(rows.first()?, 0));
         if scheduler.as_deref() == Some("ON") {
-            self.mysql_client.paused_scheduler().set(true);
-            self.link()?.run("pausing scheduled events", "SET GLOBAL event_scheduler = OFF", until).await?;
+            self.pause_scheduler(until).await?;
         }
         for row in sets.first().into_iter().flatten() {
             let name = named(row, &["Channel_Name", "Connection_name"]).unwrap_or_default();
@@ -76,10 +59,7 @@ impl Control {
     }
 
     pub(super) async fn resume_other_appliers(&mut self, until: Instant) -> Result<(), SqlError> {
-        if self.mysql_client.paused_scheduler().is_paused() {
-            self.link()?.run("resuming scheduled events", "SET GLOBAL event_scheduler = ON", until).await?;
-            self.mysql_client.paused_scheduler().set(false);
-        }
+        self.resume_scheduler(until).await?;
         for name in self.mysql_client.paused_channels().take() {
             self.switch_applier(
                 "starting the applier of a channel from another system",

@@ -11,6 +11,7 @@ mod read_only;
 mod repair;
 mod replication;
 mod rescue;
+mod scheduler;
 mod semi_sync;
 mod sessions;
 mod throttle;
@@ -31,13 +32,14 @@ pub(crate) use variables::MANAGED_VARIABLES;
 pub(crate) use xa_recovery::XaRecovery;
 
 pub(crate) use account::{KnownPasswords, ReplicationAccounts, StoredPassword, require_certificate};
-pub(crate) use channels::{PausedChannels, PausedScheduler};
+pub(crate) use channels::PausedChannels;
 pub use handover::StillWriting;
 pub use marker::MarkerWritten;
 pub use read_only::ReadOnlyOutcome;
 pub use repair::RepairProgress;
 pub use replication::{Applied, Frozen, Stopped};
 pub use rescue::RescueFiles;
+pub use scheduler::PausedScheduler;
 pub use semi_sync::SEMI_SYNC_TIMEOUT_MS;
 pub use sessions::Ended;
 

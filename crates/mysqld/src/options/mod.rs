@@ -77,6 +77,11 @@ impl Defaults {
         self.options.iter().any(|(n, _)| n == name)
     }
 
+    /// Returns whether a switch is present without a value, or with one that means ON.
+    pub(crate) fn is_on(&self, name: &str) -> bool {
+        self.has(name) && self.value(name).is_none_or(|value| xenon_plan::is_switched(value, "ON"))
+    }
+
     /// Returns whether any option name has this prefix.
     pub(crate) fn sets(&self, prefix: &str) -> bool {
         self.options.iter().any(|(name, _)| name.starts_with(prefix))

@@ -1,7 +1,5 @@
 //! Checks that an option file makes the server start read-only, whoever starts it (L5).
 
-use xenon_plan::is_switched;
-
 use crate::{Defaults, MysqldOptions};
 
 /// Returns the lines that a MariaDB option file lacks for a safe start by another program: read-only, replication
@@ -9,12 +7,10 @@ use crate::{Defaults, MysqldOptions};
 pub fn missing_safe_start_options(options: &MysqldOptions) -> Vec<&'static str> {
     // mysqld would not start with an unreadable option file either.
     let Ok(defaults) = Defaults::of(options) else { return Vec::new() };
-    let is_on =
-        |name: &str| defaults.has(name) && defaults.value(name).is_none_or(|value| is_switched(value, "ON"));
     [
-        (is_on("read_only"), "read_only = ON"),
-        (is_on("skip_slave_start"), "skip_slave_start = ON"),
-        (!is_on("relay_log_recovery"), "relay_log_recovery = OFF"),
+        (defaults.is_on("read_only"), "read_only = ON"),
+        (defaults.is_on("skip_slave_start"), "skip_slave_start = ON"),
+        (!defaults.is_on("relay_log_recovery"), "relay_log_recovery = OFF"),
     ]
     .into_iter()
     .filter_map(|(is_so, line)| (!is_so).then_some(line))

@@ -1,6 +1,9 @@
 //! The arguments of a mariadbd that an agent starts.
 
-use crate::Defaults;
+use crate::{Defaults, Mysqld};
+
+/// Overrides options that enable the event scheduler. Agents recognize the argument by its unusual spelling.
+pub(super) const PAUSED_SCHEDULER: &str = "--loose-event-scheduler=off";
 
 /// MySQL has a switch for purging by age, MariaDB has the age alone.
 const NO_EXPIRY: (&str, &str) =
@@ -34,5 +37,21 @@ pub(crate) fn forced_arguments(defaults: &Defaults) -> Vec<String> {
     if defaults.has("init_rpl_role") {
         arguments.push("--init-rpl-role=MASTER");
     }
+    // A former primary's events are still enabled, and their definers may be exempt from `read_only`.
+    if defaults.is_on("event_scheduler") {
+        arguments.push(PAUSED_SCHEDULER);
+    }
     arguments.into_iter().map(str::to_owned).collect()
+}
+
+impl Mysqld {
+    /// Returns whether an agent started this process with a paused event scheduler (L5).
+    pub fn started_with_paused_scheduler(&self) -> bool {
+        // The kernel may not show the arguments of a process that has just been spawned.
+        if self.is_child() {
+            return self.spawned_with_paused_scheduler;
+        }
+        let command = std::fs::read(format!("/proc/{}/cmdline", self.pid())).unwrap_or_default();
+        command.split(|byte| *byte == 0).any(|argument| argument == PAUSED_SCHEDULER.as_bytes())
+    }
 }

@@ -14,6 +14,7 @@ use xenon_dialect::Dialect;
 
 use super::capabilities::without_capabilities;
 use super::error::StartError;
+use super::mariadb::PAUSED_SCHEDULER;
 use crate::Mysqld;
 use crate::options::mysqld_safe::SafeSection;
 
@@ -66,6 +67,7 @@ pub fn spawn(
     safe.apply(pid);
     mysqld.reaped = Some(reap(child));
     mysqld.log = Some(log);
+    mysqld.spawned_with_paused_scheduler = arguments.iter().any(|argument| argument == PAUSED_SCHEDULER);
     Ok(mysqld)
 }
 

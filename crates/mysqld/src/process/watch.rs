@@ -73,6 +73,7 @@ pub struct Mysqld {
     pub(super) reaped: Option<watch::Receiver<Option<ExitStatus>>>,
     /// The error log and its length at startup; 0 for an adopted process.
     pub(super) log: Option<(PathBuf, u64)>,
+    pub(super) spawned_with_paused_scheduler: bool,
 }
 
 impl Mysqld {
@@ -92,6 +93,7 @@ impl Mysqld {
             observe_every_ms: AtomicU64::new(millis(POLL_INTERVAL)),
             reaped: None,
             log: None,
+            spawned_with_paused_scheduler: false,
         })
     }
 

@@ -1,0 +1,78 @@
+//! Pauses MariaDB's event scheduler while the server is not writable (D1, L5), because an event's definer may be exempt
+//! from `read_only`. MySQL pauses its scheduler by itself.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use mysql_async::Row;
+use tokio::time::Instant;
+use xenon_dialect::Dialect;
+use xenon_plan::SqlError;
+
+use super::Control;
+use crate::link::text;
+
+const VALUE: &str = "SELECT @@global.event_scheduler";
+const VALUE_AND_ORIGIN: &str = "SELECT GLOBAL_VALUE, GLOBAL_VALUE_ORIGIN FROM information_schema.SYSTEM_VARIABLES \
+     WHERE VARIABLE_NAME = 'EVENT_SCHEDULER'";
+
+/// Records that an agent has switched the event scheduler off, until the server becomes writable.
+#[derive(Debug, Default)]
+pub struct PausedScheduler {
+    at_close: AtomicBool,
+    at_start: AtomicBool,
+}
+
+impl PausedScheduler {
+    /// Records that the scheduler ran until the server was closed for writes.
+    pub fn on_close(&self) {
+        self.at_close.store(true, Ordering::Relaxed);
+    }
+
+    /// Records whether the server's current process was started with a paused scheduler.
+    pub fn on_process(&self, is_paused: bool) {
+        self.at_start.store(is_paused, Ordering::Relaxed);
+    }
+
+    pub(crate) fn clear(&self) {
+        self.at_close.store(false, Ordering::Relaxed);
+        self.at_start.store(false, Ordering::Relaxed);
+    }
+
+    fn is_possible(&self, dialect: &Dialect) -> bool {
+        let is_recorded = self.at_close.load(Ordering::Relaxed) || self.at_start.load(Ordering::Relaxed);
+        is_recorded && !dialect.has_super_read_only()
+    }
+
+    /// Returns a query whose first column is the value of `event_scheduler`.
+    pub(crate) fn query(&self, dialect: &Dialect) -> &'static str {
+        if self.is_possible(dialect) { VALUE_AND_ORIGIN } else { VALUE }
+    }
+
+    /// Takes the result of [`Self::query`]. A `SET GLOBAL` since the start ends a pause that began there.
+    pub(crate) fn is_paused(&self, row: &Row) -> bool {
+        let (Some(value), Some(origin)) = (text(row, 0), text(row, 1)) else { return false };
+        let is_paused_since_start = self.at_start.load(Ordering::Relaxed) && origin != "SQL";
+        value == "OFF" && (is_paused_since_start || self.at_close.load(Ordering::Relaxed))
+    }
+}
+
+impl Control {
+    pub(super) async fn pause_scheduler(&mut self, until: Instant) -> Result<(), SqlError> {
+        self.mysql_client.paused_scheduler().on_close();
+        self.link()?.run("pausing scheduled events", "SET GLOBAL event_scheduler = OFF", until).await
+    }
+
+    pub(super) async fn resume_scheduler(&mut self, until: Instant) -> Result<(), SqlError> {
+        let what = "resuming scheduled events";
+        let dialect = self.dialect()?;
+        if !self.mysql_client.paused_scheduler().is_possible(&dialect) {
+            return Ok(());
+        }
+        let sets = self.link()?.query(what, VALUE_AND_ORIGIN, until).await?;
+        if sets.iter().flatten().any(|row| self.mysql_client.paused_scheduler().is_paused(row)) {
+            self.link()?.run(what, "SET GLOBAL event_scheduler = ON", until).await?;
+        }
+        self.mysql_client.paused_scheduler().clear();
+        Ok(())
+    }
+}
