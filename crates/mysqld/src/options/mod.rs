@@ -77,9 +77,17 @@ impl Defaults {
         self.options.iter().any(|(n, _)| n == name)
     }
 
-    /// Returns whether a switch is present without a value, or with one that means ON.
+    /// Returns whether the last mention of a switch turns it on. The server also accepts the prefixes `enable`, `disable`
+    /// and `skip`, which only the value 0 inverts.
     pub(crate) fn is_on(&self, name: &str) -> bool {
-        self.has(name) && self.value(name).is_none_or(|value| xenon_plan::is_switched(value, "ON"))
+        let setting =
+            self.options.iter().rev().find_map(|(option, value)| match option.strip_suffix(name)? {
+                "" => Some(value.is_empty() || xenon_plan::is_switched(&value.to_string_lossy(), "ON")),
+                "enable_" => Some(value != "0"),
+                "disable_" | "skip_" => Some(value == "0"),
+                _ => None,
+            });
+        setting.unwrap_or(false)
     }
 
     /// Returns whether any option name has this prefix.

@@ -92,3 +92,20 @@ fn errors_quote_the_server_but_no_password() {
         }
     }
 }
+
+#[test]
+fn last_spelling_of_a_switch_decides() {
+    for (line, is_on) in [
+        ("event-scheduler", true),
+        ("event-scheduler=DISABLED", false),
+        ("event-scheduler=OFF loose-enable-event-scheduler", true),
+        ("enable-event-scheduler=0", false),
+        ("event-scheduler=ON skip-event-scheduler", false),
+        ("disable-event-scheduler event_scheduler=1", true),
+        ("skip-event-scheduler=0", true),
+        ("other-event-scheduler", false),
+    ] {
+        let options = line.split(' ').map(|option| super::name_and_value(option.as_bytes())).collect();
+        assert_eq!(Defaults { options }.is_on("event_scheduler"), is_on, "{line}");
+    }
+}
