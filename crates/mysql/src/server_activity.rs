@@ -71,6 +71,7 @@ impl MysqlClient {
         };
         Ok(ServerActivity {
             stopped_channels,
+            is_scheduler_left_paused: rows(1).any(|row| self.paused_scheduler().is_left_paused(row)),
             events: rows(0).filter_map(event_of).collect(),
             scheduler,
             channels,

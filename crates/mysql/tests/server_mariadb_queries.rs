@@ -341,7 +341,13 @@ async fn closed_primary_runs_no_events() {
     control.stop_external_channels(LONG).await.unwrap();
     assert_eq!(scheduler().await, "OFF");
     assert_eq!(server.mysql_client.server_activity(LONG).await.unwrap().scheduler, "ON", "for the successor");
+    let is_left_paused =
+        async || server.mysql_client.server_activity(LONG).await.unwrap().is_scheduler_left_paused;
+    assert!(!is_left_paused().await);
+    server.client().await.query_drop("SET GLOBAL read_only = 0").await.unwrap();
+    assert!(is_left_paused().await, "the server was opened without its scheduler");
     control.open_for_writes(LONG).await.unwrap();
+    assert!(!is_left_paused().await);
     assert_eq!(scheduler().await, "ON");
 }
 

@@ -20,6 +20,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const AFTER_PROMOTION_DELAY: Duration = Duration::from_secs(1);
 /// The longest time for which a stopping agent waits for its successor to fetch the tasks.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
+const SCHEDULER_LEFT_PAUSED: &str = "no scheduled events run, because the agent could not resume the event scheduler; \
+     run on the primary: SET GLOBAL event_scheduler = ON";
 
 #[derive(PartialEq, Eq)]
 enum LastObservation {
@@ -49,6 +51,7 @@ pub(crate) struct PrimaryTaskWatch {
     readers: Readers,
     xa: UnfinishedXa,
     stopped_channels: Vec<Channel>,
+    is_scheduler_left_paused: bool,
 }
 
 impl PrimaryTaskWatch {
@@ -67,6 +70,7 @@ impl PrimaryTaskWatch {
             readers: Readers::default(),
             xa: UnfinishedXa::default(),
             stopped_channels: Vec::new(),
+            is_scheduler_left_paused: false,
         }
     }
 
@@ -77,7 +81,8 @@ impl PrimaryTaskWatch {
     pub(crate) fn warnings(&self, now_ms: u64) -> impl Iterator<Item = Warning> + '_ {
         let all = self.manual_steps.iter().chain(&self.failed).cloned().chain(self.readers.warning(now_ms));
         let stopped = self.stopped_channels.iter().map(Channel::stopped_warning);
-        all.map(|text| Code::PrimaryDuties.warning(text))
+        all.chain(self.is_scheduler_left_paused.then(|| SCHEDULER_LEFT_PAUSED.to_owned()))
+            .map(|text| Code::PrimaryDuties.warning(text))
             .chain(stopped)
             .chain(self.xa.warning())
             .filter(|_| self.led)
@@ -201,6 +206,8 @@ impl PrimaryTaskWatch {
         }
         let now_ms = cx.now_ms();
         self.stopped_channels = outcome.here.iter().flat_map(|here| here.stopped_channels.clone()).collect();
+        self.is_scheduler_left_paused =
+            outcome.here.as_ref().is_some_and(|here| here.is_scheduler_left_paused);
         let was_reported = self.xa.warning().is_some();
         // Branches that a crash left undecided need other advice, because their end must not be logged.
         outcome

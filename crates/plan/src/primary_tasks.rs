@@ -113,6 +113,8 @@ pub struct ServerActivity {
     pub channels: Vec<Channel>,
     /// The channels whose receiver or applier does not run.
     pub stopped_channels: Vec<Channel>,
+    /// The server is writable, but the agent has failed to resume the event scheduler that it had paused.
+    pub is_scheduler_left_paused: bool,
     /// The binlog dump sessions, including those of members.
     pub log_sessions: Vec<LogSession>,
 }

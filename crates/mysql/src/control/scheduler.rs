@@ -12,8 +12,8 @@ use super::Control;
 use crate::link::text;
 
 const VALUE: &str = "SELECT @@global.event_scheduler";
-const VALUE_AND_ORIGIN: &str = "SELECT GLOBAL_VALUE, GLOBAL_VALUE_ORIGIN FROM information_schema.SYSTEM_VARIABLES \
-     WHERE VARIABLE_NAME = 'EVENT_SCHEDULER'";
+const VALUE_AND_ORIGIN: &str = "SELECT GLOBAL_VALUE, GLOBAL_VALUE_ORIGIN, @@global.read_only \
+     FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_NAME = 'EVENT_SCHEDULER'";
 
 /// Records that an agent has switched the event scheduler off, until the server becomes writable.
 #[derive(Debug, Default)]
@@ -53,6 +53,11 @@ impl PausedScheduler {
         let (Some(value), Some(origin)) = (text(row, 0), text(row, 1)) else { return false };
         let is_paused_since_start = self.at_start.load(Ordering::Relaxed) && origin != "SQL";
         value == "OFF" && (is_paused_since_start || self.at_close.load(Ordering::Relaxed))
+    }
+
+    /// Takes the result of [`Self::query`]. Returns whether the pause continues although the server is writable.
+    pub(crate) fn is_left_paused(&self, row: &Row) -> bool {
+        self.is_paused(row) && matches!(text(row, 2).as_deref(), Some("0" | "OFF"))
     }
 }
 
