@@ -12,6 +12,15 @@ impl Election {
         matches!(&self.role, Role::Leader(leader) if self.fit_peers(leader).next().is_some())
     }
 
+    /// S3.4: returns whether the voters that this leader hears could elect nobody if the given ones were in doubt.
+    pub fn election_depends_on(&self, is_in_doubt: impl Fn(&NodeId) -> bool) -> bool {
+        let (Role::Leader(leader), Some(config)) = (&self.role, self.config()) else { return false };
+        let heard = || config.voters().filter(|id| **id == self.id || leader.hears(id));
+        let is_voter_missing = heard().count() < config.voters().count();
+        let certain = heard().filter(|id| !is_in_doubt(id)).count();
+        is_voter_missing && certain < config.majority() && config.voters().any(is_in_doubt)
+    }
+
     /// L4: returns the server UUIDs of the other members that may acknowledge, and how many are unknown.
     pub fn acknowledgers(&self) -> (BTreeSet<Uuid>, usize) {
         self.servers(|config, id| self.may_acknowledge(config, id))

@@ -123,6 +123,8 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) rebuild_holds_mysqld: bool,
     /// W4: the role waits for the rebuild.
     pub(crate) rebuild_holds_role: bool,
+    /// W4.22: no node could be elected if this leader stepped down during a member's rebuild.
+    pub(crate) rebuild_prevents_election: bool,
     /// W4: the progress of the copy that a member takes from this server, if one does.
     pub(crate) served_copy_bytes: Option<u64>,
     /// The number of members that still replicate from this server although their agent is down.
@@ -159,6 +161,7 @@ macro_rules! server_context {
             is_stopping: $node.switchover.is_stopping(),
             rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),
             rebuild_holds_role: $node.rebuild.holds_role(),
+            rebuild_prevents_election: $node.rebuild.prevents_election(&$node.core, $node.now),
             served_copy_bytes: $node.rebuild.served_copy($node.now).map(|copy| copy.bytes_done),
             replicas_without_agent: $node
                 .members

@@ -63,9 +63,31 @@ async fn nightly_rebuilds_two_replicas_with_stopped_appliers_without_force() -> 
     end_with_rebuilt(story, replicas).await
 }
 
+/// W4.22: a leader that gave up between the copy and the swap could not be elected again.
+async fn keeps_leading_without_acknowledgements(story: &Story, leader: usize) -> Result<()> {
+    let term = story.cluster.status(leader).await?.view_id;
+    let log = story.cluster.node(leader)?.agent_log();
+    let failure = format!("write the marker of term {term} failed");
+    let timeouts = || std::fs::read_to_string(&log).map(|text| text.matches(&failure).count());
+    let before = timeouts()?;
+    let outcome = async || {
+        let has_timed_out_twice = timeouts().ok()? >= before + 2;
+        let status = story.cluster.status(leader).await.ok()?;
+        let leads = status.view_id == term && status.leads();
+        (has_timed_out_twice || !leads).then_some(leads)
+    };
+    let leads = story.cluster.wait_until(REBUILT, "the marker times out twice", outcome).await?.value;
+    ensure!(leads, "the leader of term {term} gave up during the rebuild");
+    Ok(())
+}
+
 /// The leader cannot open without the only other node, which lacks what the leader has purged.
 async fn rebuilds_from_an_elected_leader(flavor: Flavor) -> Result<()> {
+    if xenon_tests::skip_without_pause_support() {
+        return Ok(());
+    }
     let (story, lost, [behind, ahead]) = begin(flavor).await?;
+    story.pause_at(behind, "stop")?;
     story.cluster.kill_node(behind)?;
     story.wait_for_writes().await?;
     story.insert_ids(lost, 0..1).await?;
@@ -73,6 +95,9 @@ async fn rebuilds_from_an_elected_leader(flavor: Flavor) -> Result<()> {
     story.purge_binlogs(&[ahead]).await?;
     story.cluster.kill_node(lost)?;
     story.cluster.start_agent(behind)?;
+    story.wait_for_pause(behind, "stop").await?;
+    keeps_leading_without_acknowledgements(&story, ahead).await?;
+    story.pause_at(behind, "")?;
     story.rebuilt(behind, REBUILT).await?;
     let killed = story.events(ahead).await?.into_iter().find(|event| event.text.contains("session killed"));
     ensure!(killed.is_none(), "the leader killed its own copy: {killed:?}");

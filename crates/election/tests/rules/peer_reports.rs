@@ -32,3 +32,15 @@ fn l6_successor_must_be_reachable_and_fit() {
     assert!(!node.core.has_successor());
     assert!(!Node::elected(2, three(), "").core.has_successor(), "nobody was heard yet");
 }
+
+#[test]
+fn s3_election_depends_on_a_doubtful_voter_while_another_is_missing() {
+    let mut node = Node::elected(2, three(), "");
+    for (heard, depends) in [("n2", true), ("n3", false)] {
+        let config = node.core.record().config.as_ref().unwrap().id;
+        node.hear(heard, Message::HeartbeatReply { term: 2, round: 1, config, report: Report::default() });
+        assert_eq!(node.core.election_depends_on(|id| id.as_str() == "n2"), depends, "with {heard}");
+        assert!(!node.core.election_depends_on(|id| id.as_str() == "n3"));
+        assert!(!node.core.election_depends_on(|_| false));
+    }
+}

@@ -2,9 +2,9 @@
 
 use super::Rebuild;
 use crate::{Action, Context, Out};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use xenon_api::{Reply, Request};
-use xenon_election::NodeId;
+use xenon_election::{Election, NodeId};
 use xenon_plan::rebuild::Phase;
 
 /// A lock that is not renewed expires after this.
@@ -19,6 +19,8 @@ impl Rebuild {
             return refused;
         }
         let now = cx.now;
+        self.recipients.retain(|_, until| *until > now);
+        self.recipients.insert(node.clone(), now + LOCK_TIMEOUT);
         let lock_holder = self.lock_holder.as_ref().filter(|(_, until)| *until > now);
         if let Some((other, _)) = lock_holder.filter(|(other, _)| other != node) {
             let what = format!("{other} is being rebuilt, one node at a time");
@@ -26,6 +28,12 @@ impl Rebuild {
         }
         self.lock_holder = (!over).then(|| (node.clone(), now + LOCK_TIMEOUT));
         Reply::done("noted")
+    }
+
+    /// W4.22: returns whether the next election would need the vote of a node that its rebuild puts in doubt.
+    pub(crate) fn prevents_election(&self, core: &Election, now: Instant) -> bool {
+        let is_rebuilt = |id: &NodeId| self.recipients.get(id).is_some_and(|until| *until > now);
+        self.recipients.keys().any(is_rebuilt) && core.election_depends_on(is_rebuilt)
     }
 
     /// Renews the lock while a rebuild needs it.

@@ -29,6 +29,7 @@ use crate::{Action, Context, Out, RebuildWork};
 use backup::Backups;
 use job::{Attempt, START_TIMEOUT};
 use missing_data::MissingDataWatch;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, GivenCopy, Maintenance};
@@ -49,6 +50,8 @@ pub(crate) struct Rebuild {
     job: Option<Job>,
     /// As the leader: the holder of the rebuild lock, and the lock's expiry.
     lock_holder: Option<(NodeId, Instant)>,
+    /// As the leader: the members that have reported a rebuild, with or without the lock, and each report's expiry.
+    recipients: BTreeMap<NodeId, Instant>,
     /// As the donor: the copy in progress, and when its last report expires.
     served_copy: Option<(GivenCopy, Instant)>,
     auto: auto::Auto,

@@ -92,6 +92,7 @@ impl Server {
         if !is_stuck
             || cx.core.backlog().is_some()
             || !cx.core.has_successor()
+            || cx.rebuild_prevents_election
             || depends_on_copy(cx, &self.local)
         {
             return None;

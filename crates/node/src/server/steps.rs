@@ -239,6 +239,9 @@ impl Server {
             // even vote, because the marker's commit can be neither killed nor drained.
             return true;
         }
+        if cx.rebuild_prevents_election {
+            return true;
+        }
         // The locks of the copy can make any step time out.
         depends_on_copy(cx, &self.local)
     }
