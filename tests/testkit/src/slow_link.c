@@ -13,8 +13,8 @@
 
 enum { PORTS = 16, FRAMES = 2048, BUFFER_BYTES = 32 << 20 };
 
-/* A port's hardware address is learned from the frames of its host. */
-static struct port { int index, group; unsigned char address[ETH_ALEN]; } ports[PORTS];
+/* A port's hardware address is learned from the frames of its host. Until then the port gets every frame, as at a switch. */
+static struct port { int index, group, has_address; unsigned char address[ETH_ALEN]; } ports[PORTS];
 static int used;
 
 /* A ring; when it is full, frames are lost as at any switch. */
@@ -34,7 +34,7 @@ static struct ethhdr *header(struct frame *frame) {
 static int is_for(struct frame *frame, const struct port *port) {
     const unsigned char *to = header(frame)->h_dest;
     int is_multicast = to[0] & 1;
-    return port->group != frame->from->group && (is_multicast || !memcmp(to, port->address, ETH_ALEN));
+    return port->group != frame->from->group && (is_multicast || !port->has_address || !memcmp(to, port->address, ETH_ALEN));
 }
 
 static void deliver(int wire, struct frame *frame) {
@@ -55,6 +55,7 @@ static void receive(int wire) {
         if (port->index == from.sll_ifindex) frame->from = port;
     if (!frame->from) return;
     memcpy(frame->from->address, header(frame)->h_source, ETH_ALEN);
+    frame->from->has_address = 1;
     frame->due = now_ms() + DELAY_MS;
     int crosses = 0;
     for (struct port *port = ports; port < ports + used; port++) crosses |= is_for(frame, port);
