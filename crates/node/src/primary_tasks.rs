@@ -4,7 +4,7 @@
 //! The leader polls its server every few seconds. Followers fetch and persist the result, because they need it after
 //! the leader has died. A leader that steps down polls once more, and its successor asks it for that result.
 
-use crate::{Action, Context, FollowUp, KnownTasks, Out, StateFile, StateWrite, TasksOutcome};
+use crate::{Action, Context, FollowUp, KnownTasks, Out, StateFile, StateWrite, TasksOutcome, TasksSource};
 use std::time::{Duration, Instant};
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::NodeId;
@@ -25,7 +25,7 @@ const SCHEDULER_LEFT_PAUSED: &str = "no scheduled events run, because the agent 
 
 #[derive(PartialEq, Eq)]
 enum LastObservation {
-    /// A leader that had not taken the tasks over yet asks its own predecessor, which is named here.
+    /// A leader that had not taken the tasks over yet also asks its own predecessor, which is named here.
     Due(Option<NodeId>),
     UnderWay,
 }
@@ -108,8 +108,11 @@ impl PrimaryTaskWatch {
             };
         }
         self.fetch_deadline.take_if(|deadline| *deadline <= now);
-        if let Some((leader, _)) =
-            core.followed().filter(|(id, info)| info.open && self.predecessor.as_ref() != Some(id))
+        // The first primary may fail before a heartbeat has announced that it is open.
+        let knows_no_primary = self.predecessor.is_none() && self.known.is_none();
+        if let Some((leader, info)) = core.followed()
+            && (info.open || knows_no_primary)
+            && self.predecessor.as_ref() != Some(leader)
         {
             self.predecessor = Some(leader.clone());
         }
@@ -120,19 +123,25 @@ impl PrimaryTaskWatch {
         if cx.config.raft.witness {
             return;
         }
-        let (leader, former) = match self.last_observation.take() {
+        let source = match self.last_observation.take() {
             Some(LastObservation::Due(predecessor)) => {
                 self.last_observation = Some(LastObservation::UnderWay);
-                (predecessor, None)
+                match predecessor {
+                    Some(former) => {
+                        let leads_again = core.leader() == Some(&former);
+                        TasksSource::FormerAndOwnServer { former, leads_again }
+                    }
+                    None => TasksSource::OwnServer(None),
+                }
             }
-            _ if leads => (None, self.former_primary(core.id()).cloned()),
+            _ if leads => TasksSource::OwnServer(self.former_primary(core.id()).cloned()),
             _ => {
                 let Some(leader) = core.leader().filter(|leader| *leader != core.id()) else { return };
-                (Some(leader.clone()), None)
+                TasksSource::Leader(leader.clone())
             }
         };
         self.running = true;
-        out.act(Action::ObservePrimaryTasks { leader, former, known: self.known.clone() });
+        out.act(Action::ObservePrimaryTasks { source, known: self.known.clone() });
     }
 
     /// Returns the primary whose tasks this node has to take over when it leads.

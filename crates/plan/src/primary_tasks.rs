@@ -138,6 +138,31 @@ impl ServerActivity {
             readers: Vec::new(),
         }
     }
+
+    /// Stands in for the tasks of a former primary that never reported any. [`take_over`] then changes nothing on this
+    /// server, and leaves all replicated events to an operator.
+    pub fn unknown_former_tasks(&self) -> PrimaryTasks {
+        PrimaryTasks { scheduler: self.scheduler == "ON", ..PrimaryTasks::default() }
+    }
+
+    /// Returns the summary of a primary that stepped down before it took over `tasks`. Clients may have changed events
+    /// or added channels on it meanwhile.
+    pub fn amend(&self, mut tasks: PrimaryTasks) -> PrimaryTasks {
+        for event in &self.events {
+            let (now, before) = match event.state {
+                EventState::Enabled => (&mut tasks.events, &mut tasks.disabled),
+                EventState::Disabled => (&mut tasks.disabled, &mut tasks.events),
+                EventState::ReplicaSide => continue,
+            };
+            let key = event.key();
+            before.remove(&key);
+            tasks.undecided.remove(&key);
+            now.insert(key);
+        }
+        tasks.channels.retain(|former| self.channels.iter().all(|own| own.name != former.name));
+        tasks.channels.extend(self.channels.iter().cloned());
+        tasks
+    }
 }
 
 /// The changes that a new primary needs to continue its predecessor's activities.
@@ -172,7 +197,7 @@ pub fn take_over(former: &PrimaryTasks, here: &ServerActivity) -> Succession {
     }
     if !unknown.is_empty() {
         manual_steps.push(format!(
-            "scheduled event(s) created just before the former primary failed do not run here, since it is not \
+            "scheduled event(s) that the former primary had not reported yet do not run here, since it is not \
              known whether they were enabled: {}. Run ALTER EVENT … ENABLE, or DISABLE",
             names(&unknown)
         ));
@@ -253,6 +278,34 @@ mod tests {
         assert_eq!((second.manual_steps.len(), &second.manual_steps), (1, &first.manual_steps));
         let decided = activity(vec![event("new", EventState::Disabled)]);
         assert!(take_over(&decided.tasks(&second.undecided), &asleep).manual_steps.is_empty());
+    }
+
+    #[test]
+    fn a_brief_primary_passes_on_its_own_changes_and_the_inherited_events() {
+        use EventState::{Disabled, Enabled, ReplicaSide};
+        let first =
+            activity(vec![event("kept", Enabled), event("stopped", Enabled), event("started", Disabled)]);
+        let brief = activity(vec![
+            event("kept", ReplicaSide),
+            event("stopped", Disabled),
+            event("started", Enabled),
+            event("new", Enabled),
+        ]);
+        let third = activity(brief.events.iter().map(|it| event(&it.name, ReplicaSide)).collect());
+        let taken = take_over(&brief.amend(first.tasks(&BTreeSet::new())), &third);
+        let enabled: Vec<&str> = taken.enable.iter().map(|event| event.name.as_str()).collect();
+        assert_eq!((enabled, taken.manual_steps), (vec!["kept", "started", "new"], vec![]));
+    }
+
+    #[test]
+    fn without_a_report_replicated_events_are_listed_and_nothing_changes() {
+        for scheduler in ["ON", "OFF", "DISABLED"] {
+            let mut here = activity(vec![event("tick", EventState::ReplicaSide)]);
+            here.scheduler = scheduler.to_owned();
+            let taken = take_over(&here.unknown_former_tasks(), &here);
+            assert_eq!((taken.enable.len(), taken.scheduler), (0, None));
+            assert!(matches!(&taken.manual_steps[..], [step] if step.contains("app.tick")), "{taken:?}");
+        }
     }
 
     #[test]

@@ -1,31 +1,83 @@
 //! Scheduled events and channels from other systems at a change of primary.
 
 use anyhow::{Result, ensure};
+use xenon_api::{Reply, Request};
 use xenon_testkit::{Flavor, LocalCluster, Signal};
 use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, options_of, xenoncli};
+
+const ENABLED: &str = "information_schema.EVENTS WHERE EVENT_SCHEMA = 'app' AND STATUS = 'ENABLED'";
+
+fn create(name: &str) -> String {
+    format!("CREATE EVENT app.{name} ON SCHEDULE EVERY 1 DAY DO DO 1")
+}
 
 async fn wait_for_other_primary(story: &Story, old: usize) -> Result<usize> {
     let found = async || story.cluster.leader().await.filter(|leader| *leader != old);
     Ok(story.cluster.wait_until(HEALS, "the primary changes", found).await?.value)
 }
 
+/// Returns when `target` is writable. The leader learns only with a heartbeat that a restarted server is fit.
+async fn switch_over(story: &Story, leader: usize, target: usize) -> Result<()> {
+    let cluster = &story.cluster;
+    let (from, to) = (cluster.node(leader)?, cluster.node(target)?);
+    let is_possible = async || {
+        let request = Request::Switchover { target: Some(to.id()), dry_run: true, wait_ms: 0 };
+        let reply = cluster.caller().call(&from.endpoint, request, STATEMENT_TIMEOUT).await.ok()?;
+        matches!(reply, Reply::Ok(_)).then_some(())
+    };
+    cluster.wait_until(HEALS, "the target could take over", is_possible).await?;
+    story.hand_over(leader, target).await?;
+    ensure!(wait_for_other_primary(story, leader).await? == target, "another node has taken over");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_created_just_before_a_planned_handover_runs_afterwards() -> Result<()> {
-    const ENABLED: &str = "information_schema.EVENTS WHERE EVENT_SCHEMA = 'app' AND STATUS = 'ENABLED'";
-    let create = |name| format!("CREATE EVENT app.{name} ON SCHEDULE EVERY 1 DAY DO DO 1");
     let (story, first) = Story::quiet(3).await?;
     let second = (first + 1) % 3;
     story.run_on(first, &create("one")).await?;
-    story.hand_over(first, second).await?;
+    switch_over(&story, first, second).await?;
     story.wait_for_count(second, ENABLED, 1).await?;
 
     story.run_on(second, &create("two")).await?;
-    story.hand_over(second, first).await?;
+    switch_over(&story, second, first).await?;
     story.wait_for_count(first, ENABLED, 2).await?;
 
     story.run_on(first, &create("three")).await?;
     story.cluster.stop_agent(first, HEALS)?;
     story.wait_for_count(wait_for_other_primary(&story, first).await?, ENABLED, 3).await?;
+    story.cluster.end()
+}
+
+/// The second primary normally steps down within the second that precedes its takeover of the events.
+#[tokio::test(flavor = "multi_thread")]
+async fn events_changed_between_two_quick_handovers_keep_their_state() -> Result<()> {
+    let (story, first) = Story::quiet_on(mariadb_with_scheduler()?).await?;
+    let (second, third) = ((first + 1) % 3, (first + 2) % 3);
+    story.run_on(first, &create("kept")).await?;
+    switch_over(&story, first, second).await?;
+    story.run_on(second, &create("added")).await?;
+    switch_over(&story, second, third).await?;
+    story.wait_for_count(third, ENABLED, 2).await?;
+    story.cluster.end()
+}
+
+/// The primary normally dies before a replica has fetched its first report.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_event_of_a_primary_that_dies_at_once_runs_or_is_reported() -> Result<()> {
+    let (story, old) = Story::quiet_on(mariadb_with_scheduler()?).await?;
+    let cluster = &story.cluster;
+    story.run_on(old, &create("early")).await?;
+    cluster.kill_agent(old)?;
+    let new = wait_for_other_primary(&story, old).await?;
+    let query = format!("SELECT COUNT(*) > 0 FROM {ENABLED}");
+    let runs_or_is_reported = async || {
+        let runs: bool = cluster.admin(new).await.ok()?.row(&query, STATEMENT_TIMEOUT).await.ok()?;
+        let status = cluster.status(new).await.ok()?;
+        let is_reported = status.warnings.iter().any(|text| text.contains("app.early"));
+        (runs || is_reported).then_some(())
+    };
+    cluster.wait_until(HEALS, "the event runs or is reported", runs_or_is_reported).await?;
     story.cluster.end()
 }
 
@@ -65,7 +117,7 @@ async fn a_crashed_mariadb_primary_runs_no_events_until_it_leads_again() -> Resu
     let status = story.cluster.status(old).await?;
     ensure!(status.job.is_none() && status.errant.is_empty(), "{status:#?}");
 
-    story.hand_over(new, old).await?;
+    switch_over(&story, new, old).await?;
     wait_for_tick(&story, old).await?;
     story.cluster.end()
 }

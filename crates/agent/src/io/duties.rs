@@ -3,10 +3,10 @@
 
 use super::Context;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use xenon_api::{Reply, Request, Response};
 use xenon_election::NodeId;
-use xenon_node::{Input, KnownTasks, TasksOutcome};
+use xenon_node::{Input, KnownTasks, TasksOutcome, TasksSource};
 use xenon_plan::observation::ServerState;
 use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
 
@@ -14,6 +14,8 @@ use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long one statement at the server may take; enabling an event waits for an acknowledgement, too.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
+const FINAL_POLL_TIMEOUT: Duration = Duration::from_secs(3);
+const FINAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// D1: an earlier agent may have closed this primary and paused its event scheduler. If the node leads again, it has no
 /// predecessor from which to inherit the setting, so it takes that from its `saved` tasks.
@@ -25,24 +27,47 @@ pub(crate) fn restore_scheduler_pause(context: &Context, server: Option<&ServerS
     }
 }
 
-/// Fetches the list from `leader`, or from the local server if this node is the primary (`None`).
-pub(super) async fn observe(
-    context: Arc<Context>,
-    leader: Option<NodeId>,
-    former: Option<NodeId>,
-    known: Option<KnownTasks>,
-) {
-    let outcome = match leader {
-        Some(leader) => {
+/// Reads the primary's tasks, and reports them to the node.
+pub(super) async fn observe(context: Arc<Context>, source: TasksSource, known: Option<KnownTasks>) {
+    let known = known.map(|known| known.tasks);
+    let outcome = match source {
+        TasksSource::Leader(leader) => {
             let tasks = ask(&context, &leader).await;
-            TasksOutcome {
-                known: tasks.map(|tasks| KnownTasks::new(leader, tasks)),
-                ..TasksOutcome::default()
-            }
+            tasks_of(leader, tasks)
         }
-        None => observe_as_primary(&context, former, known.map(|known| known.tasks)).await,
+        TasksSource::OwnServer(former) => observe_as_primary(&context, former, known).await,
+        TasksSource::FormerAndOwnServer { former, leads_again } => {
+            let reported = if leads_again { None } else { ask_for_final_poll(&context, &former).await };
+            let tasks = match context.mysql_client.server_activity(STATEMENT_TIMEOUT).await {
+                Ok(here) => {
+                    let inherited = reported.or(known).unwrap_or_else(|| here.unknown_former_tasks());
+                    Some(here.amend(inherited))
+                }
+                Err(_) => reported,
+            };
+            // The tasks keep the name of `former`, so that this node still takes them over if it leads again.
+            tasks_of(former, tasks)
+        }
     };
     context.report(Input::PrimaryTasks(Box::new(outcome))).await;
+}
+
+fn tasks_of(primary: NodeId, tasks: Option<PrimaryTasks>) -> TasksOutcome {
+    TasksOutcome { known: tasks.map(|tasks| KnownTasks::new(primary, tasks)), ..TasksOutcome::default() }
+}
+
+/// A primary that has just stepped down refuses the request until it has read its server once more.
+async fn ask_for_final_poll(context: &Context, former: &NodeId) -> Option<PrimaryTasks> {
+    let deadline = Instant::now() + FINAL_POLL_TIMEOUT;
+    loop {
+        match context.ask(former, Request::Duties, ANSWER_TIMEOUT).await {
+            Ok(Reply::Ok(Response::Duties(tasks))) => return Some(*tasks),
+            Ok(Reply::Refused(refusal)) if refusal.is_transient() && Instant::now() < deadline => {
+                tokio::time::sleep(FINAL_POLL_INTERVAL).await;
+            }
+            _ => return None,
+        }
+    }
 }
 
 /// Returns `None` if the agent does not reply or is too old to know the request.
@@ -75,17 +100,14 @@ async fn observe_as_primary(
         }
     };
     let mut undecided = known.as_ref().map(|tasks| tasks.undecided.clone()).unwrap_or_default();
-    // After a switchover, the former primary is still up and knows the latest changes.
-    let tasks = match &former {
-        Some(former) => match context.ask(former, Request::Duties, ANSWER_TIMEOUT).await {
-            Ok(Reply::Ok(Response::Duties(tasks))) => Some(*tasks),
+    if let Some(former) = former {
+        // After a switchover, the former primary is still up and knows the latest changes.
+        let tasks = match context.ask(&former, Request::Duties, ANSWER_TIMEOUT).await {
+            Ok(Reply::Ok(Response::Duties(tasks))) => *tasks,
             // The next observation repeats the query.
             Ok(Reply::Refused(refusal)) if refusal.is_transient() => return outcome,
-            _ => known,
-        },
-        None => None,
-    };
-    if let Some((former, tasks)) = former.zip(tasks) {
+            _ => known.unwrap_or_else(|| here.unknown_former_tasks()),
+        };
         let succession = take_over(&tasks, &here);
         outcome.manual_steps = succession.manual_steps;
         undecided = succession.undecided;

@@ -207,8 +207,8 @@ impl Io {
             Action::AskSources { own, servers } => {
                 tokio::spawn(agents::ask_sources(context, own, servers));
             }
-            Action::ObservePrimaryTasks { leader, former, known } => {
-                tokio::spawn(duties::observe(context, leader, former, known));
+            Action::ObservePrimaryTasks { source, known } => {
+                tokio::spawn(duties::observe(context, source, known));
             }
             Action::AskSurvivors { others, question } => {
                 tokio::spawn(agents::ask_survivors(context, others, question));

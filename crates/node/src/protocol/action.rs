@@ -296,10 +296,8 @@ pub enum Action {
     },
     /// List the primary's scheduled events, external channels and binlog readers.
     ObservePrimaryTasks {
-        /// The leader to ask; `None`: this node is the primary.
-        leader: Option<NodeId>,
-        /// The former primary, whose tasks this node has yet to take over.
-        former: Option<NodeId>,
+        /// Where the tasks come from.
+        source: crate::TasksSource,
         /// The last known tasks.
         known: Option<crate::KnownTasks>,
     },

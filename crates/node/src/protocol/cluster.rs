@@ -205,6 +205,22 @@ impl KnownTasks {
     }
 }
 
+/// Where a node reads the primary's tasks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TasksSource {
+    /// The agent of this leader.
+    Leader(NodeId),
+    /// The local server, after it has taken over the tasks of the named former primary, if any.
+    OwnServer(Option<NodeId>),
+    /// The former primary and the local server, which stepped down before it had taken over that primary's tasks.
+    FormerAndOwnServer {
+        /// The former primary.
+        former: NodeId,
+        /// Whether it is also the successor. It then waits for this node's tasks, and cannot be asked.
+        leads_again: bool,
+    },
+}
+
 /// The result of polling or taking over tasks.
 #[derive(Debug, Clone, Default)]
 pub struct TasksOutcome {
