@@ -8,6 +8,7 @@ mod ownership;
 mod refusals;
 mod retention;
 mod shop;
+mod triggers;
 mod usable;
 mod without_xenon;
 

@@ -7,20 +7,16 @@ use std::io::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use xenon_mysql::MysqlClient;
-use xenon_mysql::link::named;
 use xenon_mysql::literal::{identifier, quoted};
 
 use super::catalog::{self, Table};
-use super::connection::{Connection, Server, bytes, strings};
+use super::connection::{Connection, Server, strings};
 use super::definition::{Definition, RowSource};
-use super::script::Script;
+use super::script::{SESSION, Script};
 use super::table::export_content;
+use super::triggers::Triggers;
 use crate::CopyError;
 
-const SESSION: &str = "SET NAMES utf8mb4;\nSET time_zone = '+00:00', foreign_key_checks = 0, autocommit = 1, \
-     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION' /*M! , check_constraint_checks = 0 */";
-/// Ends the definition of a trigger, which can contain semicolons.
-const DELIMITER: &str = ";;;";
 /// Lists the objects of a schema that a dump lacks.
 const OTHER_OBJECTS: [&str; 3] = [
     "SELECT 'view', TABLE_NAME FROM information_schema.VIEWS WHERE TABLE_SCHEMA",
@@ -77,7 +73,7 @@ pub async fn dump_tables(
     trial.run("SET innodb_strict_mode = 1, character_set_results = binary").await?;
 
     let mut script = Script::new(out, trial);
-    script.write_statement(SESSION.as_bytes())?;
+    script.reset_session()?;
     for table in &tables {
         let (schema, name) = request.target(table);
         let is_absent = format!("NOT {}", exists(schema, name));
@@ -190,10 +186,13 @@ async fn dump_table(
     if rows > 0 {
         script.require(&format!("(SELECT COUNT(*) FROM {temporary}) = {rows}"))?;
     }
+    let keeps_name = request.into.is_none() && request.rename.is_none();
+    let triggers = if keeps_name { Triggers::read(connection, name).await? } else { Triggers::default() };
+    triggers.create_on(temporary, script)?;
     script.write_statement(format!("RENAME TABLE {temporary} TO {}", identifier(name)).as_bytes())?;
     script.require(&format!("NOT {} AND {}", exists(schema, temporary), exists(schema, name)))?;
-    if request.into.is_none() && request.rename.is_none() {
-        dump_triggers(connection, name, script).await?;
+    if !connection.dialect.has_data_dictionary() {
+        triggers.repair_after_rename(name, script)?;
     }
     Ok(rows)
 }
@@ -204,26 +203,4 @@ fn exists(schema: &str, name: &str) -> String {
         quoted(schema),
         quoted(name)
     )
-}
-
-async fn dump_triggers(
-    connection: &mut Connection,
-    table: &str,
-    script: &mut Script<'_>,
-) -> Result<(), CopyError> {
-    let sql = format!(
-        "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = DATABASE() \
-         AND EVENT_OBJECT_TABLE = {} ORDER BY ACTION_ORDER",
-        quoted(table)
-    );
-    for [name] in connection.rows(sql).await?.iter().map(strings) {
-        let row = connection.row(format!("SHOW CREATE TRIGGER {}", identifier(&name))).await?;
-        let settings = ["sql_mode", "collation_connection", "character_set_client"].map(|variable| {
-            format!("{variable} = {}", quoted(&named(&row, &[variable]).unwrap_or_default()))
-        });
-        let before = format!("SET {};\nDELIMITER {DELIMITER}\n", settings.join(", "));
-        let after = format!("\n{DELIMITER}\nDELIMITER ;\n");
-        script.write(&[before.as_bytes(), bytes(&row, 2).unwrap_or_default(), after.as_bytes()])?;
-    }
-    Ok(())
 }

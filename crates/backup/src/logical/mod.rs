@@ -21,6 +21,7 @@ mod script;
 mod snapshot;
 pub(crate) mod support;
 mod table;
+mod triggers;
 mod worker;
 
 const WHAT: &str = "making a logical copy";

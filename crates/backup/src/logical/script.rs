@@ -11,6 +11,8 @@ use super::rows::TableCheck;
 use super::table::Sink;
 use crate::CopyError;
 
+pub(super) const SESSION: &str = "SET NAMES utf8mb4;\nSET time_zone = '+00:00', foreign_key_checks = 0, autocommit = 1, \
+     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION' /*M! , check_constraint_checks = 0 */";
 /// Needs a privilege on MySQL, so a script has it only for a table that cannot be created otherwise.
 const NOT_STRICT: &str = "SET innodb_strict_mode = 0";
 
@@ -27,6 +29,10 @@ pub(super) struct Script<'a> {
 impl<'a> Script<'a> {
     pub(super) fn new(out: &'a mut dyn Write, trial: Connection) -> Self {
         Self { out, trial, differences: Vec::new(), has_failed: false }
+    }
+
+    pub(super) fn reset_session(&mut self) -> Result<(), CopyError> {
+        self.write_statement(SESSION.as_bytes())
     }
 
     /// Drops the trial's copy of the current table.
