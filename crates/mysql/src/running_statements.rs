@@ -17,7 +17,7 @@ const SESSIONS: usize = 1_000;
 /// nothing, because every running INSERT has it.
 ///
 /// Start times are whole seconds, so a new statement can look one second old. One second is subtracted, so that it does
-/// not prevent a switchover.
+/// not prevent a switchover. An idle applier is left out, because it still shows its last statement.
 const STATEMENTS: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
        IF(t.PROCESSLIST_COMMAND = 'Sleep', '', COALESCE(LEFT(t.PROCESSLIST_INFO, 200), '')) AS Info, \
        GREATEST(CAST(COALESCE(t.PROCESSLIST_TIME, 0) AS SIGNED) - 1, 0), \
@@ -31,6 +31,8 @@ const STATEMENTS: &str = "SELECT t.PROCESSLIST_ID, t.PROCESSLIST_USER, \
      FROM performance_schema.threads AS t \
      LEFT JOIN information_schema.INNODB_TRX AS x ON x.trx_mysql_thread_id = t.PROCESSLIST_ID \
      WHERE t.TYPE = 'FOREGROUND' AND t.PROCESSLIST_ID <> CONNECTION_ID() \
+       AND COALESCE(t.PROCESSLIST_STATE, '') <> 'Waiting for an event from Coordinator' \
+       AND COALESCE(t.PROCESSLIST_STATE, '') NOT LIKE '% has read all relay log%' \
        AND t.PROCESSLIST_COMMAND NOT IN ('Daemon', 'Binlog Dump', 'Binlog Dump GTID') LIMIT 1000";
 
 /// MariaDB reports milliseconds, and its locks need a separate query.

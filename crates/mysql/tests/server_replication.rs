@@ -627,3 +627,19 @@ async fn a_rescue_leaves_the_number_of_threads_alone() {
     assert_eq!(threads().await, usual);
     assert!(control.forget_rescue(LONG).await.unwrap());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_applier_runs_no_statement() {
+    let pair = Pair::start(187, false).await;
+    pair.source.sql("INSERT INTO d.t VALUES (1)").await;
+    let written = pair.source.mysql_client.observe(LONG).await.unwrap().executed;
+    let replica = &pair.replica.mysql_client;
+    eventually("the row is applied", || async {
+        replica.observe(LONG).await.unwrap().executed.contains_set(&written)
+    })
+    .await;
+    eventually("no session has a statement", || async {
+        replica.running_statements(LONG).await.unwrap().iter().all(|session| session.statement.is_empty())
+    })
+    .await;
+}
