@@ -18,6 +18,9 @@ use xenon_plan::{Code, Warning};
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Gives a new primary's first clients priority.
 const AFTER_PROMOTION_DELAY: Duration = Duration::from_secs(1);
+/// The interval while the former primary's final poll is under way. On MySQL that poll waits for the second that
+/// switching semi-sync off can take.
+const AWAIT_FORMER_INTERVAL: Duration = Duration::from_millis(250);
 /// The longest time for which a stopping agent waits for its successor to fetch the tasks.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 const SCHEDULER_LEFT_PAUSED: &str = "no scheduled events run, because the agent could not resume the event scheduler; \
@@ -212,6 +215,9 @@ impl PrimaryTaskWatch {
         self.last_observation.take_if(|last| *last == LastObservation::UnderWay);
         if self.led && outcome.here.is_some() {
             self.predecessor = None;
+        }
+        if self.led && outcome.awaits_former {
+            self.next = cx.now + AWAIT_FORMER_INTERVAL;
         }
         let now_ms = cx.now_ms();
         self.stopped_channels = outcome.here.iter().flat_map(|here| here.stopped_channels.clone()).collect();

@@ -104,8 +104,10 @@ async fn observe_as_primary(
         // After a switchover, the former primary is still up and knows the latest changes.
         let tasks = match context.ask(&former, Request::Duties, ANSWER_TIMEOUT).await {
             Ok(Reply::Ok(Response::Duties(tasks))) => *tasks,
-            // The next observation repeats the query.
-            Ok(Reply::Refused(refusal)) if refusal.is_transient() => return outcome,
+            // The node repeats the query if it still leads.
+            Ok(Reply::Refused(refusal)) if refusal.is_transient() => {
+                return TasksOutcome { awaits_former: true, ..outcome };
+            }
             _ => known.unwrap_or_else(|| here.unknown_former_tasks()),
         };
         let succession = take_over(&tasks, &here);

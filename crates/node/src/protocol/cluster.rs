@@ -228,6 +228,8 @@ pub struct TasksOutcome {
     pub known: Option<KnownTasks>,
     /// The former primary whose tasks this node has taken over.
     pub inherited: Option<KnownTasks>,
+    /// The former primary has not finished its final poll, so nothing was taken over.
+    pub awaits_former: bool,
     /// The local server's current activities.
     pub here: Option<ServerActivity>,
     /// The XA transactions that are prepared on this server, if it is the primary.
