@@ -62,6 +62,20 @@ async fn events_changed_between_two_quick_handovers_keep_their_state() -> Result
     story.cluster.end()
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_handover_during_the_takeover_of_events_loses_none() -> Result<()> {
+    let (story, first) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MySql, 3)?)?).await?;
+    let (second, third) = ((first + 1) % 3, (first + 2) % 3);
+    for number in 0..300 {
+        story.run_on(first, &create(&format!("e{number}"))).await?;
+    }
+    switch_over(&story, first, second).await?;
+    story.wait_for_count(second, &format!("(SELECT 1 FROM {ENABLED} LIMIT 1) begun"), 1).await?;
+    story.hand_over(second, third).await?;
+    story.wait_for_count(third, ENABLED, 300).await?;
+    story.cluster.end()
+}
+
 /// The primary normally dies before a replica has fetched its first report.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_of_a_primary_that_dies_at_once_runs_or_is_reported() -> Result<()> {

@@ -14,6 +14,8 @@ use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long one statement at the server may take; enabling an event waits for an acknowledgement, too.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
+/// `ER_OPTION_PREVENTS_STATEMENT`.
+const READ_ONLY: u16 = 1290;
 const FINAL_POLL_TIMEOUT: Duration = Duration::from_secs(3);
 const FINAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -78,8 +80,15 @@ async fn ask(context: &Context, node: &NodeId) -> Option<PrimaryTasks> {
     }
 }
 
+/// A server that does not answer counts as open, so that the next statement reports the error.
+async fn is_closed(context: &Context) -> bool {
+    let sql = "SELECT 1 FROM DUAL WHERE @@global.read_only";
+    let rows = context.mysql_client.query("reading read_only", sql, STATEMENT_TIMEOUT).await;
+    rows.is_ok_and(|rows| !rows.is_empty())
+}
+
 /// Takes over the former primary's events once, then reads those of the local server. `known` stands in for a former
-/// primary that does not answer.
+/// primary that does not answer. If the server closes meanwhile, the takeover stays due for this node or its successor.
 async fn observe_as_primary(
     context: &Context,
     former: Option<NodeId>,
@@ -126,8 +135,13 @@ async fn observe_as_primary(
         let mut enabled = 0;
         for event in &succession.enable {
             let name = format!("{}.{}", event.schema, event.name);
+            // MariaDB would let the agent's account write on a closed server.
+            if is_closed(context).await {
+                return outcome;
+            }
             match mysql_client.enable_event(event, STATEMENT_TIMEOUT).await {
                 Ok(()) => enabled += 1,
+                Err(error) if error.is_code(READ_ONLY) => return outcome,
                 // The server did not respond, so the remaining events would time out too.
                 Err(error) if error.code().is_none() => {
                     outcome
