@@ -9,6 +9,11 @@ use crate::rewind::RunHistory;
 /// Crash recovery does not notice that the binary log or the redo log has lost commits which the other has. Replication
 /// cannot repair that, because it skips transactions that are in the GTID set.
 pub fn lost_rows(history: &RunHistory, boot: Option<&str>) -> Option<String> {
+    if let Some(dir) = &history.failed_disk {
+        return Some(format!(
+            "the file system of {dir} failed under mysqld, and may have lost commits that the server's other disks have"
+        ));
+    }
     let host_ended = history.boot.as_deref() != boot;
     let commits = history.commits?;
     match commits.redo {

@@ -55,6 +55,11 @@ impl DiskReport {
     pub fn is_full(&self) -> bool {
         classify(self) == Disk::Full
     }
+
+    /// S3.24: returns whether the file system has failed in a way that can lose synced writes.
+    pub fn has_failed(&self) -> bool {
+        matches!(classify(self), Disk::ReadOnly | Disk::Failing(_))
+    }
 }
 
 /// The health of a disk.

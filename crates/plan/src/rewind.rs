@@ -42,6 +42,9 @@ pub struct RunHistory {
     /// The binary log that it wrote last, as far as observed.
     #[serde(default)]
     pub binlog_file: String,
+    /// S3.25: a directory whose file system failed, while the server had files on another one too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_disk: Option<String>,
 }
 
 /// The state of the wait before a crashed primary restarts.

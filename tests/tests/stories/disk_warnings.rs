@@ -71,6 +71,9 @@ async fn damage_replica_disk(damage: Damage, says: &str) -> Result<()> {
         status.mysql.executed.contains_set(&reached).then_some(())
     };
     story.cluster.wait_until(CATCH_UP_TIMEOUT, "the replica has caught up", caught_up).await?;
+    let events = story.events(replica).await?;
+    let is_suspected = events.iter().any(|event| event.text.contains("failed under mysqld"));
+    ensure!(!is_suspected, "a server with a single file system needs no rebuild (S3.24)");
     story.end(2, Vec::new()).await?;
     Ok(())
 }

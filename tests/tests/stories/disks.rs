@@ -68,6 +68,45 @@ fn nightly_read_only_data_disk_on_primary() -> Result<()> {
     primary_replaced(Volume::Data, Damage::ReadOnly)
 }
 
+/// S3.25: one of two file systems fails, so the tables may disagree with the binary log. The node is rebuilt.
+fn rebuilt_after_disk_failure(flavor: Flavor, volume: Volume, is_primary: bool) -> Result<()> {
+    let base = xenon_testkit::require_server(flavor)?;
+    let change = |options: &mut Options| {
+        options.base = base;
+        options.disks = vec![Volume::Data, Volume::Binlog];
+    };
+    on_hosts_with(3, change, async move |mut story, leader| {
+        let node = if is_primary { leader } else { (leader + 1) % 3 };
+        let struck = story.strike(Fault::Disk(node, volume, Damage::ReadOnly)).await?;
+        let at = struck.at;
+        story.warning(node, "repair the file system", at, HEALS).await?;
+        if is_primary {
+            story.taken_over(at, OUTAGE_TIMEOUT).await?;
+        }
+        story.heal(struck).await?;
+        story.event(node, "failed under mysqld", at, HEALS).await?;
+        story.rebuilt(node, REBUILT).await?;
+        story.cluster.wait_all_following(2, HEALS).await?;
+        story.trusted_again(node, HEALS).await?;
+        story.end_with_returned(node).await.map(drop)
+    })
+}
+
+#[test]
+fn replica_is_rebuilt_after_one_of_its_disks_failed() -> Result<()> {
+    rebuilt_after_disk_failure(Flavor::MySql, Volume::Data, false)
+}
+
+#[test]
+fn nightly_primary_is_rebuilt_after_its_binlog_disk_failed() -> Result<()> {
+    rebuilt_after_disk_failure(Flavor::MySql, Volume::Binlog, true)
+}
+
+#[test]
+fn nightly_mariadb_primary_is_rebuilt_after_its_data_disk_failed() -> Result<()> {
+    rebuilt_after_disk_failure(Flavor::MariaDb, Volume::Data, true)
+}
+
 /// The agent cannot save its election record. Clients are unaffected, and the node votes again after the repair.
 fn record(damage: Damage, primary: bool) -> Result<()> {
     on_disks(&[Volume::Record], async move |mut story, leader| {

@@ -441,7 +441,7 @@ impl Node {
             }
             Input::Disk(probe) => {
                 self.server.on_tmpdir_probe(&probe);
-                self.server.on_disk(server_cx, *probe);
+                self.server.on_disk(server_cx, out, *probe);
             }
             Input::DiskProbePending { dir, is_stalled } => self.server.on_disk_waits(&dir, is_stalled),
             Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),

@@ -45,6 +45,11 @@ impl Disks {
         self.watched.iter().any(|disk| disk.target.dir == dir)
     }
 
+    /// Returns whether `dir` is on one of several file systems that hold the server's data and logs.
+    pub(super) fn is_one_of_several(&self, dir: &Path) -> bool {
+        self.watched.len() > 1 && self.is_watched(dir)
+    }
+
     /// Returns the free space on the fullest disk.
     pub(super) fn free_bytes(&self) -> Option<u64> {
         self.watched.iter().filter_map(|disk| disk.watch.free_bytes()).min()

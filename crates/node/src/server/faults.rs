@@ -168,8 +168,11 @@ impl Server {
         self.fault_watch.disks.on_probe_pending(dir, is_stalled);
     }
 
-    pub(crate) fn on_disk(&mut self, cx: &ServerContext, probe: DiskProbe) {
+    pub(crate) fn on_disk(&mut self, cx: &ServerContext, out: &mut Out, probe: DiskProbe) {
         let DiskProbe { dir, report, place, binlog_bytes } = probe;
+        if self.fault_watch.disks.is_one_of_several(&dir) {
+            self.record_disk_state(out, &dir.to_string_lossy(), &report);
+        }
         let watch = &mut self.fault_watch;
         if watch.disks.is_watched(&dir) {
             watch.space_waiters.on_report(&report);

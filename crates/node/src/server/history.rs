@@ -10,6 +10,7 @@ use super::observation::{is_applier_running, is_semi_sync_source};
 use crate::{Action, Out, Query, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::Uuid;
+use xenon_plan::disk::{DiskReport, WriteResult};
 use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::rewind::RunHistory;
 use xenon_plan::{
@@ -207,6 +208,26 @@ impl HistoryFile {
         lost_rows(&previous.history, self.current.history.boot.as_deref())
     }
 
+    /// S3.25: records a failed file system in the last run that was observed. mysqld often crashes and is started again
+    /// before a probe sees the failure. Returns whether the failure is new.
+    fn on_disk_failed(&mut self, dir: &str) -> bool {
+        let run = if self.has_answered() {
+            &mut self.current.history
+        } else if let Some(previous) = &mut self.current.before {
+            &mut previous.history
+        } else {
+            return false;
+        };
+        let is_new = run.failed_disk.is_none();
+        run.failed_disk.get_or_insert_with(|| dir.to_owned());
+        is_new
+    }
+
+    /// Forgets a failure that the running process has outlived, so that a later crash causes no rebuild.
+    fn on_disk_recovered(&mut self, dir: &str) {
+        self.current.history.failed_disk.take_if(|failed| failed == dir);
+    }
+
     /// S3: returns why the data lacks rows, but only after the unsafe setting is removed. An earlier rebuild would lose
     /// rows again.
     pub(super) fn holes(&self, server: &ServerState) -> Option<String> {
@@ -333,6 +354,28 @@ impl Server {
         true
     }
 
+    /// S3.25: records a probe of one of the server's several file systems.
+    pub(super) fn record_disk_state(&mut self, out: &mut Out, dir: &str, report: &DiskReport) {
+        let is_running = self.local.mysqld().is_some();
+        if report.has_failed() {
+            let is_new = self.history.on_disk_failed(dir);
+            if is_new {
+                // The history cannot be saved if the agent's own directory is on that file system.
+                out.log_warning(format!(
+                    "the file system of {dir} has failed, and the server has files on another one. If mysqld crashes \
+                     before the repair, its tables may lack rows. Unless the agent then rebuilds this node, run: \
+                     xenoncli rebuild"
+                ));
+            }
+            if is_new && is_running {
+                // The start of this process had no reason to check the previous run.
+                self.history.check_last_shutdown(out, self.logs.paths());
+            }
+        } else if report.written == WriteResult::Done && is_running {
+            self.history.on_disk_recovered(dir);
+        }
+    }
+
     /// Records a role change before any step for the new role runs.
     pub(super) fn record_role(&mut self, current_term: u64) {
         if matches!(self.local.role, DesiredRole::Replica { .. }) {
@@ -386,62 +429,4 @@ fn has_strict_semi_sync(state: &ServerState) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_server_counts_as_a_replica_only_with_evidence() {
-        let mut history = HistoryFile::new(None);
-        assert!(!history.was_replica_in(3));
-        history.current.first_followed = Some(4);
-        history.end_run();
-        assert_eq!([3, 4].map(|term| history.was_replica_in(term)), [false, true]);
-        history.current.promoted_in = 5;
-        history.begin_run("2".to_owned(), None, true);
-        assert_eq!([5, 6].map(|term| history.was_replica_in(term)), [false, true]);
-    }
-
-    #[test]
-    fn new_process_or_corrupt_file_resets_history() {
-        let mut note = HistoryFile::new(None);
-        assert!(note.known().is_none(), "nothing was noted");
-        note.begin_run("1".to_owned(), None, true);
-        note.on_leading(7);
-        note.degrade("the first reason");
-        note.degrade("a later one");
-        note.set_connection_limit(Some(ConnectionLimit { usual: 151, limit: 155, was: 151 }));
-        assert!(note.is_urgent(), "it speaks against a rewind");
-        note.begin_run("1".to_owned(), None, false);
-        assert_eq!(note.primary_in(), Some(7), "the same process");
-        assert_eq!(note.known().and_then(|history| history.degraded.as_deref()), Some("the first reason"));
-
-        let again = HistoryFile::new(Some(serde_json::to_vec(&note.current).expect("text")));
-        assert!(again.current == note.current && !again.is_urgent(), "as the next agent finds it");
-
-        note.begin_run("2".to_owned(), None, false);
-        assert!(note.primary_in().is_none() && !note.was_kept_closed() && note.connection_limit().is_none());
-        assert!(note.known().is_some_and(|history| history.degraded.is_none()));
-        assert!(
-            HistoryFile::new(Some(b"{\"start\":\"1\",".to_vec())).known().is_none(),
-            "half a note is none"
-        );
-    }
-
-    #[test]
-    fn original_connection_limit_is_saved_before_it_is_raised() {
-        let mut history = HistoryFile::new(None);
-        history.begin_run("1".to_owned(), None, true);
-        history.submitted = history.current.clone();
-        assert!(!history.is_urgent());
-        history.set_connection_limit(Some(ConnectionLimit { usual: 151, limit: 155, was: 151 }));
-        assert!(history.is_urgent());
-    }
-
-    #[test]
-    fn stored_field_names_match_released_agents() {
-        assert!(serde_json::json!(SavedHistory::default()).get("room").is_some());
-        assert!(serde_json::json!(xenon_plan::rebuild::Journal::default()).get("way").is_some());
-        let known = crate::KnownTasks::new(xenon_election::NodeId::new("db1:8801"), Default::default());
-        assert!(serde_json::json!(known).get("duties").is_some());
-    }
-}
+mod tests;

@@ -60,7 +60,13 @@ impl Round {
 
 /// Returns whether a fault destroys a node's copy of acknowledged transactions. The other copies must be complete.
 pub(crate) fn destroys_data(fault: Fault) -> bool {
-    matches!(fault, Fault::DataDeleted(_) | Fault::RolledBack(_) | Fault::BinlogReset(_))
+    fails_data_disk(fault)
+        || matches!(fault, Fault::DataDeleted(_) | Fault::RolledBack(_) | Fault::BinlogReset(_))
+}
+
+/// S3.24: the redo log may lose commits that the binary log keeps on its own disk.
+fn fails_data_disk(fault: Fault) -> bool {
+    matches!(fault, Fault::Disk(_, Volume::Data, Damage::ReadOnly))
 }
 
 /// Returns whether two faults together leave every acknowledged transaction on a node that can prove it.
@@ -113,6 +119,8 @@ const KINDS: [(u32, Kind); 29] = [
 const PRIORITIES: [u32; 4] = [0, 5, 10, 10];
 /// L7: the agents act on failing logins only after about ten seconds.
 const LOGINS_FAIL: Duration = Duration::from_secs(9);
+/// The repair of a disk kills the agent, which probes its disks every two seconds.
+const DISK_IS_PROBED: Duration = Duration::from_secs(3);
 
 /// Rounds without end.
 pub(crate) struct Schedule {
@@ -210,6 +218,9 @@ impl Iterator for Schedule {
         }
         if round.has(|fault| matches!(fault, Fault::PortClosed(_) | Fault::Exhausted(..))) {
             round.hold += LOGINS_FAIL;
+        }
+        if round.has(fails_data_disk) {
+            round.hold += DISK_IS_PROBED;
         }
         if round.has(|fault| matches!(fault, Fault::BinlogReset(_))) {
             // A handover could turn the reset replica into a primary that has clients.
