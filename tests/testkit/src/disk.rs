@@ -83,7 +83,7 @@ impl Disk {
             Damage::Full => free(&self.mount_point()),
             Damage::Stalled => run(Command::new("fsfreeze").arg("--unfreeze").arg(self.mount_point())),
             Damage::ReadOnly => {
-                unmount(&self.mount_point())?;
+                self.unmount_everywhere()?;
                 // Exit code 1 means that errors were corrected.
                 let status = Command::new("e2fsck").args(["-p", "-f"]).arg(self.image()).output()?.status;
                 if !matches!(status.code(), Some(0 | 1)) {
@@ -109,8 +109,17 @@ impl Disk {
 
     /// Remounts the disk with only its durable data. No process may be using it.
     pub(crate) fn power_up(&self) -> Result<()> {
-        unmount(&self.mount_point())?;
+        self.unmount_everywhere()?;
         self.mount()
+    }
+
+    /// A mount namespace that another test has created meanwhile has a copy of the mount, which would keep the failed file
+    /// system alive. The kernel detaches all copies when the mount point is removed.
+    fn unmount_everywhere(&self) -> Result<()> {
+        let mount_point = self.mount_point();
+        unmount(&mount_point)?;
+        fs::remove_dir(&mount_point)?;
+        Ok(fs::create_dir(&mount_point)?)
     }
 
     fn mount_point(&self) -> PathBuf {
@@ -187,7 +196,8 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::ErrorKind;
+    use std::io::{ErrorKind, Read};
+    use std::process::Stdio;
     use xenon_playground::volume::{mounts_below, thaw_below, unmount_below};
 
     /// Unmounts the disk when the test fails, too.
@@ -197,6 +207,20 @@ mod tests {
         fn drop(&mut self) {
             unmount_below(&self.0).expect("unmount");
         }
+    }
+
+    /// Runs `work` while another mount namespace has a copy of every mount.
+    fn beside_another_namespace(work: impl FnOnce()) {
+        let mut holder = Command::new("unshare")
+            .args(["--mount", "sh", "-c", "echo; exec cat"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("unshare");
+        holder.stdout.as_mut().expect("a pipe").read_exact(&mut [0]).expect("the namespace exists");
+        work();
+        // This closes the input of `cat`.
+        holder.wait().expect("the namespace ends");
     }
 
     #[test]
@@ -227,7 +251,7 @@ mod tests {
         let error = std::io::Write::write(&mut open, b"more").expect_err("no more writes");
         assert_eq!(error.kind(), ErrorKind::ReadOnlyFilesystem);
         drop(open);
-        disk.mend(Damage::ReadOnly).expect("mend");
+        beside_another_namespace(|| disk.mend(Damage::ReadOnly).expect("mend"));
         assert_eq!(write("mended"), Ok(()));
         assert_eq!(fs::read(mount_point.join("before")).expect("read").len(), 100_000);
 
@@ -236,7 +260,7 @@ mod tests {
         fs::write(mount_point.join("not synced"), "x").expect("write");
         disk.lose_power().expect("the power is gone");
         assert!(fs::write(mount_point.join("more"), "x").is_err());
-        disk.power_up().expect("it is back");
+        beside_another_namespace(|| disk.power_up().expect("it is back"));
         assert!(mount_point.join("synced").exists() && !mount_point.join("not synced").exists());
 
         disk.damage(Damage::Stalled).expect("stall");
