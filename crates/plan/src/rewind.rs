@@ -39,6 +39,9 @@ pub struct RunHistory {
     /// The `server_uuid` of that server.
     #[serde(default)]
     pub server_uuid: Option<Uuid>,
+    /// The ID of its data directory. Only MariaDB has one, because its `server_uuid` stays the same in a rebuild.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dir: Option<Uuid>,
     /// The binary log that it wrote last, as far as observed.
     #[serde(default)]
     pub binlog_file: String,

@@ -1,6 +1,6 @@
 //! The cluster survives full, stalled and read-only disks for the data, the binary log and the election record.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_testkit::{Damage, Fault, FaultTarget, Flavor, Options, Volume};
 use xenon_tests::{HEALS, OUTAGE_TIMEOUT, REBUILT, Story, on_hosts_with};
@@ -105,6 +105,30 @@ fn nightly_primary_is_rebuilt_after_its_binlog_disk_failed() -> Result<()> {
 #[test]
 fn nightly_mariadb_primary_is_rebuilt_after_its_data_disk_failed() -> Result<()> {
     rebuilt_after_disk_failure(Flavor::MariaDb, Volume::Data, true)
+}
+
+/// The failure concerns only the old data, although a rebuilt MariaDB server has the same server ID.
+#[test]
+fn nightly_mariadb_trusts_the_copy_that_replaces_a_failed_disk() -> Result<()> {
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
+    let change = |options: &mut Options| {
+        options.base = base;
+        options.disks = vec![Volume::Data, Volume::Binlog];
+    };
+    on_hosts_with(3, change, async |mut story, leader| {
+        let node = (leader + 1) % 3;
+        let struck = story.strike(Fault::Disk(node, Volume::Binlog, Damage::ReadOnly)).await?;
+        story.warning(node, "repair the file system", struck.at, HEALS).await?;
+        story.cluster.kill_node(node)?;
+        std::fs::remove_dir_all(story.cluster.node(node)?.data())?;
+        story.heal(struck).await?;
+        story.rebuilt(node, REBUILT).await?;
+        story.trusted_again(node, HEALS).await?;
+        let events = story.events(node).await?;
+        let is_suspected = events.iter().any(|event| event.text.contains("failed under mysqld"));
+        ensure!(!is_suspected, "the new copy counts as lacking rows");
+        story.end(2, Vec::new()).await.map(drop)
+    })
 }
 
 /// The agent cannot save its election record. Clients are unaffected, and the node votes again after the repair.

@@ -198,11 +198,15 @@ impl HistoryFile {
     }
 
     /// S3: returns why a crash may have lost rows that the server's GTID set includes. A rebuilt server has a new
-    /// `server_uuid` and lacks nothing.
-    pub(super) fn rows_lost_in_crash(&self, server_uuid: Uuid) -> Option<String> {
+    /// `server_uuid` or directory ID, and lacks nothing.
+    pub(super) fn rows_lost_in_crash(&self, server_uuid: Uuid, dir: Option<Uuid>) -> Option<String> {
         let previous = self.current.before.as_ref()?;
         let has_crashed = previous.has_shut_down == Some(false);
-        if !has_crashed || previous.history.server_uuid != Some(server_uuid) {
+        // The nil ID stands for one that could not be read.
+        let known = |dir: Option<Uuid>| dir.filter(|id| *id != Uuid::default());
+        let has_new_dir =
+            known(previous.history.dir).zip(known(dir)).is_some_and(|(before, now)| before != now);
+        if !has_crashed || has_new_dir || previous.history.server_uuid != Some(server_uuid) {
             return None;
         }
         lost_rows(&previous.history, self.current.history.boot.as_deref())
@@ -265,6 +269,7 @@ impl HistoryFile {
         run.synced = state.synced;
         run.commits = Some(state.commits);
         run.server_uuid = Some(state.server_uuid);
+        run.dir = state.dir;
         run.binlog_file.clone_from(&state.binlog_file);
         self.current.kept_closed |= state.super_read_only;
         let previous = local.server().filter(|previous| previous.server_uuid == state.server_uuid);

@@ -43,7 +43,7 @@ impl Server {
         view.acknowledging_clients = view.acknowledging_clients.saturating_sub(non_members);
         view.waits_for = view.waits_for.map(|count| count.saturating_sub(non_members));
         view.synced = self.history.survived_host_restart();
-        let lost_in_crash = self.history.rows_lost_in_crash(state.server_uuid);
+        let lost_in_crash = self.history.rows_lost_in_crash(state.server_uuid, state.dir);
         view.lost_rows = lost_in_crash.or(view.lost_rows).or_else(|| self.history.holes(state));
         view
     }

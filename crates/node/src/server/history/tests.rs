@@ -71,7 +71,7 @@ fn lacks_rows_after_restart(file: &HistoryFile, has_shut_down: bool) -> bool {
     file.begin_run("last".to_owned(), None, true);
     file.on_disk_recovered("/data");
     file.current.before.as_mut().unwrap().has_shut_down = Some(has_shut_down);
-    file.rows_lost_in_crash(SERVER).is_some()
+    file.rows_lost_in_crash(SERVER, None).is_some()
 }
 
 #[test]
