@@ -37,6 +37,9 @@ pub fn lost_rows(history: &RunHistory, boot: Option<&str>) -> Option<String> {
 /// replicas would skip the new transactions. `history` describes the crashed run, if known.
 pub fn may_reuse_gtids(history: Option<&RunHistory>, boot: Option<&str>) -> bool {
     let Some(history) = history else { return true };
+    if history.failed_disk.is_some() {
+        return true;
+    }
     let has_synced = history.commits.map_or(history.synced, |commits| commits.binlog);
     !has_synced && history.boot.as_deref() != boot
 }
@@ -72,6 +75,14 @@ mod tests {
             may_reuse_gtids(Some(&noted(false)), Some("b"))
                 && !may_reuse_gtids(Some(&noted(true)), Some("b"))
         );
+    }
+
+    #[test]
+    fn failed_disk_loses_gtids_of_synced_binlog() {
+        let mut history = RunHistory { synced: true, ..RunHistory::default() };
+        assert!(!may_reuse_gtids(Some(&history), None));
+        history.failed_disk = Some("/binlog".to_owned());
+        assert!(may_reuse_gtids(Some(&history), None));
     }
 
     #[test]

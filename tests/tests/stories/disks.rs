@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_testkit::{Damage, Fault, FaultTarget, Flavor, Options, Volume};
-use xenon_tests::{HEALS, OUTAGE_TIMEOUT, REBUILT, Story, on_hosts_with};
+use xenon_tests::{HEALS, OUTAGE_TIMEOUT, REBUILT, STATEMENT_TIMEOUT, Story, on_hosts_with};
 
 fn on_disks(
     volumes: &'static [Volume],
@@ -129,6 +129,38 @@ fn nightly_mariadb_trusts_the_copy_that_replaces_a_failed_disk() -> Result<()> {
         ensure!(!is_suspected, "the new copy counts as lacking rows");
         story.end(2, Vec::new()).await.map(drop)
     })
+}
+
+async fn server_uuid(story: &Story, node: usize) -> Result<String> {
+    let mut sql = story.cluster.admin(node).await?;
+    let (uuid,) = sql.row::<(String,)>("SELECT @@server_uuid", STATEMENT_TIMEOUT).await?;
+    Ok(uuid)
+}
+
+/// I4: no other node can rebuild the server, so it continues without reusing the GTIDs that it may have lost. The test
+/// does not compare acknowledged rows, because the only copy may lose some (S3.24).
+fn single_node_is_renamed_after_disk_failure(volume: Volume) -> Result<()> {
+    let change = |options: &mut Options| options.disks = vec![Volume::Data, Volume::Binlog];
+    on_hosts_with(1, change, async move |mut story, node| {
+        let old_uuid = server_uuid(&story, node).await?;
+        let struck = story.strike(Fault::Disk(node, volume, Damage::ReadOnly)).await?;
+        story.warning(node, "repair the file system", struck.at, HEALS).await?;
+        story.heal(struck).await?;
+        story.wait_for_writes().await?;
+        ensure!(server_uuid(&story, node).await? != old_uuid, "the server may reuse GTIDs");
+        story.trusted_again(node, HEALS).await?;
+        Ok(())
+    })
+}
+
+#[test]
+fn nightly_single_node_is_renamed_after_its_binlog_disk_failed() -> Result<()> {
+    single_node_is_renamed_after_disk_failure(Volume::Binlog)
+}
+
+#[test]
+fn nightly_single_node_is_renamed_after_its_data_disk_failed() -> Result<()> {
+    single_node_is_renamed_after_disk_failure(Volume::Data)
 }
 
 /// The agent cannot save its election record. Clients are unaffected, and the node votes again after the repair.

@@ -1,4 +1,4 @@
-//! I4: prevents GTID reuse after a power loss with an unsynced binary log.
+//! I4: prevents GTID reuse after a power loss with an unsynced binary log, or after a failed file system (S3.25).
 //!
 //! The server has lost its last GTIDs, but a learner or an absent node may have them and would skip new transactions
 //! with the same numbers. If other voters have data, this node may not lead until it has theirs (S3). Otherwise it
@@ -59,7 +59,7 @@ impl Recovery {
             GtidReuseOutcome::Ended { in_order: false } => {
                 let server_uuid = rng.uuid();
                 self.crash.gtid_reuse = GtidReuseCheck::Renaming(server_uuid);
-                let reason = "its host went down while mysqld did not sync its binary log".to_owned();
+                let reason = "its binary log may have lost its last transactions".to_owned();
                 // S3: save the new UUID in the record before changing the server.
                 return Some(RecoveryEffect::Step(Event::DataReplaced {
                     by: Replaced::Rewound { server_uuid },
@@ -68,8 +68,8 @@ impl Recovery {
             }
             GtidReuseOutcome::Renamed { server_uuid, result: Ok(()) } => {
                 let text = format!(
-                    "server_uuid changed to {server_uuid}: the host went down while sync_binlog was not 1, so mysqld \
-                     might reuse GTIDs that others have"
+                    "server_uuid changed to {server_uuid}: the host went down while sync_binlog was not 1, or a file \
+                     system failed, so mysqld might reuse GTIDs that others have"
                 );
                 out.log(EventKind::Mysqld, text);
                 self.crash.gtid_reuse = GtidReuseCheck::Settled;
@@ -94,7 +94,7 @@ impl Recovery {
     fn keep_old_uuid(&mut self, out: &mut Out, why: &str) {
         self.crash.gtid_reuse = GtidReuseCheck::Settled;
         let text = format!(
-            "mysqld may reuse GTIDs from before its host went down: its server_uuid could not be changed ({why}). \
+            "mysqld may reuse GTIDs from before its crash: its server_uuid could not be changed ({why}). \
              Rebuild each node that replicates from it: xenoncli rebuild"
         );
         out.log_warning(text);

@@ -127,6 +127,8 @@ impl Server {
                 "the agent does not start it. Stop all writers, run xenoncli cluster pause, kill -9 and start mysqld, \
                  then run xenoncli cluster resume",
             )
+        } else if self.history.known().is_some_and(|run| run.failed_disk.is_some()) {
+            Some("a crash could lose commits, because one of its file systems has failed")
         } else if self.history.known().is_none_or(|run| lost_rows(run, cx.agent.boot.as_deref()).is_some()) {
             Some("a crash could lose commits; set innodb_flush_log_at_trx_commit=1")
         } else {
