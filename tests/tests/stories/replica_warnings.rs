@@ -25,11 +25,11 @@ async fn expect_errant_write_report(story: &Story, node: usize) -> Result<()> {
 
 /// A filtered replica has a complete GTID set although it lacks rows.
 async fn expect_unfit_with_filter_or_delay(story: &Story, node: usize) -> Result<()> {
-    let mut sql = story.cluster.admin(node).await?;
-    let mut change = async |statement: &str| {
+    // S3.12: a transaction that is applied under the filter causes a rebuild, which ends all connections.
+    let change = async |statement: &str| {
         let whole = format!("STOP REPLICA SQL_THREAD; {statement}; START REPLICA SQL_THREAD");
         // The agent starts the applier, too, when it sees it stopped.
-        let done = async || sql.run(&whole, STATEMENT_TIMEOUT).await.ok();
+        let done = async || story.cluster.admin(node).await.ok()?.run(&whole, STATEMENT_TIMEOUT).await.ok();
         story.cluster.wait_until(HEALS, statement, done).await.map(drop)
     };
     for (statement, why, back) in [
