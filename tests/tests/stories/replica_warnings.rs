@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
 use xenon_api::{NodeState, Request};
+use xenon_gtid::GtidSet;
 use xenon_testkit::Signal;
 use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, strike};
 
@@ -23,15 +24,25 @@ async fn expect_errant_write_report(story: &Story, node: usize) -> Result<()> {
     Ok(())
 }
 
+/// Runs a statement that needs a stopped applier. Retries, because the agent restarts an applier that it sees stopped.
+async fn reconfigure_applier(story: &Story, node: usize, statement: &str) -> Result<()> {
+    let statements = format!("STOP REPLICA SQL_THREAD; {statement}; START REPLICA SQL_THREAD");
+    let run = async || story.run_on(node, &statements).await.ok();
+    story.cluster.wait_until(HEALS, statement, run).await.map(drop)
+}
+
+/// Waits until the replica's agent has seen it apply all of the leader's transactions. S3.12: the agent must assume that
+/// a new filter affected everything since its last observation.
+async fn wait_until_observed_in_sync(story: &Story, leader: usize, replica: usize) -> Result<()> {
+    let mut sql = story.cluster.admin(leader).await?;
+    let executed: String = sql.row("SELECT @@global.gtid_executed", STATEMENT_TIMEOUT).await?;
+    let executed: GtidSet = executed.parse()?;
+    story.wait_for_status(replica, "the replica is in sync", |it| it.mysql.executed == executed).await?;
+    Ok(())
+}
+
 /// A filtered replica has a complete GTID set although it lacks rows.
 async fn expect_unfit_with_filter_or_delay(story: &Story, node: usize) -> Result<()> {
-    // S3.12: a transaction that is applied under the filter causes a rebuild, which ends all connections.
-    let change = async |statement: &str| {
-        let whole = format!("STOP REPLICA SQL_THREAD; {statement}; START REPLICA SQL_THREAD");
-        // The agent starts the applier, too, when it sees it stopped.
-        let done = async || story.cluster.admin(node).await.ok()?.run(&whole, STATEMENT_TIMEOUT).await.ok();
-        story.cluster.wait_until(HEALS, statement, done).await.map(drop)
-    };
     for (statement, why, back) in [
         (
             "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (mysql, cache)",
@@ -45,9 +56,9 @@ async fn expect_unfit_with_filter_or_delay(story: &Story, node: usize) -> Result
         ),
     ] {
         let at = Instant::now();
-        change(statement).await?;
+        reconfigure_applier(story, node, statement).await?;
         story.unfit(node, why, at, HEALS).await?;
-        change(back).await?;
+        reconfigure_applier(story, node, back).await?;
         let fit = async || story.cluster.status(node).await.ok()?.unfit.is_none().then_some(());
         story.cluster.wait_until(HEALS, "it may lead again", fit).await?;
     }
@@ -58,8 +69,30 @@ async fn expect_unfit_with_filter_or_delay(story: &Story, node: usize) -> Result
 async fn reports_filters_delay_and_errant_write() -> Result<()> {
     let (story, leader) = Story::quiet(3).await?;
     let replica = (leader + 1) % 3;
+    wait_until_observed_in_sync(&story, leader, replica).await?;
     expect_unfit_with_filter_or_delay(&story, replica).await?;
     expect_errant_write_report(&story, replica).await?;
+    story.cluster.end()
+}
+
+/// S3.12: the GTID set does not show the missing rows, so only a rebuild restores them.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_restores_skipped_rows_after_filter_is_removed() -> Result<()> {
+    let (story, leader) = Story::quiet(3).await?;
+    let replica = (leader + 1) % 3;
+    story.insert_ids(leader, 0..1).await?;
+    wait_until_observed_in_sync(&story, leader, replica).await?;
+
+    let filtered_at = Instant::now();
+    reconfigure_applier(&story, replica, "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (app)").await?;
+    story.unfit(replica, "Replicate_Ignore_DB=app", filtered_at, HEALS).await?;
+    story.insert_ids(leader, 1..5).await?;
+    wait_until_observed_in_sync(&story, leader, replica).await?;
+    story.wait_for_count(replica, "app.t", 1).await?;
+
+    reconfigure_applier(&story, replica, "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = ()").await?;
+    story.wait_for_count(replica, "app.t", 5).await?;
+    story.cluster.wait_until_settled(HEALS).await?;
     story.cluster.end()
 }
 
