@@ -28,7 +28,7 @@ use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_host::{remove_if_exists, replace_file};
 use xenon_plan::LogPaths;
 
-use crate::logs::files::{read_head, read_index};
+use crate::logs::files::{index_copy, read_head, read_index};
 use crate::logs::position::{server_uuid_in, trusted_binlog};
 use crate::process::not_running::require_not_running;
 use crate::rewind::identity::{AUTO_CNF, SERVER_ID, save_server_id, write_server_uuid};
@@ -244,7 +244,8 @@ impl Rewind {
         if self.later_files.is_empty() {
             return Ok(());
         }
-        let path = &self.index;
+        let copy = index_copy(&self.index);
+        let path = if self.index.exists() { &self.index } else { &copy };
         let text = std::fs::read_to_string(path).map_err(io_error("read", path))?;
         let files = read_index(path, &self.data_dir)?;
         let keep = files.iter().position(|file| *file == self.file).map_or(0, |at| at + 1);

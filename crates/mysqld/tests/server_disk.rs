@@ -168,10 +168,33 @@ async fn nightly_server_killed_under_writes_again_and_again() {
         writers.iter().for_each(tokio::task::JoinHandle::abort);
     }
     println!(
-        "16 rounds in {:?}: {torn} torn relay logs, {unapplied} with unapplied transactions",
+        "{rounds} rounds in {:?}: {torn} torn relay logs, {unapplied} with unapplied transactions",
         started.elapsed()
     );
     assert!(unapplied > rounds / 4, "the rounds had too little to read");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn server_killed_while_replacing_its_index() {
+    let mut server = Server::start(183).await;
+    server
+        .sql("SET GLOBAL super_read_only = 0; CREATE DATABASE d; FLUSH BINARY LOGS; CREATE DATABASE e")
+        .await;
+    let paths = server.mysql_client.log_paths(LONG).await.unwrap();
+    let all = executed(&server).await;
+    server.mysqld.kill().unwrap();
+    server.mysqld.gone(LONG).await.unwrap();
+    let index = paths.binlog_index.clone().unwrap();
+    let copy = index.with_extension("index_crash_safe");
+
+    // While the index exists, its copy may be incomplete.
+    std::fs::write(&copy, "./binl").unwrap();
+    assert_eq!(position_on_disk(&paths, LIMITS).await.unwrap().executed, all);
+
+    std::fs::rename(&index, &copy).unwrap();
+    assert_eq!(position_on_disk(&paths, LIMITS).await.unwrap().executed, all);
+    server.restart().await;
+    assert_eq!(executed(&server).await, all);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -545,3 +545,26 @@ async fn server_rewind_after_shutdown_or_torn_write() {
     let error = quarantine_tail(blocked.path(), &tail, dropped(&places)).unwrap_err();
     assert!(error.to_string().contains("cannot be kept"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_server_rewind_shortens_the_copy_of_a_missing_index() {
+    let mut server = Server::start(184).await;
+    server
+        .sql("SET GLOBAL super_read_only = 0; CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)")
+        .await;
+    let acknowledged = executed(&server).await;
+    let paths = server.mysql_client.log_paths(LONG).await.unwrap();
+    let index = paths.binlog_index.clone().unwrap();
+    let listed = std::fs::read_to_string(&index).unwrap();
+    server.sql("INSERT INTO d.t VALUES (1); FLUSH BINARY LOGS").await;
+    kill(&server).await;
+    let copy = index.with_extension("index_crash_safe");
+    std::fs::rename(&index, &copy).unwrap();
+
+    let meta = tempfile::tempdir().unwrap();
+    let tail = tail_of(&paths, &acknowledged).await;
+    kept(&paths, &tail, meta.path(), 202).carry_out().unwrap();
+    assert_eq!(std::fs::read_to_string(&copy).unwrap(), listed);
+    server.restart().await;
+    assert!(std::fs::read_to_string(&index).unwrap().starts_with(&listed));
+}

@@ -24,7 +24,7 @@ const BEGINNING_BYTES: usize = 16 * 1024;
 pub(crate) fn read_index(index: &Path, data_dir: &Path) -> Result<Vec<PathBuf>, DiskError> {
     let bad = |what| DiskError::BadIndex { path: index.to_owned(), what };
     let io = |source| DiskError::Io { path: index.to_owned(), source };
-    let file = match File::open(index) {
+    let file = match open_index(index) {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::NotFound => {
             return Err(DiskError::NoIndex { path: index.to_owned() });
@@ -45,6 +45,23 @@ pub(crate) fn read_index(index: &Path, data_dir: &Path) -> Result<Vec<PathBuf>, 
     }
     // Collecting the components drops the "./" that the server prepends.
     Ok(text.lines().map(|line| data_dir.join(line).components().collect()).collect())
+}
+
+/// Returns the file that stands in for a missing index. MySQL changes an index by writing this copy, deleting the index,
+/// and renaming the copy. After a crash in between, the starting server renames it.
+pub(crate) fn index_copy(index: &Path) -> PathBuf {
+    index.with_extension("index_crash_safe")
+}
+
+fn open_index(index: &Path) -> std::io::Result<File> {
+    for path in [index, &index_copy(index)] {
+        match File::open(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            result => return result,
+        }
+    }
+    // A running server may have renamed the copy between the two attempts.
+    File::open(index)
 }
 
 /// Passes a file's complete transactions to `each`. A torn end is an error only in a cleanly closed binary log.
