@@ -44,6 +44,7 @@ mod forced_repair;
 mod formation;
 mod go_guides;
 mod go_migration;
+mod gtid_waits;
 mod guarantees;
 mod health;
 mod host_lost;

@@ -10,6 +10,7 @@ use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{Position, insert, last_of_domains, server_of, set_of};
 use xenon_plan::SqlError;
 
+use super::gtid_waits::run_interrupting_waits;
 use crate::MysqlClient;
 use crate::control::Control;
 use crate::link::{Purpose, text, until};
@@ -103,7 +104,7 @@ impl Control {
             listed(&had),
             mariadb_set_position_sql(&wanted)
         );
-        link.run(CONTINUING, sql, until).await?;
+        run_interrupting_waits(link, CONTINUING, sql, until).await?;
         Ok(true)
     }
 }

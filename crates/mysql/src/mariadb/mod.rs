@@ -16,6 +16,7 @@ mod cache;
 pub(crate) mod copy_position;
 mod data_dir_id;
 pub(crate) mod definers;
+pub(crate) mod gtid_waits;
 pub(crate) mod locks;
 pub(crate) mod log_readers;
 mod observe;

@@ -13,6 +13,8 @@ use xenon_gtid::mariadb::{last_of_domains, uuid_of};
 use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, SourceAddress};
 
+use super::copy_position::mariadb_set_position_sql;
+use super::gtid_waits::run_interrupting_waits;
 use super::observe::Applied as Position;
 use super::relay_logs::{Backlog, GAP_ERROR, ScanFor, backlog};
 use crate::control::{Applied, Control};
@@ -92,8 +94,7 @@ async fn advance_to_binlog(link: &mut Link, what: &str, until: Instant) -> Resul
     let of_sources = position.logged.without_uuid(&uuid_of(0, position.server_id));
     let applied = position.from_source.union(&of_sources);
     if last_of_domains(&applied) != last_of_domains(&position.from_source) {
-        link.run(what, format!("SET GLOBAL gtid_slave_pos = {}", quoted(&positions(&applied))), until)
-            .await?;
+        run_interrupting_waits(link, what, mariadb_set_position_sql(&applied), until).await?;
         position.from_source = applied;
     }
     Ok(position)
@@ -265,13 +266,15 @@ impl Control {
             return Err(SqlError::unsupported(&what, LEFT));
         }
         let position = Position::of(&what, link.query(&what, Position::SQL, until).await?.first())?;
-        // A former primary's gtid_slave_pos is empty or stale.
+        // A former primary's gtid_slave_pos is empty or stale. A replica's is current, so its readers may keep waiting.
+        let start = position.until(replication.is_some());
+        if last_of_domains(&start) != last_of_domains(&position.from_source) {
+            run_interrupting_waits(link, &what, mariadb_set_position_sql(&start), until).await?;
+        }
         let sql = format!(
-            "SET GLOBAL gtid_slave_pos = {}; \
-             CHANGE MASTER TO MASTER_HOST = {}, MASTER_PORT = {}, MASTER_USER = {}, MASTER_PASSWORD = {}, \
+            "CHANGE MASTER TO MASTER_HOST = {}, MASTER_PORT = {}, MASTER_USER = {}, MASTER_PASSWORD = {}, \
              MASTER_USE_GTID = slave_pos, {}, \
              MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 1",
-            quoted(&positions(&position.until(replication.is_some()))),
             quoted_line(&what, &source.host)?,
             source.port,
             quoted_line(&what, user)?,

@@ -14,6 +14,7 @@ use xenon_host::replace_file;
 use xenon_plan::SqlError;
 
 use super::copy_position;
+use super::gtid_waits::run_interrupting_waits;
 use super::observe::Applied;
 use crate::control::Control;
 use crate::link::{Link, Purpose, text, until};
@@ -61,7 +62,7 @@ impl Control {
             copy_position::state(&kept),
             quoted(&last.join(",")),
         );
-        let reset = link.run(what, sql, until).await;
+        let reset = run_interrupting_waits(link, what, sql, until).await;
         let disconnected = disconnect_log_readers(link, what, until).await;
         reset?;
         remove(&position.data_dir).await;

@@ -10,6 +10,7 @@ use super::{decode_set, executed_sql};
 use crate::link::until;
 use crate::literal::{quoted, quoted_line};
 use crate::mariadb::copy_position::{last_positions, mariadb_set_position_sql};
+use crate::mariadb::gtid_waits::run_interrupting_waits;
 use crate::{Applied, Control, PeerTls, Secret};
 
 /// `ER_UNKNOWN_SYSTEM_VARIABLE`: the plugin is not loaded under that name.
@@ -70,7 +71,7 @@ impl Control {
         } else {
             let sets = link.query(what, executed_sql(&dialect), until).await?;
             let executed = decode_set(sets.first().and_then(|rows| rows.first()))?;
-            link.run(what, mariadb_set_position_sql(&executed), until).await?;
+            run_interrupting_waits(link, what, mariadb_set_position_sql(&executed), until).await?;
             options += ", MASTER_USE_GTID = slave_pos";
         }
         link.run(what, format!("{} {options} FOR CHANNEL ''", keywords.change_source), until).await
