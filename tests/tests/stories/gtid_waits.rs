@@ -6,8 +6,8 @@ use tokio::task::JoinSet;
 use xenon_testkit::{Executables, Flavor, LocalCluster, Options, Signal};
 use xenon_tests::{HEALS, Story, strike};
 
-/// Waits for a GTID that no test reaches.
-const ENDLESS_WAIT: &str = "SELECT MASTER_GTID_WAIT('0-1-999999999999999999')";
+/// Waits for a GTID that no test reaches. `DO` hides the error of an interrupted query.
+const ENDLESS_WAIT: &str = "DO MASTER_GTID_WAIT('0-1-999999999999999999')";
 const WAITING: &str = "information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting in MASTER_GTID_WAIT%'";
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -20,21 +20,25 @@ async fn begin() -> Result<(Story, usize)> {
     Ok((story, leader))
 }
 
-/// Starts eight waiting clients. Each one waits again after an error, and ends after `attempts` waits.
-async fn start_readers(story: &Story, node: usize, attempts: usize) -> Result<JoinSet<()>> {
+/// Starts eight clients that wait once.
+async fn start_readers(story: &Story, node: usize) -> Result<JoinSet<Result<()>>> {
     const READERS: u64 = 8;
     let mut readers = JoinSet::new();
     for _ in 0..READERS {
         let mut sql = story.cluster.admin(node).await?;
-        readers.spawn(async move {
-            for _ in 0..attempts {
-                let outcome = sql.row::<i8>(ENDLESS_WAIT, CLIENT_TIMEOUT).await;
-                println!("a reader's wait ended: {outcome:?}");
-            }
-        });
+        readers.spawn(async move { sql.run(ENDLESS_WAIT, CLIENT_TIMEOUT).await });
     }
     story.wait_for_count(node, WAITING, READERS).await?;
     Ok(readers)
+}
+
+/// Reconnects and waits again after every error. Ends only with a failure.
+async fn keep_waiting(story: &Story, node: usize) -> Result<()> {
+    loop {
+        let mut sql = story.cluster.admin(node).await?;
+        let outcome = sql.run(ENDLESS_WAIT, CLIENT_TIMEOUT).await;
+        ensure!(outcome.is_err(), "a repeated wait succeeded without its transaction");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -42,7 +46,7 @@ async fn failover_leaves_waiting_readers_alone() -> Result<()> {
     let (story, first) = begin().await?;
     let mut replicas = Vec::new();
     for node in [(first + 1) % 3, (first + 2) % 3] {
-        replicas.push((node, start_readers(&story, node, 1).await?));
+        replicas.push((node, start_readers(&story, node).await?));
     }
     // The old primary stays down, so every commit needs the remaining replica.
     let mysqld = story.cluster.mysqld(first)?;
@@ -63,11 +67,16 @@ async fn local_flush_is_removed_although_readers_keep_waiting() -> Result<()> {
     let (story, leader) = begin().await?;
     let replica = (leader + 1) % 3;
     let server = story.cluster.status(replica).await?.mysqld.pid;
-    let _readers = start_readers(&story, replica, 1000).await?;
+    let readers = start_readers(&story, replica).await?;
 
     story.run_on(replica, "FLUSH HOSTS").await?;
     story.insert_ids(leader, 1..2).await?;
-    story.wait_for_count(replica, "app.t", 2).await?;
+    tokio::select! {
+        applied = story.wait_for_count(replica, "app.t", 2) => applied?,
+        failed = keep_waiting(&story, replica) => failed?,
+    }
+    let outcomes = readers.join_all().await;
+    ensure!(outcomes.iter().all(Result::is_err), "a wait succeeded without its transaction");
     ensure!(story.cluster.status(replica).await?.mysqld.pid == server, "the replica was restarted");
     story.cluster.end()
 }

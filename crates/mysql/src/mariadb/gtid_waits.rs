@@ -11,15 +11,14 @@ use xenon_plan::SqlError;
 
 use crate::MysqlClient;
 use crate::link::{Link, Purpose, text};
+use crate::process_list::kill;
 
-const INTERRUPTING: &str = "interrupting MASTER_GTID_WAIT()";
-const WAITING_QUERIES: &str =
-    "SELECT QUERY_ID FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting in MASTER_GTID_WAIT%'";
-/// `ER_NO_SUCH_QUERY`.
-const NO_SUCH_QUERY: u16 = 1957;
+const INTERRUPTING: &str = "disconnecting clients in MASTER_GTID_WAIT()";
+const WAITING_SESSIONS: &str =
+    "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting in MASTER_GTID_WAIT%'";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Runs statements that set `gtid_slave_pos`. Waiting clients get error 1317, and keep their connections.
+/// Runs statements that set `gtid_slave_pos`, and disconnects the waiting clients.
 pub(crate) async fn run_interrupting_waits(
     link: &mut Link,
     what: &str,
@@ -49,20 +48,17 @@ async fn keep_interrupting(client: &MysqlClient, until: Instant) -> Infallible {
 }
 
 async fn interrupt_waits(link: &mut Link, until: Instant) -> Result<(), SqlError> {
-    let sets = link.query(INTERRUPTING, WAITING_QUERIES, until).await?;
-    let ids: Vec<u64> = sets.iter().flatten().filter_map(|row| text(row, 0)?.parse().ok()).collect();
+    let sets = link.query(INTERRUPTING, WAITING_SESSIONS, until).await?;
+    let ids: Vec<u32> = sets.iter().flatten().filter_map(|row| text(row, 0)?.parse().ok()).collect();
     if !ids.is_empty() {
         tracing::info!(
-            queries = ids.len(),
+            sessions = ids.len(),
             "{INTERRUPTING}, which blocks a change of the replication position"
         );
     }
     for id in ids {
-        // Unlike a session ID, a query ID cannot hit the client's next statement.
-        match link.run(INTERRUPTING, format!("KILL SOFT QUERY ID {id}"), until).await {
-            Err(error) if error.is_code(NO_SUCH_QUERY) => {}
-            result => result?,
-        }
+        // After KILL QUERY, `DO MASTER_GTID_WAIT()` would succeed, and its client would read stale rows.
+        kill(link, id, INTERRUPTING, until).await?;
     }
     Ok(())
 }
