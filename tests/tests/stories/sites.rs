@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 use xenon_api::{Code, NodeStatus};
 use xenon_election::Standing;
-use xenon_testkit::{Flavor, LocalCluster, Options, SITES};
+use xenon_testkit::{Flavor, LocalCluster, Options, SITES, Sql};
 use xenon_tests::sites::{RECOVERS, TwoSites, nodes_of, with_sites};
 use xenon_tests::{
     HEALS, STATEMENT_TIMEOUT, configure, create_on_hosts, options_of, options_of_release, spawn_xenoncli,
@@ -27,6 +27,11 @@ fn nightly_mysql_switches_ten_times() -> Result<()> {
 #[test]
 fn nightly_mariadb_switches_ten_times() -> Result<()> {
     on_two_sites(options_of(Flavor::MariaDb, 0)?, ten_switchovers)
+}
+
+#[test]
+fn nightly_mysql_is_blocked_only_by_xa_that_stays_prepared() -> Result<()> {
+    on_two_sites(options_of(Flavor::MySql, 0)?, switchover_with_xa)
 }
 
 #[test]
@@ -77,6 +82,56 @@ async fn ten_switchovers(sites: TwoSites) -> Result<()> {
         println!("to {}: longest write pause {:.2?}", SITES[site], sites.switch_to(site).await?);
     }
     expect_no_copy(&sites.cluster, 0..6).await?;
+    sites.end().await
+}
+
+async fn prepare_branch(sql: &mut Sql, id: u64) -> Result<()> {
+    sql.run(&format!("XA START 'branch{id}'"), STATEMENT_TIMEOUT).await?;
+    sql.run(&format!("INSERT INTO app.branches VALUES ({id})"), STATEMENT_TIMEOUT).await?;
+    sql.run(&format!("XA END 'branch{id}'"), STATEMENT_TIMEOUT).await?;
+    sql.run(&format!("XA PREPARE 'branch{id}'"), STATEMENT_TIMEOUT).await?;
+    Ok(())
+}
+
+/// Prepares each branch before it commits the previous one, until writes are closed. Returns the number of commits.
+///
+/// The session `older` has prepared branch 1.
+async fn overlap_branches(mut older: Sql, mut newer: Sql) -> Result<u64> {
+    let mut id = 1;
+    loop {
+        let next = prepare_branch(&mut newer, id + 1).await;
+        older.run(&format!("XA COMMIT 'branch{id}'"), STATEMENT_TIMEOUT).await?;
+        if next.is_err() {
+            return Ok(id);
+        }
+        std::mem::swap(&mut older, &mut newer);
+        id += 1;
+    }
+}
+
+async fn switchover_with_xa(sites: TwoSites) -> Result<()> {
+    let cluster = &sites.cluster;
+    let old = sites.wait_for_active(EAST).await?;
+    let mut admin = cluster.admin(old).await?;
+    admin.run("CREATE TABLE app.branches (id BIGINT PRIMARY KEY)", STATEMENT_TIMEOUT).await?;
+    let mut first = Sql::connect(&cluster.node(old)?, &cluster.accounts().app).await?;
+    let second = Sql::connect(&cluster.node(old)?, &cluster.accounts().app).await?;
+
+    prepare_branch(&mut first, 1).await?;
+    let plan = xenoncli(cluster, old, &["switchover", "--site", SITES[WEST], "--dry-run"]);
+    let plan = plan.unwrap_or_else(|blocked| blocked.to_string());
+    ensure!(plan.contains("'branch1'"), "the dry run does not name the branch: {plan}");
+    let refusal = sites.switch_to(WEST).await.err().context("the branch did not block the switchover")?;
+    ensure!(refusal.to_string().contains("refused by"), "{refusal}");
+
+    let client = tokio::spawn(overlap_branches(first, second));
+    sites.switch_to(WEST).await?;
+    let commits = tokio::time::timeout(HEALS, client).await???;
+    ensure!(commits > 1, "no branches overlapped");
+    let new = sites.wait_for_active(WEST).await?;
+    let mut admin = cluster.admin(new).await?;
+    let rows: u64 = admin.row("SELECT COUNT(*) FROM app.branches", STATEMENT_TIMEOUT).await?;
+    ensure!(rows == commits, "the new primary has {rows} rows after {commits} commits");
     sites.end().await
 }
 

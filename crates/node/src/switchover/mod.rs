@@ -86,6 +86,14 @@ impl SwitchoverRequest {
         SwitchoverRequest { site: Some(site), ..SwitchoverRequest::new(cx, None, dry_run, 0, reply) }
     }
 
+    /// Keeps the XA transactions that were also prepared at every earlier check. Under load, some are always prepared.
+    fn retain_unfinished_xa(&mut self, prepared: &mut BTreeSet<String>) {
+        if let Some(earlier) = &self.prepared_xa {
+            prepared.retain(|xid| earlier.contains(xid));
+        }
+        self.prepared_xa = Some(prepared.clone());
+    }
+
     /// Returns the node that would become the primary.
     fn successor(&self, cx: &Context) -> Option<NodeId> {
         match &self.site {
@@ -188,7 +196,7 @@ impl Switchover {
         tasks: Option<&PrimaryTasks>,
         flow: &Flow,
         unlogged_writes: Option<Refusal>,
-        Preflight { work, login, purged, activity }: Preflight,
+        Preflight { work, login, purged, mut activity }: Preflight,
     ) -> Option<CoreRequest> {
         let Some(mut pending) = self.pending.take_if(|pending| pending.preparing.is_none()) else {
             return self.on_preflight_while_stopping(cx, work);
@@ -210,6 +218,13 @@ impl Switchover {
         // Waiting brings neither the missing changes nor a missing plugin.
         let lasting: Vec<Refusal> =
             unlogged_writes.into_iter().chain(accounts_blocker(&activity.locked_out)).collect();
+        pending.retain_unfinished_xa(&mut activity.prepared_xa);
+        let is_recent = cx.now - pending.asked < STALE_STATUS_WINDOW;
+        if pending.site.is_some() && is_recent && !activity.prepared_xa.is_empty() {
+            self.pending = Some(pending);
+            self.list_blockers(cx, out, tasks, RETRY_INTERVAL);
+            return None;
+        }
         if let Some(site) = pending.site {
             let preflight = Preflight { work, login, purged, activity };
             return site.decide(cx, out, pending.dry_run, lasting, preflight, pending.reply);
@@ -218,9 +233,7 @@ impl Switchover {
             out.answer(pending.reply, Reply::Refused(refusal.clone()));
             return None;
         }
-        let prepared_xa = pending.prepared_xa.get_or_insert_with(|| activity.prepared_xa.clone());
-        prepared_xa.retain(|xid| activity.prepared_xa.contains(xid));
-        let unfinished_xa = xa_blocker(prepared_xa);
+        let unfinished_xa = xa_blocker(&activity.prepared_xa);
         let mut blocking = Vec::new();
         let is_clear = login.is_none() && work.as_ref().is_ok_and(|work| blockers(work).is_empty());
         if pending.dry_run || !is_clear || !blocker_can_clear(cx, pending.target.as_ref()) {
@@ -245,8 +258,7 @@ impl Switchover {
             }
             // Lag, an account that is being repaired and a prepared XA transaction usually pass within moments.
             Ok(plan)
-                if (plan.behind.is_some() || login.is_some() || unfinished_xa.is_some())
-                    && cx.now - pending.asked < STALE_STATUS_WINDOW =>
+                if (plan.behind.is_some() || login.is_some() || unfinished_xa.is_some()) && is_recent =>
             {
                 self.pending = Some(pending);
                 self.list_blockers(cx, out, tasks, RETRY_INTERVAL);
