@@ -6,12 +6,14 @@
 //!
 //! The numbers also encode the leader's term: term 5 begins at 5 · 2⁴⁰ (rule L3).
 
-use crate::{GtidSet, Uuid};
+use crate::{GtidSet, NUMBER_MAX, Uuid};
 
 /// The first eight bytes of such a UUID: "mariadb" in letters.
 const PREFIX: [u8; 8] = *b"mariadb\0";
 /// The number of low bits of a sequence number that count transactions. The higher bits hold the term.
 const TERM_SHIFT: u32 = 40;
+/// The last term whose marker a GTID set can hold.
+pub const TERM_MAX: u64 = term_of(NUMBER_MAX);
 
 /// The last transaction of a domain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -4,8 +4,8 @@ use anyhow::{Context, Result, ensure};
 use std::time::Duration;
 use xenon_api::ReportOutcome;
 use xenon_election::Standing;
-use xenon_testkit::{Fault, FaultTarget, LocalCluster};
-use xenon_tests::{COMES_UP, HEALS, Story, options, wait_for_report, xenoncli};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
+use xenon_tests::{COMES_UP, HEALS, Story, options, options_of, wait_for_report, xenoncli};
 
 /// The host is gone with all that was on it.
 async fn lose(story: &Story, node: usize) -> Result<()> {
@@ -86,6 +86,39 @@ async fn the_replica_of_a_lost_primary_takes_over() -> Result<()> {
     force_majority(&story.cluster, 1 - leader).await?;
     story.end(0, vec![leader]).await?;
     Ok(())
+}
+
+/// Only the agents stop, so the removed servers receive the marker of each forced term (V1.7).
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_survives_ten_repairs_and_the_return_of_the_removed_nodes() -> Result<()> {
+    let (story, leader) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
+    let cluster = &story.cluster;
+    let others = [(leader + 1) % 3, (leader + 2) % 3];
+    let names = format!("{},{}", cluster.node(others[0])?.endpoint, cluster.node(others[1])?.endpoint);
+    for round in 1..=10 {
+        println!("repair {round}");
+        for node in others {
+            cluster.kill_agent(node)?;
+        }
+        force_majority(cluster, leader).await?;
+        let term = cluster.status(leader).await?.term;
+        for node in others {
+            cluster.start_agent(node)?;
+        }
+        for node in others {
+            story.wait_for_status(node, "it learns of the repair", |status| status.term >= term).await?;
+        }
+        xenoncli(cluster, leader, &["cluster", "add", &names])?;
+        let all_vote = async || {
+            let status = cluster.status(leader).await.ok()?;
+            let votes = status.members.iter().filter(|member| member.standing == Standing::Voter).count();
+            (votes == 3).then_some(status.term)
+        };
+        let last_term = cluster.wait_until(HEALS, "the nodes vote again", all_vote).await?.value;
+        ensure!(last_term == term, "the removed nodes have deposed the primary");
+        cluster.wait_all_following(2, HEALS).await?;
+    }
+    story.cluster.end()
 }
 
 /// The first `cluster add` named a node that will never run.

@@ -4,6 +4,7 @@
 //! continues without the lost members.
 
 mod plan;
+mod term;
 
 use crate::clock::millis;
 use crate::members::Members;
@@ -15,13 +16,9 @@ use xenon_api::{
     Code, Command, Envelope, LastPrimary, MajorityPlan, PromotionPlan, Refusal, Reply, Response,
     SurvivorFacts, Warning,
 };
-use xenon_election::{GroupConfig, Message, NodeId, Request as Ask, Term};
+use xenon_election::{GroupConfig, Message, NodeId, Request as Ask};
 use xenon_gtid::GtidSet;
 
-/// The term jumps by this much, which the lost members would reach only after eleven days of one election per second.
-const TERMS_AHEAD: Term = 1_000_000;
-/// The margin when every member has reported its term. MariaDB's markers have room for only a few million terms (L3).
-const TERMS_AHEAD_OF_ALL: Term = 1_000;
 /// The status suggests `force-majority` after this long without a quorum.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(300);
 /// A forcibly removed node counts as running if it was heard within this time. It sends a message every second or two
@@ -196,15 +193,14 @@ pub(crate) fn on_survivors(
     let config = cx.core.record().config.clone()?;
     let repair = own.repair.is_some();
     let left = MemberReplies::of(&config, cx.core.id(), own, answers);
-    let term =
-        left.last_term().saturating_add(if lost.is_empty() { TERMS_AHEAD_OF_ALL } else { TERMS_AHEAD });
     let planned = match &site {
         Some(site) => left.plan_in_site(site),
         None => left.plan((!dry_run).then_some(cx.core.id())),
     };
-    let plan = match planned {
-        Ok(plan) => plan,
-        Err(refusal) => {
+    let term = term::forced_term(left.last_term(), left.term_limit(), !lost.is_empty());
+    let (plan, term) = match (planned, term) {
+        (Ok(plan), Ok(term)) => (plan, term),
+        (Err(refusal), _) | (_, Err(refusal)) => {
             out.answer(caller, Reply::Refused(refusal));
             return None;
         }

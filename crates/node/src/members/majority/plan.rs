@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use xenon_api::{LeftOrLost, MajorityPlan, Refusal, SurvivorFacts, Survivors};
 use xenon_election::{GroupConfig, Member, NodeId, Position, Term};
-use xenon_gtid::GtidSet;
+use xenon_gtid::{GtidSet, mariadb};
 use xenon_plan::brief;
 
 /// The members' replies, split into survivors and lost members.
@@ -50,6 +50,13 @@ impl<'a> MemberReplies<'a> {
     /// Returns the highest term among the survivors.
     pub(super) fn last_term(&self) -> Term {
         self.facts.values().map(|facts| facts.term.max(facts.config.term)).max().unwrap_or(0)
+    }
+
+    /// Returns the last term that the survivors' GTIDs can express.
+    pub(super) fn term_limit(&self) -> Term {
+        let mut positions = self.facts.values().filter_map(|facts| facts.position.as_ref());
+        let numbers_hold_terms = positions.any(|position| mariadb::last_term(&position.data).is_some());
+        if numbers_hold_terms { mariadb::TERM_MAX } else { Term::MAX }
     }
 
     /// Plans the recovery with `wanted` as the new primary, or by default with the best survivor.
