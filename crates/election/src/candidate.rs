@@ -72,6 +72,7 @@ impl Election {
             // freeze and a rescue always end with a result.
             return out.arm(Timer::Election, Delay::Election { rank: 1 });
         }
+        let has_waited = self.may_be_removed() && self.pre_vote_tally() == Tally::Elected;
         // Any campaign in progress has timed out.
         self.role = Role::Follower;
         self.ask_standby_sites(out);
@@ -80,6 +81,14 @@ impl Election {
                 out.note(Note::MayNotCampaign { why });
             }
             return out.arm(Timer::Election, Delay::Election { rank: 1 });
+        }
+        if has_waited {
+            out.arm(Timer::Election, Delay::Election { rank: self.rank });
+            return self.campaign(
+                "a majority granted pre-votes, and no voter knows a later term".to_owned(),
+                false,
+                out,
+            );
         }
         let why = match &self.leader {
             Some(leader) => format!("nothing heard of leader {}", leader.id),
@@ -152,11 +161,23 @@ impl Election {
         }
     }
 
-    fn count_pre_votes(&mut self, out: &mut Out) {
+    fn pre_vote_tally(&self) -> Tally {
         let Role::Candidate(Candidate { stage: Stage::Asking { granted, doubtful }, .. }) = &self.role else {
-            return;
+            return Tally::TooFew;
         };
-        match self.count(granted, doubtful) {
+        self.count(granted, doubtful)
+    }
+
+    /// V1.7: the server has replicated from the leader of a term that this node has missed, perhaps a forced one (C6).
+    fn may_be_removed(&self) -> bool {
+        let has_had_leader = self.config().is_some_and(|config| config.id.term > 0);
+        has_had_leader && self.position_hint().is_some_and(|position| position.marker > self.record.term)
+    }
+
+    fn count_pre_votes(&mut self, out: &mut Out) {
+        match self.pre_vote_tally() {
+            // The other voters have until the election timeout to send their config.
+            Tally::Elected if self.may_be_removed() => {}
             Tally::Elected => self.campaign("a majority granted pre-votes".to_owned(), false, out),
             Tally::WaitsFor(missing) => self.warn_missing_voters(&missing, out),
             Tally::TooFew => {}

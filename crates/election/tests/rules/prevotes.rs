@@ -71,6 +71,26 @@ fn v1_a_majority_of_pre_votes_is_needed() {
     node.hear("n3", yes()).did("save term 2 vote n1 config 1.1");
 }
 
+/// Returns a voter of term 1 that has a majority of pre-votes, and whose server has received the marker of term 9.
+fn granted_after_a_missed_term() -> Node {
+    let mut node = Node::voter("M:1,M:9");
+    node.fire(Timer::Election);
+    node.hear("n3", Message::PreVoteReply { term: 1, asked: 2, refusal: None }).did_exactly(&[]);
+    node
+}
+
+#[test]
+fn v1_a_node_that_missed_a_term_waits_to_hear_of_its_removal() {
+    let mut node = granted_after_a_missed_term();
+    node.hear("n2", Message::Offer { config: config(9, 2, "n2") });
+    node.fire(Timer::Election).did_not("save term 10");
+}
+
+#[test]
+fn v1_a_node_that_missed_a_term_campaigns_if_nobody_reports_it() {
+    granted_after_a_missed_term().fire(Timer::Election).did("save term 10 vote n1 config 1.1");
+}
+
 #[test]
 fn c2_unaware_voter_receives_config() {
     // n4 was promoted to voter, the leader died before n4 heard of it, and without n4 there is no majority.
