@@ -162,6 +162,7 @@ impl Driver {
                 let _ = reply.send(Box::new(self.measured()));
             }
             Input::Mysqld(mysqld) => {
+                crate::io::duties::on_server_start(&self.io.context);
                 let known = self.io.process.watch(*mysqld, &self.io.context);
                 self.step(NodeInput::Started(known)).await;
             }

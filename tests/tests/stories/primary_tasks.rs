@@ -136,13 +136,54 @@ async fn a_crashed_mariadb_primary_runs_no_events_until_it_leads_again() -> Resu
     story.cluster.end()
 }
 
-/// Closes the primary by taking its majority away, and restarts all agents. The primary has saved `scheduler` by then.
-async fn close_and_restart_agents(story: &Story, primary: usize, scheduler: bool) -> Result<()> {
-    let cluster = &story.cluster;
+async fn wait_for_saved_scheduler(cluster: &LocalCluster, primary: usize, scheduler: bool) -> Result<()> {
     let saved = cluster.node(primary)?.meta().join("duties.json");
     let wanted = format!("\"scheduler\":{scheduler}");
     let is_saved = async || std::fs::read_to_string(&saved).ok().filter(|text| text.contains(&wanted));
     cluster.wait_until(HEALS, "the setting is saved", is_saved).await?;
+    Ok(())
+}
+
+/// An import or a promotion enables the scheduler with `SET GLOBAL`, which a restart forgets.
+async fn keeps_the_scheduler_across_server_restarts(flavor: Flavor) -> Result<()> {
+    let mut options = options_of(flavor, 1)?;
+    options.server_lines.push("event-scheduler=OFF".to_owned());
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    let cluster = &story.cluster;
+    story.run_on(primary, TICK).await?;
+    story.run_on(primary, "SET GLOBAL event_scheduler = ON").await?;
+    wait_for_saved_scheduler(cluster, primary, true).await?;
+    let runs_again = async || scheduler_runs(&story, primary).await.ok().filter(|runs| *runs);
+
+    cluster.mysqld(primary)?.signal(Signal::KILL)?;
+    cluster.wait_until(HEALS, "the scheduler runs after the server's crash", runs_again).await?;
+    wait_for_tick(&story, primary).await?;
+
+    cluster.kill_node(primary)?;
+    cluster.start_agent(primary)?;
+    cluster.wait_until(HEALS, "the scheduler runs after the node's crash", runs_again).await?;
+    wait_for_tick(&story, primary).await?;
+
+    story.run_on(primary, "SET GLOBAL event_scheduler = OFF").await?;
+    wait_for_saved_scheduler(cluster, primary, false).await?;
+    ensure!(!scheduler_runs(&story, primary).await?, "the operator has switched the scheduler off");
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_keeps_the_scheduler_across_server_restarts() -> Result<()> {
+    keeps_the_scheduler_across_server_restarts(Flavor::MariaDb).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mysql_keeps_the_scheduler_across_server_restarts() -> Result<()> {
+    keeps_the_scheduler_across_server_restarts(Flavor::MySql).await
+}
+
+/// Closes the primary by taking its majority away, and restarts all agents. The primary has saved `scheduler` by then.
+async fn close_and_restart_agents(story: &Story, primary: usize, scheduler: bool) -> Result<()> {
+    let cluster = &story.cluster;
+    wait_for_saved_scheduler(cluster, primary, scheduler).await?;
 
     cluster.kill_agent((primary + 1) % 3)?;
     cluster.kill_agent((primary + 2) % 3)?;

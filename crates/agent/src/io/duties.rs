@@ -3,12 +3,13 @@
 
 use super::Context;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use xenon_api::{Reply, Request, Response};
 use xenon_election::NodeId;
 use xenon_node::{Input, KnownTasks, TasksOutcome, TasksSource};
 use xenon_plan::observation::ServerState;
-use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
+use xenon_plan::primary_tasks::{PrimaryTasks, ServerActivity, take_over};
 
 /// How long an agent may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -27,6 +28,42 @@ pub(crate) fn restore_scheduler_pause(context: &Context, server: Option<&ServerS
     if ran_here && server.is_some_and(|server| server.read_only) {
         context.mysql_client.paused_scheduler().on_close();
     }
+    if server.is_none_or(|server| server.read_only) {
+        on_server_start(context);
+    }
+}
+
+/// Records that the server's `event_scheduler` may have returned to the value in its option file.
+pub(crate) fn on_server_start(context: &Context) {
+    context.may_have_restarted.store(true, Ordering::Relaxed);
+}
+
+/// Switches the scheduler on again if it `ran_here` until the server restarted. A closed server only reports it as on.
+async fn restore_scheduler_after_restart(
+    context: &Context,
+    ran_here: bool,
+    here: &mut ServerActivity,
+    outcome: &mut TasksOutcome,
+) {
+    if !context.may_have_restarted.load(Ordering::Relaxed) {
+        return;
+    }
+    let is_lost = ran_here && here.scheduler == "OFF";
+    if is_lost {
+        "ON".clone_into(&mut here.scheduler);
+    }
+    if is_closed(context).await {
+        return;
+    }
+    if is_lost {
+        if let Err(error) = context.mysql_client.set_event_scheduler(true, STATEMENT_TIMEOUT).await {
+            tracing::warn!(%error, "cannot switch the event scheduler on again");
+            here.is_scheduler_left_paused = true;
+            return;
+        }
+        outcome.done.push("event_scheduler=ON, as before the server's restart".to_owned());
+    }
+    context.may_have_restarted.store(false, Ordering::Relaxed);
 }
 
 /// Reads the primary's tasks, and reports them to the node.
@@ -108,6 +145,8 @@ async fn observe_as_primary(
             return outcome;
         }
     };
+    let ran_here = former.is_none() && known.as_ref().is_some_and(|tasks| tasks.scheduler);
+    restore_scheduler_after_restart(context, ran_here, &mut here, &mut outcome).await;
     let mut undecided = known.as_ref().map(|tasks| tasks.undecided.clone()).unwrap_or_default();
     if let Some(former) = former {
         // After a switchover, the former primary is still up and knows the latest changes.
