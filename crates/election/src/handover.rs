@@ -233,7 +233,7 @@ impl Election {
                 None => {
                     return refused(
                         "no other member is fit to lead and has caught up",
-                        "see why: xenoncli explain",
+                        "give them time (switchover --wait 10s), or see why: xenoncli explain",
                     );
                 }
             },
@@ -268,7 +268,7 @@ impl Election {
             // T1: writes would stay closed for as long as it takes to catch up, and then be opened again.
             return Err(Refused::transient(
                 format!("{target} has not caught up with this leader"),
-                "wait until it has, or name another node: xenoncli cluster gtid",
+                "wait until it has (switchover --wait 10s), or name another node: xenoncli cluster gtid",
             ));
         }
         Ok(target)

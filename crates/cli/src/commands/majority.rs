@@ -65,7 +65,7 @@ pub(super) async fn carry_out(
     force(session, node.as_str(), lost.clone()).await?;
     let message = format!(
         "{node} is the primary, after {} ms; removed: {}. For the report: xenoncli failover show. To add nodes: \
-         xenoncli cluster add NODE,NODE",
+         xenoncli cluster add HOST:PORT,HOST:PORT",
         begun.elapsed().as_millis(),
         if lost.is_empty() { "none".to_owned() } else { names(&lost) }
     );

@@ -91,8 +91,9 @@ pub(super) async fn rejoin(session: &Session, site: &str, output: Output) -> Out
         if leader.members.iter().any(|member| member.site.as_deref() == Some(site)) {
             return output::done(output, leader.id.as_str(), &format!("no member of site {site} is missing"));
         }
-        return Err(Failure::new(format!("no member of a site {site} was declared lost"))
-            .hint("see the sites in xenoncli status; to add new nodes: xenoncli cluster add NODE,NODE"));
+        return Err(Failure::new(format!("no member of a site {site} was declared lost")).hint(
+            "see the sites in xenoncli status; to add new nodes: xenoncli cluster add HOST:PORT,HOST:PORT",
+        ));
     };
     let endpoints: Vec<String> = lost.iter().map(ToString::to_string).collect();
     let returned = session.ask_each(&endpoints, ANSWER_TIMEOUT).await;
