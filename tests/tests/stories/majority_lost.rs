@@ -101,18 +101,18 @@ async fn nightly_mariadb_survives_ten_repairs_and_the_return_of_the_removed_node
             cluster.kill_agent(node)?;
         }
         force_majority(cluster, leader).await?;
-        let term = cluster.status(leader).await?.term;
+        let term = cluster.status(leader).await?.view_id;
         for node in others {
             cluster.start_agent(node)?;
         }
         for node in others {
-            story.wait_for_status(node, "it learns of the repair", |status| status.term >= term).await?;
+            story.wait_for_status(node, "it learns of the repair", |status| status.view_id >= term).await?;
         }
         xenoncli(cluster, leader, &["cluster", "add", &names])?;
         let all_vote = async || {
             let status = cluster.status(leader).await.ok()?;
             let votes = status.members.iter().filter(|member| member.standing == Standing::Voter).count();
-            (votes == 3).then_some(status.term)
+            (votes == 3).then_some(status.view_id)
         };
         let last_term = cluster.wait_until(HEALS, "the nodes vote again", all_vote).await?.value;
         ensure!(last_term == term, "the removed nodes have deposed the primary");
