@@ -378,6 +378,13 @@ impl Election {
         self.confirm_leadership(out);
     }
 
+    /// L1: arms the lease for a third voter. With fewer voters, the timer may be off or have expired without effect (C5).
+    pub(crate) fn start_lease(&self, out: &mut Out) {
+        if let Role::Leader(leader) = &self.role {
+            out.arm(Timer::Lease, Delay::LeaseFrom { round: leader.majority_round.max(1) });
+        }
+    }
+
     /// L1: no majority has answered within the lease.
     pub(crate) fn on_lease_expired(&mut self, out: &mut Out) {
         let (paused, alone, term) = (self.pause_has_settled(), self.is_in_every_majority(), self.record.term);

@@ -238,6 +238,9 @@ impl Election {
             // C5: every majority of either config includes this leader, so the change is settled at once.
             self.record.settled = Some(next.id);
         }
+        if current.needs_every_voter() && !next.needs_every_voter() {
+            self.start_lease(out);
+        }
         let strict = current.acknowledgements();
         let wait = match &self.role {
             Role::Leader(leader) => self.wait(leader, &current),

@@ -117,6 +117,19 @@ fn c5_third_voter_waits_until_second_has_all_commits() {
 }
 
 #[test]
+fn l1_the_lease_starts_when_a_sole_voter_gains_two_within_one_round() {
+    let mut node = Node::leader(2, config(1, 1, "n1"), "n1:1");
+    node.step(Event::Request(Request::Add { nodes: vec![id("n2"), id("n3")], idle: false }));
+    let mut seen = Vec::new();
+    for peer in ["n2", "n3"].repeat(10) {
+        seen.extend(node.reply(peer, 1, M2).seen());
+        seen.extend(node.observe_received(M2).seen());
+    }
+    assert!(is_voter(&node, "n2") && is_voter(&node, "n3"));
+    assert!(seen.iter().any(|line| line.trim() == "arm Lease from round 1"), "{seen:#?}");
+}
+
+#[test]
 fn c5_a_third_voter_does_not_come_in_while_the_second_is_gone() {
     let mut node = pair();
     node.step(Event::Request(Request::Add { nodes: vec![id("n3")], idle: false }));
