@@ -192,13 +192,20 @@ async fn disaster(mut sites: TwoSites) -> Result<()> {
     sites.workload.wait_for_progress(&sites.cluster, HEALS).await?;
     println!("behind the cut: {}", sites.workload.disruption());
 
-    // G4: one command promotes the standby, and its primary may be lost at once.
+    // G4: one command promotes the standby, which then survives the loss of its primary.
     nodes_of(EAST).try_for_each(|node| sites.cluster.kill_node(node))?;
     let operator = nodes_of(WEST).start;
     println!("{}", xenoncli(&sites.cluster, operator, &["site", "promote", "west", "--dry-run"])?);
     let endangered = sites.workload.write_off(cut);
     println!("{}", xenoncli(&sites.cluster, operator, &["site", "promote", "west", "--confirm", "west"])?);
     sites.workload.wait_for_progress(&sites.cluster, HEALS).await?;
+    // C6.5: an election needs every vote until the replicas have caught up.
+    for node in nodes_of(WEST) {
+        let has_caught_up = async || {
+            sites.cluster.status(node).await.ok().filter(|status| !status.warns_of(&[Code::PossibleLoss]))
+        };
+        sites.cluster.wait_until(HEALS, "the node's vote counts", has_caught_up).await?;
+    }
     let leader = sites.cluster.wait_for_leader(HEALS).await?.value;
     sites.cluster.kill_node(leader)?;
     sites.workload.wait_for_progress(&sites.cluster, HEALS).await?;
