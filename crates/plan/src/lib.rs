@@ -48,6 +48,7 @@ pub mod retry;
 pub mod rewind;
 mod role;
 pub mod rotation;
+mod skipped_gtids;
 mod sql_error;
 mod stall;
 mod start_command;
@@ -94,6 +95,7 @@ pub use role::{
     Address, BinlogReset, DesiredRole, OldSessions, Opening, OtherLeader, Process, ReplicationTls, Seen,
     Variables,
 };
+pub use skipped_gtids::{skipped_gtids, skipped_gtids_reason};
 pub use sql_error::SqlError;
 pub use stall::StallWatch;
 pub use start_command::{AfterFailure, StartCommand};

@@ -117,6 +117,7 @@ mod series_upgrade;
 mod service;
 mod service_address;
 mod sites;
+mod skipped_xa;
 mod socket_deleted;
 mod suspended;
 mod switchover;

@@ -173,7 +173,9 @@ async fn create_backup(
             clone_locally(request, &data, progress, cancel.clone()).await?;
             check_complete(&data)?;
             report_progress(progress, BackupPhase::Prove, 0, 0);
-            verification_step(cancel.clone(), verify(&options, &data)).await?
+            let facts = verification_step(cancel.clone(), verify(&options, &data)).await?;
+            require_applied_by_source(&request.mysql_client, &facts, &data).await?;
+            facts
         }
         _ => {
             let (to, reporter) = ((&work, data.as_path()), (progress, destination.data_bytes));
@@ -250,6 +252,24 @@ async fn verify(options: &ScratchOptions, data: &Path) -> Result<ServerFacts, Co
     let facts = scratch.facts(QUERY_TIMEOUT).await?;
     scratch.stop(STOP_TIMEOUT).await?;
     Ok(facts)
+}
+
+/// S3.26: rejects a copy that has the GTID of a transaction which the source's applier has rolled back.
+async fn require_applied_by_source(
+    source: &MysqlClient,
+    copy: &ServerFacts,
+    data: &Path,
+) -> Result<(), CopyError> {
+    let applied = source.facts(QUERY_TIMEOUT).await?.executed;
+    let skipped = copy.executed.subtract(&applied);
+    if skipped.is_empty() {
+        return Ok(());
+    }
+    let why = format!(
+        "the copy counts {} as executed, which the server has not applied; repair its applier, or back up the primary",
+        xenon_plan::brief(&skipped)
+    );
+    Err(CopyError::incomplete(data, why))
 }
 
 async fn clone_locally(

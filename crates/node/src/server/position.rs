@@ -1,4 +1,5 @@
-//! S3: records the server's position outside its data directory, and notices when the executed set shrinks.
+//! S3: records the server's position outside its data directory, and notices when the executed set shrinks, or gains
+//! transactions that the server has not applied.
 
 use super::Server;
 use super::local::Local;
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 use xenon_gtid::mariadb::without_deleted_domains;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::observation::ServerState;
+use xenon_plan::{skipped_gtids, skipped_gtids_reason};
 
 /// The least time between saves. It limits only the frequent observations during a change of primary, whose saves would
 /// compete with commits.
@@ -29,6 +31,9 @@ struct SavedPosition {
     /// MariaDB: the part of `executed` that no crash recovery removes.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     settled: GtidSet,
+    /// S3.26: the part of `executed` that the server has never applied.
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    skipped: GtidSet,
 }
 
 /// The position in the last observation, by this agent or an earlier one.
@@ -63,9 +68,7 @@ impl PositionFile {
     ) {
         let mut shrunk_in = None;
         let mut settled = GtidSet::new();
-        if let Some(last) = &self.last
-            && last.server_uuid == state.server_uuid
-            && last.dir == state.dir
+        if let Some(last) = self.last_of(state)
             && shares_history(cx)
         {
             shrunk_in = last.shrunk_in;
@@ -82,12 +85,33 @@ impl PositionFile {
             unsynced_in_boot: if state.commits.binlog { None } else { cx.agent.boot.clone() },
             shrunk_in,
             settled: self.settle(cx.now, settled, state),
+            skipped: self.find_skipped(local, state),
         };
         if local.op.is_none() {
             self.is_agent_resetting = false;
         }
         self.is_observed = true;
         self.record(cx.now, out, position);
+    }
+
+    /// Returns the recorded position if it belongs to the observed data.
+    fn last_of(&self, state: &ServerState) -> Option<&SavedPosition> {
+        self.last.as_ref().filter(|last| last.server_uuid == state.server_uuid && last.dir == state.dir)
+    }
+
+    /// S3.26: returns the transactions that the server has skipped at this start or at an earlier one.
+    fn find_skipped(&self, local: &Local, state: &ServerState) -> GtidSet {
+        let Some(last) = self.last_of(state) else { return GtidSet::new() };
+        let may_have_restarted = !self.is_observed || local.server().is_none();
+        if !may_have_restarted {
+            return last.skipped.clone();
+        }
+        last.skipped.union(&skipped_gtids(&last.executed, &last.received, state))
+    }
+
+    /// S3.26: returns why the server lacks rows, if it has skipped transactions.
+    pub(super) fn skipped_rows(&self, state: &ServerState) -> Option<String> {
+        skipped_gtids_reason(&self.last_of(state)?.skipped)
     }
 
     /// Keeps the position in memory, and saves it if it has changed and a save is due.
@@ -164,10 +188,13 @@ impl PositionFile {
 
     /// C6: an operator has had this node elected in a later term, so its data is the cluster's.
     pub(super) fn on_leading(&mut self, term: u64) {
-        if let Some(last) = &mut self.last
-            && last.shrunk_in.is_some_and(|shrunk_in| shrunk_in < term)
-        {
+        let Some(last) = &mut self.last else { return };
+        if last.shrunk_in.is_some_and(|shrunk_in| shrunk_in < term) {
             last.shrunk_in = None;
+            self.is_unsaved = true;
+        }
+        if !last.skipped.is_empty() {
+            last.skipped = GtidSet::new();
             self.is_unsaved = true;
         }
     }

@@ -35,7 +35,8 @@ impl Server {
         view.cannot_apply = cannot_apply(seen);
         view.history_pending = !seen.history_applied;
         view.has_shrunk = self.position.has_shrunk();
-        view.lost_rows = self.rejection.as_ref().and_then(|rejection| rejection.lost_rows(cx));
+        let lost_by_leader = self.rejection.as_ref().and_then(|rejection| rejection.lost_rows(cx));
+        view.lost_rows = lost_by_leader.or_else(|| self.position.skipped_rows(state));
         let Some(mysqld) = self.local.mysqld() else { return view };
         view.start = Some(mysqld.start_id.clone());
         // The election core counts only the acknowledgements of members.
