@@ -3,7 +3,7 @@
 
 use anyhow::{Result, ensure};
 use std::time::Instant;
-use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Sql};
 use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, options_of};
 
 const FINDING: &str = "as executed without having applied it";
@@ -18,36 +18,32 @@ async fn wait_for_count(cluster: &LocalCluster, node: usize, rows: &str, count: 
     cluster.wait_until(COMES_UP, &what, matches).await.map(drop)
 }
 
-/// Makes a replica's applier fail on an update until mysqld restarts, with a one-phase commit waiting behind it. Returns
-/// that replica.
-async fn roll_back_on_a_replica() -> Result<(Story, usize)> {
+/// Makes a replica's applier fail on a locked row, with a one-phase commit waiting behind it. Returns that replica, and the
+/// session that holds the lock.
+async fn roll_back_on_a_replica() -> Result<(Story, usize, Sql)> {
     let mut options = options_of(Flavor::MySql, 3)?;
     options.server_lines.push("loose-binlog-transaction-dependency-tracking=WRITESET".to_owned());
     let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
     let cluster = &story.cluster;
     let replica = (primary + 1) % 3;
+    let mut blocker = cluster.admin(replica).await?;
+    blocker.run("SET GLOBAL replica_transaction_retries = 0, innodb_lock_wait_timeout = 1", HEALS).await?;
+    blocker.run("STOP REPLICA SQL_THREAD; START REPLICA SQL_THREAD", HEALS).await?;
     let mut client = cluster.admin(primary).await?;
-    client.run("CREATE TABLE app.orders (id INT PRIMARY KEY, note MEDIUMTEXT)", HEALS).await?;
+    client.run("CREATE TABLE app.orders (id INT PRIMARY KEY, note TEXT)", HEALS).await?;
     client.run("INSERT INTO app.orders VALUES (1, '')", HEALS).await?;
     wait_for_count(cluster, replica, "app.orders", 1).await?;
 
-    let mut blocker = cluster.admin(replica).await?;
-    blocker.run("SET GLOBAL max_binlog_cache_size = 65536", HEALS).await?;
-    blocker.run("STOP REPLICA SQL_THREAD; START REPLICA SQL_THREAD", HEALS).await?;
     blocker.run("BEGIN; SELECT id FROM app.orders WHERE id = 1 FOR SHARE", HEALS).await?;
     let writes = "XA START 'x'; INSERT INTO app.orders VALUES (2, ''); XA END 'x'";
     let mut xa = cluster.admin(primary).await?;
     xa.run(writes, HEALS).await?;
-    client.run("UPDATE app.orders SET note = REPEAT('a', 200000) WHERE id = 1", HEALS).await?;
+    client.run("UPDATE app.orders SET note = 'paid' WHERE id = 1", HEALS).await?;
     xa.run("XA COMMIT 'x' ONE PHASE", HEALS).await?;
-    let waiting = "performance_schema.events_transactions_current JOIN performance_schema.threads USING (THREAD_ID) \
-         WHERE XID_GTRID = 'x' AND PROCESSLIST_STATE LIKE 'Waiting for preceding transaction%'";
-    wait_for_count(cluster, replica, waiting, 1).await?;
-    blocker.run("ROLLBACK", HEALS).await?;
     let saved = "(SELECT 1 FROM mysql.gtid_executed \
          WHERE NOT GTID_SUBSET(CONCAT(source_uuid, ':', interval_end), @@global.gtid_executed) LIMIT 1) AS saved";
     wait_for_count(cluster, replica, saved, 1).await?;
-    Ok((story, replica))
+    Ok((story, replica, blocker))
 }
 
 /// Checks that every node follows, and has both the update and the row of the XA transaction.
@@ -60,7 +56,7 @@ async fn expect_all_rows(story: &Story) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_skips_a_transaction_is_rebuilt() -> Result<()> {
-    let (story, replica) = roll_back_on_a_replica().await?;
+    let (story, replica, _blocker) = roll_back_on_a_replica().await?;
     let crash = story.strike(Fault::Kill(replica, FaultTarget::Mysqld)).await?;
     expect_all_rows(&story).await?;
     story.event(replica, FINDING, crash.at, HEALS).await?;
@@ -69,7 +65,7 @@ async fn a_replica_that_skips_a_transaction_is_rebuilt() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_the_replica_is_not_elected_when_all_nodes_restart() -> Result<()> {
-    let (story, replica) = roll_back_on_a_replica().await?;
+    let (story, replica, _blocker) = roll_back_on_a_replica().await?;
     for node in 0..3 {
         story.cluster.kill_node(node)?;
     }
@@ -86,7 +82,7 @@ async fn nightly_the_replica_is_not_elected_when_all_nodes_restart() -> Result<(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_backups_and_restarts_are_safe_once_the_applier_is_repaired() -> Result<()> {
-    let (story, replica) = roll_back_on_a_replica().await?;
+    let (story, replica, mut blocker) = roll_back_on_a_replica().await?;
     let dir = tempfile::tempdir()?;
     let target = format!("--to={}", dir.path().join("backup").display());
     let refused = story.xenoncli(replica, &["backup", &target]).await?;
@@ -94,9 +90,7 @@ async fn nightly_backups_and_restarts_are_safe_once_the_applier_is_repaired() ->
     ensure!(!refused.status.success(), "the backup has a GTID without its row");
     ensure!(message.contains("which the server has not applied"), "{message}");
 
-    let repair =
-        "SET GLOBAL max_binlog_cache_size = DEFAULT; STOP REPLICA SQL_THREAD; START REPLICA SQL_THREAD";
-    story.cluster.admin(replica).await?.run(repair, HEALS).await?;
+    blocker.run("ROLLBACK", HEALS).await?;
     expect_all_rows(&story).await?;
     let backup = story.xenoncli(replica, &["backup", &target]).await?;
     ensure!(backup.status.success(), "{backup:?}");
