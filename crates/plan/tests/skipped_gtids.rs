@@ -5,7 +5,7 @@ use xenon_gtid::GtidSet;
 use xenon_plan::skipped_gtids;
 
 fn numbers(text: &str) -> GtidSet {
-    if text.is_empty() { GtidSet::new() } else { format!("{OTHER}:{text}").parse().expect("a GTID set") }
+    if text.is_empty() { GtidSet::new() } else { set(&format!("b:{text}")) }
 }
 
 /// Before the restart, the server had executed 1-10 and received 1-15.
