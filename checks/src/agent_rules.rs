@@ -17,6 +17,8 @@ pub enum AgentRule {
     ClassifyFromBinlog,
     /// C6: the survivors continue in a term that the lost nodes cannot have reached.
     ForceLaterTerm,
+    /// C6: a node that may lack rows is chosen with a repair.
+    RepairLostRows,
     /// C4: a replica's local setup transactions from before the cluster are harmless.
     AcceptOwnHistory,
     /// C4: those transactions are accepted under any leader.

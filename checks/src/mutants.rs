@@ -7,7 +7,8 @@ use crate::runs::{
     alone, alone_with_a_tail, crash_behind_a_backlog, cutover, election_behind_a_handover,
     five_after_relay_log_loss, fourth_that_waits_for_one, lost_site, lost_volume_beside_a_stale_leader,
     moving, pair_across_sites, promoted_site, renamed_relay_log, replaced_volume, reset_primary, restored,
-    revert, rewound_too_far, self_forming, three_left_of_seven, two_empty_servers, two_lost_volumes,
+    revert, rewound_too_far, self_forming, survivor_without_rows, three_left_of_seven, two_empty_servers,
+    two_lost_volumes,
 };
 use crate::search::Run;
 use std::time::Duration;
@@ -192,6 +193,12 @@ fn membership_mutants() -> Vec<Run> {
         mutant("C5 a third voter comes in too soon", Rule::StrictBeforeThirdVoter, pair, "I2"),
         mutant("C6 most that are left are enough", Rule::AskAllWhenForced, three_left_of_seven(), "I2"),
         mutant("C6 goes on in the next term", AgentRule::ForceLaterTerm, parted.may_lose(&[1, 2], 1), "I1"),
+        mutant(
+            "C6 hides that it lacks rows",
+            AgentRule::RepairLostRows,
+            survivor_without_rows(),
+            "C6 rebuilt",
+        ),
         mutant("C2 takes an older config", Rule::NewerConfigsOnly, remove().overtaking(), "I7"),
     ]
 }

@@ -6,7 +6,7 @@
 use crate::agent_rules::AgentRule;
 use crate::cluster::Cluster;
 use crate::state::{Node, State, index};
-use xenon_election::{Event, NodeId, Request, Timer};
+use xenon_election::{Event, NodeId, PossibleLoss, Request, Timer};
 
 impl Cluster {
     /// Loses the nodes. Transactions that no survivor has are exempt from the invariants.
@@ -46,6 +46,11 @@ impl Cluster {
             record.config.as_ref()?.voters().filter(|id| is_blank(state, id)).cloned().collect();
         let term =
             if self.agent_rules.keep(AgentRule::ForceLaterTerm) { self.forced_term() } else { record.term };
+        let repair = record.possible_loss.as_ref().is_some_and(PossibleLoss::hides_differences)
+            && self.agent_rules.keep(AgentRule::RepairLostRows);
+        // The operator accepts the loss of the rows that the chosen node lacks.
+        let rowless = &state.nodes.get(at)?.mysqld.rowless;
+        state.history.acknowledged.retain(|(_, item)| !rowless.contains(item));
         if !blank.is_empty() {
             // The operator accepts the loss of the transactions that were only on the lost volumes.
             let State { nodes, history, .. } = state;
@@ -55,10 +60,26 @@ impl Cluster {
         self.step(
             state,
             at,
-            Event::Request(Request::ForceMajority { lost, blank, site_voters, term, repair: false }),
+            Event::Request(Request::ForceMajority { lost, blank, site_voters, term, repair }),
         );
         Some(())
     }
+}
+
+/// C6.24: every member that knows of the forced election of a node without some rows awaits its rebuild.
+pub(crate) fn others_await_a_rebuild(state: &State) -> bool {
+    let forced_in = |node: &Node| node.core.config()?.forced_in();
+    state.history.leaders.iter().all(|(term, (leader, _))| {
+        let lacks_rows = state.nodes.get(*leader).is_some_and(|node| !node.mysqld.rowless.is_empty());
+        let is_trusted = |at: usize, node: &Node| {
+            let is_member =
+                node.core.config().is_some_and(|config| config.members.contains_key(node.core.id()));
+            let knows_election = forced_in(node).is_some_and(|forced| forced < *term);
+            let awaits_rebuild = node.core.record().possible_loss.as_ref().is_some_and(|loss| loss.rows);
+            at != *leader && is_member && knows_election && !awaits_rebuild
+        };
+        !lacks_rows || !state.nodes.iter().enumerate().any(|(at, node)| is_trusted(at, node))
+    })
 }
 
 fn is_lost(state: &State, id: &NodeId) -> bool {

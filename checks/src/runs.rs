@@ -226,6 +226,14 @@ fn two_left_of_five() -> Cluster {
     five.only_candidates(&[3, 4]).after([written.to_vec(), lost.to_vec()].concat())
 }
 
+/// C6.24: three of five voters are lost. Both survivors have the GTID of a write, and n5 lacks its rows.
+pub(crate) fn survivor_without_rows() -> Cluster {
+    let written = [Action::Write(0), Action::Receive(3), Action::Receive(4)];
+    let lost = [Action::Acknowledge(0), Action::LoseHosts, Action::LoseRows(4, 1)];
+    let five = Cluster::of_voters(5).terms(1).writes(1).row_losses(1).may_lose(&[0, 1, 2], 1).once();
+    five.only_candidates(&[3, 4]).after([written, lost].concat())
+}
+
 /// The primary died with a tail that nobody else has, and another one leads.
 fn errant() -> Vec<Action> {
     vec![Action::Write(0), Action::Crash(0), Action::CampaignNow(1)]
@@ -322,6 +330,7 @@ fn test() -> Vec<Named> {
             three().may_lose(&[1, 2], 1).returns(1).once().only_candidates(&[0, 1]),
         ),
         ("two operators go on", two_left_of_five()),
+        ("a survivor lacks rows", survivor_without_rows()),
         ("a move, two voters", moving(&[0, 2]).only_links(&[(0, 2), (2, 0)])),
         ("an import's cutover", cutover()),
         ("an import is reverted", revert()),
@@ -408,6 +417,7 @@ fn usual() -> Vec<Named> {
             Cluster::of_voters(2).writes(2).may_lose(&[0], 1).returns(1).once(),
         ),
         ("two operators go on", two_left_of_five().writes(2).returns(1)),
+        ("a survivor lacks rows", survivor_without_rows().returns(1)),
         ("three left of seven", three_left_of_seven()),
         (
             "a move begins",

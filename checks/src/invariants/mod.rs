@@ -10,6 +10,7 @@ mod ordering;
 
 use crate::cluster::{Cluster, Elections};
 use crate::mysqld::Item;
+use crate::quorum_loss::others_await_a_rebuild;
 use crate::state::State;
 use stateright::Property;
 use std::collections::BTreeSet;
@@ -45,6 +46,9 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
                 state.history.leaders.values().next().is_none_or(|(leader, _)| *leader == 0)
             }));
         }
+    }
+    if cluster.bounds.forces > 0 && cluster.bounds.row_losses > 0 {
+        properties.push(Property::always("C6 rebuilt", |_, state: &State| others_await_a_rebuild(state)));
     }
     if cluster.bounds.crashes > 0 {
         properties

@@ -78,10 +78,10 @@ impl Cluster<'_> {
             "{} started without a record, as after the loss of a volume, and may have had transactions that {node} lacks",
             blank.join(" and ")
         );
-        let cause = if facts.repair.is_some() {
-            "the data of the most recent node conflicts with its logs and needs a repair, which can skip acknowledged changes"
-        } else if facts.incomplete.is_some() {
+        let cause = if facts.incomplete.is_some() && facts.unfit.is_none() {
             "every node with the most recent transactions may lack rows"
+        } else if facts.repair.is_some() {
+            "the data of the most recent node conflicts with its logs and needs a repair, which can skip acknowledged changes"
         } else if survivors.too_many_lost_data() {
             "too many voters have lost their data, so acknowledged transactions may be gone"
         } else if !blank.is_empty() {

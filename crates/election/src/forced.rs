@@ -128,7 +128,7 @@ impl Election {
         let config = self.config().filter(|config| config.members.contains_key(&self.id));
         if let Some(chosen) = config.and_then(|config| config.repaired()).filter(|id| **id != self.id) {
             let reason = format!("an operator has chosen the repaired data of {chosen}");
-            self.possible_loss(&reason, PossibleLoss::of_rows, out);
+            self.possible_loss(&reason, PossibleLoss::of_repair, out);
         }
     }
 

@@ -360,6 +360,11 @@ impl PossibleLoss {
         self.rows && self.lost_data
     }
 
+    /// C6.24: returns whether another node with the same GTIDs may have other rows, now or once this node writes.
+    pub fn hides_differences(&self) -> bool {
+        self.rows || self.lost_data
+    }
+
     /// Returns how many of these voters can hold all copies of an acknowledged transaction. The primary of a pair
     /// acknowledges alone while its replica is away (C5).
     pub fn fewest_holders(voters: usize) -> usize {
@@ -386,6 +391,11 @@ impl PossibleLoss {
 
     fn of_executed(reason: String) -> PossibleLoss {
         PossibleLoss { rows: true, ..PossibleLoss::of_data(reason) }
+    }
+
+    /// C6.15: an operator has chosen other data, so this node may have the only copy of some rows.
+    pub(crate) fn of_repair(reason: String) -> PossibleLoss {
+        PossibleLoss { forced: true, ..PossibleLoss::of_rows(reason) }
     }
 
     pub(crate) fn of_rows(reason: String) -> PossibleLoss {

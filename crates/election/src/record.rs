@@ -62,7 +62,7 @@ pub struct PossibleLoss {
     /// The node has lost executed transactions, which no crash or reboot does to a durable server.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lost_data: bool,
-    /// C6: this node lost nothing, but members were declared lost. Any survivor may hold the only copy of an
+    /// C6: this node's data predates a forced election. Any survivor may hold the only copy of an
     /// acknowledged transaction, so this node needs every voter's vote.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forced: bool,

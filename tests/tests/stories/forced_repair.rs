@@ -105,8 +105,13 @@ async fn mariadb_with_all_appliers_stopped() -> Result<()> {
     acknowledged_rows_win(Flavor::MariaDb, "SET sql_log_bin = 0; ", "").await
 }
 
-/// Only the old primary has the rows that the repair has skipped.
-async fn the_old_primary_keeps_its_data(story: &Story, old: usize, chosen: usize) -> Result<()> {
+/// Adds the old primary again. Only it has all rows of `table`, so its rebuild must keep them.
+pub(crate) async fn the_old_primary_keeps_its_data(
+    story: &Story,
+    old: usize,
+    chosen: usize,
+    table: &str,
+) -> Result<()> {
     let cluster = &story.cluster;
     cluster.start_agent(old)?;
     let node = cluster.node(old)?.id().to_string();
@@ -117,7 +122,7 @@ async fn the_old_primary_keeps_its_data(story: &Story, old: usize, chosen: usize
     let log = story.rebuilt(old, REBUILT).await?.lines.concat();
     let (_, rest) = log.split_once("the only copy of some rows and is kept in ").context(log.clone())?;
     let (kept, _) = rest.split_once(':').context(log.clone())?;
-    ensure!(std::path::Path::new(kept).join("app/t.ibd").exists(), "{log}");
+    ensure!(std::path::Path::new(kept).join(format!("app/{table}.ibd")).exists(), "{log}");
     Ok(())
 }
 
@@ -175,7 +180,7 @@ async fn skips_only_announced_changes(cluster: LocalCluster, flavor: Flavor, exp
     story.rebuilt(3 - primary - chosen, REBUILT).await?;
     cluster.wait_for_successor(HEALS).await?;
     if flavor == Flavor::MySql {
-        the_old_primary_keeps_its_data(&story, primary, chosen).await?;
+        the_old_primary_keeps_its_data(&story, primary, chosen, "t").await?;
     }
     let status = cluster.status(chosen).await?;
     ensure!(status.unfit.is_none(), "{:?}", status.unfit);

@@ -1,8 +1,9 @@
-//! C6: conflicts in the local data that keep this node from leading until an operator allows their repair.
+//! C6: conflicts and losses in the local data that keep this node from leading until an operator allows a repair.
 
 use super::Server;
 use super::view::configured_unfit;
 use crate::ServerContext;
+use xenon_election::PossibleLoss;
 use xenon_gtid::{GtidSet, NUMBER_MAX, mariadb};
 use xenon_plan::observation::ServerState;
 use xenon_plan::xa::list_xids;
@@ -33,6 +34,8 @@ impl Server {
             "its applier is restarted".to_owned()
         } else if precedes_replicated(&cx.core.record().errant, &server.executed) {
             "its errant rows stay, and replication cannot deliver them".to_owned()
+        } else if cx.core.record().possible_loss.as_ref().is_some_and(PossibleLoss::hides_differences) {
+            "its data counts as complete, although other nodes may have rows that it lacks".to_owned()
         } else {
             return None;
         };

@@ -326,10 +326,14 @@ impl<'a> MemberReplies<'a> {
             }];
         }
         if let Some(why) = incomplete {
-            losses.push(format!(
-                "rows of {keep}, whose data may be incomplete ({why}). It may reuse GTIDs of the lost nodes: never \
-                 add one of them with its old data"
-            ));
+            let mut loss = format!("rows of {keep}, whose data may be incomplete ({why})");
+            // Only a repair has the lost nodes rebuilt, and older agents do not ask for one.
+            if self.repair_of(keep).is_none() {
+                loss.push_str(
+                    ". It may reuse GTIDs of the lost nodes: never add one of them with its old data",
+                );
+            }
+            losses.push(loss);
         }
         let mut known: Vec<&SurvivorFacts> = self.facts.values().collect();
         known.sort_by_key(|facts| {
