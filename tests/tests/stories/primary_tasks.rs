@@ -180,6 +180,24 @@ async fn nightly_mysql_keeps_the_scheduler_across_server_restarts() -> Result<()
     keeps_the_scheduler_across_server_restarts(Flavor::MySql).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_the_scheduler_stays_off_if_it_is_switched_off_just_after_a_restart() -> Result<()> {
+    for flavor in [Flavor::MySql, Flavor::MariaDb] {
+        let mut options = options_of(flavor, 1)?;
+        options.server_lines.push("event-scheduler=ON".to_owned());
+        let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
+        wait_for_saved_scheduler(&story.cluster, primary, true).await?;
+        story.cluster.kill_node(primary)?;
+        story.cluster.start_agent(primary)?;
+        story.wait_for_status(primary, "it opens again", |status| status.takes_writes()).await?;
+
+        story.run_on(primary, "SET GLOBAL event_scheduler = OFF").await?;
+        wait_for_saved_scheduler(&story.cluster, primary, false).await?;
+        story.cluster.end()?;
+    }
+    Ok(())
+}
+
 /// Closes the primary by taking its majority away, and restarts all agents. The primary has saved `scheduler` by then.
 async fn close_and_restart_agents(story: &Story, primary: usize, scheduler: bool) -> Result<()> {
     let cluster = &story.cluster;

@@ -10,7 +10,6 @@ use crate::input::Input;
 use crate::storage::events::Events;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, watch};
 use xenon_api::{Call, PATH_CALL, PROTOCOL_VERSION, Reply, Request};
@@ -43,8 +42,6 @@ pub(crate) struct Context {
     pub(crate) bootstrap: Bootstrap,
     pub(crate) importer: Importer,
     pub(crate) installation: Installation,
-    /// The server may have restarted, and lost its `event_scheduler` setting, since its last poll as an open primary.
-    pub(crate) may_have_restarted: AtomicBool,
     pub(super) port_threads: PortThreads,
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) replication_user: String,
@@ -83,7 +80,6 @@ impl Context {
             bootstrap: Bootstrap::default(),
             importer: Importer::default(),
             installation: Installation::default(),
-            may_have_restarted: AtomicBool::new(false),
             port_threads: PortThreads::new(),
             inputs,
             replication_user: config.replication.user.clone(),

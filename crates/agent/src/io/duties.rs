@@ -3,7 +3,6 @@
 
 use super::Context;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use xenon_api::{Reply, Request, Response};
 use xenon_election::NodeId;
@@ -35,7 +34,7 @@ pub(crate) fn restore_scheduler_pause(context: &Context, server: Option<&ServerS
 
 /// Records that the server's `event_scheduler` may have returned to the value in its option file.
 pub(crate) fn on_server_start(context: &Context) {
-    context.may_have_restarted.store(true, Ordering::Relaxed);
+    context.mysql_client.paused_scheduler().set_may_be_reset(true);
 }
 
 /// Switches the scheduler on again if it `ran_here` until the server restarted. A closed server only reports it as on.
@@ -45,7 +44,7 @@ async fn restore_scheduler_after_restart(
     here: &mut ServerActivity,
     outcome: &mut TasksOutcome,
 ) {
-    if !context.may_have_restarted.load(Ordering::Relaxed) {
+    if !context.mysql_client.paused_scheduler().may_be_reset() {
         return;
     }
     let is_lost = ran_here && here.scheduler == "OFF";
@@ -63,7 +62,7 @@ async fn restore_scheduler_after_restart(
         }
         outcome.done.push("event_scheduler=ON, as before the server's restart".to_owned());
     }
-    context.may_have_restarted.store(false, Ordering::Relaxed);
+    context.mysql_client.paused_scheduler().set_may_be_reset(false);
 }
 
 /// Reads the primary's tasks, and reports them to the node.

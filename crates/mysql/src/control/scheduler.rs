@@ -15,11 +15,12 @@ const VALUE: &str = "SELECT @@global.event_scheduler";
 const VALUE_AND_ORIGIN: &str = "SELECT GLOBAL_VALUE, GLOBAL_VALUE_ORIGIN, @@global.read_only \
      FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_NAME = 'EVENT_SCHEDULER'";
 
-/// Records that an agent has switched the event scheduler off, until the server becomes writable.
+/// Records that an agent or a restart has switched the event scheduler off, until the server becomes writable.
 #[derive(Debug, Default)]
 pub struct PausedScheduler {
     at_close: AtomicBool,
     at_start: AtomicBool,
+    may_be_reset: AtomicBool,
 }
 
 impl PausedScheduler {
@@ -31,6 +32,16 @@ impl PausedScheduler {
     /// Records whether the server's current process was started with a paused scheduler.
     pub fn on_process(&self, is_paused: bool) {
         self.at_start.store(is_paused, Ordering::Relaxed);
+    }
+
+    /// Records whether a restart may have returned `event_scheduler` to the value in the option file.
+    pub fn set_may_be_reset(&self, may_be_reset: bool) {
+        self.may_be_reset.store(may_be_reset, Ordering::Relaxed);
+    }
+
+    /// Returns whether a restart may explain a scheduler that is off.
+    pub fn may_be_reset(&self) -> bool {
+        self.may_be_reset.load(Ordering::Relaxed)
     }
 
     pub(crate) fn clear(&self) {
@@ -70,12 +81,19 @@ impl Control {
     pub(super) async fn resume_scheduler(&mut self, until: Instant) -> Result<(), SqlError> {
         let what = "resuming scheduled events";
         let dialect = self.dialect()?;
-        if !self.mysql_client.paused_scheduler().is_possible(&dialect) {
+        let pause = self.mysql_client.paused_scheduler();
+        if !pause.is_possible(&dialect) && !pause.may_be_reset() {
             return Ok(());
         }
-        let sets = self.link()?.query(what, VALUE_AND_ORIGIN, until).await?;
-        if sets.iter().flatten().any(|row| self.mysql_client.paused_scheduler().is_paused(row)) {
+        let sql = pause.query(&dialect);
+        let sets = self.link()?.query(what, sql, until).await?;
+        let is_paused = sets.iter().flatten().any(|row| self.mysql_client.paused_scheduler().is_paused(row));
+        if is_paused {
             self.link()?.run(what, "SET GLOBAL event_scheduler = ON", until).await?;
+        }
+        // Once the scheduler runs on the open server, only an operator switches it off.
+        if is_paused || sets.iter().flatten().any(|row| text(row, 0).as_deref() == Some("ON")) {
+            self.mysql_client.paused_scheduler().set_may_be_reset(false);
         }
         self.mysql_client.paused_scheduler().clear();
         Ok(())
