@@ -57,7 +57,11 @@ pub(crate) async fn run(options: RepairArguments, access: &Access, output: Outpu
         Some(RepairStep::Run(remedy)) => Some(Proposal { remedy: remedy.clone(), plan: None }),
         Some(RepairStep::ForcePrimary) => {
             let plan = majority::plan(&session).await;
-            Some(forced(plan.inspect_err(|_| output::note(&describe(&repair, None, &names)))?))
+            let plan = plan.inspect_err(|_| output::note(&describe(&repair, None, &names)))?;
+            let confirmed = options.confirm.as_deref().and_then(|name| names.find(name).ok());
+            let node = confirmed.map_or_else(|| plan.keep.to_string(), |node| node.to_string());
+            let remedy = Remedy::new(&plan.keep, Command::ForceMajority { node });
+            Some(Proposal { remedy, plan: Some(plan) })
         }
     };
     if options.dry_run {
@@ -69,11 +73,6 @@ pub(crate) async fn run(options: RepairArguments, access: &Access, output: Outpu
             .hint("follow the advice above; xenoncli status shows all problems"));
     };
     take(proposal, options, &session, &names, access, output).await
-}
-
-fn forced(plan: MajorityPlan) -> Proposal {
-    let remedy = Remedy::new(&plan.keep, Command::ForceMajority { node: plan.keep.to_string() });
-    Proposal { remedy, plan: Some(plan) }
 }
 
 fn nothing_to_repair(options: &RepairArguments, session: &Session, output: Output) -> Outcome {
@@ -139,7 +138,7 @@ fn explain(remedy: &Remedy) -> (String, &'static str) {
             "they become the cluster's, and commits that only the missing nodes have are lost",
         ),
         Command::ForceMajority { node } => {
-            (format!("make {node} the primary"), "acknowledged commits may be lost; see below")
+            (format!("make {node} the primary"), "acknowledged commits may be lost")
         }
         Command::PromoteSite { site } => (
             format!("make site {site} active without the other site"),

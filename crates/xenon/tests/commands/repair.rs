@@ -43,6 +43,13 @@ fn a_lossless_step_runs_on_its_node_after_a_yes() {
 }
 
 #[test]
+fn the_step_names_the_confirmed_node() {
+    let (stage, ids) = last_of_three();
+    let outcome = stage.run(2, &format!("repair --confirm {}", ids[1]));
+    assert!(outcome.err.contains(&format!("Step:    make {} the primary", ids[1])), "{outcome:?}");
+}
+
+#[test]
 fn a_step_that_can_lose_commits_needs_the_nodes_name() {
     let (stage, ids) = last_of_three();
     let preview = stage.run(2, "repair --dry-run");

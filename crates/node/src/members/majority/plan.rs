@@ -348,6 +348,12 @@ impl<'a> MemberReplies<'a> {
             return losses;
         };
         let node = &primary.node;
+        if self.facts.get(node).is_some_and(|facts| facts.incomplete.is_some()) {
+            losses.push(format!(
+                "any transactions that {node}, the primary, has lost, and only the lost nodes had"
+            ));
+            return losses;
+        }
         if self.facts.contains_key(node) && !blank.contains(node) {
             losses.push(format!(
                 "nothing, unless the lost nodes have elected another primary since: {node} was the primary, and has \
@@ -515,6 +521,14 @@ mod tests {
         let own = LastPrimary { node: node(1), received: Some(committed(9)) };
         let plan = asked(3, 1, &[(1, SurvivorFacts { primary: Some(own), ..replica(9) })], true);
         assert!(plan.unwrap().losses.concat().starts_with("nothing, unless"));
+    }
+
+    #[test]
+    fn surviving_primary_that_may_lack_rows_is_not_called_complete() {
+        let primary = Some(LastPrimary { node: node(1), received: Some(committed(9)) });
+        let torn = SurvivorFacts { primary, incomplete: Some("power loss".to_owned()), ..replica(9) };
+        let losses = asked(3, 1, &[(1, torn)], true).unwrap().losses.concat();
+        assert!(losses.ends_with("n1, the primary, has lost, and only the lost nodes had"), "{losses}");
     }
 
     #[test]
