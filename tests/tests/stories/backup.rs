@@ -356,7 +356,7 @@ async fn nightly_backup_fails_cleanly_on_full_disk_or_crash() -> Result<()> {
     }
     let job = story.job(node, "it has failed", HEALS, |job| job.state == JobState::Failed).await?;
     println!("{}", job.last_error);
-    ensure!(job.last_error.contains("No space left"), "{job:#?}");
+    ensure!(job.last_error.contains("not enough space"), "{job:#?}");
     nothing_left()?;
     // An open file keeps its disk space.
     drop(file);

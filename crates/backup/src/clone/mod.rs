@@ -296,8 +296,9 @@ const PROTOCOL: u16 = 3863;
 const INCOMPATIBLE: [u16; 9] = [3864, 3865, 3866, 3867, 3868, 3869, 3870, 3871, 3872];
 const DISK_SPACE: u16 = 3873;
 const IN_PROGRESS: u16 = 3874;
+const WRITE_FAILED: u16 = 1026;
 /// Errors of the file system, among them a full disk.
-const FILE_ERRORS: [u16; 6] = [3, 1004, 1006, 1021, 1026, 1030];
+const FILE_ERRORS: [u16; 6] = [3, 1004, 1006, 1021, WRITE_FAILED, 1030];
 
 /// The server's error as a [`CopyError`].
 fn classify_error(what: String, error: SqlError) -> CopyError {
@@ -348,6 +349,11 @@ fn classify_error(what: String, error: SqlError) -> CopyError {
         code if FILE_ERRORS.contains(&code)
             && (mentions_errno(&cause, NO_SPACE) || cause.starts_with("Disk ")) =>
         {
+            CopyError::NoSpace { what, cause }
+        }
+        // On a full disk, InnoDB can report the failed write without its errno.
+        WRITE_FAILED if mentions_errno(&cause, 0) => {
+            let cause = format!("the likely cause of this error; see mysqld's error log: {cause}");
             CopyError::NoSpace { what, cause }
         }
         code if mentions_errno(&cause, NOT_ALLOWED) => CopyError::impossible(
@@ -420,6 +426,8 @@ mod tests {
         assert!(matches!(sorted(3864, "version"), CopyError::Impossible { .. }));
         assert!(matches!(sorted(3873, "needs 10"), CopyError::NoSpace { .. }));
         assert!(matches!(sorted(1026, "(errno: 28 - No space left)"), CopyError::NoSpace { .. }));
+        assert!(matches!(sorted(1026, "(errno: 0 - Success)"), CopyError::NoSpace { .. }));
+        assert!(matches!(sorted(1026, "(errno: 5 - Input/output error)"), CopyError::Impossible { .. }));
         let denied = sorted(3, "Can't create directory '/backup/full-28' (OS errno 13 - Permission denied)")
             .to_string();
         assert!(denied.contains("apparmor.d/local/usr.sbin.mysqld"), "{denied}");
