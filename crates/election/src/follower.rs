@@ -146,12 +146,10 @@ impl Election {
             );
         }
         let is_forced = self.config().is_some_and(|mine| members.forced_in() > mine.forced_in());
-        let was_declared_lost =
-            self.config().is_some_and(|mine| mine.lost_members().any(|id| *id == self.id));
-        self.record.config = Some(members);
+        let previous = self.record.config.replace(members);
         self.dirty = true;
-        if is_forced || was_declared_lost {
-            self.expect_repaired_data(out);
+        if let Some(previous) = previous {
+            self.expect_repaired_data(&previous, out);
         }
         if is_forced {
             self.site_confirmations = None;

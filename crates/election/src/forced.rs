@@ -5,7 +5,7 @@
 
 use crate::core::{Election, Out};
 use crate::effect::Note;
-use crate::group::{Forced, Member, Standing};
+use crate::group::{Forced, GroupConfig, Member, Standing};
 use crate::ids::{NodeId, Term};
 use crate::leader::Leader;
 use crate::message::Message;
@@ -94,9 +94,10 @@ impl Election {
         let lost = lost.iter().cloned().chain(next.lost_members().cloned()).collect();
         // A node that still awaits its rebuild after an earlier repair differs from the node that was repaired.
         let differs =
-            next.repaired().is_some() && self.record.possible_loss.as_ref().is_some_and(|loss| loss.rows);
+            next.repaired_in().is_some() && self.record.possible_loss.as_ref().is_some_and(|loss| loss.rows);
         let repaired = (repair || differs || self.may_repair_data()).then(|| self.id.clone());
-        next.forced = Some(Forced { term: self.record.term, lost, repaired });
+        let earlier_repair = next.repaired_in().filter(|_| repaired.is_none());
+        next.forced = Some(Forced { term: self.record.term, lost, repaired, earlier_repair });
         let count = next.members.len();
         out.note(Note::Config { what: format!("{why}: {count} member(s) are left (config {})", next.id) });
         for id in next.members.keys().filter(|id| **id != self.id) {
@@ -123,10 +124,21 @@ impl Election {
         self.received().is_some_and(|received| received.last_number(&config.cluster) < config.forced_in())
     }
 
-    /// Marks this node for a rebuild if another node was chosen with a repair, which replication does not carry.
-    pub(crate) fn expect_repaired_data(&mut self, out: &mut Out) {
-        let config = self.config().filter(|config| config.members.contains_key(&self.id));
-        if let Some(chosen) = config.and_then(|config| config.repaired()).filter(|id| **id != self.id) {
+    /// C6.15: marks a member for a rebuild if its data predates a repair, which replication does not carry. `previous` is
+    /// the config that the current one has just replaced.
+    pub(crate) fn expect_repaired_data(&mut self, previous: &GroupConfig, out: &mut Out) {
+        let Some(config) = &self.record.config else { return };
+        let is_new_repair = config.repaired_in() > previous.forced_in();
+        // The records of earlier releases lack `missed_repair`.
+        let was_lost_in_repair =
+            previous.repaired().is_some() && previous.lost_members().any(|id| *id == self.id);
+        if !is_new_repair && !was_lost_in_repair && !self.record.missed_repair {
+            return;
+        }
+        let is_member = config.members.contains_key(&self.id);
+        self.record.missed_repair = !is_member;
+        if is_member && config.repaired() != Some(&self.id) {
+            let chosen = config.repaired().map_or_else(|| "another node".to_owned(), NodeId::to_string);
             let reason = format!("an operator has chosen the repaired data of {chosen}");
             self.possible_loss(&reason, PossibleLoss::of_repair, out);
         }

@@ -130,6 +130,9 @@ pub struct Forced {
     /// The chosen node, if it must repair its data outside the binary log. All other members are rebuilt from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repaired: Option<NodeId>,
+    /// The term of the last forced config with a repair, if this one has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_repair: Option<Term>,
 }
 
 /// The member list with its order and the cluster that it belongs to.
@@ -221,6 +224,12 @@ impl GroupConfig {
     /// C6: returns the node whose repaired data replaces that of the other members.
     pub fn repaired(&self) -> Option<&NodeId> {
         self.forced.as_ref()?.repaired.as_ref()
+    }
+
+    /// C6: returns the term of the last forced config with a repair.
+    pub fn repaired_in(&self) -> Option<Term> {
+        let forced = self.forced.as_ref()?;
+        if forced.repaired.is_some() { Some(forced.term) } else { forced.earlier_repair }
     }
 
     /// C5: returns whether a majority needs every voter, as with one or two. Every election then sees transactions that

@@ -43,6 +43,9 @@ pub struct Record {
     /// C5: the config that this node saw settle as leader. If it needs every voter, every election needs this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settled: Option<ConfigId>,
+    /// C6.15: this node has learned of a forced repair while it was not a member. It is rebuilt when it is added again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub missed_repair: bool,
 }
 
 /// S3: a possible loss of acknowledged transactions. The node's vote counts only if all voters vote.

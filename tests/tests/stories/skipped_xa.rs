@@ -122,9 +122,8 @@ async fn nightly_backups_and_restarts_are_safe_once_the_applier_is_repaired() ->
     story.cluster.end()
 }
 
-/// C6.24: the old primary has the same GTIDs as the chosen node, and one row more.
-#[tokio::test(flavor = "multi_thread")]
-async fn nightly_an_operator_decides_when_both_replicas_skip_and_the_primary_is_lost() -> Result<()> {
+/// Loses the primary after both replicas have skipped a commit, and forces an election. Returns the old and the new primary.
+async fn choose_a_replica_without_the_row() -> Result<(Story, usize, usize)> {
     let (story, primary) = start().await?;
     let cluster = &story.cluster;
     let replicas = [(primary + 1) % 3, (primary + 2) % 3];
@@ -143,7 +142,34 @@ async fn nightly_an_operator_decides_when_both_replicas_skip_and_the_primary_is_
     let chosen = cluster.wait_for_leader(REBUILT).await?.value;
     story.rebuilt(3 - primary - chosen, REBUILT).await?;
     cluster.admin(chosen).await?.run("INSERT INTO app.orders VALUES (3, '')", HEALS).await?;
+    Ok((story, primary, chosen))
+}
 
+/// C6.15: the second forced election chooses a complete node, and needs no repair itself.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_the_old_primary_is_rebuilt_after_another_forced_election() -> Result<()> {
+    let (story, primary, chosen) = choose_a_replica_without_the_row().await?;
+    let cluster = &story.cluster;
+    let other = 3 - primary - chosen;
+    wait_for_count(cluster, other, "app.orders", 2).await?;
+    cluster.wait_for_successor(HEALS).await?;
+    cluster.kill_node(chosen)?;
+
+    let survivor = cluster.node(other)?.id().to_string();
+    let force = async || {
+        story.xenoncli(other, &["repair", "--confirm", &survivor]).await.ok()?.status.success().then_some(())
+    };
+    cluster.wait_until(HEALS, "the last node is chosen", force).await?;
+    the_old_primary_keeps_its_data(&story, primary, other, "orders").await?;
+    wait_for_count(cluster, primary, "app.orders", 2).await?;
+    story.cluster.end()
+}
+
+/// C6.24: the old primary has the same GTIDs as the chosen node, and one row more.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_an_operator_decides_when_both_replicas_skip_and_the_primary_is_lost() -> Result<()> {
+    let (story, primary, chosen) = choose_a_replica_without_the_row().await?;
+    let cluster = &story.cluster;
     the_old_primary_keeps_its_data(&story, primary, chosen, "orders").await?;
     for node in 0..3 {
         wait_for_count(cluster, node, "app.orders WHERE id = 3 OR note <> ''", 2).await?;

@@ -7,13 +7,17 @@ use xenon_election::*;
 const LATER: Term = 1000;
 
 fn force(node: &mut Node, lost: &str) {
+    force_with(node, lost, false);
+}
+
+fn force_with(node: &mut Node, lost: &str, repair: bool) {
     let lost = lost.split_whitespace().map(id).collect();
     node.step(Event::Request(Request::ForceMajority {
         lost,
         blank: Vec::new(),
         site_voters: Vec::new(),
         term: LATER,
-        repair: false,
+        repair,
     }));
 }
 
@@ -184,4 +188,66 @@ fn c6_refusals() {
     let mut node = Node::start("n1", Record::default(), "");
     force(&mut node, "n2 n3");
     node.did("refused: this node belongs to no cluster; form one: xenoncli cluster add");
+}
+
+/// Returns the configs of a repair that loses n3, and of a later forced election without a repair that loses n2.
+fn repair_then_another_loss() -> [GroupConfig; 2] {
+    let mut node = Node::start("n1", record(1, None, Some(three())), "");
+    force_with(&mut node, "n3", true);
+    let repair = node.core.config().unwrap().clone();
+    let mut node = Node::start("n1", record(1001, None, Some(repair.clone())), "M:1001");
+    force(&mut node, "n2");
+    let later = node.core.config().unwrap().clone();
+    assert_eq!((later.forced_in(), later.repaired()), (Some(1002), None));
+    [repair, later]
+}
+
+/// Returns the next config, which has these members and no lost ones.
+fn followed_by(previous: &GroupConfig, members: &str) -> GroupConfig {
+    let mut forced = previous.forced.clone().unwrap();
+    forced.lost.clear();
+    GroupConfig { forced: Some(forced), ..config(previous.id.term, previous.id.version + 1, members) }
+}
+
+/// Restarts the node from its record, and returns its record after it has adopted `config`.
+fn adopt(name: &str, saved: Record, config: &GroupConfig) -> Record {
+    let mut node = Node::start(name, saved, "");
+    node.hear("n1", Message::Offer { config: config.clone() });
+    assert_eq!(node.core.config(), Some(config));
+    node.core.record().clone()
+}
+
+fn awaits_rebuild(record: &Record) -> bool {
+    record.possible_loss.as_ref().is_some_and(|loss| loss.rows && loss.forced)
+}
+
+#[test]
+fn c6_a_node_from_before_a_repair_is_rebuilt_once_whichever_configs_it_has_heard() {
+    let [repair, later] = repair_then_another_loss();
+    let forgotten = followed_by(&later, "n1");
+    let added = followed_by(&forgotten, "n1 n3");
+    for heard in 0..8 {
+        let mut saved = record(1, None, Some(three()));
+        for (bit, config) in [&repair, &later, &forgotten].into_iter().enumerate() {
+            if heard & (1 << bit) != 0 {
+                saved = adopt("n3", saved, config);
+                assert!(!awaits_rebuild(&saved), "a removed node keeps its data");
+            }
+        }
+        saved = adopt("n3", saved, &added);
+        assert!(awaits_rebuild(&saved), "heard {heard:03b}");
+
+        let rebuilt = Record { possible_loss: None, ..saved };
+        assert!(!awaits_rebuild(&adopt("n3", rebuilt, &followed_by(&added, "n1 n2 n3"))));
+    }
+}
+
+#[test]
+fn c6_only_nodes_that_were_lost_before_their_rebuild_need_one() {
+    let [repair, later] = repair_then_another_loss();
+    for (name, expected) in [("n2", false), ("n3", true)] {
+        let saved = adopt(name, record(1001, None, Some(repair.clone())), &later);
+        let saved = adopt(name, saved, &followed_by(&later, "n1 n2 n3"));
+        assert_eq!(awaits_rebuild(&saved), expected, "{name}");
+    }
 }

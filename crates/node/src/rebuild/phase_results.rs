@@ -75,7 +75,7 @@ impl Rebuild {
                 job.journal.foreign =
                     !record.errant.is_empty() && config.is_some_and(|config| has_no_marker(&config.cluster));
                 // Reused GTIDs and a forced repair both hide rows that only the old data has.
-                let predates_repair = config.is_some_and(|config| config.repaired().is_some())
+                let predates_repair = config.is_some_and(|config| config.repaired_in().is_some())
                     && record.possible_loss.as_ref().is_some_and(|loss| loss.rows && loss.forced);
                 job.journal.foreign |=
                     predates_repair || record.possible_loss.as_ref().is_some_and(|loss| loss.has_shrunk());
