@@ -76,8 +76,8 @@ pub(crate) async fn rebuild_if_applier_stays_stopped(cluster: &LocalCluster, nod
     Ok(true)
 }
 
-/// Deletes the old data that rebuilds have kept, as an operator does after checking it. It would fill the disks.
-/// Returns the number of deleted directories.
+/// Deletes the old data that rebuilds have kept, as an operator does after checking it. A node with two such
+/// directories is not rebuilt automatically. Returns the number of deleted directories.
 pub(crate) async fn delete_old_data(cluster: &LocalCluster) -> Result<usize> {
     let mut deleted = 0;
     for (node, status) in cluster.nodes().iter().zip(cluster.statuses().await) {

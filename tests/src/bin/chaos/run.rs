@@ -348,7 +348,7 @@ impl Chaos<'_> {
         self.cluster.statuses().await.into_iter().zip(1..).map(line).collect()
     }
 
-    /// Waits until all follow.
+    /// Waits until all nodes follow, and deletes their old data.
     async fn whole(&self) -> Result<()> {
         let until = Instant::now() + WHOLE;
         let followers = self.cluster.nodes().len() - 1;
@@ -362,6 +362,10 @@ impl Chaos<'_> {
         self.applied(until).await?;
         crate::cluster::check_host_names(self.cluster).await?;
         self.say("whole", "all nodes follow");
+        let deleted = crate::cluster::delete_old_data(self.cluster).await?;
+        if deleted > 0 {
+            self.say("delete", &format!("{deleted} directories that rebuilds have kept"));
+        }
         Ok(())
     }
 
@@ -396,10 +400,6 @@ impl Chaos<'_> {
         };
         let checked = check(self.cluster, what).await?;
         self.say("check", &checked.to_string());
-        let deleted = crate::cluster::delete_old_data(self.cluster).await?;
-        if deleted > 0 {
-            self.say("delete", &format!("{deleted} directories that rebuilds have kept"));
-        }
         Ok(())
     }
 
