@@ -41,7 +41,8 @@ impl Election {
         let vote = match (&self.role, self.leader.as_ref().filter(|_| self.leader_fresh)) {
             (Role::Leader(leader), _) => Some(leader.prepares_for()?),
             (Role::Follower, Some(leader)) if leader.info.hands_over_here => Some(&self.id),
-            (Role::Follower, Some(leader)) if leader.info.primary.is_some() => None,
+            // G6: a standby member replicates from another server even without a handover.
+            (Role::Follower, Some(leader)) if leader.info.primary.is_some() && self.is_voter() => None,
             _ => return None,
         };
         let (term, targets) = (self.record.term + 1, BTreeSet::new());

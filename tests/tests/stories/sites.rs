@@ -64,6 +64,23 @@ fn nightly_mariadb_crashes_fifty_times() -> Result<()> {
     on_two_sites(options_of(Flavor::MariaDb, 0)?, fifty_crashes)
 }
 
+#[test]
+fn nightly_restarts_of_other_agents_do_not_depose_the_primary() -> Result<()> {
+    on_two_sites(options_of(Flavor::MariaDb, 0)?, async |sites| {
+        let cluster = &sites.cluster;
+        let leader = sites.wait_for_active(EAST).await?;
+        let term = cluster.status(leader).await?.view_id;
+        for node in (0..6).filter(|node| *node != leader) {
+            cluster.kill_agent(node)?;
+            cluster.start_agent(node)?;
+            sites.wait_for_active(EAST).await?;
+            let found = cluster.status(node).await?.view_id;
+            ensure!(found == term, "the restart of node{} has changed term {term} to {found}", node + 1);
+        }
+        sites.end().await
+    })
+}
+
 async fn expect_no_copy(cluster: &LocalCluster, nodes: impl Iterator<Item = usize>) -> Result<()> {
     for node in nodes {
         let job = cluster.status(node).await?.job;

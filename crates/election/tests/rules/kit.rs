@@ -267,25 +267,7 @@ impl Node {
         members: Option<GroupConfig>,
         observation: u64,
     ) -> &mut Node {
-        let info = LeaderInfo {
-            source_host: from.to_owned(),
-            source_port: 3306,
-            server_uuid: Some(server_uuid(number(from))),
-            received: gtids(received),
-            observation,
-            open: true,
-            suspended: false,
-            reserves: Reserves::Unsaid,
-            commits_wait: false,
-            unconfirmed: false,
-            hands_over_here: false,
-            primary: None,
-            target: None,
-            of_targets: Box::default(),
-            received_by_all: None,
-            applying: None,
-            voters: Default::default(),
-        };
+        let info = open_leader(from, received, observation);
         self.hear(from, Message::Heartbeat { term, round: 1, config, members, info, rank: 1 })
     }
 
@@ -370,5 +352,28 @@ impl Node {
         let mut seen = self.seen();
         seen.retain(|line| !line.trim().starts_with("arm ") && !line.trim().starts_with("disarm "));
         assert_eq!(seen, wanted);
+    }
+}
+
+/// Returns what the heartbeat of a writable leader says about it.
+pub(crate) fn open_leader(from: &str, received: &str, observation: u64) -> LeaderInfo {
+    LeaderInfo {
+        source_host: from.to_owned(),
+        source_port: 3306,
+        server_uuid: Some(server_uuid(number(from))),
+        received: gtids(received),
+        observation,
+        open: true,
+        suspended: false,
+        reserves: Reserves::Unsaid,
+        commits_wait: false,
+        unconfirmed: false,
+        hands_over_here: false,
+        primary: None,
+        target: None,
+        of_targets: Box::default(),
+        received_by_all: None,
+        applying: None,
+        voters: Default::default(),
     }
 }
