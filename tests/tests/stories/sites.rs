@@ -353,6 +353,39 @@ async fn upgrade_despite_crash(cluster: &LocalCluster, node: usize, directories:
     let upgrades =
         async || std::fs::read_to_string(&log).ok().filter(|text| text.contains("Server upgrade from"));
     cluster.wait_until(HEALS, "the server upgrades its tables", upgrades).await?;
+    // Each node crashes at another point of the upgrade.
+    tokio::time::sleep(Duration::from_millis(150) * u32::try_from(node - nodes_of(WEST).start)?).await;
     cluster.kill_node(node)?;
+    cluster.start_agent(node)?;
+
+    let agent_log = cluster.node(node)?.agent_log();
+    let has_failed = async || {
+        // MY-013380 is "Failed to upgrade server".
+        let is_reported = std::fs::read_to_string(&agent_log).ok()?.contains("MY-013380");
+        (is_reported || cluster.status(node).await.ok()?.mysql.alive).then_some(is_reported)
+    };
+    if cluster.wait_until(RECOVERS, "the upgrade ends or fails", has_failed).await?.value {
+        roll_back_interrupted_upgrade(cluster, node, &directories[1]).await?;
+    }
+    Ok(())
+}
+
+/// Follows the manual for a MySQL server whose upgrade waits for the locks of its interrupted attempt.
+async fn roll_back_interrupted_upgrade(cluster: &LocalCluster, node: usize, basedir: &str) -> Result<()> {
+    println!("node{} needs a start without the upgrade", node + 1);
+    let restarts = async || cluster.status(node).await.ok().filter(|status| status.mysqld.running);
+    cluster.wait_until(HEALS, "the agent tries again", restarts).await?;
+    cluster.kill_node(node)?;
+    let files = cluster.node(node)?;
+    let script = files.dir.join("shutdown.sql");
+    std::fs::write(&script, "SHUTDOWN;\n")?;
+    let mut mysqld = tokio::process::Command::new(format!("{basedir}/bin/mysqld"));
+    mysqld
+        .arg(format!("--defaults-file={}", files.defaults_file().display()))
+        .args(["--upgrade=MINIMAL", "--skip-networking", "--innodb-fast-shutdown=0"])
+        .arg(format!("--init-file={}", script.display()))
+        .kill_on_drop(true);
+    let output = tokio::time::timeout(RECOVERS, mysqld.output()).await??;
+    ensure!(output.status.success(), "{output:?}");
     cluster.start_agent(node)
 }
