@@ -91,6 +91,6 @@ fn g6_only_a_voter_saves_the_next_term_when_it_follows_a_replica() {
     let primary = Some(Box::new(("n1".to_owned(), 3306)));
     let info = LeaderInfo { source_host: "n2".to_owned(), primary, ..open_leader("n1", "n1:1", 9) };
     let heartbeat = Message::Heartbeat { term: 1, round: 1, config: six().id, members: None, info, rank: 1 };
-    restarted("n3").hear("n1", heartbeat.clone()).did("save term 2");
+    restarted("n3").hear("n1", heartbeat.clone()).did("save term 2 vote - config 1.4");
     restarted("n4").hear("n1", heartbeat).did_not("save term 2");
 }
