@@ -203,6 +203,7 @@ impl State {
                     .map(|source| uuid_of(source.mysqld.uuid)),
                 // The model sets W together with the config.
                 waits_for: None,
+                extra_acknowledgements: 0,
                 waiting_commits: u32::try_from(mysqld.awaited().len()).unwrap_or(u32::MAX),
                 lost_rows: (mysqld.has_lost_gtids || !mysqld.rowless.is_empty())
                     .then(|| "the host lost power".to_owned()),

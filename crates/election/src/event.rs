@@ -266,6 +266,8 @@ pub struct ServerView {
     pub waiting_commits: u32,
     /// L4: the number of members that its commits wait for; `None` where that cannot be set.
     pub waits_for: Option<u32>,
+    /// L4: the further acknowledgements that its commits wait for because of non-members, which may have left since.
+    pub extra_acknowledgements: u32,
     /// L4: the server cannot wait for more than one acknowledgement (MariaDB).
     pub waits_for_one: bool,
     /// Semi-sync is enabled and has not fallen back to asynchronous replication (C5).

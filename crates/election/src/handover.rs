@@ -326,7 +326,11 @@ impl Election {
         if wait.only_while_connected || wait.acknowledgements == 0 || !reached {
             return BTreeSet::new();
         }
-        let stay = wait.acknowledgements as usize - 1;
+        // L4: the server lowers its count late, and its commits would stall without enough replicas.
+        let server = self.local.server.as_ref();
+        let of_members = wait.acknowledgements.max(server.and_then(|server| server.waits_for).unwrap_or(0));
+        let extra = server.map_or(0, |server| server.extra_acknowledgements);
+        let stay = of_members.saturating_add(extra) as usize - 1;
         let follows = |id: &&NodeId| {
             let report = leader.peers.get(*id).map(|peer| &peer.report);
             leader.hears(id) && report.is_some_and(|report| report.acknowledging && !report.stuck)

@@ -590,3 +590,17 @@ fn t1_a_target_without_this_terms_marker_has_not_caught_up() {
     hand_over(&mut node, None);
     node.did("answer: handing over to n3");
 }
+
+#[test]
+fn t1_replicas_stay_while_the_server_waits_for_their_acknowledgements() {
+    for (waits_for, extra, repointed) in [(1, 0, vec![id("n3")]), (2, 0, vec![]), (1, 1, vec![])] {
+        let mut node = leader_that_hears("n1");
+        let mut view = view("n1", "n1:1,M:2");
+        let server = view.server.as_mut().unwrap();
+        server.waits_for = Some(waits_for);
+        server.extra_acknowledgements = extra;
+        node.step(Event::Observed(Box::new(view)));
+        let plan = node.core.plan_handover(Some(&id("n2"))).unwrap();
+        assert_eq!(plan.below, repointed, "{waits_for} + {extra}");
+    }
+}

@@ -43,6 +43,7 @@ impl Server {
         let non_members = self.non_members.extra();
         view.acknowledging_clients = view.acknowledging_clients.saturating_sub(non_members);
         view.waits_for = view.waits_for.map(|count| count.saturating_sub(non_members));
+        view.extra_acknowledgements = non_members;
         view.synced = self.history.survived_host_restart();
         let lost_in_crash = self.history.rows_lost_in_crash(state.server_uuid, state.dir);
         view.lost_rows = lost_in_crash.or(view.lost_rows).or_else(|| self.history.holes(state));
@@ -87,6 +88,7 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         } else {
             state.semi_sync_source.map(|source| source.wait_for_replicas)
         },
+        extra_acknowledgements: 0,
         waits_for_one: state.waits_for_one,
         semi_sync_on: state.semi_sync_source.is_some_and(|source| source.enabled && source.operational),
         start: None,
