@@ -38,6 +38,11 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("xenoncli setup", "changes the host: make test-hosts runs the manual's commands"),
     ("xenoncli uninstall", "changes the host: make test-hosts runs it"),
     ("mysql --defaults-file=/etc/xenon/admin.cnf", "make test-hosts runs it"),
+    ("echo SHUTDOWN;", "only writes the init file of the next command"),
+    (
+        "mysqld --defaults-file=/etc/mysql/my.cnf --upgrade=MINIMAL",
+        "needs a failed upgrade: tests/tests/stories/sites.rs runs it when its crash has caused one",
+    ),
     ("ssh ", "needs another host"),
     ("xenoncli playground --server mariadb", "tests/tests/stories/mariadb.rs runs one at night"),
     ("systemctl ", "needs systemd: packaging/test-systemd runs the unit below a real one"),
