@@ -55,7 +55,9 @@ impl Election {
     /// Returns the relay, if this node leads and has one.
     pub fn relay(&self) -> Option<&NodeId> {
         let Role::Leader(leader) = &self.role else { return None };
-        leader.relay.as_ref().filter(|_| self.config().is_some_and(GroupConfig::uses_relay))
+        let config = self.config().filter(|config| config.uses_relay())?;
+        // The config may have changed since the round that chose the relay.
+        leader.relay.as_ref().filter(|id| !config.is_remote(id))
     }
 
     /// Returns the host and port from which a member should replicate instead of the primary.

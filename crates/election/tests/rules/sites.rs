@@ -94,3 +94,37 @@ fn g6_only_a_voter_saves_the_next_term_when_it_follows_a_replica() {
     restarted("n3").hear("n1", heartbeat.clone()).did("save term 2 vote - config 1.4");
     restarted("n4").hear("n1", heartbeat).did_not("save term 2");
 }
+
+/// Makes n1 the leader of `six()`, with healthy members that have caught up.
+fn leader_with_relay() -> Node {
+    let mut node = restarted("n1");
+    node.hear("n2", Message::SiteConfirmed { by_operator: true });
+    node.hear("n2", Message::TimeoutNow { term: 1, after: None });
+    node.frozen("n1:1").hear("n2", Message::VoteReply { term: 2, refusal: None });
+    node.observe("n1:1,M:2").step(Event::Promoted { term: 2 });
+    for round in 1..=3 {
+        for member in ["n2", "n3", "n4", "n5", "n6"] {
+            let report = Report {
+                position: Some(at("n1:1,M:2")),
+                receives_from: open_leader("n1", "n1:1", 0).server_uuid,
+                source_host: member.into(),
+                sound: true,
+                ..Report::default()
+            };
+            let config = node.core.record().config.as_ref().unwrap().id;
+            node.hear(member, Message::HeartbeatReply { term: 2, round, config, report });
+        }
+        node.observe("n1:1,M:2").fire(Timer::Heartbeat);
+    }
+    node
+}
+
+#[test]
+fn g6_the_relay_ends_as_soon_as_its_site_stands_by() {
+    let mut node = leader_with_relay();
+    assert_eq!(node.core.relay(), Some(&id("n2")));
+    node.step(Event::Request(Request::SwitchSite { site: "west".to_owned(), without_replica: false }));
+    node.did("answer: site west becomes active");
+    // Its vote can go before the next round, and it would then be told to replicate from itself.
+    assert_eq!(node.core.relay(), None);
+}
