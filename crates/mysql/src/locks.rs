@@ -91,7 +91,7 @@ impl MysqlClient {
         let mut ended = Ended::default();
         for session in sessions.iter().filter_map(|session| u32::try_from(*session).ok()) {
             match kill(&mut link, session, "ending sessions", until).await {
-                Ok(was_there) => ended.killed += usize::from(was_there),
+                Ok(was_there) => ended.killed.extend(was_there.then_some(session)),
                 Err(error) => match error.answer() {
                     Some((_, answer)) => ended.refused = ended.refused.or(Some(answer)),
                     None => return Err(error),

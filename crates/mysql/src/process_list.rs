@@ -1,6 +1,7 @@
 //! Reads the process list, identifies the sessions of agents, and kills sessions.
 
 use std::collections::{HashMap, HashSet};
+use std::fmt;
 
 use tokio::time::Instant;
 use xenon_plan::SqlError;
@@ -36,6 +37,14 @@ pub(crate) struct Session {
     statement: String,
 }
 
+/// Omits the statement, which may contain the user's data.
+impl fmt::Display for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let activity = if self.state.is_empty() { &self.command } else { &self.state };
+        write!(f, "session {} of {}: {activity}", self.id, self.user)
+    }
+}
+
 impl Session {
     /// Kills an agent's session.
     pub(crate) async fn end(&self, link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
@@ -49,11 +58,6 @@ impl Session {
 
     pub(crate) fn is_killed(&self) -> bool {
         self.command.eq_ignore_ascii_case("Killed")
-    }
-
-    /// MariaDB shows "Busy" in place of "Killed" when it cannot lock the session to read its state.
-    pub(crate) fn may_be_killed(&self) -> bool {
-        self.is_killed() || self.command.eq_ignore_ascii_case("Busy")
     }
 
     pub(crate) fn is_harmless(&self) -> bool {

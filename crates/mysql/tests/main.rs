@@ -3,6 +3,7 @@
 mod server_account;
 mod server_changes;
 mod server_mariadb;
+mod server_mariadb_handover;
 mod server_mariadb_queries;
 mod server_observe;
 mod server_own_transactions;

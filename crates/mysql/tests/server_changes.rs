@@ -59,7 +59,7 @@ async fn closing_is_bounded_behind_a_commit_that_waits_for_an_acknowledgement() 
         "{error}"
     );
     // Killing the session doesn't release the commit (D2), and the count of sessions says so.
-    assert_eq!(control.kill_sessions(LONG).await.unwrap().killed, 1);
+    assert_eq!(control.kill_sessions(LONG).await.unwrap().killed.len(), 1);
     assert!(writer.await.unwrap().is_err(), "the client's connection ended");
     assert_eq!(mysql_client.observe(LONG).await.unwrap().semi_sync_source.unwrap().waiting_sessions, 1);
     assert_eq!(control.set_read_only(bound).await.unwrap(), ReadOnlyOutcome::TimedOut);
@@ -112,7 +112,7 @@ async fn kills_client_sessions_but_not_the_agents() {
     let mut control = server.mysql_client.control(LONG).await.unwrap();
     // V3: what an agent killed in the middle of a statement left behind must not take effect later.
     assert!(left_behind.stop_receiver(LONG).await.is_err(), "an earlier agent's session lives on");
-    assert_eq!(control.kill_sessions(LONG).await.unwrap().killed, 5);
+    assert_eq!(control.kill_sessions(LONG).await.unwrap().killed.len(), 5);
     for client in &mut clients {
         assert!(client.query_drop("DO 1").await.is_err());
     }

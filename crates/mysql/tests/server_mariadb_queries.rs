@@ -231,7 +231,7 @@ async fn server_mariadb_reports_lock_holders() {
         waits().await.iter().any(|wait| wait.ours && wait.session == session && wait.object == "ROW")
     })
     .await;
-    assert_eq!(two.mysql_client.end_sessions(&[session], LONG).await.unwrap().killed, 1);
+    assert_eq!(two.mysql_client.end_sessions(&[session], LONG).await.unwrap().killed.len(), 1);
     eventually("the row is changed", || async { column(&two, "SELECT v FROM test.t").await == ["2"] }).await;
 
     let mut writer = one.client().await;

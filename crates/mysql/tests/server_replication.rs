@@ -286,7 +286,7 @@ async fn a_marker_waits_for_its_acknowledgement() {
     .await;
     assert!(pair.replica.mysql_client.observe(LONG).await.unwrap().semi_sync_replica.unwrap().operational);
     // Replicas' threads are spared with the clients' sessions.
-    assert_eq!(source.kill_sessions(LONG).await.unwrap().killed, 0);
+    assert_eq!(source.kill_sessions(LONG).await.unwrap().killed.len(), 0);
     // Switched off only when no client can write and nothing waits (D2).
     assert!(source.semi_sync_source_off(LONG).await.is_err());
     source.set_read_only(SECOND).await.unwrap();

@@ -175,7 +175,7 @@ async fn run_step(
             let Ended { killed, refused } = control.kill_sessions(STATEMENT_TIMEOUT).await?;
             let refused =
                 refused.map(|why| format!("; some sessions could not be killed: {why}")).unwrap_or_default();
-            return Ok(StepOutcome::Done(Some(format!("{killed} session(s){refused}"))));
+            return Ok(StepOutcome::Done(Some(format!("{} session(s){refused}", killed.len()))));
         }
         Step::EnsureAccount { members } => {
             let (user, password) = (&context.replication_user, &context.replication_password());

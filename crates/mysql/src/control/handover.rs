@@ -34,6 +34,8 @@ const PRIVILEGED_ROUTINE: &str = "SELECT 1 FROM information_schema.ROUTINES \
 pub enum StillWriting {
     /// A statement, a table lock or a commit did not end.
     Statements,
+    /// The described session was killed, but did not end.
+    KilledSession(String),
     /// This many XA transactions are open or prepared.
     XaTransactions(usize),
     /// Clients use XA, and the server refused `XA RECOVER` to the agent.
@@ -44,6 +46,7 @@ impl fmt::Display for StillWriting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Statements => f.write_str("a long transaction, LOCK TABLES, or a commit without acknowledgement"),
+            Self::KilledSession(session) => write!(f, "KILL has not ended {session}"),
             Self::XaTransactions(count) => write!(
                 f,
                 "{count} XA transaction(s) are open or prepared; commit them or roll them back, XA RECOVER on the \
@@ -118,23 +121,20 @@ impl Control {
     }
 
     /// Refuses new clients, ends the connected ones, and waits until their last commits have finished.
+    ///
+    /// The process list cannot tell whom to wait for: a refused client shows as "Killed" until its first statement.
     async fn disconnect_clients(&mut self, deadline: Instant) -> Result<Option<StillWriting>, SqlError> {
-        self.set_offline(true, QUERY_TIMEOUT).await?;
-        let mut ending = self.killed_sessions().await?;
-        while !ending.is_empty() {
+        let killed = self.mariadb_set_offline(WHAT, true, QUERY_TIMEOUT).await?.killed;
+        loop {
+            let all = sessions(self.link()?, WHAT, until(QUERY_TIMEOUT)).await?;
+            let Some(session) = all.iter().find(|session| killed.contains(&session.id)) else {
+                return Ok(None);
+            };
             if Instant::now() >= deadline {
-                return Ok(Some(StillWriting::Statements));
+                return Ok(Some(StillWriting::KilledSession(session.to_string())));
             }
             sleep(POLL_INTERVAL).await;
-            let left = self.killed_sessions().await?;
-            ending.retain(|id| left.contains(id));
         }
-        Ok(None)
-    }
-
-    async fn killed_sessions(&mut self) -> Result<Vec<u32>, SqlError> {
-        let all = sessions(self.link()?, WHAT, until(QUERY_TIMEOUT)).await?;
-        Ok(all.iter().filter(|session| session.may_be_killed()).map(|session| session.id).collect())
     }
 
     async fn rows_of(&mut self, sql: &str) -> Result<Rows, SqlError> {

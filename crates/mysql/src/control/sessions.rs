@@ -12,8 +12,8 @@ use crate::process_list::{Owners, kill, sessions};
 /// The outcome of ending the clients' sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Ended {
-    /// The number of killed sessions.
-    pub killed: usize,
+    /// The IDs of the killed sessions.
+    pub killed: Vec<u32>,
     /// The error of a refused KILL: the session's account has SYSTEM_USER and the agent's does not.
     pub refused: Option<String>,
 }
@@ -39,7 +39,7 @@ impl Control {
                 continue;
             }
             match kill(link, session.id, what, until).await {
-                Ok(was_there) => ended.killed += usize::from(was_there),
+                Ok(was_there) => ended.killed.extend(was_there.then_some(session.id)),
                 Err(error) => match error.answer() {
                     Some((_, answer)) => ended.refused = ended.refused.or(Some(answer)),
                     None => return Err(error),

@@ -69,7 +69,7 @@ impl Control {
     pub async fn set_offline(&mut self, on: bool, deadline: Duration) -> Result<(), SqlError> {
         let what = if on { "disconnecting clients" } else { "accepting clients again" };
         if !self.dialect()?.has_offline_mode() {
-            return self.mariadb_set_offline(what, on, deadline).await;
+            return self.mariadb_set_offline(what, on, deadline).await.map(drop);
         }
         let sql = format!("SET GLOBAL offline_mode = {}", u8::from(on));
         self.link()?.run(what, sql, until(deadline)).await

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use xenon_plan::SqlError;
 
-use crate::control::Control;
+use crate::control::{Control, Ended};
 use crate::link::until;
 use crate::literal::quoted;
 
@@ -29,7 +29,7 @@ impl Control {
         what: &str,
         on: bool,
         deadline: Duration,
-    ) -> Result<(), SqlError> {
+    ) -> Result<Ended, SqlError> {
         let own = format!(
             "IF(@@global.init_connect LIKE {}, SUBSTRING(@@global.init_connect, {}), @@global.init_connect)",
             quoted(&format!("{MARK}%")),
@@ -38,9 +38,6 @@ impl Control {
         let refuses = if on { REFUSES } else { "" };
         let sql = format!("SET GLOBAL init_connect = CONCAT({}, {own})", quoted(refuses));
         self.link()?.run(what, sql, until(deadline)).await?;
-        if on {
-            self.kill_sessions(deadline).await?;
-        }
-        Ok(())
+        if on { self.kill_sessions(deadline).await } else { Ok(Ended::default()) }
     }
 }
