@@ -32,6 +32,7 @@ async fn kill_by(link: &mut Link, kill: &str, id: u32, what: &str, until: Instan
 pub(crate) struct Session {
     pub(crate) id: u32,
     user: String,
+    has_database: bool,
     command: String,
     state: String,
     statement: String,
@@ -80,6 +81,15 @@ impl Session {
         if is_mariadb { self.belongs_to_client() } else { self.is_client() }
     }
 
+    /// MariaDB: returns whether the session runs a scheduled event, which goes on after the scheduler has stopped.
+    ///
+    /// The session begins as the scheduler's user, and then takes the event's definer and database. A client looks the
+    /// same in the last moment of its login, but agents and replicas name no database.
+    pub(crate) fn runs_event(&self) -> bool {
+        let is_in_event = self.has_database && self.user != "system user";
+        self.command.eq_ignore_ascii_case("Connect") && (is_in_event || self.user == "event_scheduler")
+    }
+
     fn belongs_to_client(&self) -> bool {
         const SERVER_USERS: [&str; 6] = [
             "system user",
@@ -106,6 +116,7 @@ pub(crate) async fn sessions(link: &mut Link, what: &str, until: Instant) -> Res
             Some(Session {
                 id: named(row, &["Id"])?.parse().ok()?,
                 user: named(row, &["User"]).unwrap_or_default(),
+                has_database: named(row, &["db"]).is_some_and(|name| !name.is_empty()),
                 command: named(row, &["Command"]).unwrap_or_default(),
                 state: named(row, &["State"]).unwrap_or_default(),
                 statement: redacted(row, "Info"),
@@ -194,6 +205,7 @@ mod tests {
         let session = |user: &str| Session {
             id: 16,
             user: user.to_owned(),
+            has_database: false,
             command: String::new(),
             state: String::new(),
             statement: String::new(),

@@ -1,4 +1,4 @@
-//! T1: closes a MariaDB server on which a routine can write despite `read_only`.
+//! T1: closes a MariaDB server on which a routine or an event can write despite `read_only`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use crate::support::*;
@@ -77,4 +77,45 @@ async fn waiting_commit_blocks_closing_and_is_named() {
     let reason = control.close_for_handover(2 * SECOND).await.unwrap().unwrap_err().to_string();
     assert!(reason.contains(&format!("session {id} of {ADMIN}: Waiting for semi-sync ACK")), "{reason}");
     assert!(call.await.unwrap().is_err());
+}
+
+async fn count(server: &Server, rows: &str) -> u64 {
+    server.client().await.query_first(format!("SELECT COUNT(*) FROM {rows}")).await.unwrap().unwrap()
+}
+
+const EVENT_SESSIONS: &str = "information_schema.PROCESSLIST WHERE DB = 'shop'";
+
+/// Starts an event that inserts rows until it is killed.
+async fn start_batch_event(server: &Server) {
+    server.sql("SET GLOBAL read_only = OFF; SET GLOBAL event_scheduler = ON").await;
+    let event = "CREATE EVENT shop.batch ON SCHEDULE EVERY 1 DAY DO \
+         LOOP INSERT INTO shop.orders SELECT COUNT(*) FROM shop.orders; DO SLEEP(0.05); END LOOP";
+    server.sql(event).await;
+    eventually("the event writes", || async { count(server, "shop.orders").await > 0 }).await;
+    assert_eq!(count(server, EVENT_SESSIONS).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_event_ends_before_the_final_set_is_read() {
+    for (number, has_routine) in [(233, true), (234, false)] {
+        let server = start_with_routine(number).await;
+        if !has_routine {
+            server.sql("DROP PROCEDURE shop.put").await;
+        }
+        start_batch_event(&server).await;
+        let mut reader = log_in(&server).await.unwrap();
+        let mut control = server.mysql_client.control(LONG).await.unwrap();
+        let last = control.close_for_handover(LONG).await.unwrap().unwrap();
+        assert_eq!(count(&server, EVENT_SESSIONS).await, 0);
+        assert_eq!(server.mysql_client.observe(LONG).await.unwrap().executed, last);
+        assert_eq!(reader.ping().await.is_err(), has_routine, "only a routine disconnects the clients");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_event_ends_when_the_primary_is_deposed() {
+    let server = start_with_routine(235).await;
+    start_batch_event(&server).await;
+    server.mysql_client.control(LONG).await.unwrap().kill_sessions(LONG).await.unwrap();
+    eventually("the event ends", || async { count(&server, EVENT_SESSIONS).await == 0 }).await;
 }

@@ -1,7 +1,7 @@
 //! T1: closes a primary for a planned switchover, including the writes that `read_only` does not stop.
 //!
-//! MySQL accepts `XA PREPARE` and `XA COMMIT` under `super_read_only`. MariaDB lets a stored routine write with the
-//! `READ_ONLY ADMIN` privilege of its definer. The final GTID set is read only when neither can happen any more.
+//! MySQL accepts `XA PREPARE` and `XA COMMIT` under `super_read_only`. MariaDB lets a routine or event write with the
+//! `READ_ONLY ADMIN` privilege of its definer. The final GTID set is read only when none of that can happen any more.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use xenon_plan::SqlError;
 use super::{Control, ReadOnlyOutcome};
 use crate::link::{Rows, text, until};
 use crate::mariadb;
-use crate::process_list::sessions;
+use crate::process_list::{kill, sessions};
 
 const WHAT: &str = "closing writes for a switchover";
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -80,7 +80,7 @@ impl Control {
         let still_writing = match (is_mariadb, has_privileged_routines) {
             (false, _) => self.drain_xa(deadline).await?,
             (true, true) => self.disconnect_clients(deadline).await?,
-            (true, false) => None,
+            (true, false) => self.end_events(deadline).await?,
         };
         if let Some(reason) = still_writing {
             return Ok(Err(reason));
@@ -125,6 +125,28 @@ impl Control {
     /// The process list cannot tell whom to wait for: a refused client shows as "Killed" until its first statement.
     async fn disconnect_clients(&mut self, deadline: Instant) -> Result<Option<StillWriting>, SqlError> {
         let killed = self.mariadb_set_offline(WHAT, true, QUERY_TIMEOUT).await?.killed;
+        self.wait_for_exit(&killed, deadline).await
+    }
+
+    /// Kills the running events, and waits until their last commits have finished.
+    async fn end_events(&mut self, deadline: Instant) -> Result<Option<StillWriting>, SqlError> {
+        let all = sessions(self.link()?, WHAT, until(QUERY_TIMEOUT)).await?;
+        let events: Vec<u32> =
+            all.iter().filter(|session| session.runs_event()).map(|session| session.id).collect();
+        for id in &events {
+            kill(self.link()?, *id, WHAT, until(QUERY_TIMEOUT)).await?;
+        }
+        self.wait_for_exit(&events, deadline).await
+    }
+
+    async fn wait_for_exit(
+        &mut self,
+        killed: &[u32],
+        deadline: Instant,
+    ) -> Result<Option<StillWriting>, SqlError> {
+        if killed.is_empty() {
+            return Ok(None);
+        }
         loop {
             let all = sessions(self.link()?, WHAT, until(QUERY_TIMEOUT)).await?;
             let Some(session) = all.iter().find(|session| killed.contains(&session.id)) else {

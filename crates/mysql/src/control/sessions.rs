@@ -7,7 +7,7 @@ use xenon_plan::SqlError;
 
 use super::Control;
 use crate::link::{Link, text, until};
-use crate::process_list::{Owners, kill, sessions};
+use crate::process_list::{Owners, Session, kill, sessions};
 
 /// The outcome of ending the clients' sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -21,6 +21,7 @@ pub struct Ended {
 impl Control {
     /// Kills all client sessions. Spares system and replication threads, binlog readers, unfinished logins and agents.
     /// A commit that waits for an acknowledgement loses its connection but keeps waiting (D2).
+    /// On MariaDB, running events are killed too, because their definers may be exempt from `read_only`.
     pub async fn kill_sessions(&mut self, deadline: Duration) -> Result<Ended, SqlError> {
         let what = "ending client sessions";
         let until = until(deadline);
@@ -31,7 +32,9 @@ impl Control {
         let found = sessions(link, what, until).await?;
         let owners = Owners::read(link, what, until).await?;
         let mut ended = Ended::default();
-        for session in found.iter().filter(|session| session.may_have_client(is_mariadb)) {
+        let may_write =
+            |session: &&Session| session.may_have_client(is_mariadb) || (is_mariadb && session.runs_event());
+        for session in found.iter().filter(may_write) {
             if session.id == own
                 || mysql_client.abandoned().is_open(session.id)
                 || owners.is_agent(session.id)
