@@ -278,6 +278,9 @@ async fn nightly_survives_crash_at_every_step() -> Result<()> {
     for after_ms in [0, 50, 150, 200, 210, 220, 230, 250, 300] {
         for kills_target in [true, false] {
             let target = (leader + 1) % 3;
+            // The servers replicate and commit before a restarted agent has heard every member.
+            let is_planned = async || plan_of(&story, leader, Some(target)).await.ok();
+            story.cluster.wait_until(HEALS, "the leader accepts the target", is_planned).await?;
             let begun = story.hand_over(leader, target).await?;
             tokio::time::sleep(Duration::from_millis(after_ms)).await;
             let mut killed = None;
