@@ -171,10 +171,35 @@ impl Election {
         is_turn && !self.must_hand_over_to_site(leader, config)
     }
 
-    /// Returns the next voter to lose its vote, a silent one first. The leader keeps its own until it has handed over.
+    /// Returns the next voter to lose its vote, a silent one first and an acknowledging one last. The leader keeps its
+    /// own until it has handed over.
     fn voter_to_stand_by<'a>(&self, leader: &Leader, config: &'a GroupConfig) -> Option<&'a NodeId> {
         let remote = config.voters().filter(|id| **id != self.id && config.is_remote(id));
-        remote.min_by_key(|id| leader.hears(id))
+        remote.min_by_key(|id| (leader.hears(id), self.reports_acknowledging(leader, id)))
+    }
+
+    /// Returns whether a member reports that it acknowledges this leader's commits.
+    fn reports_acknowledging(&self, leader: &Leader, id: &NodeId) -> bool {
+        let (Some(server), Some(peer)) = (&self.local.server, leader.peers.get(id)) else { return false };
+        let is_connected = peer.report.receives_from == Some(server.server_uuid);
+        leader.hears(id) && peer.report.acknowledging && !peer.report.stuck && is_connected
+    }
+
+    /// G3: returns whether commits would stall without this voter.
+    fn commits_depend_on(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
+        let can_acknowledge = leader.hears(id)
+            && leader.peers.get(id).is_some_and(|peer| peer.report.acknowledging && !peer.report.stuck);
+        if !config.is_moving() || !can_acknowledge {
+            return false;
+        }
+        let mut without = config.clone();
+        without.members.remove(id);
+        let reported =
+            without.data_voters().filter(|other| self.reports_acknowledging(leader, other)).count();
+        // A replica reports a running receiver before its login has finished, so the server's count must agree.
+        let connected = self.local.server.as_ref().map_or(0, |server| server.acknowledging_clients);
+        let counted = connected.saturating_sub(u32::from(self.reports_acknowledging(leader, id)));
+        reported.min(counted as usize) < without.acknowledgements() as usize
     }
 
     fn has_ready_learner(&self, leader: &Leader, config: &GroupConfig) -> bool {
@@ -192,7 +217,8 @@ impl Election {
             let has_replacement = config.is_moving() && self.has_ready_learner(leader, config);
             let may_leave = has_replacement || config.has_enough_active_voters();
             let keeps_majority = self.needed_and_silent(config, std::slice::from_ref(id)).is_none();
-            if !may_leave || !keeps_majority || self.must_hand_over_to_site(leader, config) {
+            let is_needed = !keeps_majority || self.commits_depend_on(leader, config, id);
+            if !may_leave || is_needed || self.must_hand_over_to_site(leader, config) {
                 return None;
             }
             let member = next.members.get_mut(id)?;
@@ -252,12 +278,16 @@ impl Election {
             .filter(|id| !config.is_voter(id) && !self.has_applied_history(leader, id))
             .cloned()
             .collect();
+        let needed =
+            self.voter_to_stand_by(leader, config).filter(|id| self.commits_depend_on(leader, config, id));
         Some(if self.is_paused() {
             "the end of the pause".to_owned()
         } else if self.must_hand_over_to_site(leader, config) {
             format!("a handover to a voter of site {site}")
         } else if !silent.is_empty() {
             format!("an answer from {}", name_list(&silent))
+        } else if let Some(id) = needed {
+            format!("a voter other than {id} to acknowledge commits")
         } else if !late.is_empty() {
             format!("{} to catch up", name_list(&late))
         } else {

@@ -128,3 +128,66 @@ fn g6_the_relay_ends_as_soon_as_its_site_stands_by() {
     // Its vote can go before the next round, and it would then be told to replicate from itself.
     assert_eq!(node.core.relay(), None);
 }
+
+/// Makes n1 the leader of a move to west, in which n4 has just got its vote. n2 is the next to lose its own.
+fn leader_of_move() -> Node {
+    let mut config = two_sites("n1 n2 n4* n5*");
+    for (name, standing) in [("n4", Standing::Voter), ("n5", Standing::Joining)] {
+        let member = config.members.get_mut(&id(name)).unwrap();
+        member.standing = standing;
+        member.standby = false;
+    }
+    config.sites = Some(Box::new(Sites { from: Some("east".into()), ..Sites::with_active("west") }));
+    let mut node = Node::start("n1", record(1, None, Some(config)), "n1:1");
+    node.hear("n2", Message::SiteConfirmed { by_operator: true });
+    node.hear("n2", Message::TimeoutNow { term: 1, after: None });
+    node.frozen("n1:1").hear("n2", Message::VoteReply { term: 2, refusal: None });
+    node.observe("n1:1,M:2").step(Event::Promoted { term: 2 });
+    node
+}
+
+/// Runs heartbeat rounds in which these members report acknowledging, and a MariaDB primary counts `connected` replicas.
+fn run_rounds(node: &mut Node, rounds: std::ops::Range<u64>, acknowledging: &[&str], connected: u32) {
+    for round in rounds {
+        let mut local = view("n1", "n1:1,M:2");
+        let server = local.server.as_mut().unwrap();
+        server.waits_for_one = true;
+        server.acknowledging_clients = connected;
+        let source = server.server_uuid;
+        node.step(Event::Observed(Box::new(local)));
+        for member in ["n2", "n4", "n5"] {
+            let report = Report {
+                position: Some(at("n1:1,M:2")),
+                receives_from: Some(source),
+                acknowledging: acknowledging.contains(&member),
+                sound: true,
+                ..Report::default()
+            };
+            let config = node.core.config().unwrap().id;
+            node.hear(member, Message::HeartbeatReply { term: 2, round, config, report });
+        }
+        node.fire(Timer::Heartbeat);
+    }
+}
+
+#[test]
+fn g3_the_last_acknowledging_voter_stays_until_its_replacement_acknowledges() {
+    // The new voter is unready, is still logging in, or has left a dump thread behind.
+    for (acknowledging, connected) in [(&["n2"][..], 1), (&["n2", "n4"], 1), (&["n2"], 2)] {
+        let mut node = leader_of_move();
+        run_rounds(&mut node, 1..6, acknowledging, connected);
+        assert!(node.core.config().unwrap().is_voter(&id("n2")), "{acknowledging:?}, {connected} connected");
+        assert_eq!(node.core.site_move_waits_for().unwrap(), "a voter other than n2 to acknowledge commits");
+        run_rounds(&mut node, 6..8, &["n2", "n4"], 2);
+        assert!(!node.core.config().unwrap().is_voter(&id("n2")));
+    }
+}
+
+#[test]
+fn g3_a_move_whose_new_voter_never_acknowledges_can_be_reversed() {
+    let mut node = leader_of_move();
+    run_rounds(&mut node, 1..6, &["n2"], 1);
+    node.step(Event::Request(Request::SwitchSite { site: "east".to_owned(), without_replica: false }));
+    run_rounds(&mut node, 6..12, &["n2"], 1);
+    assert_eq!(node.core.config().unwrap().voters().collect::<Vec<_>>(), [&id("n1"), &id("n2")]);
+}
