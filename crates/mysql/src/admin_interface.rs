@@ -44,11 +44,15 @@ impl MysqlClient {
         Ok(())
     }
 
+    /// Returns the second port of a server whose main port has a thread pool.
+    pub(crate) fn pool_bypass(&self) -> Option<AdminInterface> {
+        self.admin_interface().filter(|interface| interface.bypasses_pool)
+    }
+
     /// D1: opens a connection that does not queue behind clients, if the server offers one. A commit that waits for its
     /// acknowledgement keeps its thread, and a full pool delays each further statement by `thread_pool_stall_limit`.
     pub(crate) async fn open_unqueued(&self, purpose: Purpose, until: Instant) -> Result<Link, SqlError> {
-        let known = self.admin_interface().filter(|interface| interface.bypasses_pool);
-        if let Some(interface) = &known {
+        if let Some(interface) = &self.pool_bypass() {
             return match self.open_at(interface, purpose, until).await {
                 Ok(link) => Ok(link),
                 Err(_) => self.open(purpose, until).await,
@@ -59,7 +63,7 @@ impl MysqlClient {
             return Ok(link);
         }
         self.find_admin_interface(&mut link, until).await?;
-        match self.admin_interface().filter(|interface| interface.bypasses_pool) {
+        match self.pool_bypass() {
             Some(interface) => Ok(self.open_at(&interface, purpose, until).await.unwrap_or(link)),
             None => Ok(link),
         }

@@ -52,7 +52,9 @@ fn fences_primary_whose_commits_fill_its_thread_pool() -> Result<()> {
             clients.push(story.cluster.admin(leader).await?);
         }
         // The pool then starts no further thread during this test.
-        story.run_on(leader, "SET GLOBAL thread_pool_stall_limit = 600000").await?;
+        story
+            .run_on(leader, "SET GLOBAL thread_pool_stall_limit = 600000, thread_pool_max_threads = 1")
+            .await?;
         let struck = story.strike(Fault::Cut(leader, Direction::Both, Reach::Nodes)).await?;
         for (id, mut client) in (1..).zip(clients) {
             tokio::spawn(async move { client.run(&format!("INSERT INTO app.t VALUES ({id})"), HEALS).await });

@@ -1,5 +1,6 @@
 //! Watches the server: observations, probes, and a session that notices a shutdown at once.
 
+use super::thread_pool::ThreadPoolWatch;
 use crate::alarm::{Alarm, next_tick};
 use crate::input::Input;
 use std::sync::Arc;
@@ -26,14 +27,31 @@ pub(crate) fn spawn(
     inputs: mpsc::Sender<Input>,
 ) -> std::io::Result<Arc<Notify>> {
     let (poke, first) = (Arc::new(Notify::new()), Instant::now());
-    tokio::spawn(observe(mysql_client.clone(), Arc::clone(&poke), first, Alarm::new()?, inputs.clone()));
-    tokio::spawn(probes(mysql_client.clone(), pid.clone(), times, first, Alarm::new()?, inputs.clone()));
+    let pool = ThreadPoolWatch::spawn(mysql_client.clone());
+    tokio::spawn(observe(
+        mysql_client.clone(),
+        pool.clone(),
+        Arc::clone(&poke),
+        first,
+        Alarm::new()?,
+        inputs.clone(),
+    ));
+    tokio::spawn(probes(
+        mysql_client.clone(),
+        pool,
+        pid.clone(),
+        times,
+        first,
+        Alarm::new()?,
+        inputs.clone(),
+    ));
     tokio::spawn(session(mysql_client, pid, times, inputs));
     Ok(poke)
 }
 
 async fn observe(
     mysql_client: MysqlClient,
+    pool: ThreadPoolWatch,
     poke: Arc<Notify>,
     first: Instant,
     mut alarm: Alarm,
@@ -42,6 +60,9 @@ async fn observe(
     loop {
         let began = Instant::now();
         let result = Box::new(mysql_client.observe(OBSERVE_TIMEOUT).await);
+        if let Ok(state) = &*result {
+            pool.on_observed(state);
+        }
         if inputs.send(xenon_node::Input::Observed { began, result }.into()).await.is_err() {
             return;
         }
@@ -57,6 +78,7 @@ async fn observe(
 /// after one deadline plus one interval instead of two deadlines.
 async fn probes(
     mysql_client: MysqlClient,
+    pool: ThreadPoolWatch,
     pid: watch::Receiver<Option<i32>>,
     times: Timers,
     first: Instant,
@@ -68,7 +90,10 @@ async fn probes(
     while !inputs.is_closed() {
         let (mysql_client, inputs) = (mysql_client.clone(), inputs.clone());
         let pid = *pid.borrow();
-        tokio::spawn(async move { probe(&mysql_client, pid, deadline, &inputs).await });
+        let pool = pool.clone();
+        tokio::spawn(
+            async move { pool.time_probe(Box::pin(probe(&mysql_client, pid, deadline, &inputs))).await },
+        );
         // Keep a gap after a late probe, so that one short stall cannot cause two misses.
         alarm.wait_until(next_tick(first, interval, Instant::now() + interval / 2)).await;
     }

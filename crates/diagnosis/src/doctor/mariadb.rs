@@ -25,7 +25,7 @@ pub fn server(settings: &ServerSettings, check_context: &CheckContext, found: &m
             "thread-pool",
             Level::Warn,
             "the agent's statements share the thread pool with clients: a primary that is cut off can serve old data \
-             for several seconds, although it acknowledges no commit",
+             for several seconds, and commits can stall for minutes while replicas reconnect",
             "put extra_port = 3307 and extra_max_connections = 4 into [mysqld], then run: xenoncli rolling restart",
         );
     }
