@@ -202,7 +202,8 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let observe = if witness {
         Arc::default()
     } else {
-        observer::spawn(mysql_client, process.subscribe(), times, inputs.clone())?
+        let user = config.replication.user.clone();
+        observer::spawn(mysql_client, user, process.subscribe(), times, inputs.clone())?
     };
     let (left, dead, rebuild) = load_previous_state(dir, &events).await;
     duties::restore_scheduler_pause(&context, server.as_ref(), left.tasks.as_deref());

@@ -181,9 +181,10 @@ async fn report_locations(
 /// Runs while the member's server is still starting, and so before that server connects from its new address.
 async fn disconnect_former_address(context: Arc<Context>, former: IpAddr) {
     let Context { config, mysql_client, .. } = &*context;
+    let has_moved = |host: &str, _port: u16| host.parse() == Ok(former);
     if !config.raft.witness
         && let Err(error) =
-            mysql_client.disconnect_moved_replica(&config.replication.user, former, PROBE_TIMEOUT).await
+            mysql_client.disconnect_lost_replicas(&config.replication.user, has_moved, PROBE_TIMEOUT).await
     {
         // Usually the server is down or the session has just ended, so nothing is left to close.
         tracing::debug!(%error, "the connection to a member's former address was not closed");

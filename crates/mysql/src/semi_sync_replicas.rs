@@ -1,6 +1,5 @@
 //! Lists and disconnects semi-sync replicas. MySQL's status only counts them, so their binlog dump threads identify them.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use xenon_dialect::Dialect;
@@ -52,22 +51,23 @@ impl MysqlClient {
         })
     }
 
-    /// MariaDB: kills the binlog dump threads that serve `user` at an address that a replica has left.
+    /// MariaDB: kills the binlog dump threads that serve `user` at a host and port for which `is_lost` holds.
     ///
     /// The server would otherwise end such a thread when the replica reconnects. It then blocks all new connections until
     /// one of its semi-sync sockets has an event, which on an idle primary can take many minutes (seen on 10.11.19).
     /// `KILL` shuts the socket down, which is such an event.
-    pub async fn disconnect_moved_replica(
+    pub async fn disconnect_lost_replicas(
         &self,
         user: &str,
-        former: IpAddr,
+        is_lost: impl Fn(&str, u16) -> bool,
         deadline: Duration,
     ) -> Result<(), SqlError> {
-        let what = "closing the connection to a replica's former address";
+        let what = "closing the connection to a lost replica";
         let list =
             |dialect: &Dialect| if dialect.is_mariadb() { log_readers::READERS } else { "DO 0" }.to_owned();
         for reader in log_readers::readers(&self.query_in_dialect(what, list, deadline).await?) {
-            if reader.user == user && reader.host.parse() == Ok(former) {
+            if reader.user == user && reader.port.is_some_and(|port| is_lost(&reader.host, port)) {
+                tracing::info!(host = reader.host, "{what}");
                 self.query(what, &format!("KILL CONNECTION {}", reader.session), deadline).await?;
             }
         }

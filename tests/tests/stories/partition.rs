@@ -3,7 +3,9 @@
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use xenon_testkit::{Direction, Fault, Flavor, Reach};
-use xenon_tests::{HEALS, OUTAGE_TIMEOUT, Story, create_on_hosts, on_hosts, options_of};
+use xenon_tests::{
+    HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, create_on_hosts, on_hosts, options_of, wait_for_success,
+};
 
 /// The primary is cut off while clients still reach it: it is the one that could go on alone.
 fn primary(way: Direction, reach: Reach) -> Result<()> {
@@ -67,6 +69,36 @@ fn fences_primary_whose_commits_fill_its_thread_pool() -> Result<()> {
         };
         story.cluster.wait_until(HEALS, "the old primary turns its clients away", is_offline).await?;
         story.cluster.heal(struck).await?;
+        story.cluster.end()
+    })
+}
+
+/// If the connection were still open when the replica reconnects, an idle MariaDB primary would block new connections.
+#[test]
+fn nightly_mariadb_primary_closes_its_connection_to_a_lost_replica() -> Result<()> {
+    const READERS: &str = "FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump'";
+    create_on_hosts(options_of(Flavor::MariaDb, 3)?, async |cluster| {
+        let (story, leader) = Story::quiet_on(cluster).await?;
+        let cluster = &story.cluster;
+        story.insert_ids(leader, 0..1).await?;
+        let newest_of = async |count: u32| -> Result<u64> {
+            let sql = format!("SELECT COUNT(*), IFNULL(MAX(ID), 0) {READERS}");
+            let mut session = cluster.admin(leader).await?;
+            let (found, newest): (u32, u64) = session.row(&sql, STATEMENT_TIMEOUT).await?;
+            ensure!(found == count, "{found} replicas are connected");
+            Ok(newest)
+        };
+        let before =
+            wait_for_success(cluster, HEALS, "both replicas connect", async || newest_of(2).await).await?;
+
+        let struck = cluster.strike(Fault::Cut((leader + 1) % 3, Direction::Both, Reach::Everybody)).await?;
+        let kept =
+            wait_for_success(cluster, HEALS, "one connection is closed", async || newest_of(1).await).await?;
+        ensure!(kept <= before, "the healthy replica was disconnected too");
+
+        cluster.heal(struck).await?;
+        wait_for_success(cluster, HEALS, "the replica reconnects", async || newest_of(2).await).await?;
+        story.insert_ids(leader, 1..2).await?;
         story.cluster.end()
     })
 }

@@ -1,5 +1,6 @@
 //! Watches the server: observations, probes, and a session that notices a shutdown at once.
 
+use super::lost_replicas::LostReplicaWatch;
 use super::thread_pool::ThreadPoolWatch;
 use crate::alarm::{Alarm, next_tick};
 use crate::input::Input;
@@ -22,15 +23,18 @@ const SESSION_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Starts the monitoring tasks. Notifying the returned handle triggers an immediate observation.
 pub(crate) fn spawn(
     mysql_client: MysqlClient,
+    replication_user: String,
     pid: watch::Receiver<Option<i32>>,
     times: Timers,
     inputs: mpsc::Sender<Input>,
 ) -> std::io::Result<Arc<Notify>> {
     let (poke, first) = (Arc::new(Notify::new()), Instant::now());
     let pool = ThreadPoolWatch::spawn(mysql_client.clone());
+    let lost_replicas = LostReplicaWatch::spawn(mysql_client.clone(), replication_user);
     tokio::spawn(observe(
         mysql_client.clone(),
         pool.clone(),
+        lost_replicas,
         Arc::clone(&poke),
         first,
         Alarm::new()?,
@@ -52,6 +56,7 @@ pub(crate) fn spawn(
 async fn observe(
     mysql_client: MysqlClient,
     pool: ThreadPoolWatch,
+    lost_replicas: LostReplicaWatch,
     poke: Arc<Notify>,
     first: Instant,
     mut alarm: Alarm,
@@ -62,6 +67,7 @@ async fn observe(
         let result = Box::new(mysql_client.observe(OBSERVE_TIMEOUT).await);
         if let Ok(state) = &*result {
             pool.on_observed(state);
+            lost_replicas.on_observed(state);
         }
         if inputs.send(xenon_node::Input::Observed { began, result }.into()).await.is_err() {
             return;

@@ -16,6 +16,7 @@ pub(crate) struct LogReader {
     pub(crate) user: String,
     /// The host that it connects from, without the port.
     pub(crate) host: String,
+    pub(crate) port: Option<u16>,
     /// The replica's identity; `None` if the reader has not registered.
     pub(crate) server_uuid: Option<Uuid>,
 }
@@ -33,19 +34,23 @@ pub(crate) fn readers(sets: &[Rows]) -> Vec<LogReader> {
 }
 
 fn reader_of(row: &Row) -> Option<LogReader> {
+    let (host, port) = split_client(&text(row, 2).unwrap_or_default());
     Some(LogReader {
         session: text(row, 0)?.parse().ok()?,
         user: text(row, 1)?,
-        host: host_of(&text(row, 2).unwrap_or_default()),
+        host,
+        port,
         server_uuid: None,
     })
 }
 
-/// Removes the port from `10.0.0.1:50482`. Socket clients have none.
-fn host_of(client: &str) -> String {
+/// Splits `10.0.0.1:50482` into host and port. Socket clients have no port.
+fn split_client(client: &str) -> (String, Option<u16>) {
     let (host, port) = client.rsplit_once(':').unwrap_or((client, ""));
-    let has_port = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
-    if has_port { host.to_owned() } else { client.to_owned() }
+    match port.parse() {
+        Ok(port) => (host.to_owned(), Some(port)),
+        Err(_) => (client.to_owned(), None),
+    }
 }
 
 /// Pairs sessions with replicas by order. If some readers have not registered, as with change data capture, matches by
@@ -68,7 +73,7 @@ mod tests {
     use super::*;
 
     fn reader(session: u64, host: &str) -> LogReader {
-        LogReader { session, user: "repl".to_owned(), host: host.to_owned(), server_uuid: None }
+        LogReader { session, user: "repl".to_owned(), host: host.to_owned(), port: None, server_uuid: None }
     }
 
     fn assigned(readers: &[(u64, &str)], replicas: &[(u32, &str)]) -> Vec<Option<u32>> {
@@ -98,7 +103,7 @@ mod tests {
         for (client, host) in
             [("10.0.0.1:50482", "10.0.0.1"), ("localhost", "localhost"), ("fd00::1:333", "fd00::1"), ("", "")]
         {
-            assert_eq!(host_of(client), host);
+            assert_eq!(split_client(client).0, host);
         }
     }
 }
