@@ -342,7 +342,7 @@ pub struct MysqlStatus {
     pub semi_sync_source: Option<(bool, u32, u32)>,
     /// Whether semi-sync is on as a replica.
     pub semi_sync_replica: Option<bool>,
-    /// The server is a replica that applies XA transactions in parallel, which can deadlock with CLONE.
+    /// The server is a replica whose XA transactions can deadlock with CLONE, or fail a copy by mariadb-backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub clone_may_deadlock: bool,
     /// The error of the last observation.

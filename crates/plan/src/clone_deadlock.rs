@@ -10,7 +10,7 @@ pub struct CloneCheck {
 /// The result of a [`CloneCheck`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CloneFindings {
-    /// The XA transactions since the server started; 0 unless it has CLONE and parallel workers that commit in order.
+    /// The XA transactions since the server started. On MySQL, 0 unless it has CLONE and parallel workers that commit in order.
     pub xa_count: u64,
     /// A deadlocked CLONE was aborted.
     pub aborted: bool,

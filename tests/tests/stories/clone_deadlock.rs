@@ -1,4 +1,4 @@
-//! CLONE can deadlock with a replica's parallel applier of XA transactions (W4).
+//! CLONE can deadlock with a replica's parallel applier of XA transactions, and mariadb-backup can copy half of one (W4).
 
 use anyhow::{Result, ensure};
 use xenon_api::{BackupOptions, RebuildOptions, Request};
@@ -75,5 +75,49 @@ async fn aborts_a_deadlocked_clone_and_rebuilds_from_the_primary() -> Result<()>
     cluster.caller().demand(&cluster.node(recipient)?.endpoint, rebuild, HEALS).await?;
     let story = Story::of(cluster).await?;
     assert_eq!(story.rebuilt(recipient, REBUILT).await?.donor, Some(story.cluster.node(primary)?.id()));
+    story.end(2, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_replica_is_not_copied_while_it_applies_xa() -> Result<()> {
+    let cluster = LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?;
+    let primary = cluster.serve(COMES_UP).await?;
+    let (replica, recipient) = ((primary + 1) % 3, (primary + 2) % 3);
+    let mut writer = cluster.admin(primary).await?;
+    writer.run("CREATE TABLE app.branches (id SERIAL)", STATEMENT_TIMEOUT).await?;
+    let prepare = |xid: u32| {
+        format!("XA START '{xid}'; INSERT INTO app.branches VALUES (); XA END '{xid}'; XA PREPARE '{xid}'")
+    };
+    // Returns the error of a backup during which each poll commits an XA transaction, if `writes` is set.
+    let mut xid = 0;
+    let mut back_up = async |index: usize, writes: bool| -> Result<String> {
+        let node = cluster.node(index)?;
+        let to = node.meta().with_file_name("backup").display().to_string();
+        let backup = Request::Backup(BackupOptions { to, throttle_mib_s: None });
+        cluster.caller().demand(&node.endpoint, backup, HEALS).await?;
+        let ended = async || {
+            if writes {
+                xid += 1;
+                writer.run(&format!("{}; XA COMMIT '{xid}'", prepare(xid)), HEALS).await.ok()?;
+            }
+            cluster.status(index).await.ok()?.job.filter(|job| !job.is_active())
+        };
+        Ok(cluster.wait_until(REBUILT, "the backup ends", ended).await?.value.last_error)
+    };
+    let error = back_up(replica, true).await?;
+    ensure!(error.contains("applied an XA transaction"), "{error}");
+    assert_eq!(back_up(primary, true).await?, "");
+    cluster.wait_for_replication(primary, HEALS).await?;
+    assert_eq!(back_up(replica, false).await?, "");
+
+    let is_flagged = async || cluster.status(replica).await.ok()?.mysql.clone_may_deadlock.then_some(());
+    cluster.wait_until(HEALS, "the replica reports the risk", is_flagged).await?;
+    // The copy must keep a prepared branch, or its applier would fail on the commit.
+    writer.run(&prepare(0), HEALS).await?;
+    let rebuild = Request::Rebuild(RebuildOptions { force: true, ..RebuildOptions::default() });
+    cluster.caller().demand(&cluster.node(recipient)?.endpoint, rebuild, HEALS).await?;
+    let story = Story::of(cluster).await?;
+    assert_eq!(story.rebuilt(recipient, REBUILT).await?.donor, Some(story.cluster.node(primary)?.id()));
+    writer.run("XA COMMIT '0'", HEALS).await?;
     story.end(2, Vec::new()).await.map(drop)
 }

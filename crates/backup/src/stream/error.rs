@@ -33,6 +33,12 @@ pub enum StreamError {
     /// The copy's position is missing or not understood.
     #[error("{path}: {why}; the donor must write a binary log and use GTIDs")]
     Position { path: PathBuf, why: String },
+    /// The donor is a MariaDB replica that applied an XA statement during the copy.
+    #[error(
+        "the replica applied an XA transaction during the copy, so the copy's data may not match its GTID position; \
+         copy the primary instead"
+    )]
+    AppliedXa,
     /// A setting cannot be used.
     #[error("{setting}: {why}")]
     Setting { setting: &'static str, why: String },

@@ -16,6 +16,7 @@ pub(crate) mod prepare;
 pub(crate) mod receiver;
 pub(crate) mod sender;
 pub(crate) mod tools;
+mod xa_guard;
 
 use std::time::Duration;
 

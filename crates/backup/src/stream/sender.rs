@@ -13,6 +13,7 @@ use xenon_mysql::link::{Purpose, until};
 
 use super::child::{ToolCommand, ToolProcess, option};
 use super::option_file::OptionFile;
+use super::xa_guard::XaGuard;
 use crate::task::blocking;
 use crate::{BackupTools, StreamError, StreamLimits, Tool, WorkDir, kill_tools_of};
 
@@ -51,6 +52,7 @@ pub struct BackupSender {
     began: Instant,
     mib_s: u32,
     limits: StreamLimits,
+    xa_guard: Option<XaGuard>,
     _login: OptionFile,
 }
 
@@ -73,8 +75,12 @@ impl BackupSender {
         })
         .await??;
         let mut arguments = arguments(tools.tool, request, login.path(), &dir.join(TARGET));
+        let mut xa_guard = None;
         match tools.tool {
-            Tool::Mariabackup => checkpoint(&request.mysql_client).await,
+            Tool::Mariabackup => {
+                checkpoint(&request.mysql_client).await;
+                xa_guard = Some(Box::pin(XaGuard::start(&request.mysql_client)).await?);
+            }
             Tool::Xtrabackup => {
                 let has_backup_locks =
                     tools.version.starts_with("2.") && has_backup_locks(&request.mysql_client).await;
@@ -96,13 +102,16 @@ impl BackupSender {
             return Err(StreamError::Run { program: tools.program.clone(), source });
         };
         let (began, mib_s) = (Instant::now(), request.throttle_mib_s);
-        Ok(Self { running, stdout, dir, bytes: 0, began, mib_s, limits, _login: login })
+        Ok(Self { running, stdout, dir, bytes: 0, began, mib_s, limits, xa_guard, _login: login })
     }
 
     /// Returns the next bytes, or `None` at the end of the output, after which the caller must call
     /// [`BackupSender::finish`]. A timeout kills the tool.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, StreamError> {
         sleep(self.throttle_delay()).await;
+        if let Some(guard) = &mut self.xa_guard {
+            Box::pin(guard.check_if_due()).await?;
+        }
         let mut chunk = vec![0; CHUNK_BYTES];
         match timeout(self.limits.idle, self.stdout.read(&mut chunk)).await {
             Ok(Ok(0)) => Ok(None),
@@ -132,9 +141,13 @@ impl BackupSender {
     /// Confirms that the tool completed the backup, and returns the number of bytes streamed.
     ///
     /// # Errors
-    /// The program has ended with an error, does not say that it is done, or does not end.
+    /// The program has ended with an error, does not say that it is done, or does not end. A MariaDB replica has
+    /// applied an XA statement meanwhile.
     pub async fn finish(mut self) -> Result<u64, StreamError> {
         self.running.wait_for_success(self.limits.exit_timeout, true).await?;
+        if let Some(guard) = self.xa_guard.take() {
+            Box::pin(guard.finish()).await?;
+        }
         let (bytes, dir) = (self.bytes, self.dir.clone());
         drop(self);
         kill_tools_of(&dir).await?;

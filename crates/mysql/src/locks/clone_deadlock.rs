@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use xenon_dialect::{Dialect, ServerVersion};
+use xenon_dialect::Dialect;
 use xenon_plan::{CloneCheck, CloneFindings, SqlError};
 
 use crate::MysqlClient;
 use crate::link::text;
 
 const WHAT: &str = "checking whether CLONE blocks the applier";
-const CLONE_SINCE: ServerVersion = ServerVersion::new(8, 0, 17);
 
 /// Selects a CLONE before its last stage, if one worker is ending an XA transaction and another waits for its turn.
 /// A worker in XA PREPARE or in a one-phase commit shows no statement, but its transaction is IDLE.
@@ -22,7 +21,7 @@ const DEADLOCKED: &str = "WITH workers AS (SELECT t.PROCESSLIST_INFO LIKE 'XA %'
      AND EXISTS (SELECT 1 FROM workers WHERE state LIKE 'Waiting for preceding%')";
 
 impl MysqlClient {
-    /// Runs the check. A server without CLONE has no findings.
+    /// Runs the check. On MariaDB it only counts, because XA spoils a physical copy of any replica there.
     pub async fn check_clone(
         &self,
         check: CloneCheck,
@@ -41,7 +40,10 @@ impl MysqlClient {
 }
 
 fn statements(dialect: &Dialect, check: CloneCheck) -> String {
-    if dialect.is_mariadb() || dialect.version < CLONE_SINCE {
+    if dialect.has_mariadb_backup() {
+        return "SHOW GLOBAL STATUS LIKE 'Com_xa_start'".to_owned();
+    }
+    if !dialect.has_clone() {
         return "DO 0".to_owned();
     }
     let count = format!(

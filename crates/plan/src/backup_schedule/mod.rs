@@ -42,7 +42,7 @@ pub struct Worker {
     pub backs_up: bool,
     /// A drill is running there.
     pub runs_drill: bool,
-    /// The member is a replica that applies XA transactions in parallel, which can deadlock with CLONE.
+    /// The member is a replica whose XA transactions can deadlock with CLONE, or fail a copy by mariadb-backup.
     pub clone_may_deadlock: bool,
     /// The error of the member's last backup.
     pub backup_error: Option<String>,

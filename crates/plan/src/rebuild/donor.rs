@@ -25,7 +25,7 @@ pub struct Candidate {
     pub idle: bool,
     /// G6: the member is in another site than the recipient.
     pub is_far: bool,
-    /// The member is a replica that applies XA transactions in parallel, which can deadlock with CLONE.
+    /// The member is a replica whose XA transactions can deadlock with CLONE, or fail a copy by mariadb-backup.
     pub clone_may_deadlock: bool,
     /// `gtid_executed`, which a copy would have.
     pub executed: GtidSet,

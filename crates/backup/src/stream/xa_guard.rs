@@ -1,0 +1,76 @@
+//! W4: fails a copy of a MariaDB replica that applies an XA statement meanwhile.
+//!
+//! The applier logs an XA statement, executes it and records its GTID in three steps, and the backup lock can stop it
+//! between them. The copy then repeats or skips that statement. A client holds the lock throughout, so a primary is safe.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use xenon_mysql::MysqlClient;
+use xenon_mysql::link::text;
+use xenon_plan::SqlError;
+
+use crate::{CopyError, StreamError};
+
+const WHAT: &str = "counting XA statements";
+const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// The applier does not count `XA PREPARE`, but it counts the `XA END` before it.
+const SAMPLE: &str = "SELECT @@global.read_only; \
+     SHOW GLOBAL STATUS WHERE Variable_name IN ('Com_xa_end', 'Com_xa_commit', 'Com_xa_rollback')";
+
+#[derive(Debug)]
+struct Sample {
+    is_read_only: bool,
+    xa_statements: u64,
+}
+
+/// Watches the donor from before the tool starts until it has ended.
+#[derive(Debug)]
+pub(super) struct XaGuard {
+    mysql_client: MysqlClient,
+    last: Sample,
+    checked_at: Instant,
+}
+
+impl XaGuard {
+    pub(super) async fn start(mysql_client: &MysqlClient) -> Result<Self, StreamError> {
+        let last = sample(mysql_client).await?;
+        Ok(Self { mysql_client: mysql_client.clone(), last, checked_at: Instant::now() })
+    }
+
+    /// Checks every few seconds, so that a long copy fails early. The next check covers for a query that fails.
+    pub(super) async fn check_if_due(&mut self) -> Result<(), StreamError> {
+        if self.checked_at.elapsed() < CHECK_INTERVAL {
+            return Ok(());
+        }
+        let result = sample(&self.mysql_client).await;
+        self.checked_at = Instant::now();
+        result.map_or(Ok(()), |now| self.compare(now))
+    }
+
+    pub(super) async fn finish(mut self) -> Result<(), StreamError> {
+        let now = sample(&self.mysql_client).await?;
+        self.compare(now)
+    }
+
+    fn compare(&mut self, now: Sample) -> Result<(), StreamError> {
+        let was_replica = self.last.is_read_only || now.is_read_only;
+        if was_replica && now.xa_statements != self.last.xa_statements {
+            return Err(StreamError::AppliedXa);
+        }
+        self.last = now;
+        Ok(())
+    }
+}
+
+async fn sample(mysql_client: &MysqlClient) -> Result<Sample, CopyError> {
+    let sets = mysql_client.query_once(WHAT, |_| SAMPLE.to_owned(), QUERY_TIMEOUT).await?;
+    let parse = || {
+        let read_only = text(sets.first()?.first()?, 0)?;
+        let counts = sets.get(1)?.iter().map(|row| text(row, 1)?.parse::<u64>().ok());
+        let xa_statements = counts.sum::<Option<u64>>()?;
+        Some(Sample { is_read_only: !matches!(read_only.as_str(), "0" | "OFF"), xa_statements })
+    };
+    Ok(parse().ok_or_else(|| SqlError::decode(WHAT, "the counters are missing"))?)
+}
