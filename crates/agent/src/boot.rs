@@ -9,7 +9,7 @@ use crate::io::address::ServiceAddress;
 use crate::io::binlog::{self, DeadServer};
 use crate::io::process::{self, Process};
 use crate::io::rebuild::{self, Rebuild};
-use crate::io::{Context, Io, backup, copy, duties, observer};
+use crate::io::{Context, Io, backup, copy, duties, observer, thread_pool};
 use crate::port::{Listener, Port};
 use crate::reload::{self, Identities, Reloader};
 use crate::signals::Signals;
@@ -151,6 +151,9 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
             Mysqld::find(&process::options(&config), mysql_client.observe(FIRST_OBSERVATION_TIMEOUT)).await;
         (found, mysql_client.observe(FIRST_OBSERVATION_TIMEOUT).await.ok())
     };
+    if !witness && server.is_none() {
+        thread_pool::find_configured_bypass(mysql_client.clone(), process::options(&config));
+    }
     let resumes = is_primary_of(server.as_ref(), &record);
     let (service_address, mut address) = ServiceAddress::open(&config, resumes, &inputs);
     // T3: the address's start command runs again unless it is known to have completed.

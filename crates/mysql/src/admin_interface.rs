@@ -44,6 +44,14 @@ impl MysqlClient {
         Ok(())
     }
 
+    /// Sets the `extra_port` of a server with a thread pool, until the server itself can be asked.
+    pub fn assume_pool_bypass(&self, port: u16) {
+        if self.admin_interface().is_none() {
+            let host = self.options().host.clone();
+            self.set_admin_interface(Some(AdminInterface { host, port, bypasses_pool: true }));
+        }
+    }
+
     /// Returns the second port of a server whose main port has a thread pool.
     pub(crate) fn pool_bypass(&self) -> Option<AdminInterface> {
         self.admin_interface().filter(|interface| interface.bypasses_pool)

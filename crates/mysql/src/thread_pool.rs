@@ -60,6 +60,7 @@ impl ThreadPool {
             while are_commits_stalled(&mut link).await? {
                 self.lower_limit_briefly(&mut link).await?;
             }
+            tracing::info!("commits no longer stall, and thread_pool_stall_limit has its former value");
         }
         link.quit(until(QUERY_TIMEOUT)).await;
         Ok(())

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use std::time::Instant;
 use tokio::task::JoinSet;
-use xenon_testkit::{Flavor, LocalCluster};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Options, Sql};
 use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, create_on_hosts, options_of, wait_for_success};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -30,40 +30,58 @@ async fn slow_reads_that_fill_the_thread_pool_do_not_get_the_primary_killed() ->
     story.cluster.end()
 }
 
-#[test]
-fn replicas_reconnect_through_a_thread_pool_full_of_waiting_commits() -> Result<()> {
-    /// With this limit, the pool starts no further thread by itself during the test.
-    const STALL_LIMIT_MS: u32 = 600_000;
+/// With this limit, the pool starts no further thread by itself during a test.
+const STALL_LIMIT_MS: u32 = 600_000;
+
+fn pooled_options() -> Result<Options> {
     let mut options = options_of(Flavor::MariaDb, 3)?;
     let pool = ["thread-handling=pool-of-threads", "thread-pool-size=1", "extra-port=3307"];
     options.server_lines.extend(pool.map(str::to_owned));
-    create_on_hosts(options, async |cluster| {
+    Ok(options)
+}
+
+/// Disconnects the replicas and commits in one batch, so that they cannot reconnect in between. The commit fills the pool.
+async fn commit_without_replicas(mut session: Sql) -> Result<()> {
+    let batch = format!(
+        "SET GLOBAL thread_pool_stall_limit = {STALL_LIMIT_MS}; \
+         FOR reader IN (SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump') DO \
+         KILL reader.ID; END FOR; INSERT INTO app.t VALUES (1)"
+    );
+    session.run(&batch, HEALS).await
+}
+
+#[test]
+fn nightly_agent_that_starts_beside_a_full_thread_pool_finds_the_extra_port() -> Result<()> {
+    create_on_hosts(pooled_options()?, async |cluster| {
+        let (story, primary) = Story::quiet_on(cluster).await?;
+        let cluster = &story.cluster;
+        story.insert_ids(primary, 0..1).await?;
+        // Without any agent there is no election, so the replicas keep trying to log in.
+        for offset in [1, 2, 0] {
+            cluster.strike(Fault::Kill((primary + offset) % 3, FaultTarget::Agent)).await?;
+        }
+        let commit = tokio::spawn(commit_without_replicas(cluster.admin(primary).await?));
+        let is_full = async || cluster.admin(primary).await.is_err().then_some(());
+        cluster.wait_until(HEALS, "the server accepts no login", is_full).await?;
+        cluster.start_agent(primary)?;
+        let answers = async || cluster.admin(primary).await;
+        wait_for_success(cluster, HEALS, "the server accepts logins", answers).await?;
+        let log = std::fs::read_to_string(cluster.node(primary)?.agent_log())?;
+        ensure!(log.contains("lowering thread_pool_stall_limit"), "{log}");
+        commit.abort();
+        story.cluster.end()
+    })
+}
+
+#[test]
+fn replicas_reconnect_through_a_thread_pool_full_of_waiting_commits() -> Result<()> {
+    create_on_hosts(pooled_options()?, async |cluster| {
         let (story, primary) = Story::quiet_on(cluster).await?;
         let cluster = &story.cluster;
         story.insert_ids(primary, 0..1).await?;
         let mysqld = cluster.mysqld(primary)?;
         let term = cluster.status(primary).await?.view_id;
-        let mut clients = Vec::new();
-        for _ in 0..12 {
-            clients.push(cluster.admin(primary).await?);
-        }
-
-        // One batch disconnects the replicas and commits, so that they cannot reconnect in between.
-        let disconnect = format!(
-            "SET GLOBAL thread_pool_stall_limit = {STALL_LIMIT_MS}; \
-             FOR reader IN (SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump') DO \
-             KILL reader.ID; END FOR; INSERT INTO app.t VALUES (1)"
-        );
-        let mut session = cluster.admin(primary).await?;
-        let mut commits = JoinSet::new();
-        commits.spawn(async move { session.run(&disconnect, HEALS).await });
-        for (id, mut client) in (2..).zip(clients) {
-            commits
-                .spawn(async move { client.run(&format!("INSERT INTO app.t VALUES ({id})"), HEALS).await });
-        }
-        for result in commits.join_all().await {
-            result?;
-        }
+        commit_without_replicas(cluster.admin(primary).await?).await?;
 
         let is_restored = async || {
             let mut session = cluster.admin(primary).await?;

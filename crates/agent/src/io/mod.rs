@@ -27,7 +27,7 @@ mod rescue;
 mod rescue_server;
 pub(crate) mod sessions;
 pub(crate) mod store;
-mod thread_pool;
+pub(crate) mod thread_pool;
 mod throttle;
 
 pub(crate) use context::Context;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use xenon_mysql::{MysqlClient, ThreadPool};
+use xenon_mysqld::{Defaults, MysqldOptions};
 use xenon_plan::observation::ServerState;
 
 /// A probe that takes this long may be queued behind clients.
@@ -56,4 +57,20 @@ async fn serve(mut pool: ThreadPool, mut requests: mpsc::Receiver<()>) {
             tracing::debug!(%error, "the thread pool was not unblocked");
         }
     }
+}
+
+/// Reads `extra_port` from the option files in the background. A server whose pool is already full cannot be asked for it.
+pub(crate) fn find_configured_bypass(mysql_client: MysqlClient, options: MysqldOptions) {
+    tokio::task::spawn_blocking(move || {
+        if let Some(port) = configured_bypass(&options) {
+            mysql_client.assume_pool_bypass(port);
+        }
+    });
+}
+
+fn configured_bypass(options: &MysqldOptions) -> Option<u16> {
+    let defaults = Defaults::of(options).ok()?;
+    let has_pool = defaults.value("thread_handling")?.eq_ignore_ascii_case("pool-of-threads");
+    let port: u16 = defaults.value("extra_port")?.parse().ok()?;
+    (has_pool && port > 0).then_some(port)
 }
