@@ -1,9 +1,9 @@
 //! L6: a primary that is too busy to answer probes keeps its role, and a full thread pool does not lock its replicas out.
 
-use anyhow::{Result, ensure};
-use std::time::Instant;
+use anyhow::{Context, Result, ensure};
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
-use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Options, Sql};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Options};
 use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, create_on_hosts, options_of, wait_for_success};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,14 +40,40 @@ fn pooled_options() -> Result<Options> {
     Ok(options)
 }
 
-/// Disconnects the replicas and commits in one batch, so that they cannot reconnect in between. The commit fills the pool.
-async fn commit_without_replicas(mut session: Sql) -> Result<()> {
-    let batch = format!(
-        "SET GLOBAL thread_pool_stall_limit = {STALL_LIMIT_MS}; \
-         FOR reader IN (SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump') DO \
-         KILL reader.ID; END FOR; INSERT INTO app.t VALUES (1)"
+/// Disconnects the replicas, and starts more commits than the pool runs at once. The server's port stays closed until
+/// `is_full` is ready, so that no replica reconnects earlier.
+async fn fill_pool(
+    cluster: &LocalCluster,
+    primary: usize,
+    is_full: impl Future<Output = Result<()>>,
+) -> Result<JoinSet<Result<()>>> {
+    let mut session = cluster.admin(primary).await?;
+    let mut clients = Vec::new();
+    for _ in 0..12 {
+        clients.push(cluster.admin(primary).await?);
+    }
+    let network = cluster.network().context("the nodes have no hosts")?;
+    network.close_ports(&[(primary, cluster.node(primary)?.mysql_port)])?;
+    let disconnect = format!(
+        "FOR reader IN (SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump') DO \
+         KILL reader.ID; END FOR; SET GLOBAL thread_pool_stall_limit = {STALL_LIMIT_MS}"
     );
-    session.run(&batch, HEALS).await
+    session.run(&disconnect, HEALS).await?;
+    let mut commits = JoinSet::new();
+    for (id, mut client) in (1..).zip(clients) {
+        commits.spawn(async move { client.run(&format!("INSERT INTO app.t VALUES ({id})"), HEALS).await });
+    }
+    is_full.await?;
+    network.close_ports(&[])?;
+    Ok(commits)
+}
+
+async fn wait_for_lowered_limit(cluster: &LocalCluster, primary: usize) -> Result<()> {
+    let log = cluster.node(primary)?.agent_log();
+    let is_logged = async || {
+        std::fs::read_to_string(&log).ok()?.contains("lowering thread_pool_stall_limit").then_some(())
+    };
+    cluster.wait_until(HEALS, "the agent lowers the stall limit", is_logged).await.map(drop)
 }
 
 #[test]
@@ -60,15 +86,16 @@ fn nightly_agent_that_starts_beside_a_full_thread_pool_finds_the_extra_port() ->
         for offset in [1, 2, 0] {
             cluster.strike(Fault::Kill((primary + offset) % 3, FaultTarget::Agent)).await?;
         }
-        let commit = tokio::spawn(commit_without_replicas(cluster.admin(primary).await?));
-        let is_full = async || cluster.admin(primary).await.is_err().then_some(());
-        cluster.wait_until(HEALS, "the server accepts no login", is_full).await?;
+        let mut session = cluster.admin(primary).await?;
+        let is_queued = async || session.run("DO 1", Duration::from_secs(2)).await.err();
+        let is_full = async { cluster.wait_until(HEALS, "statements queue", is_queued).await.map(drop) };
+        let _commits = fill_pool(cluster, primary, is_full).await?;
+        ensure!(cluster.admin(primary).await.is_err(), "the pool is not full");
+
         cluster.start_agent(primary)?;
+        wait_for_lowered_limit(cluster, primary).await?;
         let answers = async || cluster.admin(primary).await;
         wait_for_success(cluster, HEALS, "the server accepts logins", answers).await?;
-        let log = std::fs::read_to_string(cluster.node(primary)?.agent_log())?;
-        ensure!(log.contains("lowering thread_pool_stall_limit"), "{log}");
-        commit.abort();
         story.cluster.end()
     })
 }
@@ -81,7 +108,17 @@ fn replicas_reconnect_through_a_thread_pool_full_of_waiting_commits() -> Result<
         story.insert_ids(primary, 0..1).await?;
         let mysqld = cluster.mysqld(primary)?;
         let term = cluster.status(primary).await?.view_id;
-        commit_without_replicas(cluster.admin(primary).await?).await?;
+        let commits = fill_pool(cluster, primary, wait_for_lowered_limit(cluster, primary)).await?;
+        // On a slow machine, the agent disconnects these clients before a replica is back.
+        commits.join_all().await;
+        let commits_again = async || {
+            cluster
+                .admin(primary)
+                .await?
+                .run("INSERT INTO app.t SELECT MAX(id) + 100 FROM app.t", HEALS)
+                .await
+        };
+        wait_for_success(cluster, HEALS, "a commit is acknowledged", commits_again).await?;
 
         let is_restored = async || {
             let mut session = cluster.admin(primary).await?;
