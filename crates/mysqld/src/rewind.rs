@@ -71,7 +71,7 @@ pub struct Rewind {
     pub quarantine: PathBuf,
     /// All steps are done; the server has yet to confirm it.
     pub cut: bool,
-    /// The number of MariaDB starts with truncating recovery.
+    /// The number of MariaDB starts with truncating recovery, or the maximum if none is needed.
     #[serde(default)]
     recoveries: u32,
 }
@@ -121,6 +121,9 @@ impl Rewind {
         };
         let file = files.get(number).unwrap_or(&tail.file);
         let meta = std::fs::metadata(file).map_err(io_error("read", file))?;
+        // Without a rest of the tail, truncating recovery is needless and unsafe. If the log ends with a one-phase XA
+        // commit, it undoes the prepared transactions before that commit but keeps their GTIDs (seen on 10.11).
+        let cuts_whole_tail = is_mariadb(&old_server_uuid) && (number, start) == (0, tail.start);
         Ok(Rewind {
             version: VERSION,
             data_dir: log_paths.data_dir.clone(),
@@ -135,7 +138,7 @@ impl Rewind {
             expected: tail.remaining.clone(),
             quarantine,
             cut: false,
-            recoveries: 0,
+            recoveries: if cuts_whole_tail { RECOVERIES_MAX } else { 0 },
         })
     }
 

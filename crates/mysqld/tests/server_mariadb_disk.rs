@@ -445,3 +445,46 @@ fn saved_server_id_is_passed_at_start() {
     std::fs::write(meta.join("mysqld.server-id"), "seven").unwrap();
     assert!(start_options(meta).is_err());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn server_mariadb_rewind_keeps_the_rows_before_a_one_phase_commit() {
+    let mut primary = source(60, "sync-binlog = 1").await;
+    let places = primary.mysql_client.log_paths(LONG).await.unwrap();
+    let before = position(&primary, "@@gtid_binlog_state").await;
+    primary
+        .sql(
+            "SET GLOBAL rpl_semi_sync_master_timeout = 1000000000, rpl_semi_sync_master_wait_no_slave = 1, \
+             rpl_semi_sync_master_wait_point = AFTER_SYNC, rpl_semi_sync_master_enabled = 1, \
+             binlog_commit_wait_count = 2, binlog_commit_wait_usec = 100000000",
+        )
+        .await;
+    let begin = async |sql: &str| {
+        let (mut conn, sql) = (primary.client().await, sql.to_owned());
+        tokio::spawn(async move { conn.query_drop(sql).await });
+    };
+    // The first two commits form one group, which the next leader has although they still wait here.
+    begin("INSERT INTO d.t (v) VALUES ('replicated')").await;
+    let committing = "(SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'Commit')";
+    eventually("it waits for its group", async || value(&primary, committing).await == "1").await;
+    begin("XA START 'x'; INSERT INTO d.t (v) VALUES ('xa'); XA END 'x'; XA COMMIT 'x' ONE PHASE").await;
+    let logged = async || position(&primary, "@@gtid_binlog_state").await;
+    eventually("both are logged", async || logged().await.subtract(&before).count() == 2).await;
+    let leader = logged().await;
+    let binlog = value(&primary, "CONCAT(@@log_bin_basename, '.000001')").await;
+    begin("DROP VIEW IF EXISTS mysql.`xenon term 1`").await;
+    let has_tail =
+        async || String::from_utf8_lossy(&std::fs::read(&binlog).unwrap()).contains("xenon term 1");
+    eventually("the tail is logged", has_tail).await;
+    kill(&primary).await;
+
+    let tail = binlog_tail_outside(&places, &leader, LIMITS).await.unwrap().expect("a tail");
+    let meta = primary.options.meta_dir.clone();
+    let rewind =
+        Rewind::of(&places, &tail, uuid_of(0, 60), uuid_of(0, 1000), meta.join("quarantine")).unwrap();
+    rewind.save(&meta).unwrap();
+    rewind.carry_out().unwrap();
+    rewind.done().save(&meta).unwrap();
+    restart(&mut primary).await;
+    assert_eq!(position(&primary, "@@gtid_binlog_state").await, leader);
+    assert_eq!(value(&primary, "(SELECT COUNT(*) FROM d.t WHERE v = 'replicated')").await, "1");
+}
