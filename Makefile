@@ -7,6 +7,8 @@ MINUTES ?= 5
 SEED ?=
 # Arguments for the target's program: make play ARGS="--nodes 5"
 ARGS ?=
+# Runs only the tests with this text in their names: make test ONLY=primary_killed
+export ONLY ?=
 # How many seeds `make sim` runs; 0 goes on until it is stopped.
 SEEDS ?= 10000
 
@@ -29,12 +31,12 @@ export PATH := $(PATH):$(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(CACHE)/tools/bin
 export RUST_BACKTRACE := 0
 
 # The tests find xenon and xenoncli there.
-check test test-hosts test-kubernetes servers guides nightly-tests nightly-packages chaos api-fuzz bench: export XENON_BIN_DIR = $(BIN_DIR)
+check test test-all test-rest test-hosts test-kubernetes servers guides nightly-tests nightly-packages chaos api-fuzz bench: export XENON_BIN_DIR = $(BIN_DIR)
 
 # $(call setup,TARGET) settles the prerequisites in scripts/prerequisites, and exports their paths for the rest of the recipe.
 setup = exports=$$(scripts/setup --exports $(1)) && eval "$$exports"
 
-# $(call released,previous) builds an earlier release for the mixed-version tests, unless the setup found its source missing.
+# $(call released,first) builds an earlier release for the mixed-version tests, unless the setup found its source missing.
 released = { ! scripts/setup --find $(1)-release || scripts/released $(1); } >/dev/null
 
 # Where `make install` puts the two programs: $(PREFIX)/sbin.
@@ -44,11 +46,12 @@ PREFIX ?= /usr/local
 ARCH ?=
 
 .DEFAULT_GOAL := help
-.PHONY: help build install play check test test-hosts test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint lint-files clippy advisories manual deb dist release bench address-moves model sim sim-scale soak fuzz setup clean-cache
+.PHONY: help build install play check test test-all test-rest test-hosts test-kubernetes servers guides nightly nightly-tests nightly-packages nightly-bare chaos api-fuzz lint lint-files clippy advisories manual deb dist release bench address-moves model sim sim-scale soak fuzz setup clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 	@echo
+	@echo '  ONLY=primary_killed runs only the tests with that text in their names.'
 	@echo '  PROFILE=release builds play and test optimised; ARGS="…" goes to the program of play, bench, model and sim.'
 
 build: override PROFILE := $(if $(filter file,$(origin PROFILE)),release,$(PROFILE))
@@ -64,7 +67,7 @@ install: ## Install the result of `make build` into PREFIX/sbin (PREFIX=/usr/loc
 	install -d '$(DESTDIR)$(PREFIX)/sbin'
 	install -m 755 bin/xenon bin/xenoncli '$(DESTDIR)$(PREFIX)/sbin/'
 
-play: override PROFILE := $(if $(filter file,$(origin PROFILE)),play,$(PROFILE))
+play test: override PROFILE := $(if $(filter file,$(origin PROFILE)),play,$(PROFILE))
 play: ## Start a local cluster of three real servers to experiment with
 	@scripts/setup play
 	@server=$$(scripts/play-server $(ARGS)) && eval "set -- $$server" && \
@@ -76,17 +79,19 @@ check: ## Check formatting, run clippy, and run the tests that start no database
 	@$(call setup,check) && \
 	cargo fmt --all --check && \
 	cargo clippy --workspace --all-targets -- -D warnings && \
-	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
-	scripts/run-tests check --cargo-profile $(PROFILE) $(ARGS)
+	WITH_DOC_TESTS=1 scripts/run-tests $(PROFILE) check $(ARGS)
 
-test: ## Run the main test suite, real servers included (`make nightly` runs the rest)
-	@$(call setup,test) && \
-	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	$(call released,previous) && \
-	cargo test --profile $(PROFILE) --workspace --doc --quiet && \
-	TMPDIR=$$(scripts/scratch) scripts/run-tests $(NEXTEST_PROFILE) --cargo-profile $(PROFILE) \
-		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}"
+test: ## Test the pure crates, and the main jobs on real servers; needs only what `make play` needs
+	@scripts/setup test
+	@scripts/test-essential $(PROFILE)
+
+test-all: ## Run all tests except the nightly ones
+test-rest: ## Run the tests of `make test-all` that `make test` leaves out
+test-rest: SELECTION = -E "not ($$(scripts/test-essential --packages | sed 's/.*/package(&)/' | paste -sd '|'))"
+test-all test-rest:
+	@$(call setup,test-all) && \
+	WITH_DOC_TESTS=1 TMPDIR=$$(scripts/scratch) scripts/run-tests $(PROFILE) $(NEXTEST_PROFILE) $(SELECTION) \
+		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}" $(ARGS)
 
 test-hosts: ## Take three hosts with systemd through setup, upgrades and removal, on each server family (as root)
 	@$(call setup,hosts) && \
@@ -105,11 +110,10 @@ test-kubernetes: ## Test the Helm chart in a temporary, contained Kubernetes (as
 
 servers: ## Repeat the main end-to-end tests on two MariaDB series and MySQL 8.0 and 8.4, then run `make guides` (SERVERS=…)
 	@$(call setup,nightly) && \
-	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	on() { \
 		[ -n "$$3" ] || { echo "Cannot fetch a server for $$part" >&2; failed=1; return; }; \
 		for stories in $$4; do \
-			env XENON_SERVER="$$1" "$$2=$$3" scripts/run-tests $$stories --cargo-profile $(PROFILE) $(ARGS) || failed=1; \
+			env XENON_SERVER="$$1" "$$2=$$3" scripts/run-tests $(PROFILE) $$stories $(ARGS) || failed=1; \
 		done; \
 	} && failed=0 && \
 	for part in $(SERVERS); do case $$part in \
@@ -123,8 +127,7 @@ servers: ## Repeat the main end-to-end tests on two MariaDB series and MySQL 8.0
 
 guides: ## Run the setups and fault drills of the Go tool's guides on MySQL 5.7.20 and 8.0.20 (as root)
 	@$(call setup,guides) && \
-	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	MYSQL_BASEDIR=$$MYSQL_8020_BASEDIR scripts/run-tests guides --cargo-profile $(PROFILE) $(ARGS)
+	MYSQL_BASEDIR=$$MYSQL_8020_BASEDIR scripts/run-tests $(PROFILE) guides $(ARGS)
 
 nightly: ## Run nightly-packages, test-hosts, nightly-bare, nightly-tests, servers and 50 minutes of chaos (MINUTES=…), continuing after a failure
 	@failed= ; \
@@ -141,9 +144,8 @@ nightly-tests: ## Run the tests named nightly_…, in four shards of at most 55 
 	@$(call setup,nightly) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
 	$(call released,first) && $(call released,second) && failed=0 && \
-	for shard in $(SHARDS); do \
-		TIME_LIMIT=55m scripts/run-tests nightly --cargo-profile $(PROFILE) \
-			--partition hash:$$shard/4 $(ARGS) || failed=1; \
+	for shard in $(if $(ONLY),1/1,$(SHARDS:%=%/4)); do \
+		TIME_LIMIT=55m scripts/run-tests $(PROFILE) nightly --partition hash:$$shard $(ARGS) || failed=1; \
 	done && exit $$failed
 
 nightly-packages: ## Test the Debian package, its systemd unit, `cargo install`, and the artifacts of a release (as root)
@@ -155,7 +157,7 @@ nightly-packages: ## Test the Debian package, its systemd unit, `cargo install`,
 
 nightly-bare: ## Run the README's commands as an ordinary user on bare Debian 12 and 13 systems (as root)
 	@scripts/setup bare
-	scripts/bare/run bookworm no-sudo play test
+	scripts/bare/run bookworm no-sudo test play
 	scripts/bare/run trixie play
 
 chaos: ## Inject seeded random faults into a cluster of real servers (MINUTES=… SEED=… XENON_SERVER=mariadb)
@@ -240,8 +242,8 @@ soak: ## Simulate rarely covered faults for an hour (MINUTES=…), or until an i
 fuzz: ## Fuzz every parser (SECONDS=60 each)
 	@scripts/fuzz $(SECONDS)
 
-setup: ## Install the missing packages and tools that `make test` needs
-	@scripts/setup test
+setup: ## Install the missing packages and tools that `make test-all` needs
+	@scripts/setup test-all
 
 clean-cache: ## Remove the downloaded servers and tools, and the builds of earlier releases
 	@scripts/mysql clean

@@ -22,5 +22,7 @@ jobs:
           # The upgrade tests build earlier releases from the history.
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-version: 2.9.0-0
       - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run

@@ -19,6 +19,8 @@ jobs:
           # The upgrade tests build earlier releases from the history.
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-version: 2.9.0-0
       - run: make nightly
 
   advisories:
@@ -29,4 +31,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-version: 2.9.0-0
       - run: make advisories

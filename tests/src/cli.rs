@@ -1,12 +1,10 @@
 //! `xenoncli`, as an operator runs it on a node's host.
 
 use anyhow::{Result, ensure};
-use assert_cmd::Command;
-use std::process::Stdio;
-use std::time::Duration;
+use std::process::{Command, Stdio};
 use xenon_testkit::LocalCluster;
 
-const ENDS: Duration = Duration::from_secs(90);
+const TIME_LIMIT: &str = "90s";
 
 /// Runs `xenoncli` with a node's configuration, and returns its standard output. Blocking.
 ///
@@ -14,8 +12,9 @@ const ENDS: Duration = Duration::from_secs(90);
 /// The command fails. The error includes its output.
 pub fn xenoncli(cluster: &LocalCluster, node: usize, words: &[&str]) -> Result<String> {
     let config = cluster.node(node)?.config();
-    let mut command = Command::new(&cluster.bins().xenoncli);
-    let output = command.arg("-c").arg(config).args(words).timeout(ENDS).output()?;
+    let mut command = Command::new("timeout");
+    command.args(["--foreground", "--signal=KILL", TIME_LIMIT]).arg(&cluster.bins().xenoncli);
+    let output = command.arg("-c").arg(config).args(words).stdin(Stdio::null()).output()?;
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     ensure!(output.status.success(), "{words:?}: {out}{err}");
     Ok(out.into_owned())

@@ -3,13 +3,19 @@
 pub mod adoption;
 pub mod archive;
 mod cli;
+pub mod client_port;
 mod four_positions;
 mod hosts;
+#[cfg(feature = "http")]
 pub mod http;
 pub mod import;
+pub mod manual;
 mod node_config;
+#[cfg(feature = "http")]
 mod openapi;
+mod options;
 mod rebuild;
+mod releases;
 mod reports;
 mod rows;
 pub mod secrets;
@@ -22,7 +28,12 @@ pub use cli::{spawn_xenoncli, xenoncli};
 pub use four_positions::FourPositions;
 pub use hosts::{create_on_hosts, on_hosts, on_hosts_with};
 pub use node_config::configure;
+pub use options::{
+    options, options_of, options_of_any_family, options_of_release, slow_election_options,
+    with_slow_elections,
+};
 pub use rebuild::{REBUILT, skip_without_pause_support};
+pub use releases::earlier_release;
 pub use reports::{last_report, wait_for_report};
 pub use unreplicated::{Crash, End};
 
@@ -31,8 +42,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use xenon_api::{NodeState, Reply, Request};
 use xenon_testkit::{
-    Check, Checked, Delay, Executables, Fault, Flavor, InjectedFault, Inserter, InserterOptions,
-    Installation, LocalCluster, Options, Process, Signal, Sql, WriterWatch, check,
+    Check, Checked, Delay, Fault, InjectedFault, Inserter, InserterOptions, LocalCluster, Options, Process,
+    Signal, Sql, WriterWatch, check,
 };
 
 /// Timeout for starting and forming a cluster.
@@ -41,8 +52,6 @@ pub const COMES_UP: Duration = Duration::from_secs(60);
 pub const HEALS: Duration = Duration::from_secs(60);
 /// Timeout for one SQL statement or one request to an agent.
 pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
-/// The server clears memory for each applier thread that it starts, and a story needs few.
-const FEW_APPLIERS: &str = "loose-replica-parallel-workers=6";
 /// The number of acknowledged inserts that counts as progress.
 const SERVED: u64 = 20;
 
@@ -63,6 +72,14 @@ impl Story {
     /// The cluster does not start.
     pub async fn begin(nodes: usize) -> Result<(Self, usize)> {
         Self::begin_with(options(nodes)?, COMES_UP).await
+    }
+
+    /// Like [`Story::begin`], with [`options_of_any_family`].
+    ///
+    /// # Errors
+    /// The cluster does not start.
+    pub async fn begin_on_any_family(nodes: usize) -> Result<(Self, usize)> {
+        Self::begin_with(options_of_any_family(nodes)?, COMES_UP).await
     }
 
     /// Like [`Story::begin`], with custom options and startup timeout.
@@ -361,52 +378,6 @@ pub fn skip_without_rewind_support() -> Result<bool> {
         );
     }
     Ok(is_57)
-}
-
-/// Like [`options`], with an election timeout of three seconds, so that restarting or suspending an agent causes no
-/// election.
-///
-/// # Errors
-/// See [`options`].
-pub fn slow_election_options(nodes: usize) -> Result<Options> {
-    let mut options = options(nodes)?;
-    options.agent_keys.push(("raft".to_owned(), "election-timeout".to_owned(), 3_000.into()));
-    Ok(options)
-}
-
-/// Returns the default cluster options: MySQL, or MariaDB with `XENON_SERVER=mariadb`.
-///
-/// # Errors
-/// The server is not installed, or the executables are not built.
-pub fn options(nodes: usize) -> Result<Options> {
-    match std::env::var("XENON_SERVER").as_deref() {
-        Ok("mariadb") => options_of(Flavor::MariaDb, nodes),
-        Ok("mysql" | "") | Err(_) => options_of(Flavor::MySql, nodes),
-        Ok(other) => bail!("XENON_SERVER is {other}, neither mysql nor mariadb"),
-    }
-}
-
-/// Like [`options`], for the given server flavor.
-///
-/// # Errors
-/// See [`options`].
-pub fn options_of(flavor: Flavor, nodes: usize) -> Result<Options> {
-    let mut options = Options::new(nodes, xenon_testkit::require_server(flavor)?, Executables::find()?);
-    if flavor == Flavor::MySql {
-        options.server_lines = vec![FEW_APPLIERS.to_owned()];
-    }
-    Ok(options)
-}
-
-/// Returns the options of a cluster of one MySQL release, such as `5.7.20`, which `scripts/mysql older` provides.
-///
-/// Ends the test as skipped if the release cannot be fetched.
-///
-/// # Errors
-/// The server does not run, or our programs are not built.
-pub fn options_of_release(version: &str, nodes: usize) -> Result<Options> {
-    let base = Installation::at(&xenon_skip::require(&format!("mysql-{version}")))?;
-    Ok(Options::new(nodes, base, Executables::find()?))
 }
 
 /// Waits until `attempt` succeeds.

@@ -18,42 +18,6 @@ fn keys_of_schema(schema: &Value) -> Vec<(String, Value)> {
     keys
 }
 
-/// Returns the schema violations, each with its path and keyword.
-fn violations(text: &str) -> Vec<String> {
-    let value = json5::from_str::<Value>(text).unwrap();
-    let rules = jsonschema::validator_for(&schema()).unwrap();
-    rules
-        .iter_errors(&value)
-        .map(|error| {
-            let rule = error.schema_path().to_string();
-            format!("{}: {}", error.instance_path(), rule.rsplit('/').next().unwrap_or_default())
-        })
-        .collect()
-}
-
-#[test]
-fn editors_accept_good_files_and_underline_mistakes() {
-    let sample = include_str!("../../../docs/samples/xenon.json");
-    for good in [
-        sample,
-        include_str!("files/by-hand.json"),
-        include_str!("files/by-the-go-tool.json"),
-        include_str!("files/operator.json"),
-    ] {
-        assert_eq!(violations(good), [""; 0], "{good}");
-    }
-    for (good, planted, where_) in [
-        ("\"heartbeat-timeout\": 200", "\"heartbeat-timeout\": \"200\"", "/raft/heartbeat-timeout: pattern"),
-        ("\"heartbeat-timeout\"", "\"heartbeat-timeuot\"", "/raft: additionalProperties"),
-        ("\"port\": 3306", "\"port\": 33060000", "/mysql/port: maximum"),
-        ("\"level\": \"INFO\"", "\"level\": \"LOUD\"", "/log/level: enum"),
-        ("\"log\": {", "\"logs\": {", ": additionalProperties"),
-    ] {
-        assert!(sample.contains(good), "{good}");
-        assert_eq!(violations(&sample.replacen(good, planted, 1)), [where_]);
-    }
-}
-
 #[test]
 fn every_key_has_a_description() {
     let schema = schema();

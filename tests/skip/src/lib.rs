@@ -7,6 +7,8 @@ use std::process::{Command, Stdio};
 
 /// `.ci/run` sets this variable.
 const REQUIRE_PREREQUISITES: &str = "XENON_REQUIRE_PREREQUISITES";
+/// nextest and `scripts/test-essential` set this variable.
+const EXECUTION_MODE: &str = "NEXTEST_EXECUTION_MODE";
 const SETUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/setup");
 
 /// Reports that a test cannot run with these privileges, this build profile or this server version.
@@ -20,13 +22,13 @@ pub fn unsupported(reason: impl Display) {
 /// Call this function before the test starts a process, because no destructor runs.
 ///
 /// # Panics
-/// As [`has`]. It also panics instead of skipping outside nextest, where other tests may share the process.
+/// As [`has`]. It also panics instead of skipping under `cargo test`, where other tests may share the process.
 #[track_caller]
 pub fn require(name: &str) -> PathBuf {
     if let Some(path) = find(name) {
         return path;
     }
-    let owns_process = std::env::var("NEXTEST_EXECUTION_MODE").is_ok_and(|mode| mode == "process-per-test");
+    let owns_process = std::env::var(EXECUTION_MODE).is_ok_and(|mode| mode == "process-per-test");
     assert!(owns_process, "missing prerequisite: {name}");
     std::process::exit(0)
 }

@@ -1,11 +1,12 @@
 //! Runs a story on a local cluster, whose nodes stand for the hosts in the manual.
 
 use crate::story::{self, Step};
-use crate::{shell, terminal};
+use crate::terminal;
 use anyhow::{Context, Result, bail, ensure};
 use std::process::Command;
 use std::time::Instant;
 use xenon_testkit::{LocalCluster, Node};
+use xenon_tests::manual::shell;
 
 /// The value of `$TOKEN` in the HTTP API examples.
 pub(crate) const TOKEN: &str = "6a0c2d5e8f1b4a7c9d3e6f80";
@@ -107,7 +108,7 @@ impl Hosts<'_> {
         shell
             .env("XENON_CONFIG", node.config())
             .env("TOKEN", TOKEN)
-            .env("BOOK", crate::root().join("docs"))
+            .env("BOOK", xenon_tests::manual::root().join("docs"))
             .env("ADDRESS", node.address.to_string())
             .env("HOST", node.server_id.to_string());
         Ok(shell)

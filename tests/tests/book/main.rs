@@ -1,31 +1,14 @@
 //! Tests of the manual: its commands run on real servers and print the documented output.
 
-mod comparison;
-mod example;
 mod hosts;
 mod manual;
-mod markdown;
-mod quick_start;
 mod setup;
-mod shell;
 mod story;
 mod terminal;
 
 use anyhow::Result;
-use std::path::Path;
-use std::time::Duration;
 use xenon_testkit::LocalCluster;
 use xenon_tests::options;
-
-/// The longest wait for a healthy cluster or for the documented output.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Returns the root of the repository.
-fn root() -> &'static Path {
-    let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-    tests.parent().unwrap_or(tests)
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guides_print_the_documented_output() -> Result<()> {

@@ -11,7 +11,7 @@ fn one_command_on_each_host_makes_a_cluster() -> Result<()> {
         xenon_skip::unsupported("the hosts need root and namespaces");
         return Ok(());
     }
-    let status = Command::new(crate::root().join("scripts/hosts/run"))
+    let status = Command::new(xenon_tests::manual::root().join("scripts/hosts/run"))
         .args([env!("CARGO_BIN_EXE_hosts"), "repeated-setup", "rotation"])
         .env("XENON_BIN_DIR", Executables::find()?.xenon.parent().context("the directory of xenon")?)
         .env("XENON_DEBIAN_ROOT", xenon_skip::require("debian-root"))

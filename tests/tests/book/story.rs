@@ -1,8 +1,8 @@
 //! Parses `.story` files, which list commands and the hosts that run them. guides.story explains the format.
 
-use crate::example::Example;
-use crate::markdown::Document;
 use anyhow::{Context, Result, bail};
+use xenon_tests::manual::example::Example;
+use xenon_tests::manual::markdown::Document;
 
 pub(crate) const GUIDES: &str = include_str!("guides.story");
 pub(crate) const HOSTS: &str = include_str!("hosts.story");
@@ -53,7 +53,8 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Step>> {
 /// Returns the page's first example of the step's command that no earlier step checks.
 fn next_example(page: &str, step: &Step, earlier: &[Step]) -> Result<Example> {
     let page = format!("docs/{page}");
-    let text = std::fs::read_to_string(crate::root().join(&page)).with_context(|| page.clone())?;
+    let text =
+        std::fs::read_to_string(xenon_tests::manual::root().join(&page)).with_context(|| page.clone())?;
     Document::parse(&text)
         .command_lines()
         .into_iter()

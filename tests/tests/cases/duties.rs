@@ -1,7 +1,7 @@
 //! What the old primary did, the new one does.
 
 use crate::Step::{Gives, Kill, NoStatus, Noted, Only, Served, Sql, Status, Switchover};
-use crate::{Case, On, cases};
+use crate::{On, cases};
 use xenon_testkit::Flavor::MySql;
 
 const EVENTS: &str = "CREATE TABLE app.ticks (id INT AUTO_INCREMENT PRIMARY KEY); \

@@ -1,7 +1,7 @@
 //! Locks that clients hold when a primary is needed.
 
 use crate::Step::{Gives, Hold, Kill, Served, Sql, Status};
-use crate::{Case, On, cases};
+use crate::{On, cases};
 
 /// The applier of a replica, or one of its workers.
 pub(crate) const WAITS: &str = "SELECT IF(COUNT(*) > 0, 'waits', 'works') FROM performance_schema.processlist \
@@ -11,14 +11,11 @@ const WAITS_FOR_A_ROW: &str = "SELECT IF(VARIABLE_VALUE > 0, 'waits', 'works') F
 /// A session has got its lock, and sleeps with it.
 pub(crate) const HELD: &str = "SELECT IF(COUNT(*) > 0, 'held', 'free') FROM performance_schema.processlist \
      WHERE INFO IN ('SELECT SLEEP(110)', 'SELECT SLEEP(15)')";
-const REPORT: &str =
-    "CREATE TABLE app.report (id INT PRIMARY KEY, n INT); INSERT INTO app.report VALUES (1, 1)";
-const ROWS: &str = "SELECT CAST(COUNT(*) AS CHAR) FROM app.report";
 pub(crate) const ENDED: &str =
     "The agent kills the session only if the promotion of a new primary waits for it. The events name it.";
 
 cases! {
-    a_read_lock_on_all_replicas: Case {
+    a_read_lock_on_all_replicas: SharedCase {
         setting: "`FLUSH TABLES WITH READ LOCK` on a replica (`mysqldump` without `--single-transaction`, `mydumper`)",
         outcome: ENDED,
         options: &[],
@@ -29,7 +26,7 @@ cases! {
             Served,
         ],
     },
-    locked_tables_on_all_replicas: Case {
+    locked_tables_on_all_replicas: SharedCase {
         setting: "`LOCK TABLES … READ` on a replica",
         outcome: ENDED,
         options: &[],
@@ -41,7 +38,7 @@ cases! {
             Served,
         ],
     },
-    a_backup_lock_on_all_replicas: Case {
+    a_backup_lock_on_all_replicas: SharedCase {
         setting: "`LOCK INSTANCE FOR BACKUP` on a replica (`xtrabackup`)",
         outcome: ENDED,
         options: &[],
@@ -52,52 +49,52 @@ cases! {
             Served,
         ],
     },
-    a_backup_lock_before_a_new_table: Case {
+    a_backup_lock_before_a_new_table: SharedCase {
         setting: "The same, and a `CREATE` or `ALTER` on the primary meanwhile",
         outcome: ENDED,
         options: &[],
         steps: &[
             Hold(On::Replicas, "LOCK INSTANCE FOR BACKUP; SELECT SLEEP(110)"),
             Gives(On::Replicas, HELD, "held"),
-            Sql(On::Primary, REPORT),
+            Sql(On::Primary, "CREATE TABLE app.created (id INT PRIMARY KEY, n INT); INSERT INTO app.created VALUES (1, 1)"),
             Gives(On::Replicas, WAITS, "waits"),
             Kill(On::Primary),
             Served,
-            Gives(On::Primary, ROWS, "1"),
+            Gives(On::Primary, "SELECT CAST(COUNT(*) AS CHAR) FROM app.created", "1"),
         ],
     },
-    a_long_report_before_an_alter: Case {
+    a_long_report_before_an_alter: SharedCase {
         setting: "A long query, or a transaction that stays open, on a replica, and an `ALTER` of that table on the primary meanwhile",
         outcome: ENDED,
         options: &[],
         steps: &[
-            Sql(On::Primary, REPORT),
-            Gives(On::Replicas, ROWS, "1"),
-            Hold(On::Replicas, "BEGIN; SELECT * FROM app.report; SELECT SLEEP(110)"),
+            Sql(On::Primary, "CREATE TABLE app.altered (id INT PRIMARY KEY, n INT); INSERT INTO app.altered VALUES (1, 1)"),
+            Gives(On::Replicas, "SELECT CAST(COUNT(*) AS CHAR) FROM app.altered", "1"),
+            Hold(On::Replicas, "BEGIN; SELECT * FROM app.altered; SELECT SLEEP(110)"),
             Gives(On::Replicas, HELD, "held"),
-            Sql(On::Primary, "ALTER TABLE app.report ADD m INT"),
+            Sql(On::Primary, "ALTER TABLE app.altered ADD m INT"),
             Gives(On::Replicas, WAITS, "waits"),
             Kill(On::Primary),
             Served,
         ],
     },
-    locked_rows_on_all_replicas: Case {
+    locked_rows_on_all_replicas: SharedCase {
         setting: "`SELECT … FOR SHARE`, or a `SERIALIZABLE` one, in a transaction that stays open on a replica",
         outcome: ENDED,
         options: &[],
         steps: &[
-            Sql(On::Primary, REPORT),
-            Gives(On::Replicas, ROWS, "1"),
-            Hold(On::Replicas, "BEGIN; SELECT * FROM app.report LOCK IN SHARE MODE; SELECT SLEEP(110)"),
+            Sql(On::Primary, "CREATE TABLE app.locked (id INT PRIMARY KEY, n INT); INSERT INTO app.locked VALUES (1, 1)"),
+            Gives(On::Replicas, "SELECT CAST(COUNT(*) AS CHAR) FROM app.locked", "1"),
+            Hold(On::Replicas, "BEGIN; SELECT * FROM app.locked LOCK IN SHARE MODE; SELECT SLEEP(110)"),
             Gives(On::Replicas, HELD, "held"),
-            Sql(On::Primary, "UPDATE app.report SET n = 2"),
+            Sql(On::Primary, "UPDATE app.locked SET n = 2"),
             Gives(On::Replicas, WAITS_FOR_A_ROW, "waits"),
             Kill(On::Primary),
             Served,
-            Gives(On::Primary, "SELECT CAST(n AS CHAR) FROM app.report", "2"),
+            Gives(On::Primary, "SELECT CAST(n AS CHAR) FROM app.locked", "2"),
         ],
     },
-    a_read_lock_on_the_primary: Case {
+    a_read_lock_on_the_primary: SharedCase {
         setting: "`FLUSH TABLES WITH READ LOCK` on the primary",
         outcome: "Writes wait until it is released. `cluster status` names the session, and the agent does not kill it.",
         options: &[],
@@ -108,4 +105,9 @@ cases! {
             Served,
         ],
     },
+}
+
+#[test]
+fn shared_cases() -> anyhow::Result<()> {
+    crate::run::run(CASES.iter().filter(|case| case.is_shared))
 }

@@ -1,7 +1,7 @@
 //! Servers as people have them: an option file or a few statements, a fault, and what must be true afterwards. A client
 //! inserts all the time; at the end nothing that was acknowledged to it is missing, and the replicas follow the primary.
 //!
-//! A row is one entry of a table below: it becomes a test of its own name, and a row of the manual on settings and habits
+//! A row is one entry of a table below: it becomes a test or a part of one, and a row of the manual on settings and habits
 //! (the end of `docs/operate/pitfalls.md`, written again by `XENON_UPDATE=1 cargo nextest run -p xenon-tests --test cases manual`).
 
 mod duties;
@@ -14,6 +14,10 @@ mod statements;
 
 /// One case.
 pub(crate) struct Case {
+    /// The name in its table.
+    pub(crate) name: &'static str,
+    /// Whether it runs in the test `shared_cases`, instead of a test of its own.
+    pub(crate) is_shared: bool,
     /// What the server has, or what somebody does; as Markdown, for the manual.
     pub(crate) setting: &'static str,
     /// What happens with it, in a sentence for the manual.
@@ -73,16 +77,23 @@ pub(crate) enum Step {
     Refused(&'static str),
 }
 
-/// A table of cases, each a test.
+/// A table of cases. Each `Case` is a test with a cluster of its own. A `SharedCase` sets no option and leaves its cluster
+/// intact, so a table's test `shared_cases` runs all of those in order on one cluster.
 macro_rules! cases {
-    ($($name:ident: $case:expr,)+) => {
-        pub(crate) const CASES: &[crate::Case] = &[$($case),+];
-        $(
-            #[test]
-            fn $name() -> anyhow::Result<()> {
-                crate::run::run(&$case)
-            }
-        )+
+    ($($name:ident: $kind:ident { $($fields:tt)* },)+) => {
+        pub(crate) const CASES: &[crate::Case] = &[$(
+            crate::Case { name: stringify!($name), is_shared: cases!(@is_shared $kind), $($fields)* }
+        ),+];
+        $(cases!(@test $kind $name);)+
+    };
+    (@is_shared Case) => { false };
+    (@is_shared SharedCase) => { true };
+    (@test SharedCase $name:ident) => {};
+    (@test Case $name:ident) => {
+        #[test]
+        fn $name() -> anyhow::Result<()> {
+            crate::run::run(CASES.iter().filter(|case| case.name == stringify!($name)))
+        }
     };
 }
 pub(crate) use cases;

@@ -2,7 +2,7 @@
 
 use crate::Step::{DoctorError, Gives, Hold, Kill, Only, Refused, Served, Sql};
 use crate::locks::{ENDED, HELD, WAITS};
-use crate::{Case, On, cases};
+use crate::{On, cases};
 use xenon_testkit::Flavor::MariaDb;
 
 const ROWS: &str = "SELECT CAST(COUNT(*) AS CHAR) FROM app.own";

@@ -1,34 +1,52 @@
-//! Runs one case on a cluster of three real servers.
+//! Runs cases on a cluster of three real servers.
 
 use crate::{Case, On, Step};
 use anyhow::{Context, Result, bail, ensure};
 use std::time::Instant;
 use xenon_api::NodeStatus;
-use xenon_testkit::{Fault, FaultTarget, InjectedFault, LocalCluster, Options, Sql};
-use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, options, xenoncli};
+use xenon_testkit::{Fault, FaultTarget, Flavor, InjectedFault, LocalCluster, Sql};
+use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, options, options_of, xenoncli};
 
-pub(crate) fn run(case: &Case) -> Result<()> {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(play(case))
+/// The error of `KILL` for a session that has already ended.
+const UNKNOWN_THREAD: u16 = 1094;
+
+/// Runs the cases in order. Those of one server family share a cluster.
+pub(crate) fn run<'a>(cases: impl Iterator<Item = &'a Case>) -> Result<()> {
+    let cases: Vec<&Case> = cases.collect();
+    ensure!(!cases.is_empty(), "there is no such case");
+    let default_family = options(3)?.base.flavor;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    for family in [Flavor::MySql, Flavor::MariaDb] {
+        let runs_on_family = |case: &&Case| family_and_steps(case).0.unwrap_or(default_family) == family;
+        let group: Vec<&Case> = cases.iter().copied().filter(runs_on_family).collect();
+        runtime.block_on(play(family, &group))?;
+    }
+    Ok(())
 }
 
-async fn play(case: &Case) -> Result<()> {
-    let (mut made, mut steps) = (options(3)?, case.steps);
-    if let [Step::Only(flavor), rest @ ..] = steps {
-        if *flavor != made.base.flavor {
-            let base = xenon_testkit::require_server(*flavor)?;
-            made = Options::new(3, base, made.bins);
-        }
-        steps = rest;
+/// Separates the family that a case requires from its other steps.
+fn family_and_steps(case: &Case) -> (Option<Flavor>, &'static [Step]) {
+    match case.steps {
+        [Step::Only(family), rest @ ..] => (Some(*family), rest),
+        steps => (None, steps),
     }
-    made.server_lines.extend(case.options.iter().map(|line| (*line).to_owned()));
-    if let [Step::Refused(why)] = steps {
+}
+
+async fn play(family: Flavor, cases: &[&Case]) -> Result<()> {
+    let [first, others @ ..] = cases else { return Ok(()) };
+    ensure!(others.iter().all(|case| case.options == first.options), "shared cases have different options");
+    let mut made = options_of(family, 3)?;
+    made.server_lines.extend(first.options.iter().map(|line| (*line).to_owned()));
+    if let (_, [Step::Refused(why)]) = family_and_steps(first) {
+        ensure!(others.is_empty(), "a cluster that is not formed cannot be shared");
         return is_not_formed(LocalCluster::create(made)?, why).await;
     }
     let (story, leader) = Story::begin_with(made, COMES_UP).await?;
     let mut scene = Scene { story, leader, former: None, fault: None, struck: Vec::new(), held: Vec::new() };
-    for step in steps {
-        println!("-- {step:?}");
-        scene.play(*step).await.with_context(|| format!("{step:?}"))?;
+    scene.play_case(first).await?;
+    for case in others {
+        scene.prepare_next_case().await?;
+        scene.play_case(case).await?;
     }
     scene.end().await
 }
@@ -51,7 +69,14 @@ struct Scene {
     former: Option<usize>,
     fault: Option<Instant>,
     struck: Vec<InjectedFault>,
-    held: Vec<tokio::task::JoinHandle<Result<()>>>,
+    held: Vec<HeldSession>,
+}
+
+/// The session of a [`Step::Hold`].
+struct HeldSession {
+    node: usize,
+    id: u64,
+    task: tokio::task::JoinHandle<Result<()>>,
 }
 
 impl Scene {
@@ -66,6 +91,15 @@ impl Scene {
         })
     }
 
+    async fn play_case(&mut self, case: &Case) -> Result<()> {
+        println!("== {}", case.name);
+        for step in family_and_steps(case).1 {
+            println!("-- {step:?}");
+            self.play(*step).await.with_context(|| format!("{}: {step:?}", case.name))?;
+        }
+        self.recover().await.with_context(|| format!("after {}", case.name))
+    }
+
     async fn play(&mut self, step: Step) -> Result<()> {
         match step {
             Step::Sql(on, statements) => {
@@ -77,8 +111,10 @@ impl Scene {
             Step::Hold(on, statements) => {
                 for node in self.nodes(on)? {
                     let mut sql: Sql = self.story.cluster.admin(node).await?;
+                    let id = sql.row("SELECT CONNECTION_ID()", STATEMENT_TIMEOUT).await?;
                     // It may wait for ever, and may be ended by the agent: the session is what counts.
-                    self.held.push(tokio::spawn(async move { sql.run(statements, 2 * HEALS).await }));
+                    let task = tokio::spawn(async move { sql.run(statements, 2 * HEALS).await });
+                    self.held.push(HeldSession { node, id, task });
                 }
             }
             Step::Kill(on) => {
@@ -171,16 +207,41 @@ impl Scene {
         Ok(())
     }
 
-    async fn end(mut self) -> Result<()> {
-        self.held.iter().for_each(tokio::task::JoinHandle::abort);
+    /// Ends the sessions and faults of a case, and waits until all replicas follow.
+    async fn recover(&mut self) -> Result<()> {
+        for HeldSession { node, id, task } in std::mem::take(&mut self.held) {
+            task.abort();
+            // A sleeping session would notice the closed connection only after five seconds.
+            let mut admin = self.story.cluster.admin(node).await?;
+            match admin.ask::<mysql_async::Row>(&format!("KILL {id}"), STATEMENT_TIMEOUT).await {
+                Err(mysql_async::Error::Server(error)) if error.code == UNKNOWN_THREAD => {}
+                killed => drop(killed?),
+            }
+        }
         for struck in std::mem::take(&mut self.struck) {
             self.story.heal(struck).await?;
         }
         self.story.wait_for_writes().await?;
-        let followers = self.story.cluster.nodes().len() - 1;
         // A node that had to be rebuilt follows again, too.
-        self.story.cluster.wait_all_following(followers, 2 * HEALS).await?;
-        self.story.end(followers, Vec::new()).await?;
+        self.story.cluster.wait_all_following(self.followers(), 2 * HEALS).await?;
         Ok(())
+    }
+
+    /// Waits until the cluster is as ready as a new one, so that the next fault is a single failure.
+    async fn prepare_next_case(&mut self) -> Result<()> {
+        self.leader = self.story.cluster.wait_until_settled(HEALS).await?;
+        self.story.cluster.wait_for_replication(self.leader, HEALS).await?;
+        self.former = None;
+        self.fault = None;
+        Ok(())
+    }
+
+    fn followers(&self) -> usize {
+        self.story.cluster.nodes().len() - 1
+    }
+
+    async fn end(self) -> Result<()> {
+        let followers = self.followers();
+        self.story.end(followers, Vec::new()).await.map(drop)
     }
 }

@@ -1,7 +1,7 @@
 //! Server settings.
 
 use crate::Step::{DoctorError, Gives, Kill, Only, Rebuilt, Refused, Served, Sql};
-use crate::{Case, On, cases};
+use crate::{On, cases};
 use xenon_testkit::Flavor::MySql;
 
 cases! {

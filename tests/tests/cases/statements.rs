@@ -1,11 +1,11 @@
 //! Administrative statements.
 
 use crate::Step::{Gives, Kill, NoRebuild, Only, Served, Sql};
-use crate::{Case, On, cases};
+use crate::{On, cases};
 use xenon_testkit::Flavor::MySql;
 
 cases! {
-    flush_logs: Case {
+    flush_logs: SharedCase {
         setting: "`FLUSH LOGS`, `FLUSH BINARY LOGS`, `mysqladmin flush-logs` on every node (log rotation)",
         outcome: "Nothing: a replica writes no transaction of its own for them.",
         options: &[],
@@ -16,7 +16,7 @@ cases! {
             NoRebuild,
         ],
     },
-    flush_of_what_is_written_down: Case {
+    flush_of_what_is_written_down: SharedCase {
         setting: "`FLUSH STATUS`, `TABLES`, `PRIVILEGES`, `ERROR LOGS` and the like, `mysqladmin refresh` on replicas",
         outcome: "MySQL writes transactions for them that change no rows. No node becomes INVALID or is rebuilt.",
         options: &[],
@@ -39,7 +39,7 @@ cases! {
             Gives(On::Former, "SELECT CAST(@@global.super_read_only AS CHAR)", "1"),
         ],
     },
-    a_replication_account_of_an_older_server: Case {
+    a_replication_account_of_an_older_server: SharedCase {
         setting: "A replication account with `mysql_native_password`, which MySQL 8.4 and 9 lack",
         outcome: "The agent gives it `caching_sha2_password` there.",
         options: &[],
@@ -54,10 +54,15 @@ cases! {
             Served,
         ],
     },
-    a_replication_account_that_is_gone: Case {
+    a_replication_account_that_is_gone: SharedCase {
         setting: "`DROP USER`, `ACCOUNT LOCK` or another password for the replication account",
         outcome: "The primary's agent repairs it within seconds.",
         options: &[],
         steps: &[Sql(On::Primary, "DROP USER repl@'%'"), Kill(On::Primary), Served],
     },
+}
+
+#[test]
+fn shared_cases() -> anyhow::Result<()> {
+    crate::run::run(CASES.iter().filter(|case| case.is_shared))
 }

@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 use std::time::Instant;
-use xenon_tests::{COMES_UP, HEALS, Story, slow_election_options};
+use xenon_tests::{COMES_UP, HEALS, Story, options_of_any_family, with_slow_elections};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn quick_restart_keeps_leadership_and_scheduled_switchover() -> Result<()> {
-    let (story, leader) = Story::begin_with(slow_election_options(3)?, COMES_UP).await?;
+    let (story, leader) = Story::begin_with(with_slow_elections(options_of_any_family(3)?), COMES_UP).await?;
     let mysqld = story.cluster.mysqld(leader)?;
     let term = story.cluster.status(leader).await?.view_id;
     let (first, second) =

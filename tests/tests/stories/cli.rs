@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 use xenon_api::NodeState;
 use xenon_testkit::{LocalCluster, Signal};
-use xenon_tests::{COMES_UP, HEALS, options};
+use xenon_tests::{COMES_UP, HEALS, options_of_any_family};
 
 fn xenoncli(cluster: &LocalCluster, config: &Path, words: &[&str]) -> Assert {
     let mut command = Command::new(&cluster.bins().xenoncli);
@@ -27,7 +27,7 @@ fn json(assert: &Assert) -> Value {
 /// Formed, looked at, switched over and shrunk by nothing but the command line.
 #[tokio::test(flavor = "multi_thread")]
 async fn forms_switches_and_shrinks_cluster() -> Result<()> {
-    let cluster = LocalCluster::create(options(3)?)?;
+    let cluster = LocalCluster::create(options_of_any_family(3)?)?;
     let nodes = cluster.nodes();
     let config = nodes[0].config();
 
@@ -147,7 +147,7 @@ async fn forms_switches_and_shrinks_cluster() -> Result<()> {
 /// What people type first, and what scripts go by.
 #[tokio::test(flavor = "multi_thread")]
 async fn status_primary_and_their_exit_codes() -> Result<()> {
-    let cluster = LocalCluster::create(options(3)?)?;
+    let cluster = LocalCluster::create(options_of_any_family(3)?)?;
     let nodes = cluster.nodes();
     let run = |place: usize, words: &[&str]| {
         let ended = xenoncli(&cluster, &nodes[place].config(), words);
@@ -187,7 +187,7 @@ async fn status_primary_and_their_exit_codes() -> Result<()> {
 /// A node that is down, or hangs, is not waited for; a wrong secret is told as such.
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_unreachable_nodes_and_wrong_secret() -> Result<()> {
-    let cluster = LocalCluster::create(options(3)?)?;
+    let cluster = LocalCluster::create(options_of_any_family(3)?)?;
     cluster.serve(COMES_UP).await?;
     let nodes = cluster.nodes();
     let config = nodes[0].config();

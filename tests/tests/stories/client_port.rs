@@ -1,4 +1,4 @@
-//! Sessions on the client port survive a change of primary, and get an error if their transaction was lost.
+//! Sessions on the client port survive switchovers, and reach the right server. `tests/essential` has the crash.
 
 mod cooperation;
 mod hosts;
@@ -6,53 +6,15 @@ mod unlogged;
 
 use anyhow::{Context, Result, bail, ensure};
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, OptsBuilder, SslOpts};
+use mysql_async::{Conn, OptsBuilder};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Options};
+use xenon_testkit::{Flavor, LocalCluster, Options};
+use xenon_tests::client_port::{begin, code, connect, run, value};
 use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, on_hosts_with, options};
-
-async fn begin() -> Result<(Story, usize)> {
-    let mut options = options(3)?;
-    options.has_client_ports = true;
-    Story::begin_with(options, COMES_UP).await
-}
-
-/// Logs in at a port, as an application that stays connected.
-async fn connect(cluster: &LocalCluster, address: &str, encrypted: bool) -> Result<Conn> {
-    let (host, port) = address.rsplit_once(':').context("host and port")?;
-    let app = cluster.accounts().app;
-    // The port offers TLS only if the server does, and MariaDB before 11.4 generates no certificate.
-    let encrypted = encrypted && cluster.base().flavor == Flavor::MySql;
-    let tls =
-        SslOpts::default().with_danger_accept_invalid_certs(true).with_danger_skip_domain_validation(true);
-    let options = OptsBuilder::default()
-        .ip_or_hostname(host)
-        .tcp_port(port.parse()?)
-        .user(Some(app.user))
-        .pass(Some(app.password))
-        .db_name(Some("app"))
-        .prefer_socket(false)
-        .ssl_opts(encrypted.then_some(tls));
-    Ok(timeout(STATEMENT_TIMEOUT, Conn::new(options)).await??)
-}
-
-async fn value<T: mysql_async::prelude::FromValue + Send + 'static>(conn: &mut Conn, sql: &str) -> Result<T> {
-    let row =
-        timeout(STATEMENT_TIMEOUT, conn.query_first(sql)).await.context("no answer").and_then(|row| Ok(row?));
-    row.with_context(|| sql.to_owned())?.with_context(|| format!("{sql}: no row"))
-}
-
-async fn run(conn: &mut Conn, sql: &str) -> Result<()> {
-    let done = timeout(STATEMENT_TIMEOUT, conn.query_drop(sql))
-        .await
-        .context("no answer")
-        .and_then(|done| Ok(done?));
-    done.with_context(|| sql.to_owned())
-}
 
 /// Returns the command's output.
 fn switch_over(cluster: &LocalCluster, target: usize) -> Result<String> {
@@ -222,55 +184,6 @@ fn proxy_protocol_passes_client_address() -> Result<()> {
         }
         story.end(2, Vec::new()).await.map(drop)
     })
-}
-
-/// The number that a server's error has.
-fn code(outcome: Result<()>) -> Result<u16> {
-    match outcome {
-        Ok(()) => bail!("no error"),
-        Err(error) => match error.downcast_ref::<mysql_async::Error>() {
-            Some(mysql_async::Error::Server(error)) => Ok(error.code),
-            _ => Err(error),
-        },
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn sessions_survive_primary_crash() -> Result<()> {
-    let (story, leader) = begin().await?;
-    let cluster = &story.cluster;
-    let port = cluster.node((leader + 1) % 3)?.clients();
-    let mut quiet = connect(cluster, &port, true).await?;
-    run(&mut quiet, "CREATE TABLE kept (id INT AUTO_INCREMENT PRIMARY KEY, n INT)").await?;
-    run(&mut quiet, "SET SESSION sql_mode = 'ANSI_QUOTES', time_zone = '+03:00'").await?;
-    run(&mut quiet, "INSERT INTO kept (n) VALUES (7)").await?;
-    let mut busy = connect(cluster, &port, true).await?;
-    run(&mut busy, "BEGIN").await?;
-    run(&mut busy, "INSERT INTO kept (n) VALUES (8)").await?;
-    let mut tied = connect(cluster, &port, true).await?;
-    run(&mut tied, "CREATE TEMPORARY TABLE mine (id INT)").await?;
-
-    let struck = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
-    // One that comes now waits for the new primary.
-    let mut new = connect(cluster, &port, false).await?;
-    run(&mut new, "INSERT INTO kept (n) VALUES (9)").await?;
-    let kept: String =
-        value(&mut quiet, "SELECT CONCAT(@@sql_mode, ' ', @@time_zone, ' ', DATABASE())").await?;
-    ensure!(kept == "ANSI_QUOTES +03:00 app", "{kept}");
-    ensure!(
-        code(run(&mut busy, "INSERT INTO kept (n) VALUES (10)").await)? == 1213,
-        "its transaction is gone"
-    );
-    run(&mut busy, "ROLLBACK").await?;
-    run(&mut busy, "INSERT INTO kept (n) VALUES (11)").await?;
-    ensure!(run(&mut tied, "SELECT * FROM mine").await.is_err(), "its table is gone, and so is the session");
-    let rows: String = value(&mut new, "SELECT GROUP_CONCAT(n ORDER BY id) FROM kept").await?;
-    ensure!(rows == "7,9,11", "{rows}");
-    drop((quiet, busy, tied, new));
-    let mut story = story;
-    story.heal(struck).await?;
-    story.end_with_returned(leader).await?;
-    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::time::timeout;
 use xenon_api::Report;
-use xenon_tests::{COMES_UP, Story, http, options};
+use xenon_tests::{COMES_UP, Story, http, options_of_any_family};
 
 /// A browser's script ends within this.
 const SCRIPT: Duration = Duration::from_secs(280);
@@ -38,7 +38,7 @@ async fn run(browser: &Path, script: &str, long: bool, input: &Value) -> Result<
 
 async fn run_against_cluster(long: bool) -> Result<()> {
     let browser = xenon_skip::require("browser");
-    let mut options = options(3)?;
+    let mut options = options_of_any_family(3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     let nodes = story.cluster.nodes();

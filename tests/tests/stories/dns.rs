@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_api::{Finding, Level};
 use xenon_testkit::{LocalCluster, Names, Network, Options, Signal};
-use xenon_tests::{COMES_UP, HEALS, Story, configure, on_hosts_with, options, strike};
+use xenon_tests::{COMES_UP, HEALS, Story, configure, on_hosts_with, options, options_of_any_family, strike};
 
 /// Servers look up names, as they do unless they are told otherwise, and agents reach theirs as `xenoncli init` proposes.
 fn looks_up_names(options: &mut Options) {
@@ -110,7 +110,7 @@ fn agent_starts_before_its_name_resolves() -> Result<()> {
     }
     let network = Arc::new(Network::create().context("hosts of their own")?);
     network.clone().run_client(async || {
-        let mut options = options(1)?;
+        let mut options = options_of_any_family(1)?;
         options.network = Some(network.clone());
         let cluster = LocalCluster::create(options)?;
         let node = cluster.node(0)?;

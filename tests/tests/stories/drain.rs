@@ -9,10 +9,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use xenon_testkit::{Fault, FaultTarget};
-use xenon_tests::{COMES_UP, HEALS, Story, options, strike, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, Story, options_of_any_family, strike, xenoncli};
 
 async fn begin() -> Result<(Story, usize)> {
-    let mut options = options(3)?;
+    let mut options = options_of_any_family(3)?;
     options.has_client_ports = true;
     options.agent_keys.push(("client".to_owned(), "drain".to_owned(), 4000.into()));
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;

@@ -26,7 +26,7 @@ async fn nightly_survives_crash_of_each_replica() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_dead_agent_with_running_mysqld() -> Result<()> {
-    let (story, leader) = Story::begin(3).await?;
+    let (story, leader) = Story::begin_on_any_family(3).await?;
     let follower = (leader + 1) % 3;
     let id = story.cluster.node(follower)?.id();
     // The agent hangs, and then it is dead: its server replicates on.

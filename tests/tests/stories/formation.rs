@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use xenon_testkit::LocalCluster;
-use xenon_tests::{COMES_UP, Story, options, xenoncli};
+use xenon_tests::{COMES_UP, Story, options_of_any_family, xenoncli};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn forms_three_node_cluster() -> Result<()> {
@@ -30,7 +30,7 @@ async fn forms_three_node_cluster() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn forms_single_node_cluster() -> Result<()> {
-    let (story, _) = Story::begin(1).await?;
+    let (story, _) = Story::begin_on_any_family(1).await?;
     story.end(0, Vec::new()).await?;
     Ok(())
 }
@@ -38,7 +38,7 @@ async fn forms_single_node_cluster() -> Result<()> {
 /// As the Go tool's documents have it: `cluster add` on the first host, and only then the other agents.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_join_when_their_agents_run() -> Result<()> {
-    let cluster = LocalCluster::create(options(3)?)?;
+    let cluster = LocalCluster::create(options_of_any_family(3)?)?;
     let nodes = cluster.nodes();
     let others = format!("{},{}", nodes[1].endpoint, nodes[2].endpoint);
     let answers = async |node: usize| {

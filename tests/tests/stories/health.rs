@@ -5,10 +5,10 @@ use rustix::process::Signal;
 use serde_json::Value;
 use xenon_election::Rejoin;
 use xenon_testkit::LocalCluster;
-use xenon_tests::{COMES_UP, Story, http, options, strike, xenoncli};
+use xenon_tests::{COMES_UP, Story, http, options_of_any_family, strike, xenoncli};
 
 async fn start() -> Result<(Story, usize)> {
-    let mut options = options(3)?;
+    let mut options = options_of_any_family(3)?;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let (story, leader) = Story::quiet_on(LocalCluster::create(options)?).await?;
     story.insert_ids(leader, 0..3).await?;

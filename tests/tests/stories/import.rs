@@ -138,7 +138,7 @@ async fn there_and_back(mut import: Import) -> Result<()> {
 }
 
 #[test]
-fn nightly_mariadb_there_and_back() -> Result<()> {
+fn mariadb_there_and_back() -> Result<()> {
     let nodes = options_of(Flavor::MariaDb, 3)?;
     importing(&nodes.base.clone(), &[], nodes, there_and_back)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use xenon_api::ReportOutcome;
 use xenon_election::Standing;
 use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
-use xenon_tests::{COMES_UP, HEALS, Story, options, options_of, wait_for_report, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, Story, options_of, options_of_any_family, wait_for_report, xenoncli};
 
 /// The host is gone with all that was on it.
 async fn lose(story: &Story, node: usize) -> Result<()> {
@@ -70,7 +70,7 @@ async fn the_last_of_three_serves_and_two_new_nodes_join() -> Result<()> {
 /// Its last commits wait for the replicas that are gone.
 #[tokio::test(flavor = "multi_thread")]
 async fn primary_continues_without_both_replicas() -> Result<()> {
-    let (story, leader) = Story::begin(3).await?;
+    let (story, leader) = Story::begin_on_any_family(3).await?;
     let (one, two) = ((leader + 1) % 3, (leader + 2) % 3);
     lose(&story, one).await?;
     lose(&story, two).await?;
@@ -124,7 +124,7 @@ async fn nightly_mariadb_survives_ten_repairs_and_the_return_of_the_removed_node
 /// The first `cluster add` named a node that will never run.
 #[tokio::test(flavor = "multi_thread")]
 async fn removes_mistyped_founding_member() -> Result<()> {
-    let cluster = LocalCluster::create(options(2)?)?;
+    let cluster = LocalCluster::create(options_of_any_family(2)?)?;
     let wrong = cluster.node(1)?.endpoint;
     cluster.start_agent(0)?;
     cluster.wait_until(COMES_UP, "the agent answers", async || cluster.status(0).await.ok()).await?;

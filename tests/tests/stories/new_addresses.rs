@@ -5,7 +5,9 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 use xenon_testkit::{Flavor, LocalCluster, Names, Network, Node, Options, Signal, Sql};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, configure, options, options_of, strike, xenoncli};
+use xenon_tests::{
+    COMES_UP, HEALS, REBUILT, Story, configure, options, options_of, options_of_any_family, strike, xenoncli,
+};
 
 /// The names are longer than the 60 characters that older servers accept as a source host.
 const DOMAIN: &str = "shop-xenon-nodes.a-long-namespace.svc.cluster.local.example.test";
@@ -149,7 +151,7 @@ fn idle_mariadb_primary_accepts_a_replica_at_a_new_address() -> Result<()> {
 
 #[test]
 fn one_current_record_reunites_members_that_moved_together() -> Result<()> {
-    on_pods(options(3)?, async |pods, nodes @ [leader, ..]| {
+    on_pods(options_of_any_family(3)?, async |pods, nodes @ [leader, ..]| {
         pods.write_through(&nodes).await?;
         for node in nodes.into_iter().rev() {
             pods.delete(node).await?;

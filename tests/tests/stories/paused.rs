@@ -13,7 +13,7 @@ async fn send_request(story: &Story, node: usize, request: Request) -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pause_prevents_failover_across_restarts() -> Result<()> {
-    let (story, leader) = Story::begin(3).await?;
+    let (story, leader) = Story::begin_on_any_family(3).await?;
     let at = SystemTime::now().duration_since(UNIX_EPOCH)? + Duration::from_secs(5);
     let at_unix_ms = u64::try_from(at.as_millis())?;
     send_request(&story, leader, Request::PlanSwitchover { target: None, at_unix_ms, wait_ms: 0 }).await?;
@@ -54,7 +54,7 @@ async fn pause_prevents_failover_across_restarts() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn priority_zero_applies_at_run_time() -> Result<()> {
-    let (story, leader) = Story::begin(3).await?;
+    let (story, leader) = Story::begin_on_any_family(3).await?;
     let never = (leader + 1) % 3;
     let node = story.cluster.node(never)?.id();
     send_request(&story, leader, Request::SetPriority { node, priority: Some(0) }).await?;

@@ -147,15 +147,16 @@ fn cleans_up_after_sigkill() -> Result<()> {
 
 /// Starts one, kills the primary's server, ends it by a signal. Gives the events it showed, and whether the directory is left.
 fn foreground(signal: Signal) -> Result<(String, bool)> {
-    let options = options(2)?;
+    let options = xenon_tests::options_of_any_family(2)?;
+    let family = options.base.flavor.to_string().to_lowercase();
     let parent = tempfile::tempdir()?;
     // To a server, a colon parts the directories of a list.
     let dir = parent.path().join("play:here");
     let shown = parent.path().join("shown");
     let mut child = std::process::Command::new(&options.bins.xenoncli)
-        .args(["playground", "--nodes", "2", "--dir"])
+        .args(["playground", "--nodes", "2", "--server", &family, "--dir"])
         .arg(&dir)
-        .env("MYSQL_BASEDIR", &options.base.dir)
+        .env(options.base.flavor.basedir_variable(), &options.base.dir)
         .stdin(Stdio::null())
         .stdout(std::fs::File::create(&shown)?)
         .stderr(Stdio::null())

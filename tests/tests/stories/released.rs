@@ -3,13 +3,7 @@
 use anyhow::{Result, ensure};
 use assert_cmd::Command;
 use xenon_testkit::{Executables, Node, Options, Signal};
-use xenon_tests::{COMES_UP, HEALS, Story, options, strike};
-
-/// Returns the programs of an earlier release, given its name in `scripts/prerequisites`.
-fn released(name: &str) -> Executables {
-    let dir = xenon_skip::require(name);
-    Executables { xenon: dir.join("xenon"), xenoncli: dir.join("xenoncli") }
-}
+use xenon_tests::{COMES_UP, HEALS, Story, earlier_release, options, strike};
 
 /// Unlike `Story::begin_with`, does not wait for the server setup that only later agents perform.
 async fn begin_on_first_release(options: Options) -> Result<(Story, usize)> {
@@ -59,12 +53,12 @@ async fn wait_healthy(story: &Story, bins: &Executables) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaces_agents_of_the_previous_release_one_by_one() -> Result<()> {
-    replace_one_by_one(released("previous-release")).await
+    replace_one_by_one(earlier_release("previous")?).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_replaces_agents_of_the_second_release_one_by_one() -> Result<()> {
-    replace_one_by_one(released("second-release")).await
+    replace_one_by_one(earlier_release("second")?).await
 }
 
 async fn replace_one_by_one(old: Executables) -> Result<()> {
@@ -97,7 +91,7 @@ async fn replace_one_by_one(old: Executables) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_rolling_operations_refuse_agents_of_the_first_release() -> Result<()> {
-    let old = released("first-release");
+    let old = earlier_release("first")?;
     let (story, primary) = begin_on_first_release(Options { bins: old, ..options(2)? }).await?;
     let node = story.cluster.node(primary)?;
     for words in [
@@ -125,7 +119,7 @@ fn name(node: &Node) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_replaces_agents_of_the_first_release_one_by_one() -> Result<()> {
-    let released = released("first-release");
+    let released = earlier_release("first")?;
     let mut options = options(3)?;
     let current = std::mem::replace(&mut options.bins, released).xenon;
     let (story, leader) = begin_on_first_release(options).await?;

@@ -4,8 +4,8 @@ use anyhow::{Context, Result, ensure};
 use xenon_api::{EventKind, Explanation, Report, ReportHead, ReportKind, ReportOutcome};
 use xenon_testkit::Signal;
 use xenon_tests::{
-    COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, http, options, slow_election_options, strike, wait_for_report,
-    xenoncli,
+    COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, http, options_of_any_family, strike, wait_for_report,
+    with_slow_elections, xenoncli,
 };
 
 fn last(story: &Story, node: usize) -> Result<Report> {
@@ -26,7 +26,7 @@ fn sums_up(report: &Report) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_failover_and_switchover() -> Result<()> {
-    let mut options = slow_election_options(3)?;
+    let mut options = with_slow_elections(options_of_any_family(3)?);
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     let (target, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -138,7 +138,7 @@ async fn reports_failover_and_switchover() -> Result<()> {
 /// Both other agents are gone for some seconds: the primary sends its clients away, and goes on without an election.
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_outage_without_election() -> Result<()> {
-    let (story, leader) = Story::begin_with(options(3)?, COMES_UP).await?;
+    let (story, leader) = Story::begin_with(options_of_any_family(3)?, COMES_UP).await?;
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     let name = story.cluster.node(leader)?.id();
     let before = story.cluster.status(leader).await?;

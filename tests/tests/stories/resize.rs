@@ -39,7 +39,7 @@ async fn wait_for_members(story: &Story, node: usize, members: usize, voters: us
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removes_the_primary_and_takes_removed_nodes_back() -> Result<()> {
-    let (story, primary) = Story::begin(3).await?;
+    let (story, primary) = Story::begin_on_any_family(3).await?;
     let (kept, other) = ((primary + 1) % 3, (primary + 2) % 3);
     std::fs::write(story.cluster.dir().join("deployed"), endpoints(&story, &[0, 1, 2])?)?;
 

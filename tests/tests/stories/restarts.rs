@@ -25,7 +25,7 @@ async fn nightly_restarts_every_node_in_turn() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stopping_leader_hands_over_first() -> Result<()> {
-    let (story, leader) = Story::begin(3).await?;
+    let (story, leader) = Story::begin_on_any_family(3).await?;
     // As of a pool, which keeps it for as long as it works.
     let mut client = Sql::connect(&story.cluster.node(leader)?, &story.cluster.accounts().app).await?;
     client.run("DO 1", STATEMENT_TIMEOUT).await?;

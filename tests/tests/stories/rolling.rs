@@ -141,7 +141,7 @@ async fn nightly_starts_monitors_and_cancels_over_http() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysqld_stays_down_during_maintenance() -> Result<()> {
-    let (story, node) = Story::begin(3).await?;
+    let (story, node) = Story::begin_on_any_family(3).await?;
     let (other, id) = ((node + 1) % 3, story.cluster.node(node)?.endpoint);
     let begun = Instant::now();
     xenoncli(&story, other, &["maintenance", &id, "--for", "1h"]).await?;

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::time::Instant;
 use xenon_testkit::{Account, Flavor, LocalCluster, Signal, Sql};
 use xenon_tests::{
-    COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, make_private, options, options_of, secrets, xenoncli,
+    COMES_UP, HEALS, STATEMENT_TIMEOUT, Story, make_private, options_of, options_of_any_family, secrets,
+    xenoncli,
 };
 
 const SECRET: &str = "5f0c9a1e7b3d48e2a6c4f8091d2b7e35";
@@ -207,7 +208,7 @@ async fn restores_a_backup_from_before_the_rotation() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_sample_secret_forms_no_cluster_and_stops_none() -> Result<()> {
-    let story = Story::without_clients(LocalCluster::create(options(1)?)?)?;
+    let story = Story::without_clients(LocalCluster::create(options_of_any_family(1)?)?)?;
     let node = story.cluster.node(0)?;
     let mut config = read_config(&node.config())?;
     let mut set_secret = |secret: &str| {

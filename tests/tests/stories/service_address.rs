@@ -339,7 +339,7 @@ fn nightly_works_with_keepalived_without_capabilities() -> Result<()> {
 async fn sighup_stops_agent_and_runs_hook() -> Result<()> {
     // Below nohup the agents would inherit that it is ignored; a handler here they do not inherit.
     let _handled = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup())?;
-    let mut options = xenon_tests::options(3)?;
+    let mut options = xenon_tests::options_of_any_family(3)?;
     hooks::give(&mut options, "leader-start-command", RECORDING_HOOK);
     hooks::give(&mut options, "leader-stop-command", RECORDING_HOOK);
     let (story, first) = Story::begin_with(options, xenon_tests::COMES_UP).await?;

@@ -20,13 +20,18 @@ fn on_two_sites(options: Options, story: impl AsyncFnOnce(TwoSites) -> Result<()
 }
 
 #[test]
+fn mariadb_switches_there_and_back() -> Result<()> {
+    on_two_sites(options_of(Flavor::MariaDb, 0)?, async |sites| round_trips(sites, 1).await)
+}
+
+#[test]
 fn nightly_mysql_switches_ten_times() -> Result<()> {
-    on_two_sites(options_of(Flavor::MySql, 0)?, ten_switchovers)
+    on_two_sites(options_of(Flavor::MySql, 0)?, async |sites| round_trips(sites, 5).await)
 }
 
 #[test]
 fn nightly_mariadb_switches_ten_times() -> Result<()> {
-    on_two_sites(options_of(Flavor::MariaDb, 0)?, ten_switchovers)
+    on_two_sites(options_of(Flavor::MariaDb, 0)?, async |sites| round_trips(sites, 5).await)
 }
 
 #[test]
@@ -50,7 +55,7 @@ fn nightly_mysql_loses_a_site() -> Result<()> {
 }
 
 #[test]
-fn nightly_mariadb_loses_a_site() -> Result<()> {
+fn mariadb_loses_a_site() -> Result<()> {
     on_two_sites(options_of(Flavor::MariaDb, 0)?, disaster)
 }
 
@@ -94,8 +99,8 @@ async fn wait_for_finding(cluster: &LocalCluster, node: usize, code: Code) -> Re
     Ok(cluster.wait_until(RECOVERS, &format!("node{} reports {code:?}", node + 1), warns).await?.value)
 }
 
-async fn ten_switchovers(sites: TwoSites) -> Result<()> {
-    for site in [WEST, EAST].repeat(5) {
+async fn round_trips(sites: TwoSites, count: usize) -> Result<()> {
+    for site in [WEST, EAST].repeat(count) {
         println!("to {}: longest write pause {:.2?}", SITES[site], sites.switch_to(site).await?);
     }
     expect_no_copy(&sites.cluster, 0..6).await?;

@@ -26,7 +26,7 @@ pub(crate) struct Server {
 impl Server {
     /// `None` when the server is older than the parser that the crate follows.
     pub(crate) fn start() -> Option<Server> {
-        let base = base_dir();
+        let base = xenon_skip::require("mysql");
         if !is_new_enough(&base) {
             return None;
         }
@@ -105,13 +105,6 @@ impl Drop for Server {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
-}
-
-fn base_dir() -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/mysql");
-    let output = Command::new(script).arg("basedir").stderr(Stdio::inherit()).output().unwrap();
-    assert!(output.status.success(), "scripts/mysql basedir found no server; its words are above");
-    PathBuf::from(String::from_utf8(output.stdout).unwrap().trim_end())
 }
 
 fn mysqld_program(base: &Path) -> Command {

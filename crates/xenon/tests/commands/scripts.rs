@@ -7,6 +7,17 @@ use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
 
+/// The variables of the real test run, which must not reach the scripts under test.
+const INHERITED: [&str; 7] = [
+    "CARGO_TARGET_DIR",
+    "MARIADB_BASEDIR",
+    "MYSQL_BASEDIR",
+    "ONLY",
+    "XENON_MISSING",
+    "XENON_REQUIRE_PREREQUISITES",
+    "XENON_SERVER",
+];
+
 struct Checkout(TempDir);
 
 #[derive(Debug)]
@@ -22,8 +33,9 @@ impl Checkout {
         let root = checkout.0.path();
         let real = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         fs::create_dir(root.join("scripts")).unwrap();
-        for file in ["Cargo.toml", "scripts/setup", "scripts/play-server", "scripts/test-summary"] {
-            symlink(real.join(file), root.join(file)).unwrap();
+        symlink(real.join("Cargo.toml"), root.join("Cargo.toml")).unwrap();
+        for script in ["setup", "play-server", "scratch", "test-essential", "test-summary"] {
+            symlink(real.join("scripts").join(script), root.join("scripts").join(script)).unwrap();
         }
         for program in ["install-packages", "sudo", "apt-get"] {
             checkout.write(program, "exit 1");
@@ -40,7 +52,7 @@ impl Checkout {
     fn run(&self, line: &str) -> Outcome {
         let mut shell = Command::new("sh");
         shell.current_dir(&self.0).args(["-c", &format!("PATH=$PWD/scripts:$PATH; {line}")]);
-        for variable in ["XENON_REQUIRE_PREREQUISITES", "XENON_MISSING", "MYSQL_BASEDIR", "MARIADB_BASEDIR"] {
+        for variable in INHERITED {
             shell.env_remove(variable);
         }
         let output = shell.timeout(Duration::from_secs(60)).output().unwrap();
@@ -114,21 +126,76 @@ fn play_without_a_server_prints_the_command_of_the_distribution() {
 }
 
 #[test]
-fn the_summary_counts_each_test_once() {
+fn the_summary_counts_each_test_once_and_lists_the_slowest() {
     let checkout = Checkout::new();
     let report = r#"
-        <testcase name="passes"/>
-        <testcase name="skips_twice">
+        <testcase name="passes" classname="a" time="9.500"/>
+        <testcase name="skips_twice" classname="a" time="0.010">
             <system-err>SKIPPED: needs root
 SKIPPED: needs jq</system-err>
         </testcase>
-        <testcase name="skips_a_part_and_fails">
+        <testcase name="skips_a_part_and_fails" classname="a" time="1.000">
             <failure type="test failure"/>
             <system-err>SKIPPED: needs root</system-err>
         </testcase>
-        <testcase name="passes_too"/>"#;
+        <testcase name="passes_too" classname="a" timestamp="2027-01-02T10:00:00" time="61.000"/>"#;
     fs::write(checkout.0.path().join("junit.xml"), report).unwrap();
-    let summary = checkout.run("test-summary junit.xml").out;
-    assert!(summary.starts_with("FAILED skips_a_part_and_fails\n"), "{summary}");
+    let Outcome { code, out: summary, .. } = checkout.run("test-summary junit.xml 2 300 70");
+    let start = "\nSlowest tests:\n   61.0 s  passes_too\n    9.5 s  passes\n\n\
+                 The build took 300 s, and the tests 70 s.\nFAILED skips_a_part_and_fails\n";
+    assert!(summary.starts_with(start), "{summary}");
     assert!(summary.ends_with(" 1 needs root\n\n2 passed, 1 skipped, 1 failed\n"), "{summary}");
+    assert_eq!(code, Some(1));
+}
+
+/// Behaves like an executable of Rust's test harness. The test `skips` needs MySQL.
+const TEST_EXECUTABLE: &str = r#"
+case $1$2 in
+--list*) printf '%s: test\n' story::passes story::skips story::nightly_fails other::fails ;;
+*passes) ;;
+*skips) [ "$XENON_SERVER" = mysql ] || echo "SKIPPED: no $XENON_MISSING" >&2 ;;
+*) echo 'expected <1>' >&2; exit 101 ;;
+esac"#;
+
+/// Returns a checkout whose only tests are those of [`TEST_EXECUTABLE`], and whose scripts find the given servers.
+fn checkout_with_tests(servers: &[&str]) -> Checkout {
+    let checkout = Checkout::new();
+    let root = checkout.0.path().canonicalize().unwrap();
+    for dir in ["crates/duration", "tests/essential"] {
+        fs::create_dir_all(root.join(dir)).unwrap();
+    }
+    let root = root.display();
+    let artifact = format!(
+        r#"{{"manifest_path":"{root}/tests/essential/Cargo.toml","profile":{{"test":true}},"executable":"{root}/scripts/tests"}}"#
+    );
+    checkout.write("cargo", &format!("echo '{artifact}'"));
+    checkout.write("check-purity", "");
+    checkout.write("tests", TEST_EXECUTABLE);
+    for family in ["mysql", "mariadb"] {
+        checkout.write(family, if servers.contains(&family) { "echo /base" } else { "exit 1" });
+    }
+    checkout
+}
+
+#[test]
+fn make_test_selects_counts_and_reports_its_tests() {
+    let both = ["mysql", "mariadb"].as_slice();
+    for (servers, variables, code, text) in [
+        (
+            both,
+            "",
+            1,
+            "FAILED other::fails\n    expected <1>\n\n2 passed, 0 skipped, 1 failed\nmake test-all adds",
+        ),
+        (both, "ONLY=story", 0, "\n2 passed, 0 skipped, 0 failed\n"),
+        (both, "ONLY=drivers", 1, "Try make test-all ONLY=drivers"),
+        (&["mariadb"], "ONLY=story", 0, " 1 no mysql\n\n1 passed, 1 skipped, 0 failed\n"),
+        (&["mariadb"], "ONLY=story XENON_REQUIRE_PREREQUISITES=1", 1, "no database server"),
+        (both, "ONLY=story CARGO_TARGET_DIR=elsewhere", 0, "\n2 passed, 0 skipped, 0 failed\n"),
+        (&[], "", 1, "the tests need a server"),
+    ] {
+        let outcome = checkout_with_tests(servers).run(&format!("{variables} test-essential play 2>&1"));
+        assert_eq!(outcome.code, Some(code), "{servers:?} {variables}: {outcome:?}");
+        assert!(outcome.out.contains(text), "{servers:?} {variables}: {outcome:?}");
+    }
 }

@@ -1,12 +1,13 @@
 //! Checks that a test runs every command in the manual and in `--help`, or that `NOT_RUN` gives a reason.
 
-use crate::markdown::{Document, Invocation, documents};
-use crate::{quick_start, story};
+use crate::story;
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use xenon_testkit::Executables;
+use xenon_tests::manual::markdown::{Document, Invocation, documents};
+use xenon_tests::manual::quick_start_commands;
 
 /// Prefixes of the commands that these tests do not run, each with the reason.
 const NOT_RUN: &[(&str, &str)] = &[
@@ -150,7 +151,7 @@ fn run_commands() -> Result<Vec<Vec<String>>> {
     let lines = steps
         .into_iter()
         .map(|step| step.command)
-        .chain(quick_start::commands()?.into_iter().map(|line| line.text));
+        .chain(quick_start_commands()?.into_iter().map(|line| line.text));
     let commands = lines.flat_map(|line| Document::parse(&format!("```sh\n{line}\n```\n")).commands());
     Ok(commands.map(|command| on_one_network(command.words)).collect())
 }
@@ -220,7 +221,7 @@ fn untested(text: &str, run: &[Vec<String>], used: &mut BTreeSet<usize>) -> Vec<
 
 #[test]
 fn every_command_is_run_or_has_a_reason() -> Result<()> {
-    let root = crate::root();
+    let root = xenon_tests::manual::root();
     let run = run_commands()?;
     let (mut wrong, mut used) = (Vec::new(), BTreeSet::new());
     for (path, text) in documents(root)? {

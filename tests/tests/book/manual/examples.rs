@@ -1,7 +1,8 @@
 //! Checks that `make test` compares every documented output with real output.
 
-use crate::markdown::{Document, documents};
-use crate::{comparison, quick_start, root, story};
+use crate::story;
+use xenon_tests::manual::markdown::{Document, documents};
+use xenon_tests::manual::{QUICK_START, comparison, root};
 
 /// These pages must show output.
 const TASK_PAGES: [&str; 9] = [
@@ -24,7 +25,7 @@ fn every_documented_output_is_compared() {
         for command in Document::parse(&text).command_lines().iter().filter(|it| !it.output.trim().is_empty())
         {
             let place = format!("{}:{}", path.display(), command.line);
-            let is_compared = path.ends_with(quick_start::PAGE)
+            let is_compared = path.ends_with(QUICK_START)
                 || compared
                     .iter()
                     .any(|example| path.ends_with(&example.page) && example.line == command.line);

@@ -1,9 +1,9 @@
 //! Checks that relative links resolve, and that the table of contents reaches every document.
 
-use crate::markdown::{Document, code_spans, documents};
-use crate::root;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use xenon_tests::manual::markdown::{Document, code_spans, documents};
+use xenon_tests::manual::root;
 
 /// Targets of links and images, with the line.
 fn links(text: &str) -> Vec<(usize, String)> {

@@ -5,6 +5,7 @@ mod examples;
 mod links;
 mod names;
 mod quotes;
+mod schema;
 mod syntax;
 mod test_names;
 mod translation;

@@ -1,9 +1,9 @@
 //! Checks that the manual and the programs' messages use only the current names of commands.
 
 use super::quotes::product_source;
-use crate::markdown::documents;
-use crate::root;
 use anyhow::{Context, Result};
+use xenon_tests::manual::markdown::documents;
+use xenon_tests::manual::root;
 
 /// These pages list the older names, or explain them to a user of the Go tool.
 const EXCEPTIONS: [&str; 2] = ["docs/reference/xenoncli.md", "docs/migrate/go-tool.md"];

@@ -1,8 +1,8 @@
 //! Checks that messages quoted in the manual occur in the source code.
 
-use crate::markdown::{Document, code_spans};
-use crate::root;
 use std::path::Path;
+use xenon_tests::manual::markdown::{Document, code_spans};
+use xenon_tests::manual::root;
 
 /// Shorter fragments between placeholders are too generic to check.
 const FRAGMENT_LENGTH_MIN: usize = 14;

@@ -1,12 +1,12 @@
 //! Checks that the programs accept each documented command line, and that each make target exists.
 
-use crate::markdown::{Document, Invocation, documents};
-use crate::root;
 use anyhow::Result;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use xenon_testkit::Executables;
+use xenon_tests::manual::markdown::{Document, Invocation, documents};
+use xenon_tests::manual::root;
 
 /// Returns the program's usage error, if any. A final `--help` stops the program after it has parsed the arguments.
 fn usage_error(program: &Path, command: &Invocation) -> Result<Option<String>> {

@@ -31,7 +31,7 @@ fn named(page: &str) -> impl Iterator<Item = (&str, &str)> {
 
 #[test]
 fn named_tests_exist() -> Result<()> {
-    let root = crate::root();
+    let root = xenon_tests::manual::root();
     let page = std::fs::read_to_string(root.join("tests/README.md"))?;
     let mut found = Vec::new();
     for dir in DIRS {
@@ -47,7 +47,9 @@ fn named_tests_exist() -> Result<()> {
         };
         // The tables in tests/cases define tests through a macro.
         let defines_test = |text: &str| {
-            text.contains(&format!("fn {test}(")) || text.contains(&format!("\n    {test}: Case"))
+            let forms =
+                [format!("fn {test}("), format!("\n    {test}: Case"), format!("\n    {test}: SharedCase")];
+            forms.iter().any(|form| text.contains(form))
         };
         if !found.iter().any(|(path, text)| is_file(path) && defines_test(text)) {
             missing.push(format!("{file}.rs::{test}"));

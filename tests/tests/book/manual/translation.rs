@@ -1,7 +1,7 @@
 //! Checks that the Chinese README has the same commands as the English pages that it translates.
 
-use crate::markdown::Document;
-use crate::root;
+use xenon_tests::manual::markdown::Document;
+use xenon_tests::manual::root;
 
 #[test]
 fn chinese_commands_match_the_english_ones() {

@@ -1,13 +1,14 @@
 //! An application's connections cooperate, although they reach the ports of different nodes.
 
-use super::{connect, run, switch_over, value};
+use super::switch_over;
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use xenon_testkit::{Fault, FaultTarget};
-use xenon_tests::{COMES_UP, HEALS, Story, options};
+use xenon_tests::client_port::{connect, run, value};
+use xenon_tests::{COMES_UP, HEALS, Story, options_of_any_family};
 
 /// The application's work between two statements.
 const THINK_TIME: Duration = Duration::from_millis(40);
@@ -30,7 +31,7 @@ const THREADS: [&[(usize, &str)]; 3] = [
 ];
 
 async fn begin() -> Result<(Story, usize)> {
-    let mut options = options(3)?;
+    let mut options = options_of_any_family(3)?;
     options.has_client_ports = true;
     options.agent_keys.push(("client".to_owned(), "drain".to_owned(), 4000.into()));
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;

@@ -1,10 +1,11 @@
 //! Client ports on hosts of their own: a host that is lost, and one whose own name is a loopback address.
 
-use super::{connect, run, switch_over, value};
+use super::switch_over;
 use anyhow::{Result, ensure};
 use std::net::Ipv4Addr;
 use std::time::Instant;
 use xenon_testkit::{Direction, Fault, FaultTarget, Flavor, Names, Node, Options, Reach};
+use xenon_tests::client_port::{connect, run, value};
 use xenon_tests::{HEALS, Story, configure, create_on_hosts, on_hosts_with, options};
 
 const TABLE: &str =

@@ -1,13 +1,14 @@
 //! Writes with `sql_log_bin=0` through the client port block a switchover until the replicas are proved complete.
 
-use super::{connect, run, switch_over};
+use super::switch_over;
 use anyhow::{Result, ensure};
 use xenon_api::Code;
-use xenon_tests::{COMES_UP, HEALS, Story, options, xenoncli};
+use xenon_tests::client_port::{connect, run};
+use xenon_tests::{COMES_UP, HEALS, Story, options_of_any_family, xenoncli};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn finding_blocks_a_switchover_until_a_comparison_passes() -> Result<()> {
-    let mut options = options(3)?;
+    let mut options = options_of_any_family(3)?;
     options.has_client_ports = true;
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
     let (cluster, target) = (&story.cluster, (primary + 1) % 3);

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
-use xenon_testkit::{Executables, Flavor, Installation, LocalCluster, Options};
+use xenon_testkit::{Flavor, Installation, LocalCluster, Options};
 use xenon_tests::archive::{self, Catalog, RestoredServer, Store};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, configure, options_of};
 
@@ -148,8 +148,7 @@ async fn dump_never_writes_into_a_table_that_exists() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restores_and_continues_a_store_of_the_previous_release() -> Result<()> {
-    let dir = xenon_skip::require("previous-release");
-    let old = Executables { xenon: dir.join("xenon"), xenoncli: dir.join("xenoncli") };
+    let old = xenon_tests::earlier_release("previous")?;
     let store = Store::directory()?.encrypted()?;
     let cluster = LocalCluster::create(Shop::options(mariadb_options(1)?, &store))?;
     cluster.start_agent_of(&old.xenon, 0)?;

@@ -1,6 +1,6 @@
 //! Runs commands as an operator would: in bash, after waiting for a healthy cluster.
 
-use crate::{POLL_INTERVAL, WAIT_TIMEOUT};
+use super::{POLL_INTERVAL, WAIT_TIMEOUT};
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +8,7 @@ use std::time::Instant;
 use xenon_api::NodeStatus;
 
 /// Builds a shell that starts in `home`, finds Xenon's and the server's programs, and merges stderr into stdout.
-pub(crate) fn bash(script: &str, home: &Path, xenoncli: &Path, basedir: &Path) -> Result<Command> {
+pub fn bash(script: &str, home: &Path, xenoncli: &Path, basedir: &Path) -> Result<Command> {
     let programs = [xenoncli.parent().context("xenoncli has no directory")?.to_owned(), basedir.join("bin")];
     let inherited = std::env::var_os("PATH").unwrap_or_default();
     let mut shell = Command::new("timeout");
@@ -25,7 +25,7 @@ pub(crate) fn bash(script: &str, home: &Path, xenoncli: &Path, basedir: &Path) -
 }
 
 /// Returns the output of a shell that must succeed.
-pub(crate) fn output(mut shell: Command) -> Result<String> {
+pub fn output(mut shell: Command) -> Result<String> {
     let output = shell.output()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     ensure!(output.status.success(), "the command failed ({}):\n{text}", output.status);
@@ -33,7 +33,7 @@ pub(crate) fn output(mut shell: Command) -> Result<String> {
 }
 
 /// Waits until every member follows one primary, has caught up and has no warning. `run` executes a command on a member.
-pub(crate) fn wait_until_healthy(run: impl Fn(&str) -> Option<String>) -> Result<()> {
+pub fn wait_until_healthy(run: impl Fn(&str) -> Option<String>) -> Result<()> {
     let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let json = run("xenoncli --output json cluster status 2>/dev/null");

@@ -1,7 +1,7 @@
 //! Runs a documented command and checks its output.
 
-use crate::comparison::missing_line;
-use crate::{POLL_INTERVAL, WAIT_TIMEOUT};
+use super::comparison::missing_line;
+use super::{POLL_INTERVAL, WAIT_TIMEOUT};
 use anyhow::{Result, anyhow};
 use std::time::Instant;
 
@@ -10,17 +10,19 @@ const READ_ONLY: [&str; 5] = ["status", "explain", "failover", "doctor", "backup
 
 /// The output that a page shows below a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Example {
+pub struct Example {
     /// The page's path in the repository.
-    pub(crate) page: String,
-    pub(crate) line: usize,
-    pub(crate) output: String,
+    pub page: String,
+    /// The line of the command, counted from 1.
+    pub line: usize,
+    /// The documented output.
+    pub output: String,
 }
 
 impl Example {
     /// Calls `run`, and fails unless its output matches. A read-only command is repeated until it does, because
     /// statuses and reports lag behind the action that changes them.
-    pub(crate) fn check(&self, command: &str, run: impl Fn() -> Result<String>) -> Result<String> {
+    pub fn check(&self, command: &str, run: impl Fn() -> Result<String>) -> Result<String> {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let result = run().and_then(|actual| match missing_line(&self.output, &actual) {
@@ -37,7 +39,8 @@ impl Example {
     }
 }
 
-pub(crate) fn is_read_only(command: &str) -> bool {
+/// Returns whether a command changes nothing, and can therefore be repeated.
+pub fn is_read_only(command: &str) -> bool {
     let (_, arguments) = command.split_once(' ').unwrap_or_default();
     command.contains("--dry-run") || READ_ONLY.iter().any(|name| arguments.starts_with(name))
 }

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 /// A block of code between two fences.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Block {
+pub struct Block {
     /// The number of the first line, counted from 1.
-    pub(crate) line: usize,
+    pub line: usize,
     /// The words after the opening fence, such as `sh`.
-    pub(crate) info: Vec<String>,
+    pub info: Vec<String>,
     /// The contents, without the indentation of the fence.
-    pub(crate) text: String,
+    pub text: String,
 }
 
 impl Block {
@@ -21,38 +21,38 @@ impl Block {
 
 /// A command line in a code block.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CommandLine {
+pub struct CommandLine {
     /// The first line number, counted from 1.
-    pub(crate) line: usize,
+    pub line: usize,
     /// The full text, including any comment.
-    pub(crate) text: String,
+    pub text: String,
     /// The output shown below the command.
-    pub(crate) output: String,
+    pub output: String,
 }
 
 /// One command with its arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Invocation {
+pub struct Invocation {
     /// The line number, counted from 1.
-    pub(crate) line: usize,
+    pub line: usize,
     /// The program and its arguments, without quotes.
-    pub(crate) words: Vec<String>,
+    pub words: Vec<String>,
     /// The command may be incomplete: it contains an ellipsis, or it is inline code.
-    pub(crate) is_partial: bool,
+    pub is_partial: bool,
 }
 
 /// A document split into code blocks and prose. Empty lines replace the blocks in the prose.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Document {
+pub struct Document {
     /// The code blocks, in order.
-    pub(crate) blocks: Vec<Block>,
+    pub blocks: Vec<Block>,
     /// The lines outside of blocks.
-    pub(crate) prose: Vec<String>,
+    pub prose: Vec<String>,
 }
 
 impl Document {
     /// Reads Markdown.
-    pub(crate) fn parse(text: &str) -> Self {
+    pub fn parse(text: &str) -> Self {
         let mut document = Self::default();
         let mut open: Option<(String, usize, Block)> = None;
         for (index, line) in text.lines().enumerate() {
@@ -91,7 +91,7 @@ impl Document {
     }
 
     /// Returns all lines of `sh` blocks, and the lines after a prompt in console blocks.
-    pub(crate) fn command_lines(&self) -> Vec<CommandLine> {
+    pub fn command_lines(&self) -> Vec<CommandLine> {
         let mut all: Vec<CommandLine> = Vec::new();
         for block in &self.blocks {
             let session = ["console", ""].contains(&block.info.first().map_or("", String::as_str));
@@ -123,7 +123,7 @@ impl Document {
     }
 
     /// Returns every command in the code blocks.
-    pub(crate) fn commands(&self) -> Vec<Invocation> {
+    pub fn commands(&self) -> Vec<Invocation> {
         let lines = self.command_lines();
         let commands = lines.iter().flat_map(|command| {
             simple_commands(&command.text).into_iter().filter_map(|words| invocation(command.line, words))
@@ -132,7 +132,7 @@ impl Document {
     }
 
     /// Returns the inline code that starts with one of `programs`.
-    pub(crate) fn inline_commands(&self, programs: &[&str]) -> Vec<Invocation> {
+    pub fn inline_commands(&self, programs: &[&str]) -> Vec<Invocation> {
         let mut all = Vec::new();
         // A span may go over the end of a line, but not over the end of a paragraph.
         for (line, paragraph) in paragraphs(&self.prose) {
@@ -173,7 +173,7 @@ fn paragraphs(prose: &[String]) -> Vec<(usize, String)> {
 }
 
 /// Returns the offset and contents of each inline code span.
-pub(crate) fn code_spans(text: &str) -> Vec<(usize, &str)> {
+pub fn code_spans(text: &str) -> Vec<(usize, &str)> {
     let mut spans = Vec::new();
     let mut at = 0;
     while let Some(found) = text.get(at..).and_then(|rest| rest.find('`')) {
@@ -290,7 +290,7 @@ fn tokens(line: &str) -> Vec<Token> {
 }
 
 /// Reads the Markdown files at the root and below `docs`.
-pub(crate) fn documents(root: &Path) -> std::io::Result<Vec<(PathBuf, String)>> {
+pub fn documents(root: &Path) -> std::io::Result<Vec<(PathBuf, String)>> {
     let mut dirs = vec![root.join("docs")];
     let mut files: Vec<PathBuf> = ["README.md", "README.zh-CN.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
         .iter()

@@ -1,23 +1,16 @@
 //! Runs the console blocks of the quick start on a playground, and checks their output.
 
-use crate::example::{Example, is_read_only};
-use crate::markdown::{CommandLine, Document};
-use crate::{root, shell};
 use anyhow::{Context, Result};
 use std::path::Path;
-
-pub(crate) const PAGE: &str = "docs/learn/quick-start.md";
-
-pub(crate) fn commands() -> Result<Vec<CommandLine>> {
-    let mut page = Document::parse(&std::fs::read_to_string(root().join(PAGE))?);
-    page.blocks.retain(|block| block.info == ["console"]);
-    Ok(page.command_lines())
-}
+use xenon_testkit::Flavor;
+use xenon_tests::manual::example::{Example, is_read_only};
+use xenon_tests::manual::markdown::CommandLine;
+use xenon_tests::manual::{QUICK_START, quick_start_commands, shell};
 
 fn follow_page(run_script: impl Fn(&str) -> Result<String>) -> Result<()> {
     // Each command gets a new shell, which first repeats the page's `cd` and `export` lines.
     let mut setup = String::new();
-    for CommandLine { line, text, output } in commands()? {
+    for CommandLine { line, text, output } in quick_start_commands()? {
         if text.starts_with("cd ") || text.starts_with("export ") {
             // These lines precede every later command, whose output must not include their notes.
             setup += &format!("{{ {text}; }} 2>/dev/null\n");
@@ -33,7 +26,7 @@ fn follow_page(run_script: impl Fn(&str) -> Result<String>) -> Result<()> {
         if !setup.is_empty() && !is_read_only(&text) {
             settle()?;
         }
-        let example = Example { page: PAGE.to_owned(), line, output };
+        let example = Example { page: QUICK_START.to_owned(), line, output };
         let actual = example.check(&text, || run(&text)).with_context(|| text.clone())?;
         println!("\n== line {line}: {text}\n{actual}");
     }
@@ -42,7 +35,7 @@ fn follow_page(run_script: impl Fn(&str) -> Result<String>) -> Result<()> {
 
 #[test]
 fn prints_the_documented_output() -> Result<()> {
-    let options = xenon_tests::options(3)?;
+    let options = xenon_tests::options_of(Flavor::MySql, 3)?;
     // The playground is created below the home directory. Only the cache is shared with the real one.
     let home = tempfile::tempdir()?;
     let cache = std::env::var_os("XENON_CACHE")

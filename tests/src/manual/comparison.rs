@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 const UNITS: [&str; 8] = ["ms", "s", "min", "h", "KiB", "MiB", "GiB", "TiB"];
 
 /// Returns a documented line that the real output lacks.
-pub(crate) fn missing_line<'a>(documented: &'a str, actual: &str) -> Option<&'a str> {
+pub fn missing_line<'a>(documented: &'a str, actual: &str) -> Option<&'a str> {
     let mut phrases: Vec<_> = documented
         .lines()
         .flat_map(|line| line.split('…').map(move |part| (line, stable_words(part))))
@@ -37,6 +37,7 @@ fn stable_words(text: &str) -> Vec<&str> {
         .collect()
 }
 
+#[cfg(test)]
 const STATUS: &str = "HEALTHY: node1 has been the primary for 900 ms
 node1  10.0.0.1:8801  primary  READWRITE
 node2  10.0.0.2:8801  replica  readonly   0 s
