@@ -15,7 +15,7 @@ SEEDS ?= 10000
 # The quarters of the nightly tests that `make nightly-tests` runs.
 SHARDS ?= 1 2 3 4
 # The parts that `make servers` runs.
-SERVERS ?= mariadb-10.11 mariadb-11.8 mysql-8.0 mysql-8.4 guides
+SERVERS ?= mariadb-10.11 mariadb-11.8 mysql-8.0 mysql-8.4 mysql-9 guides
 
 # How long each target of make fuzz runs.
 SECONDS ?= 60
@@ -52,7 +52,7 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 	@echo
 	@echo '  ONLY=primary_killed runs only the tests with that text in their names.'
-	@echo '  PROFILE=release builds play and test optimised; ARGS="…" goes to the program of play, bench, model and sim.'
+	@echo '  PROFILE=release builds play and the tests optimised; ARGS="…" goes to the program of play, bench, model and sim.'
 
 build: override PROFILE := $(if $(filter file,$(origin PROFILE)),release,$(PROFILE))
 build: ## Build xenon and xenoncli into bin/ (PROFILE=dev: faster build, slower executables)
@@ -108,7 +108,7 @@ test-kubernetes: ## Test the Helm chart in a temporary, contained Kubernetes (as
 	previous=$$(scripts/released previous) && \
 	XENON_PREVIOUS_BIN_DIR=$$previous SERVER_BASEDIR=$$server exec scripts/kubernetes/run '$(BIN_DIR)/kubernetes' --minio "$$minio" $(ARGS)
 
-servers: ## Repeat the main end-to-end tests on two MariaDB series and MySQL 8.0 and 8.4, then run `make guides` (SERVERS=…)
+servers: ## Repeat the main end-to-end tests on two MariaDB series and three of MySQL, then run `make guides` (SERVERS=…)
 	@$(call setup,nightly) && \
 	on() { \
 		[ -n "$$3" ] || { echo "Cannot fetch a server for $$part" >&2; failed=1; return; }; \
@@ -121,6 +121,7 @@ servers: ## Repeat the main end-to-end tests on two MariaDB series and MySQL 8.0
 		mariadb-11.8) on mariadb MARIADB_BASEDIR "$$MARIADB_NEWER_BASEDIR" 'servers mariadb' ;; \
 		mysql-8.0) on mysql MYSQL_BASEDIR "$$MYSQL_80_BASEDIR" 'servers mysql' ;; \
 		mysql-8.4) on mysql MYSQL_BASEDIR "$$MYSQL_84_BASEDIR" servers ;; \
+		mysql-9) on mysql MYSQL_BASEDIR "$$MYSQL_BASEDIR" any-family ;; \
 		guides) $(MAKE) --no-print-directory guides || failed=1 ;; \
 		*) echo "Unknown part $$part: the Makefile lists the values of SERVERS" >&2; exit 2 ;; \
 	esac; done && exit $$failed

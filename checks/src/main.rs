@@ -1,6 +1,6 @@
 //! Checks every model and mutant, and prints a table. Fails if a property is violated or a mutant is not caught.
 //!
-//! - `--deep` uses larger bounds, for at most half an hour per run. `--test` uses the bounds of `make test`.
+//! - `--deep` uses larger bounds, for at most half an hour per run. `--test` uses the bounds of `make test-all`.
 //! - `--seconds N` sets the time limit of each search.
 //! - `--trace` prints each mutant's counterexample.
 //! - Any other argument selects the runs whose names contain it.

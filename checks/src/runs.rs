@@ -12,7 +12,7 @@ use xenon_election::{Standing, Timer};
 /// The size of the search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effort {
-    /// `make test`.
+    /// `make test-all`.
     Test,
     /// `make model`.
     Usual,

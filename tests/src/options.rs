@@ -14,13 +14,14 @@ pub fn options(nodes: usize) -> Result<Options> {
     options_of(requested_family()?.unwrap_or(Flavor::MySql), nodes)
 }
 
-/// Like [`options`], for a subject that is the same on both server families. The default is MariaDB, whose clusters form in
-/// half the time and need a third of the CPU time.
+/// Like [`options`], for a subject that is the same on both server families. The default is MariaDB, which starts
+/// faster. Without MariaDB it is MySQL, so that the test is not skipped.
 ///
 /// # Errors
 /// See [`options`].
 pub fn options_of_any_family(nodes: usize) -> Result<Options> {
-    options_of(requested_family()?.unwrap_or(Flavor::MariaDb), nodes)
+    let default_family = if xenon_skip::is_missing("mariadb") { Flavor::MySql } else { Flavor::MariaDb };
+    options_of(requested_family()?.unwrap_or(default_family), nodes)
 }
 
 fn requested_family() -> Result<Option<Flavor>> {

@@ -42,6 +42,11 @@ pub fn has(name: &str) -> bool {
     find(name).is_some()
 }
 
+/// Returns whether the setup before this run has failed to get a prerequisite. The test does not count as skipped.
+pub fn is_missing(name: &str) -> bool {
+    std::env::var("XENON_MISSING").is_ok_and(|names| names.split(' ').any(|missing| missing == name))
+}
+
 #[track_caller]
 #[expect(clippy::expect_used, reason = "a broken setup script must fail the test")]
 fn find(name: &str) -> Option<PathBuf> {

@@ -88,7 +88,10 @@ macro_rules! cases {
     };
     (@is_shared Case) => { false };
     (@is_shared SharedCase) => { true };
-    (@test SharedCase $name:ident) => {};
+    (@test SharedCase $name:ident) => {
+        // A table without that test does not compile, so no case is left out unnoticed.
+        const _: fn() -> anyhow::Result<()> = shared_cases;
+    };
     (@test Case $name:ident) => {
         #[test]
         fn $name() -> anyhow::Result<()> {

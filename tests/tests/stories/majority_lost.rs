@@ -70,7 +70,7 @@ async fn the_last_of_three_serves_and_two_new_nodes_join() -> Result<()> {
 /// Its last commits wait for the replicas that are gone.
 #[tokio::test(flavor = "multi_thread")]
 async fn primary_continues_without_both_replicas() -> Result<()> {
-    let (story, leader) = Story::begin_on_any_family(3).await?;
+    let (story, leader) = Story::begin(3).await?;
     let (one, two) = ((leader + 1) % 3, (leader + 2) % 3);
     lose(&story, one).await?;
     lose(&story, two).await?;

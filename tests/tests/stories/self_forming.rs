@@ -5,7 +5,7 @@ use serde_json::json;
 use xenon_api::NodeStatus;
 use xenon_election::Standing;
 use xenon_testkit::LocalCluster;
-use xenon_tests::{HEALS, REBUILT, Story, configure, options, options_of_any_family, xenoncli};
+use xenon_tests::{HEALS, REBUILT, Story, configure, options, xenoncli};
 
 /// Lists the first `count` nodes in every configuration file. Running agents keep their old list.
 fn list(cluster: &LocalCluster, count: usize) -> Result<()> {
@@ -56,7 +56,7 @@ async fn create_database(story: &Story, node: usize, name: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn heals_one_lost_volume_and_asks_after_two() -> Result<()> {
-    let cluster = LocalCluster::create(options_of_any_family(3)?)?;
+    let cluster = LocalCluster::create(options(3)?)?;
     list(&cluster, 3)?;
     cluster.start_agents()?;
     let first = wait_for_voters(&cluster, 3).await?;
@@ -116,7 +116,7 @@ async fn refuses_conflicts_and_forms_around_existing_data() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_list_of_one_grows_without_a_restart() -> Result<()> {
-    let story = Story::without_clients(LocalCluster::create(options_of_any_family(3)?)?)?;
+    let story = Story::without_clients(LocalCluster::create(options(3)?)?)?;
     let cluster = &story.cluster;
     list(cluster, 1)?;
     cluster.start_agent(0)?;

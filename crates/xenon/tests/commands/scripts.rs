@@ -153,7 +153,7 @@ const TEST_EXECUTABLE: &str = r#"
 case $1$2 in
 --list*) printf '%s: test\n' story::passes story::skips story::nightly_fails other::fails ;;
 *passes) ;;
-*skips) [ "$XENON_SERVER" = mysql ] || echo "SKIPPED: no $XENON_MISSING" >&2 ;;
+*skips) [ "$XENON_SERVER" != mariadb ] || echo "SKIPPED: no $XENON_MISSING" >&2 ;;
 *) echo 'expected <1>' >&2; exit 101 ;;
 esac"#;
 
@@ -168,7 +168,10 @@ fn checkout_with_tests(servers: &[&str]) -> Checkout {
     let artifact = format!(
         r#"{{"manifest_path":"{root}/tests/essential/Cargo.toml","profile":{{"test":true}},"executable":"{root}/scripts/tests"}}"#
     );
-    checkout.write("cargo", &format!("echo '{artifact}'"));
+    let without_tests =
+        artifact.replace("tests/essential", "crates/duration").replace("scripts/tests", "scripts/no-tests");
+    checkout.write("cargo", &format!("echo '{artifact}'; [ -n \"$UNBUILT\" ] || echo '{without_tests}'"));
+    checkout.write("no-tests", "exit $LIST_STATUS");
     checkout.write("check-purity", "");
     checkout.write("tests", TEST_EXECUTABLE);
     for family in ["mysql", "mariadb"] {
@@ -192,6 +195,8 @@ fn make_test_selects_counts_and_reports_its_tests() {
         (&["mariadb"], "ONLY=story", 0, " 1 no mysql\n\n1 passed, 1 skipped, 0 failed\n"),
         (&["mariadb"], "ONLY=story XENON_REQUIRE_PREREQUISITES=1", 1, "no database server"),
         (both, "ONLY=story CARGO_TARGET_DIR=elsewhere", 0, "\n2 passed, 0 skipped, 0 failed\n"),
+        (both, "UNBUILT=1", 1, "cargo has built no tests for xenon-duration"),
+        (both, "ONLY=story LIST_STATUS=3", 3, ""),
         (&[], "", 1, "the tests need a server"),
     ] {
         let outcome = checkout_with_tests(servers).run(&format!("{variables} test-essential play 2>&1"));

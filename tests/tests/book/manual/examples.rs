@@ -1,4 +1,4 @@
-//! Checks that `make test` compares every documented output with real output.
+//! Checks that `make test-all` compares every documented output with real output.
 
 use crate::story;
 use xenon_tests::manual::markdown::{Document, documents};
