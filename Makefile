@@ -52,7 +52,7 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 	@echo
 	@echo '  ONLY=primary_killed runs only the tests with that text in their names.'
-	@echo '  PROFILE=release builds play and the tests optimised; ARGS="…" goes to the program of play, bench, model and sim.'
+	@echo '  PROFILE=release builds play and the tests optimised; ARGS="…" goes to the program of play, test-all, chaos, bench, model or sim.'
 
 build: override PROFILE := $(if $(filter file,$(origin PROFILE)),release,$(PROFILE))
 build: ## Build xenon and xenoncli into bin/ (PROFILE=dev: faster build, slower executables)
