@@ -144,7 +144,7 @@ nightly: ## Run nightly-packages, test-hosts, nightly-bare, nightly-tests, serve
 nightly-tests: ## Run the tests named nightly_…, in four shards of at most 55 minutes (SHARDS=2 runs one)
 	@$(call setup,nightly) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	$(call released,first) && $(call released,second) && failed=0 && \
+	$(call released,first) && $(call released,second) && $(call released,third) && failed=0 && \
 	for shard in $(if $(ONLY),1/1,$(SHARDS:%=%/4)); do \
 		TIME_LIMIT=55m scripts/run-tests $(PROFILE) nightly --partition hash:$$shard $(ARGS) || failed=1; \
 	done && exit $$failed

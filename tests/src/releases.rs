@@ -6,8 +6,8 @@ use xenon_testkit::Executables;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/released");
 
-/// Returns the programs of the `first`, `second` or `previous` release. Builds them if the cache lacks them, or waits for a
-/// build that is under way.
+/// Returns the programs of the `first`, `second`, `third` or `previous` release. Builds them if the cache lacks them, or waits
+/// for a build that is under way.
 ///
 /// Ends the test as skipped if the repository lacks that release.
 ///

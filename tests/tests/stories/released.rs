@@ -61,6 +61,11 @@ async fn nightly_replaces_agents_of_the_second_release_one_by_one() -> Result<()
     replace_one_by_one(earlier_release("second")?).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_replaces_agents_of_the_third_release_one_by_one() -> Result<()> {
+    replace_one_by_one(earlier_release("third")?).await
+}
+
 async fn replace_one_by_one(old: Executables) -> Result<()> {
     let new = Executables::find()?;
     let (story, last) = Story::begin_with(Options { bins: old.clone(), ..options(3)? }, COMES_UP).await?;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use xenon_tests::workload::Workload;
 
 /// The commit of `scripts/released previous`, which has built the programs of the image `xenon:previous`.
-const COMMIT: &str = "25f3e66fdd0fb1f25baaebae5ba659dc05cc82a3";
+const COMMIT: &str = "5a45c2aa8f51222756223253393f7b5211cb4bd2";
 
 pub(crate) async fn upgrade(values: &Value, seed: u64) -> Result<()> {
     let dir = tempfile::tempdir()?;
