@@ -7,7 +7,7 @@
 
 use std::process::ExitCode;
 use std::time::Duration;
-use xenon_checks::{Effort, Run, SearchResult, mutants, runs};
+use xenon_checks::{Effort, Run, SearchResult, lease_runs, mutants, runs};
 
 struct Options {
     effort: Effort,
@@ -30,8 +30,12 @@ fn main() -> ExitCode {
     }
     let mut code = ExitCode::SUCCESS;
     println!("{}", SearchResult::header());
-    for run in all(&options) {
-        let result = run.check();
+    let elections = all(&options).into_iter().map(|run| run.check());
+    let leases = lease_runs().into_iter().filter(|run| run.name.contains(&options.name)).map(|mut run| {
+        run.limit = options.seconds.map_or(run.limit, Duration::from_secs);
+        run.check()
+    });
+    for result in elections.chain(leases) {
         println!("{result}");
         if let (true, Some((_, trace))) = (options.trace, &result.counterexample) {
             println!("  {}", trace.join("\n  "));

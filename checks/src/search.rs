@@ -3,6 +3,7 @@
 use crate::cluster::Cluster;
 use stateright::{Checker, HasDiscoveries, Model};
 use std::fmt;
+use std::hash::Hash;
 use std::time::{Duration, Instant};
 
 /// One search.
@@ -40,43 +41,66 @@ pub struct SearchResult {
 impl Run {
     /// Searches all states within the bounds, or until the mutant is caught.
     pub fn check(&self) -> SearchResult {
-        let began = Instant::now();
-        let finish = match self.breaks {
-            Some(property) => HasDiscoveries::AnyOf([property].into_iter().collect()),
-            None => HasDiscoveries::AnyFailures,
-        };
-        let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        let mut checker = self.cluster.clone().checker().threads(threads).timeout(self.limit);
-        if self.cluster.bounds.depth > 0 {
-            checker = checker.target_max_depth(self.cluster.bounds.depth);
-        }
-        let checker = checker.finish_when(finish).spawn_bfs().join();
-        let took = began.elapsed();
-        let (mut failure, mut counterexample) = (None, None);
-        match self.breaks {
-            Some(property) => match checker.discovery(property) {
-                Some(path) => counterexample = Some((property, format_trace(path))),
-                None => failure = Some(format!("the mutant does not break {property}")),
-            },
-            None => failure = broken(&self.cluster, &checker),
-        }
-        if failure.is_none() && self.breaks.is_none() && took >= self.limit {
-            failure = Some("not everything was searched within the time".to_owned());
-        }
-        SearchResult {
-            name: self.name,
-            bounds: self.cluster.to_string(),
-            states: checker.unique_state_count(),
-            depth: checker.max_depth(),
-            took,
-            failure,
-            counterexample,
-        }
+        let cluster = &self.cluster;
+        search(cluster, self.name, cluster.to_string(), self.breaks, self.limit, cluster.bounds.depth)
     }
 }
 
-fn broken(cluster: &Cluster, checker: &impl Checker<Cluster>) -> Option<String> {
-    for property in cluster.properties() {
+/// Searches any model. A `depth` of 0 sets no limit.
+pub(crate) fn search<M>(
+    model: &M,
+    name: &'static str,
+    bounds: String,
+    breaks: Option<&'static str>,
+    limit: Duration,
+    depth: usize,
+) -> SearchResult
+where
+    M: Model<State: Hash + Send + Sync + Clone + PartialEq, Action: fmt::Debug + Clone + PartialEq>
+        + Clone
+        + Send
+        + Sync
+        + 'static,
+{
+    let began = Instant::now();
+    let finish = match breaks {
+        Some(property) => HasDiscoveries::AnyOf([property].into_iter().collect()),
+        None => HasDiscoveries::AnyFailures,
+    };
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let mut checker = model.clone().checker().threads(threads).timeout(limit);
+    if depth > 0 {
+        checker = checker.target_max_depth(depth);
+    }
+    let checker = checker.finish_when(finish).spawn_bfs().join();
+    let took = began.elapsed();
+    let (mut failure, mut counterexample) = (None, None);
+    match breaks {
+        Some(property) => match checker.discovery(property) {
+            Some(path) => counterexample = Some((property, format_trace(path))),
+            None => failure = Some(format!("the mutant does not break {property}")),
+        },
+        None => failure = broken(model, &checker),
+    }
+    if failure.is_none() && breaks.is_none() && took >= limit {
+        failure = Some("not everything was searched within the time".to_owned());
+    }
+    SearchResult {
+        name,
+        bounds,
+        states: checker.unique_state_count(),
+        depth: checker.max_depth(),
+        took,
+        failure,
+        counterexample,
+    }
+}
+
+fn broken<M: Model<State: Clone + PartialEq, Action: fmt::Debug + Clone + PartialEq>>(
+    model: &M,
+    checker: &impl Checker<M>,
+) -> Option<String> {
+    for property in model.properties() {
         let found = checker.discovery(property.name);
         match property.expectation {
             stateright::Expectation::Always => {
@@ -95,7 +119,7 @@ fn broken(cluster: &Cluster, checker: &impl Checker<Cluster>) -> Option<String> 
     None
 }
 
-fn format_trace(path: stateright::Path<crate::State, crate::Action>) -> Vec<String> {
+fn format_trace<S, A: fmt::Debug>(path: stateright::Path<S, A>) -> Vec<String> {
     path.into_actions().iter().map(|action| format!("{action:?}")).collect()
 }
 

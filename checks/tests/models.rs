@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap here is a failed test")]
 
-use xenon_checks::{Effort, Run, SearchResult, mutants, runs};
+use xenon_checks::{Effort, Run, SearchResult, lease_runs, mutants, runs};
 
 fn check(among: Vec<Run>, name: &str) -> SearchResult {
     let run = among.into_iter().find(|run| run.name == name).unwrap();
@@ -251,4 +251,13 @@ fn an_import_never_has_two_writable_sides() {
         "M6 acts on an unsettled stage",
         "M6 reverts without the final set",
     ]);
+}
+
+#[test]
+fn no_port_holds_a_read_lease_when_the_next_leader_opens() {
+    for run in lease_runs() {
+        let result = run.check();
+        println!("{result}");
+        assert_eq!(result.failure, None, "{}", run.name);
+    }
 }

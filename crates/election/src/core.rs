@@ -391,6 +391,7 @@ impl Election {
             }
             Message::SiteCheck { config } => self.on_site_check(&from, config, out),
             Message::SiteConfirmed { by_operator } => self.on_site_confirmed(from, by_operator, out),
+            Message::Lease => {}
         }
     }
 

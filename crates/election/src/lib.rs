@@ -1,6 +1,6 @@
 //! Leader election: Raft with the MySQL binlog as its log, as a pure state machine.
 //!
-//! The only entry point is [`Election::step`], which takes an [`Event`] and returns [`Effect`]s. The crate uses no
+//! The entry point is [`Election::step`], which takes an [`Event`] and returns [`Effect`]s. The crate uses no
 //! clock, IO or randomness. Timers are armed by effects and return as events, so a model checker can fire them at any
 //! time. Rule numbers (V3, L2 …) refer to `docs/internals/protocol.md`.
 
@@ -28,6 +28,7 @@ mod peer_reports;
 mod position;
 mod possible_loss;
 mod presave;
+mod read_lease;
 mod reconfigure;
 mod record;
 mod rescue;
@@ -53,6 +54,7 @@ pub use import::ImportStage;
 pub use logins::{LoginFailure, Logins};
 pub use message::{Applying, FinalSet, LeaderInfo, Message, Refusal, Report, Reserves, Voters, Wish};
 pub use position::{Led, Position, Recency};
+pub use read_lease::{Leading, LeaseNote, LeaseSettings, ReadLease, ReadLeases};
 pub use record::{PossibleLoss, Record};
 pub use rules::{Rule, Rules};
 pub use series::Series;

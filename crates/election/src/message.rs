@@ -206,6 +206,8 @@ pub enum Message {
         /// An operator has said so, for all sites.
         by_operator: bool,
     },
+    /// L8: carries a [`crate::LeaseNote`] that cannot wait for the next message. Only agents that send such notes get it.
+    Lease,
 }
 
 /// T1: the old primary's state after it has closed writes.
@@ -239,10 +241,11 @@ impl Message {
         config || self.term().is_some_and(|term| term > COUNT_MAX)
     }
 
-    /// Returns the term that the recipient must adopt if it is newer. Pre-votes (V1), offers and site checks have none.
+    /// Returns the term that the recipient must adopt if it is newer. Pre-votes (V1), offers, leases and site checks have none.
     pub fn term(&self) -> Option<Term> {
         match self {
             Message::Offer { .. }
+            | Message::Lease
             | Message::PreVote { .. }
             | Message::SiteCheck { .. }
             | Message::SiteConfirmed { .. } => None,
@@ -270,6 +273,7 @@ impl Message {
             Message::TimeoutNowRefused { .. } => "TimeoutNowRefused",
             Message::SiteCheck { .. } => "SiteCheck",
             Message::SiteConfirmed { .. } => "SiteConfirmed",
+            Message::Lease => "Lease",
         }
     }
 }

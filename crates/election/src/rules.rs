@@ -106,6 +106,14 @@ pub enum Rule {
     PromotedSiteVotes,
     /// G5: a restarted voter waits until the standby sites confirm its config.
     ConfirmSiteAfterRestart,
+    /// L8: a new leader opens only when the read leases of earlier terms have ended.
+    AwaitReadLeases,
+    /// L8: a port counts its lease from its request.
+    LeaseFromRequest,
+    /// L8: a port that has returned its lease ignores the grants that are still in transit.
+    RefuseRecalledGrants,
+    /// L8: a restarted agent assumes that its predecessor has backed and granted leases.
+    InheritPromises,
 }
 
 impl Rules {

@@ -90,6 +90,12 @@ impl Election {
             || self.record.config.as_ref().is_some_and(|config| config.majority() == 1)
     }
 
+    /// L1: returns the newest of this leader's heartbeat rounds that a majority has answered; 0 if there is none.
+    pub fn majority_round(&self) -> Option<u64> {
+        let Role::Leader(leader) = &self.role else { return None };
+        Some(leader.majority_round)
+    }
+
     /// This node leads, and its server is open.
     pub fn is_open_leader(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.open && leader.suspended.is_none())

@@ -52,7 +52,8 @@ impl Election {
         sites.filter(|(_, members)| lacks_majority(members)).map(|(site, _)| site).collect()
     }
 
-    pub(crate) fn awaits_site_confirmation(&self) -> bool {
+    /// G5: returns whether this restarted voter stays out of elections until the standby sites confirm its config.
+    pub fn awaits_site_confirmation(&self) -> bool {
         !self.unconfirmed_by().is_empty()
     }
 

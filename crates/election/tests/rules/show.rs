@@ -74,6 +74,7 @@ pub(crate) fn message(message: &Message) -> String {
         Message::SiteCheck { config } => format!("SiteCheck {}", ids(config)),
         Message::SiteConfirmed { by_operator: true } => "SiteConfirmed by an operator".to_owned(),
         Message::SiteConfirmed { by_operator: false } => "SiteConfirmed".to_owned(),
+        Message::Lease => "Lease".to_owned(),
         Message::PreVote { term, config } => format!("PreVote {term} {}", ids(config)),
         Message::PreVoteReply { term, asked, refusal: why } => {
             format!("PreVoteReply {asked} from term {term}: {}", refusal(why))
