@@ -71,7 +71,7 @@ impl Subject {
 }
 
 /// Rules of the election core that a mutant may break.
-const RULES: [(&str, Rule); 31] = [
+const RULES: [(&str, Rule); 32] = [
     ("freeze-before-standing", Rule::FreezeBeforeCampaign),
     ("votes-of-this-term", Rule::VotesOfThisTerm),
     ("one-vote-a-term", Rule::OneVoteATerm),
@@ -103,6 +103,7 @@ const RULES: [(&str, Rule); 31] = [
     ("wait-during-site-move", Rule::WaitDuringSiteMove),
     ("promoted-site-votes", Rule::PromotedSiteVotes),
     ("confirm-site-after-restart", Rule::ConfirmSiteAfterRestart),
+    ("await-read-leases", Rule::AwaitReadLeases),
 ];
 
 /// The schedule of a seed.

@@ -146,6 +146,11 @@ const LOST_SITE: &str = "seed 1 nodes 6 standby 3 length 45000
     15000 power-loss n3 12000
     19000 promote n4";
 
+/// The primary crashes just after the agent of n5 was paused with a read lease, and hands over at once.
+const LEASE_OUT_OF_REACH: &str = "seed 1 nodes 5 length 12000
+    8000 agent-hang n5 3000
+    8001 server-kill n1";
+
 /// The leader that cannot open has no marker, so its voter can still be elected.
 #[test]
 fn a_failed_promotion_does_not_improve_the_rank() {
@@ -201,6 +206,7 @@ fn fixed_schedules_catch_rare_mutants() {
             "seed 1 nodes 3 length 30000\n8000 port-closed n2 30000\n8000 port-closed n3 30000",
             "I12",
         ),
+        ("await-read-leases", LEASE_OUT_OF_REACH, "I15"),
         ("kill-hard", CUT_OFF, "I2"),
         ("site-majority-first", SITE_SWITCHOVER, "G2"),
         ("wait-during-site-move", SITE_SWITCHOVER, "G3"),

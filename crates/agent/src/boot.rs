@@ -241,6 +241,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         config: Arc::clone(&config),
     };
     let driver = Driver {
+        lease_origin: xenon_router::lease_clock(),
         node: Node::start(start, Instant::now(), unix_ms()),
         store,
         notes: Notes::start(dir)?,

@@ -18,7 +18,7 @@ use xenon_channel::AddressBook;
 use xenon_config::{Config, ListenAddress};
 use xenon_election::NodeId;
 use xenon_node::{ClientRoutes, ClientServer};
-use xenon_router::{Counts, Options, Port, Router, Routes, Target};
+use xenon_router::{Counts, Lease, Options, Port, Router, Routes, Target};
 
 /// Threads that serve clients.
 const THREADS_MAX: usize = 4;
@@ -162,11 +162,21 @@ impl ClientPorts {
             replicas: routes.replicas.into_iter().map(target).collect(),
             draining: routes.draining,
             node_index: routes.node_index,
+            lease: self.routes.borrow().lease,
         };
         self.routes.send_if_modified(|known| {
             let is_new = *known != routes;
             *known = routes;
             is_new
+        });
+    }
+
+    /// L8: replaces the lease. Sessions are woken only if some may be waiting for it.
+    pub(crate) fn set_lease(&self, lease: Lease) {
+        self.routes.send_if_modified(|routes| {
+            let previous = std::mem::replace(&mut routes.lease, lease);
+            let is_extension = previous.term == lease.term && previous.is_valid();
+            !is_extension && lease.is_valid()
         });
     }
 

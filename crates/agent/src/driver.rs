@@ -23,6 +23,7 @@ use xenon_api::{Call, EventKind, Reply, Request, Response};
 use xenon_node::{Action, AgentWarnings, Node};
 use xenon_plan::HostError;
 use xenon_plan::health::Probe;
+use xenon_router::{Lease, lease_clock};
 
 /// A slower save of the election record counts as failed.
 pub(crate) const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,6 +34,8 @@ const EVENTS_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The node, and the components that execute its actions.
 pub(crate) struct Driver {
+    /// The reading of [`lease_clock`] just before the node's start.
+    pub(crate) lease_origin: Duration,
     pub(crate) node: Node,
     pub(crate) store: Store,
     pub(crate) notes: Notes,
@@ -59,7 +62,38 @@ impl Driver {
     pub(crate) async fn run(mut self, mut inbox: mpsc::Receiver<Input>, mut alarm: Alarm) {
         self.supervisor.ready();
         self.execute_actions().await;
-        while !self.node.may_stop() {
+        self.run_until_stop(&mut inbox, &mut alarm, std::future::ready(())).await;
+        self.supervisor.stopping();
+        let http = self.http.take();
+        if let Some(http) = &http {
+            http.publish_exit();
+        }
+        // The last transactions at the client port need their lease renewed (L8).
+        let ports_closed = self.close_ports();
+        self.run_until_stop(&mut inbox, &mut alarm, ports_closed).await;
+        // Callers get an error at once instead of waiting for an answer.
+        drop(inbox);
+        let config = &self.io.context.config;
+        if config.mysql.stop_with_agent && !config.raft.witness {
+            self.io.carry_out(Action::AbortOperation);
+            let context = &self.io.context;
+            let options = context.mysqld_options(None);
+            if let Err(error) = Box::pin(stop_mysqld::shut_down(&options, &context.mysql_client)).await {
+                self.events.push(EventKind::Warning, format!("mysqld could not be stopped: {error:#}"));
+            }
+        }
+    }
+
+    /// Runs the node until `work` is done and the node may stop.
+    async fn run_until_stop(
+        &mut self,
+        inbox: &mut mpsc::Receiver<Input>,
+        alarm: &mut Alarm,
+        work: impl Future<Output = ()>,
+    ) {
+        let mut work = std::pin::pin!(work);
+        let mut is_done = false;
+        while !is_done || !self.node.may_stop() {
             let wake = [
                 self.node.wake_at(),
                 self.io.address.wake_at(),
@@ -70,27 +104,12 @@ impl Driver {
             let wake = wake.unwrap_or_else(|| Instant::now() + Duration::from_secs(3600));
             tokio::select! {
                 biased;
+                () = &mut work, if !is_done => is_done = true,
                 input = inbox.recv() => match input {
                     Some(input) => self.on_input(input).await,
                     None => break,
                 },
                 () = alarm.wait_until(wake) => self.step(xenon_node::Input::Wake).await,
-            }
-        }
-        self.supervisor.stopping();
-        // Callers get an error at once instead of waiting for an answer.
-        drop(inbox);
-        if let Some(http) = &self.http {
-            http.publish_exit();
-        }
-        self.close_ports().await;
-        let config = &self.io.context.config;
-        if config.mysql.stop_with_agent && !config.raft.witness {
-            self.io.carry_out(Action::AbortOperation);
-            let context = &self.io.context;
-            let options = context.mysqld_options(None);
-            if let Err(error) = Box::pin(stop_mysqld::shut_down(&options, &context.mysql_client)).await {
-                self.events.push(EventKind::Warning, format!("mysqld could not be stopped: {error:#}"));
             }
         }
     }
@@ -238,11 +257,11 @@ impl Driver {
         if cfg!(debug_assertions) && may_rebuild {
             self.node.hold_rebuild_at(held_phases(self.io.context.meta_dir()));
         }
-        self.node.handle(Instant::now(), unix_ms(), input);
+        self.handle(input);
         self.execute_actions().await;
         for event in self.io.address.supervise() {
             let event = xenon_node::Input::Address(Box::new(event));
-            self.node.handle(Instant::now(), unix_ms(), event);
+            self.handle(event);
             self.execute_actions().await;
         }
         if self.supervisor.is_connected() {
@@ -256,6 +275,18 @@ impl Driver {
         }
     }
 
+    /// Runs one turn of the node. The port gets its lease at once, because a message of this turn may say that it has none.
+    fn handle(&mut self, input: xenon_node::Input) {
+        let now = Instant::now();
+        self.node.set_lease_clock(lease_clock().saturating_sub(self.lease_origin));
+        self.node.handle(now, unix_ms(), input);
+        if let Some(clients) = &self.clients {
+            let lease = self.node.read_lease();
+            let until = self.lease_origin.saturating_add(Duration::from_millis(lease.until_ms));
+            clients.set_lease(Lease { term: lease.term, until });
+        }
+    }
+
     async fn execute_actions(&mut self) {
         while let Some(action) = self.node.poll() {
             match action {
@@ -265,11 +296,7 @@ impl Driver {
                     let cluster = record.config.as_ref().map(|config| config.cluster);
                     self.io.context.mysql_client.set_cluster(cluster);
                     self.discovery.set_members(&record);
-                    self.node.handle(
-                        Instant::now(),
-                        unix_ms(),
-                        xenon_node::Input::Saved(saved.map_err(HostError::from)),
-                    );
+                    self.handle(xenon_node::Input::Saved(saved.map_err(HostError::from)));
                 }
                 Action::WriteState(note) => self.write_note(note).await,
                 Action::Answer { caller, reply } => self.callers.answer(caller, reply),

@@ -153,4 +153,7 @@ pub struct Envelope {
     /// The leaderships that the sender knows of. Empty unless it has a fencing command.
     #[serde(default, skip_serializing_if = "Leaderships::is_empty")]
     pub leaderships: Leaderships,
+    /// The sender's part in the read leases. Older agents omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease: Option<xenon_election::LeaseNote>,
 }

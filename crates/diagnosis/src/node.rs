@@ -182,6 +182,8 @@ impl Cluster<'_> {
                 (condition, warning.with_command(Command::StartServer))
             }
             Symptom::Down(_) | Symptom::NoAnswer(_) if status.warns_of(SERVER_FAULTS) => return None,
+            // The agent says itself why it does not start the server.
+            Symptom::Down(_) if status.warns_of(&[Code::ServerDown]) => return None,
             Symptom::Down(error) => {
                 let error = if error.is_empty() { String::new() } else { format!(" ({error})") };
                 (

@@ -54,6 +54,10 @@ impl Cluster<'_> {
         }
         let own = self.own()?;
         if !self.has_quorum(own) {
+            // The survivors cannot be compared while one of their servers is down.
+            if let Some(start) = health.remedies().find(|remedy| remedy.command == Command::StartServer) {
+                return Some(step_of(start));
+            }
             return Some(match self.promotable_site() {
                 Some(site) => {
                     RepairStep::Run(Remedy::new(&own.id, Command::PromoteSite { site: site.clone() }))

@@ -44,6 +44,7 @@ pub use process::error::StartError;
 pub use process::exit::{ExitRecord, shutdown_had_begun};
 pub use process::find::{find_all_below, find_in_data_dir, pid_in_data_dir};
 pub use process::mysql57::renew_server_id;
+pub use process::offline::{MARIADB_OFFLINE_PREFIX, START_OFFLINE};
 pub use process::output::ServerOutput;
 pub use process::own_directories::own_directories;
 pub use process::program::{NOT_INHERITED, path_option, program_dialect, spawn};

@@ -115,8 +115,8 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) address: Address,
     pub(crate) agent_purges: bool,
     pub(crate) in_maintenance: bool,
-    /// D5: a former leader must be fenced before this server accepts writes.
-    pub(crate) awaits_fencing: bool,
+    /// D5, L8: a former leader must be fenced, or its read leases must end, before this server accepts writes.
+    pub(crate) awaits_former_leader: bool,
     /// The agent was asked to stop.
     pub(crate) is_stopping: bool,
     /// W4: only the rebuild may start mysqld.
@@ -131,6 +131,8 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) replicas_without_agent: usize,
     /// W1: a dead mysqld may be started.
     pub(crate) is_recovered: bool,
+    /// W1: the rewind of the dead mysqld was refused.
+    pub(crate) keeps_tail: bool,
     /// W1: the server's files are being changed and must not be read.
     pub(crate) is_truncating: bool,
 }
@@ -156,7 +158,8 @@ macro_rules! server_context {
             peers: &$node.peers,
             address: $node.address.seen(&$crate::context::context!($node)),
             agent_purges: $node.purge.is_on(),
-            awaits_fencing: $node.fencing.is_pending(&$node.core),
+            awaits_former_leader: $node.fencing.is_pending(&$node.core)
+                || $node.leases.opening_delay(&$node.core).is_some(),
             in_maintenance: $node.maintenance.is_on(),
             is_stopping: $node.switchover.is_stopping(),
             rebuild_holds_mysqld: $node.rebuild.holds_mysqld(),
@@ -171,6 +174,7 @@ macro_rules! server_context {
                 .filter(|it| it.replicating)
                 .count(),
             is_recovered: $node.recovery.is_cleared(),
+            keeps_tail: $node.recovery.keeps_tail(),
             is_truncating: $node.recovery.is_truncating(),
         }
     };

@@ -19,6 +19,7 @@ mod flow;
 mod formation;
 mod host;
 mod import;
+mod leases;
 mod maintenance;
 mod members;
 mod node;

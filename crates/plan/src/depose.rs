@@ -76,6 +76,12 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     if !may_wait && (seen.sessions != OldSessions::Gone || !server.super_read_only) {
         plan.push(Step::KillSessions, format!("clients must look for the new primary: {reason}"));
     }
+    if seen.has_rejected_tail {
+        if !server.offline_mode && !went_offline {
+            plan.push(Step::GoOffline, "no application may read transactions that the cluster has rejected");
+        }
+        return Some(server);
+    }
     // T1: a server that a handover took offline stays so until clients can find the new primary.
     if server.offline_mode && seen.offline_is_ours && !may_wait || went_offline {
         plan.push(Step::GoOnline, "the server is read-only, so clients may connect again");

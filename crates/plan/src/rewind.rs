@@ -1,6 +1,6 @@
 //! W1: decides whether to truncate a crashed primary's binary log before it restarts.
 //!
-//! Crash recovery would commit the log's tail, acknowledged or not. The agent therefore waits, for a limited time, for
+//! Crash recovery would commit the log's tail, acknowledged or not. The agent therefore waits for
 //! a newer leader's GTID set. It then cuts off the tail that this leader lacks, or starts the server unchanged and
 //! reports why.
 
@@ -53,7 +53,7 @@ pub struct RunHistory {
 /// The state of the wait before a crashed primary restarts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Waiting {
-    /// Milliseconds since the crash or the agent's start.
+    /// Milliseconds for which an election has been possible.
     pub waited_ms: u64,
     /// The election timeout T, milliseconds.
     pub election_ms: u64,
@@ -61,12 +61,54 @@ pub struct Waiting {
     pub primary_in: Option<u64>,
     /// This node leads, so no other node has newer data.
     pub leads: bool,
-    /// The other reachable voters are no majority, or the leader needs this node's acknowledgements.
+    /// The other voters can never elect a leader, or the leader needs this node's acknowledgements.
     pub needed: bool,
+    /// The chance of an election, while no leader is heard.
+    pub outlook: Outlook,
     /// The leader that is heard, if its term is newer.
     pub leader: Option<NewLeader>,
     /// The outcome of comparing the files with this leader's set, if that was done.
     pub compared: Option<Compared>,
+}
+
+/// Another voter, as a crashed primary finds it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum VoterState {
+    /// The voter's agent does not answer.
+    Silent,
+    /// The voter's mysqld runs, and does not answer yet.
+    Starting,
+    /// The voter leads, or follows a successor of the crashed primary.
+    HearsLeader,
+    /// The voter's agent answers, and waits for nothing.
+    Present,
+}
+
+/// The chance that the start of a crashed primary helps the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outlook {
+    /// An election can take place. If none succeeds, it may need this server.
+    Election,
+    /// This node reaches no majority, or not the leader, so its server could serve nobody.
+    CutOff,
+    /// The other voters are a majority, and no election can take place before their servers have started.
+    OthersStart,
+}
+
+impl Outlook {
+    /// Judges the other voters.
+    pub fn of(others: &[VoterState], majority: usize) -> Outlook {
+        let count = |wanted| others.iter().filter(|state| **state == wanted).count();
+        let present = count(VoterState::Present);
+        let answering = present + count(VoterState::Starting);
+        if others.contains(&VoterState::HearsLeader) || answering + 1 < majority {
+            Outlook::CutOff
+        } else if answering >= majority && present + 1 < majority {
+            Outlook::OthersStart
+        } else {
+            Outlook::Election
+        }
+    }
 }
 
 /// A leader of a newer term.
@@ -121,19 +163,25 @@ pub fn next(waiting: &Waiting) -> Next {
         return start("this node leads");
     }
     let Some(leader) = waiting.leader else {
-        let (bound_ms, why) = match waiting.needed {
-            true => (NEEDED_START_DELAY_MS, "too few other voters answer to elect a leader without it"),
-            false => (ELECTION_TIMEOUTS_MAX * waiting.election_ms, "no other leader was elected"),
+        let wait_for = |event: &str| Next::Wait {
+            what: format!(
+                "mysqld is not started before {event}: crash recovery would commit what only this server has"
+            ),
+        };
+        let (bound_ms, why) = match waiting.outlook {
+            _ if waiting.needed => {
+                (NEEDED_START_DELAY_MS, "the other voters cannot elect a leader without it")
+            }
+            Outlook::Election => (ELECTION_TIMEOUTS_MAX * waiting.election_ms, "no other leader was elected"),
+            Outlook::CutOff => return wait_for("this node reaches the cluster again"),
+            Outlook::OthersStart => return wait_for("the other voters' servers have started"),
         };
         if waiting.waited_ms >= bound_ms {
             return start(why);
         }
-        return Next::Wait {
-            what: format!(
-                "mysqld is not started before a leader of a term after {term} reports its GTID set, or {bound_ms} ms \
-                 have passed: crash recovery would commit what only this server has"
-            ),
-        };
+        return wait_for(&format!(
+            "a leader of a term after {term} reports its GTID set, or {bound_ms} ms have passed"
+        ));
     };
     if leader.heard_ms >= 2 * LEADER_OPEN_TIMEOUT_MS && waiting.compared.is_none() {
         return start("the leader does not report its GTID set");

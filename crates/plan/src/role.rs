@@ -99,6 +99,8 @@ pub struct Seen {
     pub drain_timed_out: bool,
     /// If `offline_mode` is on, this agent set it (D4), not an operator.
     pub offline_is_ours: bool,
+    /// W1: this former primary has transactions that the cluster has rejected.
+    pub has_rejected_tail: bool,
     /// `client.read-without-primary`: the operator prefers old data to none.
     pub reads_without_primary: bool,
     /// A stopped receiver or applier that reported an error may be tried again now.

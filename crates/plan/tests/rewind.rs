@@ -3,8 +3,8 @@
 
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::rewind::{
-    Compared, Decision, Facts, LEADER_OPEN_TIMEOUT_MS, NEEDED_START_DELAY_MS, NewLeader, Next, RunHistory,
-    Tail, TransactionLabel, Waiting, decide, next,
+    Compared, Decision, Facts, LEADER_OPEN_TIMEOUT_MS, NEEDED_START_DELAY_MS, NewLeader, Next, Outlook,
+    RunHistory, Tail, TransactionLabel, VoterState, Waiting, decide, next,
 };
 
 const OWN: Uuid = Uuid::from_bytes([1; 16]);
@@ -28,6 +28,7 @@ fn waiting() -> Waiting {
         primary_in: Some(4),
         leads: false,
         needed: false,
+        outlook: Outlook::Election,
         leader: None,
         compared: None,
     }
@@ -95,6 +96,25 @@ fn w1_does_not_wait_if_no_newer_leader_is_possible() {
     );
     assert!(!is_start(&next(&Waiting { waited_ms: 3 * T - 1, ..waiting() })));
     assert!(is_start(&next(&Waiting { waited_ms: 3 * T, ..waiting() })), "nobody was elected");
+}
+
+#[test]
+fn w1_starts_unchanged_only_if_an_election_was_possible() {
+    use VoterState::{HearsLeader, Present, Silent, Starting};
+    for (others, majority, starts) in [
+        (&[Silent, Silent][..], 2, false),
+        (&[Starting, Starting], 2, false),
+        (&[HearsLeader, Silent], 2, false),
+        (&[Present, Silent], 2, true),
+        (&[Starting, Silent], 2, true),
+        (&[Present, Starting], 2, true),
+        (&[Present, Silent, Silent, Silent], 3, false),
+        (&[Present, Starting, Starting, Silent], 3, false),
+        (&[Present, Present, Silent, Silent], 3, true),
+    ] {
+        let waiting = Waiting { outlook: Outlook::of(others, majority), waited_ms: 3600 * T, ..waiting() };
+        assert_eq!(is_start(&next(&waiting)), starts, "{others:?}");
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | `listener`, `sessions`, `routes` | accept clients, list their sessions, choose servers |
+//! | `lease` | use a primary only while no later one can be open |
 //! | `drain`, `locks`, `readers` | keep a client host's connections together: in a drain, with their locks, on one replica |
 //! | `pacing` | make heavy writers wait while the replicas are behind |
 //! | `peers`, `threads` | ask and tell other agents about sessions |
@@ -24,6 +25,7 @@ mod drain;
 mod errors;
 #[doc(hidden)]
 pub mod fuzz;
+mod lease;
 mod link;
 mod listener;
 mod locks;
@@ -44,6 +46,7 @@ mod threads;
 mod tls;
 
 pub use closings::ByReason;
+pub use lease::{Lease, lease_clock};
 pub use listener::{Counts, Options, Router};
 pub use login::AgentAccount;
 pub use peers::{PeerAnswer, Peers};

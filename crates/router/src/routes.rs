@@ -1,5 +1,6 @@
 //! The servers that sessions are routed to.
 
+use crate::lease::Lease;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -41,6 +42,8 @@ pub struct Routes {
     pub draining: bool,
     /// This node's position in the member list. It selects the node's range of connection ids.
     pub node_index: usize,
+    /// The write port's lease. Sessions need no notification when a valid lease is extended.
+    pub lease: Lease,
 }
 
 impl Routes {

@@ -37,7 +37,7 @@ impl World {
             Action::Operate { id, op, clear } => self.operate(at, id, *op, clear),
             Action::AbortOperation => self.abandon(at),
             Action::Query(question) => self.ask(at, question),
-            Action::StartMysqld { .. } => self.start_mysqld(at),
+            Action::StartMysqld { offline, .. } => self.start_mysqld(at, offline),
             Action::FindMysqld { .. } => self.find_mysqld(at),
             Action::KillMysqld { pid } if self.runs_as(at, pid) => {
                 self.end_server(at, "killed by its agent");
@@ -83,6 +83,13 @@ impl World {
                 let answered = node_of(node.as_str()).is_some_and(|to| self.reaches(at, to));
                 let delay = if answered { 2 * MS } else { u64::try_from(timeout.as_micros()).unwrap_or(0) };
                 self.send_input(at, delay, Input::Pinged { node, answered });
+            }
+            Action::AskVoter { node, timeout } => {
+                let to = node_of(node.as_str()).filter(|to| self.reaches(at, *to));
+                let status = to.and_then(|to| Some(Box::new(self.nodes[to].agent.as_ref()?.node.status())));
+                let delay =
+                    if status.is_some() { 2 * MS } else { u64::try_from(timeout.as_micros()).unwrap_or(0) };
+                self.send_input(at, delay, Input::VoterAnswered { node, status });
             }
             Action::AskSources { own, servers } => {
                 let answers = servers.into_iter().filter_map(|(id, ..)| {

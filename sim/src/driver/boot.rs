@@ -139,6 +139,7 @@ impl World {
             number,
             led: node.core().state() == State::Leader,
             node,
+            began: self.host_clock(at, self.now),
             hung: false,
             inbox: VecDeque::new(),
             saving: None,
@@ -166,6 +167,7 @@ impl World {
         let mut config = Config::default();
         config.replication.host = Some(crate::schedule::text::name(at));
         config.mysql.stop_with_agent = self.schedule.containers;
+        config.client.listen = ":6446".parse().ok();
         config.raft.witness = self.nodes[at].witness;
         config.server.site = self.site_of(at).map(str::to_owned);
         if self.schedule.listed {

@@ -46,6 +46,8 @@ pub(crate) struct Agent {
     /// The process number. Events scheduled for an earlier process are ignored.
     pub(crate) number: u64,
     pub(crate) node: Node,
+    /// The host's clock at the node's start.
+    pub(crate) began: Instant,
     pub(crate) hung: bool,
     inbox: VecDeque<Input>,
     /// The record that is being saved. The agent is blocked meanwhile.

@@ -23,8 +23,11 @@ impl World {
         server.process != Process::Down && pid(server.number) == wanted
     }
 
-    pub(super) fn start_mysqld(&mut self, at: usize) {
+    pub(super) fn start_mysqld(&mut self, at: usize, offline: bool) {
         let is_child = self.start_server(at).is_some();
+        if is_child {
+            self.nodes[at].mysqld.offline = offline;
+        }
         let delay = self.rng.between(10 * MS, 80 * MS);
         let started = match self.nodes[at].mysqld.process {
             Process::Down => Input::StartFailed("there is no program".to_owned()),

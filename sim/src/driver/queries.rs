@@ -58,6 +58,7 @@ impl World {
                 Query::ApplierTables => Input::ApplierTables(Vec::new()),
                 Query::Clone(_) => Input::CloneChecked(Err(error)),
                 Query::Locks => Input::Locks(Err(error)),
+                Query::EndedCleanly(_) => Input::EndedCleanly(server.ended_cleanly),
                 Query::LastShutdown { start, .. } => {
                     Input::LastShutdown { start, has_shut_down: server.ended_cleanly }
                 }
@@ -108,6 +109,7 @@ impl World {
             // The simulated applier has no parallel workers, so there is nothing to report.
             Query::Clone(_) => return,
             Query::Locks => Input::Locks(Ok(Vec::new())),
+            Query::EndedCleanly(_) => Input::EndedCleanly(server.ended_cleanly),
             Query::LastShutdown { start, .. } => {
                 Input::LastShutdown { start, has_shut_down: server.ended_cleanly }
             }

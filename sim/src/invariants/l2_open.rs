@@ -8,6 +8,7 @@ impl World {
     /// Checks a server that accepts a client write.
     pub(crate) fn check_open(&mut self, at: usize) {
         self.check_address();
+        self.check_read_leases(at);
         self.check_site_move(at);
         let node = &self.nodes[at];
         let server = &node.mysqld;

@@ -5,6 +5,8 @@ mod i11_no_harm;
 mod i12_healthy;
 mod i13_restorable;
 mod i14_import;
+mod i15_current_reads;
+mod i16_recovery_bound;
 mod i1_one_leader;
 mod i2_i3_acknowledged;
 mod i4_identity;
@@ -34,7 +36,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I14, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I16, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,
@@ -51,9 +53,13 @@ pub(crate) struct History {
     acknowledged: BTreeMap<Term, GtidSet>,
     /// The transactions that were on a volume when it was lost.
     pub(crate) on_lost_volumes: GtidSet,
+    /// The transactions that clients have written on replicas.
+    pub(crate) written_on_replicas: GtidSet,
     archive: i9_archive::Archive,
     harm: i11_no_harm::Harm,
     pub(crate) health: i12_healthy::HealthClaim,
+    /// I16: how long a sound majority has not served, since the last fault began or ended.
+    pub(crate) needless_outage: Us,
     /// The transaction that each GTID identifies.
     identities: BTreeMap<Gtid, Tx>,
     /// The newest config that a majority of its voters had, in the term of the leader that made it.

@@ -1,4 +1,4 @@
-//! Samples whether a new client could write, for I11 and I12.
+//! Samples whether a new client could write, for I11, I12 and I16.
 
 use crate::world::World;
 use crate::world::queue::{Event, MS, Us};
@@ -6,16 +6,16 @@ use crate::world::queue::{Event, MS, Us};
 pub(super) const SAMPLE_INTERVAL: Us = 100 * MS;
 
 impl World {
-    /// Takes one sample and schedules the next, until the faults end.
+    /// Takes one sample and schedules the next.
     pub(crate) fn watch_service(&mut self) {
-        if self.healed.is_some() {
-            return;
-        }
         let serves =
             self.is_closed_by_import() || (0..self.nodes.len()).any(|at| self.serves_new_clients(at));
-        self.check_no_harm(serves);
-        self.check_healthy(serves);
-        self.use_store();
+        self.check_recovery_bound(serves);
+        if self.healed.is_none() {
+            self.check_no_harm(serves);
+            self.check_healthy(serves);
+            self.use_store();
+        }
         self.enqueue(SAMPLE_INTERVAL, Event::Watch);
     }
 

@@ -74,6 +74,7 @@ impl World {
         self.contents += 1;
         let tx = Tx { gtid: server.next_gtid(), content: self.contents, term: server.term };
         if !self.history.on_lost_volumes.contains(&tx.gtid) {
+            self.history.written_on_replicas.insert(tx.gtid);
             self.append(at, tx, Waiter::Nobody);
         }
     }

@@ -16,6 +16,7 @@ impl World {
         server.process = Process::Starting;
         server.number += 1;
         server.hung = false;
+        server.offline = false;
         server.shutdown_had_begun = false;
         server.relay_log_recovery = std::mem::take(&mut server.starts_with_recovery);
         if server.relay_log_recovery {
@@ -48,7 +49,6 @@ impl World {
         server.source_on = false;
         server.only_while_connected = false;
         server.fell_back_to_async = false;
-        server.offline = false;
         (server.group_commit, server.commits_held_until) = (super::OPERATORS_GROUP_COMMIT, 0);
         server.source_is_set_up = false;
         server.wait_for = 1;

@@ -27,6 +27,7 @@ impl World {
         self.record_fault(&fault.kind(), fault.node());
         self.note_fault_for_harm(fault);
         self.history.health.restart();
+        self.history.needless_outage = 0;
         use Fault as F;
         match fault {
             F::AgentKill { node, for_ms } => {
@@ -127,6 +128,7 @@ impl World {
             return;
         }
         self.log.write(self.now, "-", "over", || fault.to_string());
+        self.history.needless_outage = 0;
         use Fault as F;
         match fault {
             F::AgentHang { node, .. } => self.hang_agent(node, false),

@@ -53,6 +53,9 @@ fn others_lead_until_its_time_has_come() {
 fn node_in_maintenance_leads_as_last_resort() {
     in_each("nodes 3 witness 1", |cluster, leader| {
         let out = if leader == 1 { 2 } else { 1 };
+        cluster.run_until("the witness votes", 20 * SECOND, |it| {
+            status(it, out).members.iter().all(|member| member.standing == xenon_election::Standing::Voter)
+        });
         maintain(cluster, out, 3_600 * SECOND);
         cluster.run_for(SECOND);
         cluster.fault(&format!("power-loss n{leader} 8000"));

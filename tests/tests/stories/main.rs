@@ -42,6 +42,7 @@ mod flow_control;
 mod follower_killed;
 mod forced_repair;
 mod formation;
+mod former_primary;
 mod go_guides;
 mod go_migration;
 mod gtid_waits;

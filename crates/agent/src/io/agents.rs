@@ -92,6 +92,14 @@ pub(super) async fn ping(context: Arc<Context>, node: NodeId, timeout: Duration)
     context.report(Input::Pinged { node, answered }).await;
 }
 
+pub(super) async fn ask_voter(context: Arc<Context>, node: NodeId, timeout: Duration) {
+    let status = match context.ask(&node, Request::Status, timeout).await {
+        Ok(Reply::Ok(Response::Status(status))) => Some(status),
+        _ => None,
+    };
+    context.report(Input::VoterAnswered { node, status }).await;
+}
+
 /// A query that fails counts as no activity. The XA check is repeated, strictly, when writes are closed.
 async fn client_activity(context: &Context, dry_run_ports: Option<Vec<NodeId>>) -> ClientActivity {
     let prepared_xa = context.mysql_client.unfenced_xa(STATUS_TIMEOUT).await.unwrap_or_default();

@@ -135,8 +135,8 @@ impl Io {
             Action::Query(question) => {
                 tokio::spawn(questions::ask(context, question, self.process.pid()));
             }
-            Action::StartMysqld { data_dir, agent_purges } => {
-                tokio::spawn(process::start(context, data_dir, agent_purges));
+            Action::StartMysqld { data_dir, agent_purges, offline } => {
+                tokio::spawn(process::start(context, data_dir, agent_purges, offline));
             }
             Action::FindMysqld { data_dir } => drop(tokio::spawn(process::find(context, data_dir))),
             Action::WatchMysqld { every } => self.process.observe_every(every),
@@ -206,6 +206,9 @@ impl Io {
                 tokio::spawn(agents::log_in(context, attempt, host, port, timeout));
             }
             Action::Ping { node, timeout } => drop(tokio::spawn(agents::ping(context, node, timeout))),
+            Action::AskVoter { node, timeout } => {
+                drop(tokio::spawn(agents::ask_voter(context, node, timeout)))
+            }
             Action::AskSources { own, servers } => {
                 tokio::spawn(agents::ask_sources(context, own, servers));
             }

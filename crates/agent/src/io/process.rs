@@ -92,7 +92,12 @@ pub(crate) fn known(mysqld: &Mysqld) -> xenon_node::Mysqld {
     xenon_node::Mysqld { pid: mysqld.pid(), start_id: mysqld.start_id(), is_child: mysqld.is_child() }
 }
 
-pub(super) async fn start(context: Arc<Context>, data_dir: Option<PathBuf>, agent_purges: bool) {
+pub(super) async fn start(
+    context: Arc<Context>,
+    data_dir: Option<PathBuf>,
+    agent_purges: bool,
+    offline: bool,
+) {
     let mut options = context.mysqld_options(data_dir);
     match Box::pin(start_arguments(&context, &options)).await {
         Ok(arguments) => options.extra_args.extend(arguments),
@@ -104,6 +109,9 @@ pub(super) async fn start(context: Arc<Context>, data_dir: Option<PathBuf>, agen
     }
     if agent_purges {
         options.extra_args.push(NO_EXPIRY.to_owned());
+    }
+    if offline {
+        options.extra_args.push(xenon_mysqld::START_OFFLINE.to_owned());
     }
     let input = match Mysqld::start(&options).await {
         Ok(mysqld) => Input::Mysqld(Box::new(mysqld)),

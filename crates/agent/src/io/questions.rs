@@ -54,6 +54,11 @@ pub(super) async fn ask(context: Arc<Context>, question: Query, pid: Option<i32>
         }
         Query::Clone(check) => Input::CloneChecked(mysql_client.check_clone(check, ASK_TIMEOUT).await),
         Query::Locks => Input::Locks(mysql_client.lock_waits(ASK_TIMEOUT).await),
+        Query::EndedCleanly(paths) => {
+            let read = tokio::task::spawn_blocking(move || xenon_mysqld::ended_cleanly(&paths)).await;
+            // An unreadable log counts as a crash. The comparison with the leader's GTID set reports the error.
+            Input::EndedCleanly(matches!(read, Ok(Ok(true))))
+        }
         Query::LastShutdown { start, binlog, paths } => {
             let read = tokio::task::spawn_blocking(move || {
                 let paths = paths.ok_or("the paths of its logs are unknown".to_owned())?;

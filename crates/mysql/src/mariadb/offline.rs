@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use xenon_mysqld::MARIADB_OFFLINE_PREFIX;
 use xenon_plan::SqlError;
 
 use crate::control::{Control, Ended};
@@ -14,9 +15,6 @@ use crate::literal::quoted;
 
 /// The prefix that identifies the agent's `init_connect`.
 const MARK: &str = "/* xenon: offline */";
-const REFUSES: &str = "/* xenon: offline */ BEGIN NOT ATOMIC IF NOT EXISTS (SELECT 1 FROM \
-     information_schema.user_privileges WHERE privilege_type = 'REPLICATION SLAVE') THEN SIGNAL SQLSTATE '08004' \
-     SET MESSAGE_TEXT = 'this server takes no clients now'; END IF; END; ";
 
 /// `init_connect` sends clients away.
 pub(super) fn is_offline(init_connect: &str) -> bool {
@@ -33,9 +31,9 @@ impl Control {
         let own = format!(
             "IF(@@global.init_connect LIKE {}, SUBSTRING(@@global.init_connect, {}), @@global.init_connect)",
             quoted(&format!("{MARK}%")),
-            REFUSES.chars().count() + 1
+            MARIADB_OFFLINE_PREFIX.chars().count() + 1
         );
-        let refuses = if on { REFUSES } else { "" };
+        let refuses = if on { MARIADB_OFFLINE_PREFIX } else { "" };
         let sql = format!("SET GLOBAL init_connect = CONCAT({}, {own})", quoted(refuses));
         self.link()?.run(what, sql, until(deadline)).await?;
         if on { self.kill_sessions(deadline).await } else { Ok(Ended::default()) }

@@ -10,6 +10,7 @@ mod log_names;
 mod mariadb;
 pub(crate) mod mysql57;
 pub(crate) mod not_running;
+pub(crate) mod offline;
 pub(crate) mod output;
 pub(crate) mod own_directories;
 pub(crate) mod program;

@@ -11,6 +11,7 @@ use xenon_dialect::{Dialect, Flavor};
 use super::arguments::{applier_workers, dependency_tracking, forced_arguments, same_server_id_argument};
 use super::error::StartError;
 use super::log_names::log_name_arguments;
+use super::offline::{START_OFFLINE, offline_argument};
 use super::output::OUT_BYTES;
 use super::own_directories::own_directories;
 use super::program::{built_in_data_dir, path_option, program_dialect, spawn};
@@ -77,6 +78,9 @@ impl Mysqld {
         arguments.extend(dependency_tracking(&dialect, &prepared.defaults).map(OsString::from));
         arguments.extend(prepared.safe.argument(&prepared.defaults).map(OsString::from));
         let translate_argument = |given: &String| {
+            if given == START_OFFLINE {
+                return OsString::from(offline_argument(&dialect, &prepared.defaults));
+            }
             OsString::from(match dialect.flavor {
                 Flavor::MariaDb => mariadb::translate_argument(given),
                 Flavor::MySql if dialect.is_mysql57() => mysql57::translate_argument(given),

@@ -81,6 +81,7 @@ impl Node {
                 None => return self.ask_core(Ask::Remove { nodes }, ReplyTo::Caller(reply)),
             },
             Request::ForceMajority { lost, dry_run } => {
+                self.recovery.on_survivors_compared();
                 return force_majority(
                     cx,
                     out,
@@ -103,7 +104,10 @@ impl Node {
                     SwitchoverRequest::for_site(cx, SiteTarget { site, without_replica }, dry_run, reply);
                 return self.switchover.begin(cx, out, self.tasks.known(), wanted);
             }
-            Request::SurvivorFacts => Reply::Ok(Response::Survivor(Box::new(self.survivor_facts()))),
+            Request::SurvivorFacts => {
+                self.recovery.on_survivors_compared();
+                Reply::Ok(Response::Survivor(Box::new(self.survivor_facts())))
+            }
             Request::HandOver { target } => {
                 let request = match target {
                     Some(target) => Ask::ForceHandOver { target },

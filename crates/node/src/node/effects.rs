@@ -130,6 +130,14 @@ impl Node {
         }
     }
 
+    /// L8: renews or recalls the read leases.
+    pub(super) fn update_leases(&mut self) {
+        self.leases.update(&self.core);
+        while let Some(member) = self.leases.next_urgent() {
+            self.send(&member, Message::Lease);
+        }
+    }
+
     fn send(&mut self, to: &NodeId, message: Message) {
         if let Message::Heartbeat { term, round, .. } = &message {
             self.clock.round_sent(self.now, *term, *round);
@@ -150,6 +158,7 @@ impl Node {
             port_load: None,
             stopping: self.departure.announcement(&context!(self)),
             needed: self.departure.needs(&context!(self), to),
+            lease: Some(self.leases.note_for(&self.core, to, &message)),
             from,
             cluster,
             message,
@@ -166,6 +175,10 @@ impl Node {
         if restores_record_too_soon(cx, &envelope.message)
             || crate::import::refuses_config(cx, self.import.as_ref(), &envelope.message)
         {
+            return;
+        }
+        self.leases.on_message(cx, &envelope);
+        if matches!(envelope.message, Message::Lease) {
             return;
         }
         let is_member = self.peers.on_message(self.now, &self.core, &envelope, address);

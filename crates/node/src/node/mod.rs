@@ -19,6 +19,7 @@ use crate::fencing::Fencing;
 use crate::flow::Flow;
 use crate::formation::self_forming::SelfForming;
 use crate::formation::{Formation, on_newcomers};
+use crate::leases::Leases;
 use crate::maintenance::MaintenanceWatch;
 use crate::members::Members;
 use crate::members::peers::Peers;
@@ -120,6 +121,7 @@ pub struct Node {
     self_forming: SelfForming,
     address: ServiceAddress,
     fencing: Fencing,
+    leases: Leases,
     purge: Purge,
     store: StoreWatch,
     archive: Archive,
@@ -170,6 +172,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     Node::save_until_owner,
     Node::repair_relay_log,
     |node| node.fencing.check(&context!(node), &mut node.out),
+    Node::update_leases,
     Node::replan,
     |node| node.drain.check(&context!(node), &mut node.out),
     |node| {
@@ -237,6 +240,7 @@ impl Node {
             recorded: if primary_of_term { None } else { server.recorded_position() },
             rules: start.rules,
         });
+        let leases = Leases::new(&config, &core, start.rules, start.seed);
         let Start { calendar, boot, pid, has_program, config_path, .. } = start;
         let mut node = Node {
             now,
@@ -266,6 +270,7 @@ impl Node {
             self_forming: SelfForming::default(),
             address: ServiceAddress::new(&address, primary_of_term),
             fencing: Fencing::new(&config, notes.fencing),
+            leases,
             archive: Archive::new(&config),
             purge: Purge::new(now, &config, notes.backup_hold),
             store: StoreWatch::default(),
@@ -301,6 +306,7 @@ impl Node {
     pub fn handle(&mut self, now: Instant, unix_ms: u64, input: Input) {
         (self.now, self.unix_ms) = (now, unix_ms);
         self.out.begin_turn(now, unix_ms);
+        self.leases.advance_to(now - self.agent.began);
         if let Input::Saved(result) = input {
             self.on_saved(result);
         } else {
@@ -333,6 +339,7 @@ impl Node {
             self.tasks.wake_at(),
             self.flow.wake_at(),
             self.fencing.wake_at(),
+            self.leases.wake_at(self.now, &self.core),
             self.self_forming.wake_at(),
             self.address.wake_at(self.now),
             self.switchover.wake_at(self.now, self.unix_ms),
@@ -430,6 +437,7 @@ impl Node {
             Input::Exiting { pid } => self.server.on_exiting(server_cx, out, pid),
             Input::Exited { pid, detail } => self.on_exited(pid, detail),
             Input::KillFailed { pid, why } => on_kill_failed(out, pid, &why),
+            Input::EndedCleanly(has_shut_down) => self.recovery.on_last_shutdown(has_shut_down),
             Input::LastShutdown { start, has_shut_down } => {
                 if self.server.on_last_shutdown(&start, has_shut_down) {
                     self.publish_view();
@@ -455,6 +463,9 @@ impl Node {
                 self.step_if(event);
             }
             Input::Pinged { node, answered } => self.members.links.on_pinged(self.now, &node, answered),
+            Input::VoterAnswered { node, status } => {
+                self.recovery.on_voter_answered(cx, &node, status.as_deref())
+            }
             Input::Woken(result) => self.server.on_woken(out, result),
             Input::Inspected(newcomers, entry) => {
                 if matches!(entry, JoinMode::FormAlone { is_in_use: true, .. }) {

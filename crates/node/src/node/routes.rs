@@ -4,7 +4,7 @@ use super::Node;
 use crate::context::context;
 use std::time::Duration;
 use xenon_api::{Pacing, PortLoad};
-use xenon_election::{NodeId, Report, Term};
+use xenon_election::{NodeId, ReadLease, Report, Term};
 
 /// A server that clients may use.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +42,16 @@ impl Node {
     /// Takes the writers at this node's client port. Call this before a turn.
     pub fn set_port_load(&mut self, load: PortLoad) {
         self.flow.set_port_load(load);
+    }
+
+    /// L8: takes the time since the node's start, including suspensions of the host. Call this before a turn.
+    pub fn set_lease_clock(&mut self, elapsed: Duration) {
+        self.leases.advance_to(elapsed);
+    }
+
+    /// L8: returns the write port's lease, on that clock. The port must have it before the node's next message is sent.
+    pub fn read_lease(&self) -> ReadLease {
+        self.leases.held()
     }
 
     /// Returns the current routes. Call this at the end of a turn.

@@ -185,6 +185,7 @@ impl Node {
         all.extend(self.agent_warnings.unmovable_accounts.iter().map(|user| unmovable_account(user)));
         all.extend(coded(Code::HookFailed, self.address.start_command_warning()));
         all.extend(self.fencing.warnings());
+        all.extend(self.recovery.cut_off_warning(&cx));
         all.extend(self.members.majority_warnings(&cx));
         all.extend(self.sites.warnings(&cx));
         all.extend(crate::import::warnings(&cx, self.import.as_ref()));

@@ -105,6 +105,8 @@ pub enum Action {
         data_dir: Option<PathBuf>,
         /// The agent purges the binlogs, so the server must not do so by age.
         agent_purges: bool,
+        /// W1: the server has a rejected tail, and must admit no application.
+        offline: bool,
     },
     /// Find the process of a server that answers.
     FindMysqld {
@@ -155,6 +157,13 @@ pub enum Action {
     /// L7: ping another member's agent, and report [`crate::Input::Pinged`].
     Ping {
         /// The member.
+        node: NodeId,
+        /// The time limit.
+        timeout: Duration,
+    },
+    /// W1: ask another voter for its status, and report [`crate::Input::VoterAnswered`].
+    AskVoter {
+        /// The voter.
         node: NodeId,
         /// The time limit.
         timeout: Duration,
@@ -425,6 +434,8 @@ pub enum Query {
         /// The locations of the server's logs.
         paths: Option<Box<LogPaths>>,
     },
+    /// W1: whether the server, which is down, has ended with a shutdown.
+    EndedCleanly(Box<LogPaths>),
 }
 
 /// The files that the node keeps in the agent's state directory.

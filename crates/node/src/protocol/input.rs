@@ -93,6 +93,8 @@ pub enum Input {
         /// The server exited through a shutdown.
         has_shut_down: bool,
     },
+    /// W1: whether the server, which is down, has ended with a shutdown.
+    EndedCleanly(bool),
     /// The server has reported its file paths.
     ServerPaths {
         /// The paths of the server's files.
@@ -139,6 +141,13 @@ pub enum Input {
         node: NodeId,
         /// The agent has answered in time.
         answered: bool,
+    },
+    /// W1: a question to another voter has ended.
+    VoterAnswered {
+        /// The voter.
+        node: NodeId,
+        /// The voter's status, if it has answered in time.
+        status: Option<Box<xenon_api::NodeStatus>>,
     },
     /// The server's connection limit and usage.
     Connections(Result<Connections, SqlError>),

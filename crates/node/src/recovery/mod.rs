@@ -5,6 +5,7 @@ mod relay_logs;
 pub(crate) mod rewind;
 pub(crate) mod table_comparison;
 mod truncate;
+mod voters;
 
 use crate::{Context, Rescue};
 use relay_logs::RelayLogs;

@@ -1,36 +1,42 @@
-//! W1: delays a crashed primary's restart, for a limited time, until a newer leader's GTID set is known. The binlog is
+//! W1: delays a crashed primary's restart until a newer leader's GTID set is known. The binlog is
 //! then truncated to that set, or mysqld starts unchanged and the reason is logged.
 //!
 //! [`xenon_plan::rewind`] makes the decisions, and `xenon-mysqld` changes the files.
 
 use super::gtid_reuse::GtidReuseCheck;
+use super::voters::Voters;
 use super::{Recovery, RecoveryEffect};
 use crate::clock::millis;
 use crate::rng::Rng;
 use crate::server::history::SHUT_DOWN;
-use crate::{Action, Context, Out, Rewind, RewindOutcome, TailFound};
+use crate::{Action, Context, Out, Query, Rewind, RewindOutcome, TailFound};
 use std::time::{Duration, Instant};
-use xenon_api::EventKind;
-use xenon_election::{NodeId, Reserves, State};
+use xenon_api::{Code, Command, EventKind, NodeStatus, Warning};
+use xenon_election::{GroupConfig, NodeId, Reserves, State};
 use xenon_gtid::Uuid;
 use xenon_plan::LogPaths;
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::rewind::{Compared, Decision, Facts, HINT, NewLeader, Next, Waiting, decide, next};
+use xenon_plan::rewind::{Compared, Decision, Facts, HINT, NewLeader, Next, Outlook, Waiting, decide, next};
 
 /// After this long, losing a leader no longer extends the wait.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(60);
-/// How long the agent of a restarted container waits for the first message of another member.
-const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time in which a reachable majority has answered, so that a node without its answers is reported as cut off.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(1);
 
 /// The progress of recovery for a dead mysqld.
 #[derive(Default)]
 pub(crate) struct CrashRecovery {
     /// The time when this agent first saw mysqld dead.
     since: Option<Instant>,
-    /// The time when contact with the last leader was lost.
+    /// The last time at which a leader was lost, or no election was possible.
     alone_since: Option<Instant>,
-    /// The time at which the wait for the first message of another member ended.
-    first_contact: Option<Instant>,
+    /// The other voters, once they are asked.
+    voters: Option<Voters>,
+    is_cut_off: bool,
+    /// The wait has a time limit whatever the other voters say.
+    is_limited: bool,
+    /// The rewind was refused.
+    keeps_tail: bool,
     heard: Option<TrackedLeader>,
     compared: Option<(Compared, Box<Comparison>)>,
     pub(super) job: Option<Job>,
@@ -84,6 +90,40 @@ impl Recovery {
         self.crash.cleared
     }
 
+    pub(crate) fn keeps_tail(&self) -> bool {
+        self.crash.keeps_tail
+    }
+
+    pub(crate) fn on_voter_answered(&mut self, cx: &Context, node: &NodeId, status: Option<&NodeStatus>) {
+        if let Some(voters) = &mut self.crash.voters {
+            voters.on_answer(cx, node, status);
+        }
+    }
+
+    /// A shutdown has committed the whole binlog, so that waiting saves no rebuild.
+    pub(crate) fn on_last_shutdown(&mut self, has_shut_down: bool) {
+        self.crash.is_limited |= has_shut_down && self.crash.since.is_some();
+    }
+
+    /// C6: an operator who compares the survivors needs this server's position.
+    pub(crate) fn on_survivors_compared(&mut self) {
+        self.crash.is_limited |= self.crash.since.is_some();
+    }
+
+    /// Explains why mysqld stays down without a time limit.
+    pub(crate) fn cut_off_warning(&self, cx: &Context) -> Option<Warning> {
+        let has_waited = cx.now - self.crash.since? >= CUT_OFF_AFTER;
+        if !self.crash.is_cut_off || self.crash.cleared || !has_waited {
+            return None;
+        }
+        let command = Command::StartServer;
+        let text = format!(
+            "mysqld crashed as the primary, and stays down until this node reaches the cluster again, because an \
+             earlier start can cost a rebuild. If the other nodes are lost for good, run there: {command}"
+        );
+        Some(Code::ServerDown.warning(text).with_command(command))
+    }
+
     /// The server's files are being changed and must not be read.
     pub(crate) fn is_truncating(&self) -> bool {
         self.crash.job == Some(Job::Truncating)
@@ -132,26 +172,26 @@ impl Recovery {
             return self.resume_truncation(cx);
         }
         self.track_leader(cx, now);
-        let (Some(paths), Some(_)) = (cx.server.log_paths().cloned(), cx.core.config()) else {
+        let (Some(paths), Some(config)) = (cx.server.log_paths().cloned(), cx.core.config()) else {
             self.clear(out, None);
             return None;
         };
         if !self.prevent_gtid_reuse(cx, out, &paths) {
             return None;
         }
-        if awaits_first_contact(cx) {
-            (self.crash.first_contact, self.crash.alone_since) = (Some(now), Some(now));
-            return Some(RecoveryEffect::ShowActivity(format!(
-                "mysqld was the primary, and is not started before another member is heard or {} s have passed",
-                FIRST_CONTACT_TIMEOUT.as_secs()
-            )));
+        let needed = is_needed(cx, config);
+        let outlook = if needed { Outlook::Election } else { self.outlook(cx, out, config, &paths) };
+        self.crash.is_cut_off = outlook == Outlook::CutOff;
+        if outlook != Outlook::Election {
+            self.crash.alone_since = Some(now);
         }
         let waiting = Waiting {
             waited_ms: millis(now - self.crash.alone_since.unwrap_or(since)),
             election_ms: millis(cx.clock.election()),
             primary_in: cx.server.history().primary_in(),
             leads: cx.core.state() == State::Leader,
-            needed: is_needed(cx, self.crash.first_contact.unwrap_or(cx.agent.began)),
+            needed,
+            outlook,
             leader: self
                 .crash
                 .heard
@@ -169,6 +209,23 @@ impl Recovery {
             Next::Compare { is_final } => self.compare(cx, out, paths, is_final),
             Next::Decide => self.decide_rewind(cx, out, rng, paths),
         }
+    }
+
+    /// Finds out whether an election is possible, if the wait for one may save a rebuild.
+    fn outlook(&mut self, cx: &Context, out: &mut Out, config: &GroupConfig, paths: &LogPaths) -> Outlook {
+        let may_rewind =
+            cx.server.history().known().is_some_and(|run| run.primary_in.is_some() && run.degraded.is_none());
+        if !may_rewind
+            || self.crash.is_limited
+            || cx.core.leader().is_some()
+            || !config.is_voter(cx.core.id())
+        {
+            return Outlook::Election;
+        }
+        if self.crash.voters.is_none() {
+            out.act(Action::Query(Query::EndedCleanly(Box::new(paths.clone()))));
+        }
+        self.crash.voters.get_or_insert_default().outlook(cx, out, config)
     }
 
     fn track_leader(&mut self, cx: &Context, now: Instant) {
@@ -202,8 +259,13 @@ impl Recovery {
         if let Some(why) = why {
             out.log(EventKind::Mysqld, format!("starting mysqld without a rewind: {why}"));
             // Keep the reason in case the node becomes INVALID.
-            self.crash.refused =
-                Some(format!("the crashed primary is not rewound: mysqld had to start first: {why}. {HINT}"));
+            let was_clean = self.crash.compared.as_ref().is_some_and(|(compared, _)| !compared.outside);
+            let cause = if was_clean {
+                "its binlog had no tail, but crash recovery has logged an interrupted statement, such as a DROP TABLE".to_owned()
+            } else {
+                format!("mysqld had to start first: {why}")
+            };
+            self.crash.refused = Some(format!("the crashed primary is not rewound: {cause}. {HINT}"));
         }
     }
 
@@ -299,6 +361,7 @@ impl Recovery {
         let text = format!("the crashed primary is not rewound: {condition}. {hint}");
         out.log_warning(text.clone());
         self.crash.refused = Some(text);
+        self.crash.keeps_tail = true;
         self.clear(out, None);
     }
 
@@ -318,35 +381,13 @@ impl Recovery {
     }
 }
 
-/// Returns whether the other containers may be starting too. Their agents are silent until their servers have recovered,
-/// and would then elect a leader while this server's recovery commits its tail.
-fn awaits_first_contact(cx: &Context) -> bool {
-    let others_can_elect = cx
-        .core
-        .config()
-        .is_some_and(|it| it.is_voter(cx.core.id()) && it.data_voters().count() > it.majority());
-    cx.config.mysql.stop_with_agent
-        && cx.server.history().primary_in().is_some()
-        && others_can_elect
-        && !cx.core.is_paused()
-        && cx.peers.heard().is_empty()
-        && cx.now - cx.agent.began < FIRST_CONTACT_TIMEOUT
-}
-
-/// Returns whether the cluster needs this server to elect a leader or acknowledge commits. A newly started agent first
-/// allows time for its peers' messages.
-fn is_needed(cx: &Context, listening_since: Instant) -> bool {
-    let Some(config) = cx.core.config() else { return true };
+/// Returns whether the cluster needs this server to elect a leader or acknowledge commits.
+fn is_needed(cx: &Context, config: &GroupConfig) -> bool {
     if let Some((_, info)) = cx.core.followed() {
         // T5: a leader with a backlog yields as soon as this server is back.
         return info.reserves == Reserves::All || info.applying.is_some();
     }
-    let lately = cx.clock.election() * 2;
-    if cx.now - listening_since < lately {
-        return false;
-    }
-    let heard = |id: &&NodeId| cx.peers.heard().get(*id).is_some_and(|at| cx.now - *at < lately);
-    config.voters().filter(|id| *id != cx.core.id()).filter(heard).count() < config.majority()
+    cx.core.is_paused() || config.voters().filter(|id| *id != cx.core.id()).count() < config.majority()
 }
 
 impl TrackedLeader {

@@ -20,7 +20,7 @@ impl Server {
         let DesiredRole::Primary { term, markers, .. } = &self.local.role else { return None };
         let stays_closed = cx.core.is_closed_by_import() || !self.awaited_replicas(cx).is_empty();
         // D5: the promotion must not end before the former leader is fenced, because an open leader does no fencing.
-        if !cx.core.is_opening() || cx.awaits_fencing || !stays_closed {
+        if !cx.core.is_opening() || cx.awaits_former_leader || !stays_closed {
             return None;
         }
         has_marker(self.local.server()?, *term, markers).then_some(Event::Promoted { term: *term })

@@ -48,6 +48,9 @@ struct SavedHistory {
     /// C9: the server has neither served clients nor replicated since this node was outside any cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_new: bool,
+    /// W1: the server has been a primary, in this run or an earlier one, and no leader has accepted its data since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    may_have_tail: bool,
 }
 
 /// Data that was applied with filters, or with errors skipped.
@@ -109,6 +112,14 @@ impl HistoryFile {
         self.known().and_then(|history| history.primary_in)
     }
 
+    pub(super) fn may_have_tail(&self) -> bool {
+        self.current.may_have_tail
+    }
+
+    pub(super) fn on_data_accepted(&mut self) {
+        self.current.may_have_tail = false;
+    }
+
     /// Returns the agent's change to `max_connections`, if there is one.
     pub(super) fn connection_limit(&self) -> Option<ConnectionLimit> {
         self.current.connection_limit
@@ -145,6 +156,7 @@ impl HistoryFile {
             before: self.run_before(),
             holes: self.current.holes.take(),
             is_new: self.current.is_new,
+            may_have_tail: self.current.may_have_tail,
             promoted_in: self.current.promoted_in,
             first_followed: self.current.first_followed,
             ..SavedHistory::default()
@@ -246,6 +258,7 @@ impl HistoryFile {
     /// Records that the server is to be the primary of `term`.
     fn on_leading(&mut self, term: u64) {
         self.current.history.primary_in = Some(term);
+        self.current.may_have_tail = true;
         // C6: an elected node's data is the cluster's. A loss that is still reported would put the primary in doubt again.
         self.current.before.take_if(|before| before.has_shut_down == Some(false));
         self.current.holes = None;

@@ -90,6 +90,8 @@ pub(crate) struct Local {
     pub(super) drain_timed_out: bool,
     /// D4: this agent enabled `offline_mode`. Assumed if the mode is already on when the agent starts.
     pub(super) offline_is_ours: bool,
+    /// W1: mysqld was started after its rewind had been refused.
+    pub(super) started_with_tail: bool,
     /// The number of failed steps since the last role change or promotion.
     pub(super) failed_steps: u32,
     /// D1: the time of the first attempt to make the server read-only.
@@ -249,6 +251,7 @@ impl Local {
             observe_at: None,
             drain_timed_out: false,
             offline_is_ours: true,
+            started_with_tail: false,
             failed_steps: 0,
             killed_while_stopping: false,
             failed_at: VecDeque::new(),

@@ -42,6 +42,7 @@ mod position;
 mod probes;
 pub(crate) mod process;
 mod reconcile;
+mod rejected_tail;
 mod rejection;
 mod repair;
 mod requests;

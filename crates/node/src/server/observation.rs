@@ -80,6 +80,7 @@ impl Server {
         self.non_members.on_observation(cx, &self.local, out, state);
         self.rejection = Rejection::after(self.rejection.take(), cx, state);
         self.position.on_observation(cx, &self.local, out, state, &self.harmless.known());
+        self.check_tail(cx);
         self.history.on_observation(&self.local, state, cx.core.may_repair_data());
     }
 

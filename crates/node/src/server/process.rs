@@ -40,7 +40,10 @@ impl Server {
         self.local.start_at = None;
         self.local.killed_while_stopping = false;
         out.log(EventKind::Mysqld, "starting mysqld, read-only");
-        out.act(Action::StartMysqld { data_dir: self.data_dir(), agent_purges: cx.agent_purges });
+        self.local.started_with_tail = cx.keeps_tail;
+        let offline = self.has_rejected_tail(cx);
+        self.local.offline_is_ours |= offline;
+        out.act(Action::StartMysqld { data_dir: self.data_dir(), agent_purges: cx.agent_purges, offline });
         self.local.starts += 1;
     }
 

@@ -89,11 +89,11 @@ impl Server {
         self.start_plan(cx, out, steps);
     }
 
-    /// Removes the opening from a plan while the server waits for fencing (D5) or for its first replica (C9), or is
+    /// Removes the opening from a plan while the server waits for a former leader (D5, L8) or for its first replica (C9), or is
     /// closed by an import (M6).
     fn withhold_opening(&mut self, cx: &ServerContext, steps: &mut Vec<Planned>, awaits_replica: bool) {
         let is_closed_by_import = cx.core.is_closed_by_import();
-        let must_wait = cx.awaits_fencing || awaits_replica || is_closed_by_import;
+        let must_wait = cx.awaits_former_leader || awaits_replica || is_closed_by_import;
         if !must_wait {
             return;
         }

@@ -32,6 +32,7 @@ impl Server {
             clients_first: local.yields_to_clients(cx.now),
             drain_timed_out: local.cannot_be_closed(cx.now),
             offline_is_ours: local.offline_is_ours,
+            has_rejected_tail: self.has_rejected_tail(cx),
             reads_without_primary: cx.config.client.read_without_primary,
             harmless_elsewhere: cx.core.harmless_elsewhere(),
             harmless_here: self.harmless_here(cx),

@@ -173,6 +173,7 @@ pub(crate) fn seen(server: ServerState) -> Seen {
         other_leader: OtherLeader::None,
         drain_timed_out: false,
         offline_is_ours: false,
+        has_rejected_tail: false,
         reads_without_primary: false,
         harmless_elsewhere: GtidSet::new(),
         harmless_here: GtidSet::new(),

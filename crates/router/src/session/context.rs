@@ -144,7 +144,7 @@ impl Context {
         }
     }
 
-    async fn until_routes(&self, condition: impl FnMut(&Routes) -> bool) {
+    pub(super) async fn until_routes(&self, condition: impl FnMut(&Routes) -> bool) {
         let is_closed = self.routes.clone().wait_for(condition).await.is_err();
         if is_closed {
             pending::<()>().await;

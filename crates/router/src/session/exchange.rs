@@ -1,10 +1,13 @@
 //! Sends one command to the server and relays its reply.
 
+use super::context::Context;
 use super::{End, Session};
 use crate::command::{Command, RESET_CONNECTION};
 use crate::errors::is_refusal;
 use crate::link::{Broken, HEADER, Head, Link, PAYLOAD_MAX, relay};
 use crate::reply::{self, ERR, Reply, Shape, Summary, Tracking};
+use crate::routes::Target;
+use crate::sql::Kind;
 use crate::state::{State, Transaction};
 use mysql_common::constants::{CapabilityFlags, StatusFlags};
 
@@ -16,11 +19,13 @@ pub(super) enum Outcome {
     Answered(Summary),
     /// The server is read-only and has not run the command. The client has not been told.
     Refused(Vec<u8>),
-    /// The connection broke before the reply began.
+    /// The connection broke, or the lease ended, before the reply began.
     Broken,
 }
 
 struct Exchange<'a> {
+    context: &'a Context,
+    target: &'a Target,
     client: &'a mut Link,
     server: &'a mut Link,
     state: &'a mut State,
@@ -41,6 +46,8 @@ impl Session {
             true => Tracking::WithoutStateChange,
         };
         let mut exchange = Exchange {
+            context: &self.context,
+            target: &server.target,
             reply: Reply::new(command.shape(), server.capabilities),
             client: &mut self.client,
             server: &mut server.link,
@@ -90,6 +97,12 @@ impl Exchange<'_> {
                 Some(head) => head,
                 None => self.wait_for_server().await?,
             };
+            if !self.has_reply
+                && self.must_hold_reply()
+                && !Box::pin(self.context.regains_lease(self.target)).await
+            {
+                return Err(End::ServerLeft);
+            }
             let is_first = !std::mem::replace(&mut self.has_reply, true);
             if !self.reply.is_status_packet(head) {
                 self.relay_data(head).await?;
@@ -102,6 +115,13 @@ impl Exchange<'_> {
             self.relay_status(head, &mut packet)?;
         }
         Ok(Outcome::Answered(self.reply.summary))
+    }
+
+    /// L8: only a read's reply needs the lease. An acknowledged commit is true under any later primary (I2), and withholding
+    /// its reply would leave the client in doubt.
+    fn must_hold_reply(&self) -> bool {
+        let only_reads = self.command.runs().is_some_and(|it| it.kind == Kind::Read && !it.changes_data);
+        only_reads && self.context.needs_lease(self.command) && !self.context.has_lease(self.target)
     }
 
     async fn wait_for_server(&mut self) -> Result<Head, End> {

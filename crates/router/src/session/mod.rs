@@ -4,6 +4,7 @@ mod context;
 mod ending;
 mod exchange;
 mod kill;
+mod lease;
 mod locks;
 mod pacing;
 mod placement;
@@ -181,15 +182,18 @@ impl Session {
             self.context.set_busy(true);
             if !self.is_on_routed_server() {
                 if !Box::pin(self.acquire_server(command, &mut retry)).await? {
-                    // Some applications take an error for an empty result, but reconnect after a closed connection.
-                    if command.kind() == Some(Kind::Read) {
-                        return Err(End::NoServer);
-                    }
-                    return self.reject(command, &errors::no_server(self.context.port)).await;
+                    return Box::pin(self.give_up(command)).await;
                 }
                 if self.is_part_of_lost_transaction(command) {
                     continue;
                 }
+            }
+            if self.lacks_lease_for(command) {
+                if retry.is_over() {
+                    return Box::pin(self.give_up(command)).await;
+                }
+                Box::pin(self.await_lease(command, &mut retry)).await?;
+                continue;
             }
             if let Some(answer) = self.admit(command).await? {
                 return self.reject(command, &answer).await;
@@ -209,6 +213,17 @@ impl Session {
                 Outcome::Broken => Box::pin(self.on_broken(command, &retry)).await?,
             }
         }
+    }
+
+    /// Fails a command for which no server has become available.
+    async fn give_up(&mut self, command: &mut Command) -> Result<(), End> {
+        // Some applications take an error for an empty result, but reconnect after a closed connection. An open
+        // transaction must not commit later without this statement.
+        let has_open_work = self.server.is_some() && self.has_open_work();
+        if command.kind() == Some(Kind::Read) || has_open_work {
+            return Err(End::NoServer);
+        }
+        self.reject(command, &errors::no_server(self.context.port)).await
     }
 
     fn is_part_of_lost_transaction(&self, command: &Command) -> bool {

@@ -164,7 +164,7 @@ impl Session {
         }
     }
 
-    async fn leave(&mut self) -> Result<(), End> {
+    pub(super) async fn leave(&mut self) -> Result<(), End> {
         if let Some(server) = self.server.take() {
             server.quit().await;
         }
@@ -303,7 +303,7 @@ impl Session {
 
     /// Handles a closed connection. A server that still serves others has ended this session on purpose, by KILL or a
     /// timeout, and then the client's connection ends too.
-    async fn on_disconnect(&mut self) -> Result<(), End> {
+    pub(super) async fn on_disconnect(&mut self) -> Result<(), End> {
         let target = self.server.take().ok_or(End::ServerLeft)?.target;
         let dropped = self.drop_server();
         if self.still_serves(&target).await? { Err(End::Killed) } else { dropped }

@@ -10,7 +10,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use xenon_api::{DrainPass, LockReport, ThreadReport};
-use xenon_router::{AgentAccount, Options, PeerAnswer, Peers, Port, Router, Routes, Target};
+use xenon_router::{AgentAccount, Lease, Options, PeerAnswer, Peers, Port, Router, Routes, Target};
 use xenon_testkit::{Flavor, Installation, PlainServer};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
@@ -332,7 +332,11 @@ impl<'a> Fixture<'a> {
             old.health.send_replace(Health::Crashed);
             self.block_on(old.task).unwrap();
         }
-        self.routes.send_modify(|routes| (routes.primary, routes.draining) = (Some(target), false));
+        self.routes.send_modify(|routes| {
+            routes.lease = Lease { term: target.term, until: Duration::MAX };
+            routes.primary = Some(target);
+            routes.draining = false;
+        });
     }
 
     pub(crate) fn switch_over(&mut self) {

@@ -7,6 +7,7 @@ mod differential;
 mod endings;
 mod fixture;
 mod groups;
+mod lease;
 mod logins;
 mod moves;
 mod pacing;

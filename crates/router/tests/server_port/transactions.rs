@@ -2,6 +2,10 @@
 
 use crate::client::{CLOSED, Client, PING, Parameter, RESET_CONNECTION};
 use crate::fixture::{Fixture, USER, connect, wait_until};
+use crate::lease::{
+    nothing_is_forwarded_without_a_lease, only_a_write_gets_its_reply_after_the_lease,
+    transaction_continues_when_the_lease_returns, transaction_reads_nothing_from_a_replaced_primary,
+};
 use std::task::{Context, Waker};
 
 crate::on_both_families!(
@@ -13,6 +17,10 @@ crate::on_both_families!(
     retry_stores_what_was_bound,
     failed_statements_leave_the_transaction_in_doubt,
     refused_write_is_repeated_once,
+    nothing_is_forwarded_without_a_lease,
+    transaction_continues_when_the_lease_returns,
+    transaction_reads_nothing_from_a_replaced_primary,
+    only_a_write_gets_its_reply_after_the_lease,
 );
 
 fn lose_transaction(fixture: &mut Fixture<'_>, client: &mut Client) {

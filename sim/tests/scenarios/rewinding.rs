@@ -1,0 +1,61 @@
+//! W1: a crashed primary waits for the decision about its tail, unless the cluster or an operator needs its server.
+
+use crate::{SECOND, in_each, others, status};
+use xenon_api::{Code, Command, Request};
+use xenon_sim::Scenario;
+
+fn on_both_families(scenario: impl Fn(&mut Scenario, usize)) {
+    in_each("nodes 3", &scenario);
+    in_each("nodes 3 mariadb 1", &scenario);
+}
+
+fn crash_while_cut_off(cluster: &mut Scenario, leader: usize, for_ms: u64) {
+    cluster.fault(&format!("split n{leader} all {for_ms}"));
+    cluster.run_for(SECOND / 2);
+    cluster.fault(&format!("server-kill n{leader}"));
+}
+
+#[test]
+fn a_crash_in_a_long_partition_is_rewound() {
+    on_both_families(|cluster, leader| {
+        crash_while_cut_off(cluster, leader, 20_000);
+        cluster.run_for(19 * SECOND);
+        assert!(!cluster.runs(leader));
+        let advice = status(cluster, leader).warning(Code::ServerDown).and_then(|it| it.command);
+        assert_eq!(advice, Some(Command::StartServer));
+        cluster.heal();
+        assert_eq!(cluster.logged(leader, "rewound: "), 1);
+    });
+}
+
+#[test]
+fn a_crash_of_all_nodes_leaves_no_errant_transactions() {
+    on_both_families(|cluster, leader| {
+        crash_while_cut_off(cluster, leader, 600);
+        for node in 1..=3 {
+            cluster.fault(&format!("agent-kill n{node} 500"));
+            cluster.fault(&format!("server-kill n{node}"));
+        }
+        cluster.run_for(SECOND);
+        // The replicas' crash recovery takes long.
+        for node in <[usize; 2]>::from(others(leader)) {
+            cluster.fault(&format!("server-hang n{node} 8000"));
+        }
+        cluster.run_for(7 * SECOND);
+        assert!(!cluster.runs(leader));
+        cluster.heal();
+        assert_eq!(cluster.logged(leader, "INVALID"), 0);
+    });
+}
+
+#[test]
+fn the_server_starts_for_an_operator_who_compares_the_survivors() {
+    on_both_families(|cluster, leader| {
+        crash_while_cut_off(cluster, leader, 60_000);
+        cluster.run_for(5 * SECOND);
+        cluster.command(leader, Request::ForceMajority { lost: Vec::new(), dry_run: true });
+        cluster.run_until("its server starts", 10 * SECOND, |it| it.runs(leader));
+        cluster.heal();
+        assert_eq!(cluster.logged(leader, "transactions that the cluster has rejected"), 1);
+    });
+}
