@@ -224,7 +224,7 @@ fn fixed_schedules_catch_rare_mutants() {
         ),
     ] {
         let schedule: Schedule = text.parse().unwrap();
-        assert_eq!(run(&schedule, Subject::real(), LogOptions::default()).violation, None);
+        assert_eq!(run(&schedule, Subject::real(), LogOptions::default()).violation, None, "{name}");
         let (_, subject) = mutants.iter().find(|(known, _)| *known == name).unwrap();
         let violation = run(&schedule, *subject, LogOptions::default()).violation.expect(name);
         assert_eq!(violation.invariant, invariant, "{name}: {violation:?}");

@@ -25,6 +25,7 @@ const STATEMENT_TIMEOUT: Us = 5 * SECOND;
 const APPLY_WAIT: Us = 2 * SECOND;
 const QUIESCE_TIMEOUT: Us = 2_000 * MS;
 const CATCH_UP_TIMEOUT: Us = 5 * SECOND;
+const APPLIER_CHECK_DELAY: Us = SECOND;
 const MARKER_TIMEOUT: Us = 5 * SECOND;
 const RESCUE_TIMEOUT: Us = 60 * SECOND;
 const NO_ANSWER: &str = "no answer in time";
@@ -227,6 +228,7 @@ impl World {
     fn next_step(&mut self, at: usize) -> bool {
         let now = self.now;
         let server = &self.nodes[at].mysqld;
+        let is_applier_stopped = !server.applier;
         let source = server.channel.as_ref().and_then(|channel| node_of(&channel.source.host));
         let source = source.map(|source| self.nodes[source].mysqld.uuid);
         let Some(operation) = self.nodes[at].operation.as_mut() else { return false };
@@ -264,6 +266,7 @@ impl World {
         let until = match (&planned.step, &operation.purpose) {
             (Step::CloseWrites, Purpose::Quiesce(_)) => QUIESCE_TIMEOUT,
             (Step::CloseWrites, _) => operation.drain,
+            (Step::WaitApplied { .. }, Purpose::CatchUp(_)) if is_applier_stopped => APPLIER_CHECK_DELAY,
             (Step::WaitApplied { .. }, Purpose::CatchUp(_)) => CATCH_UP_TIMEOUT,
             (Step::WaitApplied { .. }, _) => APPLY_WAIT,
             (Step::WriteMarker { .. }, _) => MARKER_TIMEOUT,

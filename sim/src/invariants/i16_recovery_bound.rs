@@ -83,8 +83,9 @@ fn is_sound(node: &Node, written_on_replicas: &GtidSet) -> bool {
     let server = &node.mysqld;
     let lacks_data = core.record().possible_loss.as_ref().is_some_and(|loss| loss.rows || loss.holes);
     let is_errant = !core.record().errant.is_empty() || server.executed.intersects(written_on_replicas);
+    let needs_copy = xenon_plan::lacks_purged(server.receiver_error);
     let takes_part =
         core.config().is_some() && core.state() != State::Stopped && !core.awaits_site_confirmation();
-    let is_intact = !lacks_data && !is_errant && !server.has_stray_row && !server.was_reset();
+    let is_intact = !lacks_data && !needs_copy && !is_errant && !server.has_stray_row && !server.was_reset();
     takes_part && (node.witness || server.process == Process::Running && is_intact)
 }

@@ -28,6 +28,8 @@ const REPLICAS_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const QUIESCE_TIMEOUT: Duration = Duration::from_millis(2_000);
 /// How long the target of a handover may take to apply the last transactions.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Writes are closed meanwhile, so a target whose applier has stopped gives up after this part of that time.
+const APPLIER_CHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs `op` and always reports an outcome. If `clear` is set, first removes any leftover rescue channel, whose applier
 /// must not run while the node reads its position or follows a leader.
@@ -354,16 +356,23 @@ async fn quiesce(context: &Context) -> (Result<GtidSet, HostError>, Option<Serve
 
 async fn catch_up(context: &Context, set: &GtidSet) -> Result<(), HostError> {
     let client = &context.mysql_client;
-    let applied = async {
-        let at_once =
-            client.unchecked_control(STATEMENT_TIMEOUT).await?.wait_applied(set, CATCH_UP_TIMEOUT).await;
+    let wait = |timeout| async move {
+        let at_once = client.unchecked_control(STATEMENT_TIMEOUT).await?.wait_applied(set, timeout).await;
         if !matches!(at_once, Err(SqlError::Lost { .. })) {
             return at_once;
         }
         // The idle connection was killed. Retry on a new one.
-        client.control(STATEMENT_TIMEOUT).await?.wait_applied(set, CATCH_UP_TIMEOUT).await
+        client.control(STATEMENT_TIMEOUT).await?.wait_applied(set, timeout).await
     };
-    match applied.await {
+    let mut applied = wait(APPLIER_CHECK_DELAY).await;
+    if matches!(applied, Ok(Applied::TimedOut)) {
+        let server = client.observe(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
+        if server.replication.is_none_or(|replication| !replication.applier_running) {
+            return Err("its applier has stopped; see why: xenoncli status".into());
+        }
+        applied = wait(CATCH_UP_TIMEOUT - APPLIER_CHECK_DELAY).await;
+    }
+    match applied {
         Ok(Applied::Applied) => Ok(()),
         Ok(Applied::TimedOut) => Err(format!(
             "it has not applied everything within {} ms: wait for its lag to decrease",
