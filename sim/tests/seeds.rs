@@ -151,6 +151,12 @@ const LEASE_OUT_OF_REACH: &str = "seed 1 nodes 5 length 12000
     8000 agent-hang n5 3000
     8001 server-kill n1";
 
+/// MariaDB: both replicas have logged a FLUSH of their own when the primary's host is lost.
+const FLUSHED_SUCCESSORS: &str = "seed 1 nodes 3 mariadb 1 length 15000
+    8000 flush n2
+    8000 flush n3
+    11000 leader-lost";
+
 /// The leader that cannot open has no marker, so its voter can still be elected.
 #[test]
 fn a_failed_promotion_does_not_improve_the_rank() {
@@ -207,6 +213,7 @@ fn fixed_schedules_catch_rare_mutants() {
             "I12",
         ),
         ("await-read-leases", LEASE_OUT_OF_REACH, "I15"),
+        ("keep-own-flush", FLUSHED_SUCCESSORS, "I16"),
         ("kill-hard", CUT_OFF, "I2"),
         ("site-majority-first", SITE_SWITCHOVER, "G2"),
         ("wait-during-site-move", SITE_SWITCHOVER, "G3"),
