@@ -9,6 +9,7 @@ mod hosts;
 #[cfg(feature = "http")]
 pub mod http;
 pub mod import;
+pub mod list_append;
 pub mod manual;
 mod node_config;
 #[cfg(feature = "http")]
