@@ -1,6 +1,6 @@
 //! Compares the journal with the snapshot of each node, and each node with the primary.
 
-use super::journal::{Journal, Method, Operation, Outcome, object_name};
+use super::journal::{Journal, Method, Object, Operation, Outcome, object_name};
 use super::schema::{ACCOUNTS, DOCUMENTS, OPENING_BALANCE};
 use super::snapshot::Snapshot;
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,9 +143,12 @@ fn check_migrations(journal: &Journal, snapshot: &Snapshot, findings: &mut Findi
     let exists = |id: usize| snapshot.names.contains(&object_name(id));
     for (id, entry) in journal.entries.iter().enumerate() {
         let is_wrong = match (entry.operation, entry.outcome) {
-            (Operation::Create(_), Outcome::Refused) => exists(id),
+            (Operation::Create(_) | Operation::Rename(_), Outcome::Refused) => exists(id),
             (Operation::Create(object), _) => live.contains(&(object, id)) && !exists(id),
             (Operation::Drop(_, created), Outcome::Acknowledged) => exists(created),
+            (Operation::Rename(created), Outcome::Acknowledged) => {
+                exists(created) || live.contains(&(Object::Table, id)) && !exists(id)
+            }
             _ => false,
         };
         if is_wrong {

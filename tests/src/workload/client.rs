@@ -20,8 +20,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Migrations drop the oldest object when there are this many.
 const LIVE_OBJECTS: usize = 4;
 /// Errors that prove that nothing was committed: read-only (two codes), lock wait timeout, deadlock, and a missing table
-/// or column in a `DROP`. With the last two, a later drop cannot hide a lost migration.
-const REFUSALS: [u16; 6] = [1290, 1836, 1205, 1213, 1051, 1091];
+/// or column (three codes). With the last three, a later drop or rename cannot hide a lost migration.
+const REFUSALS: [u16; 7] = [1290, 1836, 1205, 1213, 1051, 1091, 1146];
 
 /// A long operation that a test starts just before a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +83,7 @@ impl Client {
         while !self.is_stopping() {
             let live = self.shared.journal().live_objects();
             let operation = match live.first() {
+                Some((Object::Table, id)) if self.random.random_bool(0.3) => Operation::Rename(*id),
                 Some((object, id)) if live.len() >= LIVE_OBJECTS => Operation::Drop(*object, *id),
                 _ if self.random.random_bool(0.5) => Operation::Create(Object::Table),
                 _ => Operation::Create(Object::ColumnOf("accounts")),
@@ -191,6 +192,9 @@ impl Client {
                     "ALTER TABLE {table} ADD {} INT NOT NULL DEFAULT {id}, ALGORITHM=COPY",
                     object_name(id)
                 )
+            }
+            Operation::Rename(created) => {
+                format!("RENAME TABLE {} TO {}", object_name(created), object_name(id))
             }
             Operation::Drop(Object::Table, created) => format!("DROP TABLE {}", object_name(created)),
             Operation::Drop(Object::ColumnOf(table), created) => {

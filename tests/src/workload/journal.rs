@@ -48,6 +48,8 @@ pub(super) enum Operation {
     Create(Object),
     /// Drops the object that the operation with this id created.
     Drop(Object, usize),
+    /// Renames the table that the operation with this id created. It then counts as created by this operation.
+    Rename(usize),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -162,13 +164,20 @@ impl Journal {
         })
     }
 
-    /// Returns the objects that must exist, oldest first: their creation was acknowledged, and no drop can have succeeded.
+    /// Returns the objects that must exist, oldest first: their creation was acknowledged, and no drop or rename
+    /// can have succeeded.
     pub(super) fn live_objects(&self) -> Vec<(Object, usize)> {
         let mut live = Vec::new();
         for (id, entry) in self.entries.iter().enumerate() {
             match (entry.operation, entry.outcome) {
                 (Operation::Create(object), Outcome::Acknowledged) => live.push((object, id)),
-                (Operation::Drop(_, created), outcome) if outcome != Outcome::Refused => {
+                (Operation::Rename(created), Outcome::Acknowledged) => {
+                    live.retain(|(_, id)| *id != created);
+                    live.push((Object::Table, id));
+                }
+                (Operation::Drop(_, created) | Operation::Rename(created), outcome)
+                    if outcome != Outcome::Refused =>
+                {
                     live.retain(|(_, id)| *id != created);
                 }
                 _ => {}
@@ -214,7 +223,7 @@ impl Journal {
         let acknowledged = |wanted: Option<Method>| {
             let method = |entry: &Entry| match entry.operation {
                 Operation::Transfer(transfer) => Some(transfer.method),
-                Operation::Create(_) | Operation::Drop(..) => None,
+                Operation::Create(_) | Operation::Drop(..) | Operation::Rename(_) => None,
             };
             with(Outcome::Acknowledged).filter(|entry| method(entry) == wanted).count()
         };
