@@ -279,6 +279,28 @@ impl LocalCluster {
         Ok(injected)
     }
 
+    /// Kills all agents and servers at once, so that none reacts to the end of another. Returns a fault for each node.
+    ///
+    /// # Errors
+    /// A process does not exit.
+    pub fn crash_all_nodes(&self) -> Result<Vec<InjectedFault>> {
+        let nodes = self.nodes();
+        let mut processes: Vec<Process> = nodes.iter().filter_map(Node::agent).collect();
+        processes.extend(nodes.iter().flat_map(Node::mysqlds));
+        let at = Instant::now();
+        for process in processes {
+            // The process may already have exited.
+            let _ = process.signal(Signal::KILL);
+        }
+        let there = Instant::now();
+        let finish = |index| {
+            self.wait_for_agent_exit(index, KILL_TIMEOUT)?;
+            self.kill_node(index)?;
+            Ok(InjectedFault { fault: Fault::Kill(index, FaultTarget::Both), at, there, held: Held::Nothing })
+        };
+        (0..nodes.len()).map(finish).collect()
+    }
+
     /// Ends a fault. Damage that the agents can repair is left to them.
     ///
     /// # Errors

@@ -16,7 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A server that does not answer within this is not asked again in this round.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(100);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
-const SIGHTINGS_MAX: usize = 1_000;
+/// Enough for an overlap of a minute.
+const SIGHTINGS_MAX: usize = 3_000;
 
 /// Two servers were writable at the same time.
 #[derive(Debug, Clone)]
@@ -65,6 +66,11 @@ impl WriterWatch {
         Ok(Self { stop, seen, thread: Some(thread) })
     }
 
+    /// Removes and returns the observations so far. A long run must do that regularly, because their number is limited.
+    pub fn take(&self) -> Vec<WritableOverlap> {
+        std::mem::take(&mut *self.seen.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// Stops polling and returns the observations of two writable servers.
     ///
     /// # Errors
@@ -74,7 +80,7 @@ impl WriterWatch {
         if let Some(thread) = self.thread.take() {
             thread.join().map_err(|_| anyhow!("the watch's thread has panicked"))?;
         }
-        Ok(std::mem::take(&mut *self.seen.lock().unwrap_or_else(PoisonError::into_inner)))
+        Ok(self.take())
     }
 }
 

@@ -12,6 +12,7 @@ mod apply_backlog;
 mod backup;
 mod bootstrap;
 mod broken_applier;
+mod chaos;
 mod cli;
 mod client_port;
 mod clone_deadlock;

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, ensure};
 use std::sync::Arc;
-use xenon_api::Code;
-use xenon_testkit::{Flavor, LocalCluster, Network, Volume};
+use xenon_election::Standing;
+use xenon_testkit::{Flavor, LocalCluster, Network, Node, Volume};
 use xenon_tests::archive::Store;
 use xenon_tests::{HEALS, STATEMENT_TIMEOUT, wait_for_success};
 
@@ -19,6 +19,7 @@ pub(crate) fn create(
         options = xenon_tests::sites::with_sites(options);
     }
     options.network = Some(network);
+    options.has_client_ports = true;
     options.disks = Volume::ALL.to_vec();
     // This replaces the overrides of the stories: all other settings are the recommended ones.
     options.server_lines = vec!["max-connections=60".to_owned()];
@@ -63,38 +64,9 @@ pub(crate) async fn check_host_names(cluster: &LocalCluster) -> Result<()> {
     Ok(())
 }
 
-/// Rebuilds a node as an operator does whom the status tells to. Returns whether that was needed. A MariaDB replica without
-/// file descriptors can log a DROP TABLE that fails, and its applier then refuses the GTID for good (seen on 10.11).
-pub(crate) async fn rebuild_if_applier_stays_stopped(cluster: &LocalCluster, node: usize) -> Result<bool> {
-    let applies =
-        async || cluster.status(node).await.ok().filter(|status| !status.warns_of(&[Code::ApplierStopped]));
-    if cluster.wait_until(HEALS, "the applier runs", applies).await.is_ok() {
-        return Ok(false);
-    }
-    let endpoint = cluster.node(node)?.endpoint;
-    xenon_tests::xenoncli(cluster, node, &["rebuild", &endpoint, "--yes"])?;
-    Ok(true)
-}
-
-/// Deletes the old data that rebuilds have kept, as an operator does after checking it. A node with two such
-/// directories is not rebuilt automatically. Returns the number of deleted directories.
-pub(crate) async fn delete_old_data(cluster: &LocalCluster) -> Result<usize> {
-    let mut deleted = 0;
-    for (node, status) in cluster.nodes().iter().zip(cluster.statuses().await) {
-        // A running rebuild still needs its old data.
-        if status.is_none_or(|status| status.job.is_some_and(|job| job.is_active())) {
-            continue;
-        }
-        let disks = [Volume::Data, Volume::Binlog].map(|volume| volume.mount_point(&node.dir));
-        for dir in disks.into_iter().chain([node.data()]).chain(node.binlog()) {
-            for entry in std::fs::read_dir(dir)? {
-                let entry = entry?;
-                if entry.file_name().to_string_lossy().contains(".xenon-old-") {
-                    std::fs::remove_dir_all(entry.path())?;
-                    deleted += 1;
-                }
-            }
-        }
-    }
-    Ok(deleted)
+/// Returns the nodes that vote, according to the leader.
+pub(crate) async fn voters(cluster: &LocalCluster, leader: usize) -> Result<Vec<usize>> {
+    let members = cluster.status(leader).await?.members;
+    let votes = |node: &Node| members.iter().any(|it| it.id == node.id() && it.standing == Standing::Voter);
+    Ok(cluster.nodes().iter().enumerate().filter(|(_, node)| votes(node)).map(|(index, _)| index).collect())
 }

@@ -1,7 +1,8 @@
 //! The periods in which a deposed server may still show `read_only=0`, because its agent or its disk is out of action,
 //! or because it accepts no connection from its agent.
 //!
-//! An excuse covers only that setting. A commit that such a server acknowledges still fails the run.
+//! An excuse covers only that setting. A commit that such a server acknowledges still fails the run, and so does a
+//! stale read through a write port.
 
 use std::time::{Duration, Instant};
 use xenon_testkit::{Damage, Fault, FaultTarget, LocalCluster, WritableOverlap};
@@ -29,8 +30,11 @@ impl Excuse {
     }
 
     fn covers(&self, sighting: &WritableOverlap, all: &[WritableOverlap]) -> bool {
-        let Some(first) = all.iter().find(|other| self.matches(other)) else { return false };
-        self.matches(sighting) && (!self.agent_can_act || sighting.at <= first.at + CLOSES)
+        if !self.matches(sighting) {
+            return false;
+        }
+        let first = all.iter().find(|other| self.matches(other)).unwrap_or(sighting);
+        !self.agent_can_act || sighting.at <= first.at + CLOSES
     }
 }
 

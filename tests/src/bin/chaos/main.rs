@@ -5,13 +5,17 @@
 
 mod cluster;
 mod excuse;
+mod phases;
 mod priorities;
+mod recovery;
+mod repairs;
 mod report;
 mod restores;
 mod run;
 mod schedule;
 mod sites;
 mod tally;
+mod uptime;
 
 use anyhow::{Context, Result};
 use clap::Parser;
@@ -49,6 +53,9 @@ struct Arguments {
     /// No faults with one of these words in their names.
     #[arg(long, value_delimiter = ',')]
     without: Vec<String>,
+    /// Instead of random faults for some minutes, run the few fixed rounds of `make test-all`.
+    #[arg(long, conflicts_with_all = ["only", "without"])]
+    short: bool,
     /// Archive to a directory. At the end, delete all nodes and check restores to five random times.
     #[arg(long)]
     archive: bool,
@@ -83,7 +90,11 @@ fn begin(arguments: &Arguments) -> Result<()> {
     let again = format!("make chaos XENON_SERVER={server} MINUTES={} SEED={seed}{flags}", arguments.minutes);
     println!("seed {seed}; the same faults again: {again}");
     let nodes = if arguments.sites { 2 * SITE_SIZE } else { usize::from(arguments.nodes) };
-    let rounds = schedule::Schedule::new(seed, nodes, |name| arguments.wants(name));
+    let schedule = schedule::Schedule::new(seed, nodes, |name| arguments.wants(name));
+    let rounds: Box<dyn Iterator<Item = schedule::Round> + Send> = match arguments.short {
+        true => Box::new(schedule.short_run().into_iter()),
+        false => Box::new(schedule),
+    };
     let rounds = (1..).zip(rounds).skip(arguments.from.saturating_sub(1));
     let network = Arc::new(Network::create().context("hosts of their own")?);
     let dir = arguments.logs.join(format!("{server}-seed-{seed}"));
@@ -91,19 +102,20 @@ fn begin(arguments: &Arguments) -> Result<()> {
         let store = arguments.archive.then(Store::directory).transpose()?;
         let cluster = cluster::create(nodes, arguments.sites, network, store.as_ref())?;
         let sites = arguments.sites.then(|| sites::Sites::connect(&cluster, seed)).transpose()?;
-        let report = Report::begin();
-        let time = Duration::from_secs(arguments.minutes * 60);
+        let report = Report::begin(dir.clone());
+        // A slow machine must not leave out a round of the short run.
+        let time = if arguments.short { Duration::MAX } else { Duration::from_secs(arguments.minutes * 60) };
         let outcome = async {
             let (workload, begun) =
                 run::run(&cluster, seed, rounds, time, arguments.archive, sites, &report).await?;
             let Some(store) = &store else { return Ok(()) };
             // Save the logs before the nodes are deleted.
-            report.leave(&dir, &cluster, None)?;
+            report.leave(&cluster, None)?;
             restores::check(&cluster, store, &workload, begun, seed, &report).await
         };
         match Box::pin(outcome).await {
             Ok(()) => {
-                report.leave(&dir, &cluster, None)?;
+                report.leave(&cluster, None)?;
                 println!("PASSED; logs: {}", dir.display());
                 cluster.end()
             }
@@ -112,10 +124,10 @@ fn begin(arguments: &Arguments) -> Result<()> {
                     println!("the backup store is kept in {}", store.keep().display());
                 }
                 let diagnostics = cluster.diagnostics().await;
-                report.leave(&dir, &cluster, Some(&format!("{error:#}\n\n{diagnostics}")))?;
+                report.leave(&cluster, Some(&format!("{error:#}\n\n{diagnostics}")))?;
                 // The first lines say what is wrong; the rest is in the file.
                 let text = format!("{error:#}");
-                let brief: Vec<&str> = text.lines().take(12).collect();
+                let brief: Vec<&str> = text.lines().take(30).collect();
                 anyhow::bail!("FAILED: {}\nlogs: {}\nagain: {again}", brief.join("\n"), dir.display())
             }
         }
@@ -131,6 +143,9 @@ impl Arguments {
             if !words.is_empty() {
                 flags.push(format!("--{name} '{}'", words.join(",")));
             }
+        }
+        if self.short {
+            flags.push("--short".to_owned());
         }
         if self.archive {
             flags.push("--archive".to_owned());

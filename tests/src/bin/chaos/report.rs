@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 use xenon_testkit::LocalCluster;
@@ -10,14 +10,15 @@ use xenon_testkit::LocalCluster;
 /// What happened, in columns of fixed width.
 #[derive(Debug)]
 pub(crate) struct Report {
+    dir: PathBuf,
     begun: Instant,
     lines: Mutex<Vec<String>>,
 }
 
 impl Report {
     /// Prints the heads of the columns.
-    pub(crate) fn begin() -> Self {
-        let report = Self { begun: Instant::now(), lines: Mutex::default() };
+    pub(crate) fn begin(dir: PathBuf) -> Self {
+        let report = Self { dir, begun: Instant::now(), lines: Mutex::default() };
         report.print(format!("{:>8}  {:>5}  {:<8}  {}", "seconds", "round", "event", "what"));
         report
     }
@@ -33,14 +34,20 @@ impl Report {
         self.lines.lock().unwrap_or_else(PoisonError::into_inner).push(line);
     }
 
+    /// Saves a file beside the logs.
+    pub(crate) fn save(&self, name: &str, text: &str) -> Result<()> {
+        fs::create_dir_all(&self.dir)?;
+        Ok(fs::write(self.dir.join(name), text)?)
+    }
+
     /// Saves the events and the logs. After a failure it also saves its description and the binary logs.
-    pub(crate) fn leave(&self, dir: &Path, cluster: &LocalCluster, wrong: Option<&str>) -> Result<()> {
+    pub(crate) fn leave(&self, cluster: &LocalCluster, wrong: Option<&str>) -> Result<()> {
+        let dir = &self.dir;
         let write = || -> Result<()> {
-            fs::create_dir_all(dir)?;
             let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner).join("\n");
-            fs::write(dir.join("events.txt"), lines + "\n")?;
+            self.save("events.txt", &(lines + "\n"))?;
             if let Some(wrong) = wrong {
-                fs::write(dir.join("wrong.txt"), wrong)?;
+                self.save("wrong.txt", wrong)?;
             }
             for node in cluster.nodes() {
                 let binlogs = wrong.and(node.binlog()).into_iter().flat_map(fs::read_dir).flatten().flatten();

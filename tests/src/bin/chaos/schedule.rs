@@ -3,6 +3,7 @@
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
+use std::ops::Range;
 use std::time::Duration;
 use xenon_testkit::{Damage, Direction, Fault, FaultTarget, Reach, Resource, Volume};
 use xenon_tests::workload::Job;
@@ -27,22 +28,47 @@ impl Target {
 }
 
 /// What is awaited before the next round.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Settle {
     /// Clients are served.
     Serving,
     /// All nodes follow.
+    #[default]
     Whole,
 }
 
+/// A combination of faults that independent draws would not give.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scenario {
+    /// No node reaches another, but clients reach all.
+    Partition,
+    /// The primary is cut off from the other nodes, and then crashes.
+    CrashWhileCutOff,
+    /// All agents and servers are killed at once.
+    CrashOfAll,
+}
+
+impl Scenario {
+    const ALL: [Self; 3] = [Self::Partition, Self::CrashWhileCutOff, Self::CrashOfAll];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Partition => "partition of all nodes",
+            Self::CrashWhileCutOff => "crash while cut off",
+            Self::CrashOfAll => "crash of all nodes",
+        }
+    }
+}
+
 /// Faults that are there at the same time.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Round {
     /// A planned switchover to this replica is requested first. Faults of the same round interrupt it.
     pub(crate) switchover: Option<Target>,
     /// This node gets a priority before the faults. It lasts until the next switchover or check.
     pub(crate) priority: Option<(Target, u32)>,
-    /// Each on a node of its own, with the pause before it.
+    pub(crate) scenario: Option<Scenario>,
+    /// Each with the pause before it. Only a scenario strikes a node twice, and a crash of all nodes lists no faults.
     pub(crate) faults: Vec<(Target, Kind, Duration)>,
     /// How long all of them are there.
     pub(crate) hold: Duration,
@@ -60,8 +86,12 @@ impl Round {
 
 /// Returns whether a fault destroys a node's copy of acknowledged transactions. The other copies must be complete.
 pub(crate) fn destroys_data(fault: Fault) -> bool {
-    fails_data_disk(fault)
-        || matches!(fault, Fault::DataDeleted(_) | Fault::RolledBack(_) | Fault::BinlogReset(_))
+    fails_data_disk(fault) || shrinks_gtids(fault) || matches!(fault, Fault::DataDeleted(_))
+}
+
+/// S3.19: the rebuild after such a fault keeps the old data, which may hold rows with reused GTIDs.
+pub(crate) fn shrinks_gtids(fault: Fault) -> bool {
+    matches!(fault, Fault::RolledBack(_) | Fault::BinlogReset(_))
 }
 
 /// S3.24: the redo log may lose commits that the binary log keeps on its own disk.
@@ -115,6 +145,12 @@ const KINDS: [(u32, Kind); 29] = [
     (2, Fault::BinlogReset),
 ];
 
+/// The weight of each scenario, on the scale of [`KINDS`].
+const SCENARIO_WEIGHT: u32 = 4;
+const HOLD_MS: Range<u64> = 100..7_000;
+/// These faults outlast the timeouts of replication and of the client ports.
+const LONG_HOLD_MS: Range<u64> = 10_000..20_000;
+const LONG_HOLD_RATE: f64 = 0.2;
 /// The default priority is 1. A node of priority 0 does not campaign by itself.
 const PRIORITIES: [u32; 4] = [0, 5, 10, 10];
 /// L7: the agents act on failing logins only after about ten seconds.
@@ -127,6 +163,7 @@ pub(crate) struct Schedule {
     random: StdRng,
     nodes: usize,
     kinds: Vec<(u32, Kind)>,
+    scenarios: Vec<Scenario>,
     has_switchovers: bool,
     has_priorities: bool,
 }
@@ -139,9 +176,60 @@ impl Schedule {
             random: StdRng::seed_from_u64(seed),
             nodes,
             kinds,
+            scenarios: Scenario::ALL.into_iter().filter(|scenario| wanted(scenario.name())).collect(),
             has_switchovers: wanted("switchover"),
             has_priorities: wanted("priority"),
         }
+    }
+
+    /// Returns one round for each scenario, after a switchover and a pause of the primary's agent.
+    pub(crate) fn short_run(mut self) -> Vec<Round> {
+        let pause: Kind = |node| Fault::Stop(node, FaultTarget::Agent);
+        vec![
+            Round { switchover: Some(self.replica()), ..Round::default() },
+            // Another node must lead before the agent continues.
+            Round {
+                faults: vec![(Target::Primary, pause, Duration::ZERO)],
+                hold: Duration::from_secs(6),
+                ..Round::default()
+            },
+            // The partition ends at about the time at which the primary gives up its replicas' connections.
+            self.round_of(Scenario::Partition, Duration::from_millis(12_500)),
+            self.round_of(Scenario::CrashWhileCutOff, Duration::from_secs(3)),
+            self.round_of(Scenario::CrashOfAll, Duration::from_secs(1)),
+        ]
+    }
+
+    fn round_of(&mut self, scenario: Scenario, hold: Duration) -> Round {
+        let cut: Kind = |node| Fault::Cut(node, Direction::Both, Reach::Nodes);
+        let faults = match scenario {
+            Scenario::Partition => {
+                let all = [Target::Primary].into_iter().chain((1..self.nodes).map(Target::Replica));
+                all.map(|target| (target, cut, Duration::ZERO)).collect()
+            }
+            Scenario::CrashWhileCutOff => {
+                let crash: Kind = match self.random.random_bool(0.7) {
+                    true => |node| Fault::Kill(node, FaultTarget::Mysqld),
+                    false => |node| Fault::Kill(node, FaultTarget::Both),
+                };
+                // The crash comes before or after the end of the lease.
+                let pause = Duration::from_millis(self.random.random_range(50..2_000));
+                vec![(Target::Primary, cut, Duration::ZERO), (Target::Primary, crash, pause)]
+            }
+            Scenario::CrashOfAll => Vec::new(),
+        };
+        Round { scenario: Some(scenario), faults, hold, ..Round::default() }
+    }
+
+    fn has_no_faults(&self) -> bool {
+        self.kinds.is_empty() && self.scenarios.is_empty()
+    }
+
+    /// Returns `None` if the round gets independent faults instead.
+    fn scenario(&mut self) -> Option<Scenario> {
+        let mut choices = vec![(self.kinds.iter().map(|(weight, _)| weight).sum(), None)];
+        choices.extend(self.scenarios.iter().map(|scenario| (SCENARIO_WEIGHT, Some(*scenario))));
+        choices.choose_weighted(&mut self.random, |(weight, _)| *weight).ok()?.1
     }
 
     fn kind(&mut self) -> Option<Kind> {
@@ -149,7 +237,7 @@ impl Schedule {
     }
 
     fn priority(&mut self) -> Option<(Target, u32)> {
-        if !self.has_priorities || !(self.kinds.is_empty() || self.random.random_bool(0.25)) {
+        if !self.has_priorities || !(self.has_no_faults() || self.random.random_bool(0.25)) {
             return None;
         }
         let target = self.target();
@@ -177,23 +265,20 @@ impl Iterator for Schedule {
             1 => Some(Job::CopyingAlter),
             _ => None,
         };
-        let switches = self.has_switchovers && (self.kinds.is_empty() || self.random.random_bool(0.3));
+        let switches = self.has_switchovers && (self.has_no_faults() || self.random.random_bool(0.3));
         let switchover = switches.then(|| self.replica());
-        if switches && (self.kinds.is_empty() || self.random.random_bool(0.7)) {
-            return Some(Round {
-                switchover,
-                priority: None,
-                faults: Vec::new(),
-                hold: Duration::ZERO,
-                job,
-                settle: Settle::Whole,
-            });
+        if switches && (self.has_no_faults() || self.random.random_bool(0.7)) {
+            return Some(Round { switchover, job, ..Round::default() });
         }
         let priority = if switches { None } else { self.priority() };
-        let hold = Duration::from_millis(self.random.random_range(100..7_000));
+        let hold_ms = if self.random.random_bool(LONG_HOLD_RATE) { LONG_HOLD_MS } else { HOLD_MS };
+        let hold = Duration::from_millis(self.random.random_range(hold_ms));
         let settle = if self.random.random_bool(0.6) { Settle::Whole } else { Settle::Serving };
-        let mut round = Round { switchover, priority, faults: Vec::new(), hold, job, settle };
-        if self.kinds.is_empty() {
+        if let Some(scenario) = self.scenario() {
+            return Some(Round { switchover, priority, job, settle, ..self.round_of(scenario, hold) });
+        }
+        let mut round = Round { switchover, priority, hold, job, settle, ..Round::default() };
+        if self.has_no_faults() {
             return priority.map(|_| round);
         }
         let first = self.target();
@@ -222,6 +307,7 @@ impl Iterator for Schedule {
         if round.has(fails_data_disk) {
             round.hold += DISK_IS_PROBED;
         }
+        round.hold = round.hold.min(Duration::from_millis(LONG_HOLD_MS.end));
         if round.has(|fault| matches!(fault, Fault::BinlogReset(_))) {
             // A handover could turn the reset replica into a primary that has clients.
             round.switchover = None;
@@ -267,8 +353,23 @@ mod tests {
     }
 
     #[test]
-    fn no_node_is_struck_twice_in_a_round() {
-        for round in Schedule::new(1, 3, |_| true).take(300) {
+    fn each_scenario_occurs_short_and_long_and_can_be_selected() {
+        for scenario in Scenario::ALL {
+            let is_it = |round: &Round| round.scenario == Some(scenario);
+            let rounds: Vec<Round> = Schedule::new(1, 3, |_| true).take(1_000).filter(is_it).collect();
+            assert!(rounds.iter().any(|round| round.hold.as_secs() >= 10));
+            assert!(rounds.iter().any(|round| round.hold.as_secs() < 10));
+            assert_eq!(
+                Schedule::new(1, 3, |name| name == scenario.name()).take(20).filter(is_it).count(),
+                20
+            );
+            assert!(Schedule::new(1, 3, |_| true).short_run().iter().any(is_it));
+        }
+    }
+
+    #[test]
+    fn only_a_scenario_strikes_a_node_twice() {
+        for round in Schedule::new(1, 3, |_| true).take(300).filter(|round| round.scenario.is_none()) {
             if let [(one, ..), (another, ..)] = round.faults.as_slice() {
                 assert_ne!(one, another);
             }

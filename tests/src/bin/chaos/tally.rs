@@ -3,7 +3,6 @@
 use anyhow::{Result, ensure};
 use std::collections::BTreeMap;
 use std::fmt;
-use xenon_testkit::Fault;
 
 /// A run fails if this many faults of one kind were skipped, and none took effect.
 const SKIPPED_MAX: usize = 4;
@@ -19,8 +18,8 @@ struct Count {
 }
 
 impl Tally {
-    pub(crate) fn add(&mut self, fault: Fault, took_effect: bool) {
-        let count = self.0.entry(fault.name()).or_default();
+    pub(crate) fn add(&mut self, name: String, took_effect: bool) {
+        let count = self.0.entry(name).or_default();
         count.tried += 1;
         count.struck += usize::from(took_effect);
     }

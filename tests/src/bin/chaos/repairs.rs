@@ -1,0 +1,122 @@
+//! Counts the rewinds and rebuilds from the agents' files, because their counters restart with the agent.
+
+use crate::schedule::{Scenario, shrinks_gtids};
+use anyhow::{Context, Result, ensure};
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use xenon_testkit::{Fault, LocalCluster, Node, Volume};
+
+#[derive(Deserialize)]
+struct JournalFile {
+    journal: Journal,
+}
+
+/// A node's last rebuild.
+#[derive(Deserialize)]
+struct Journal {
+    started_unix_ms: u64,
+    reason: String,
+    errant: String,
+    copied: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Repairs {
+    /// The quarantine of each rewind.
+    rewinds: BTreeSet<PathBuf>,
+    /// The cause of each rebuild, by its node and start time.
+    rebuilds: BTreeMap<(usize, u64), String>,
+    last_faults: BTreeMap<usize, String>,
+    /// The nodes that were reset or rolled back, and may therefore keep one old data directory (S3.19).
+    keepers: BTreeSet<usize>,
+}
+
+impl Repairs {
+    pub(crate) fn on_strike(&mut self, fault: Fault, scenario: Option<Scenario>) {
+        let name = scenario.map_or_else(|| fault.name(), |scenario| scenario.name().to_owned());
+        self.last_faults.insert(fault.node(), name);
+        if shrinks_gtids(fault) {
+            self.keepers.insert(fault.node());
+        }
+    }
+
+    /// Records the repairs since the last call, and describes them.
+    pub(crate) fn observe(&mut self, cluster: &LocalCluster) -> Result<Vec<String>> {
+        let mut lines = Vec::new();
+        for (index, node) in cluster.nodes().iter().enumerate() {
+            // A directory with an extension is still being written.
+            for dir in
+                entries(&xenon_mysqld::quarantine_root(&node.meta())).filter(|dir| dir.extension().is_none())
+            {
+                let summary = xenon_mysqld::read_summary(&dir).with_context(|| dir.display().to_string())?;
+                if summary.dropped.reason == "rewind" && self.rewinds.insert(dir) {
+                    lines.push(format!("{}: rewind of {} transaction(s)", node.name, summary.count));
+                }
+            }
+            let Some(journal) = read_journal(node)?.filter(|journal| journal.copied) else { continue };
+            let id = (index, journal.started_unix_ms);
+            if !self.rebuilds.contains_key(&id) {
+                lines.push(format!("{}: rebuild, because {}", node.name, journal.reason));
+                self.rebuilds.insert(id, self.cause(index, &journal));
+            }
+        }
+        Ok(lines)
+    }
+
+    /// Returns the agent's reason without its details, and the node's last fault.
+    fn cause(&self, node: usize, journal: &Journal) -> String {
+        let reason = match journal.errant.is_empty() {
+            true => journal.reason.split(':').next().unwrap_or_default(),
+            false => "it has errant transactions",
+        };
+        format!("{reason} (last fault: {})", self.last_faults.get(&node).map_or("none", String::as_str))
+    }
+
+    /// Fails if other rebuilds have kept their old data, which leaves work for an operator. No rebuild may be running.
+    pub(crate) fn check_kept_data(&self, cluster: &LocalCluster) -> Result<()> {
+        for (index, node) in cluster.nodes().iter().enumerate() {
+            let kept = kept_data(node);
+            ensure!(
+                kept.len() <= usize::from(self.keepers.contains(&index)),
+                "{} has kept old data that no reset or rollback explains; its log says why: {kept:?}",
+                node.name
+            );
+        }
+        Ok(())
+    }
+
+    pub(crate) fn summary(&self) -> Vec<String> {
+        let mut counts = BTreeMap::<&str, usize>::new();
+        for cause in self.rebuilds.values() {
+            *counts.entry(cause).or_default() += 1;
+        }
+        let mut lines = vec![format!("{} rewind(s), {} rebuild(s)", self.rewinds.len(), self.rebuilds.len())];
+        lines.extend(
+            counts.iter().map(|(cause, count)| format!("{count:>4} rebuild(s) of a node because {cause}")),
+        );
+        lines
+    }
+}
+
+/// Returns the old data directories that a node's rebuilds have kept.
+pub(crate) fn kept_data(node: &Node) -> Vec<PathBuf> {
+    let is_old =
+        |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().contains(".xenon-old-");
+    entries(&Volume::Data.mount_point(&node.dir)).filter(is_old).collect()
+}
+
+fn read_journal(node: &Node) -> Result<Option<Journal>> {
+    let path = node.meta().join("rebuild.json");
+    if !path.exists() {
+        return Ok(None);
+    }
+    let file: JournalFile =
+        serde_json::from_slice(&fs::read(&path)?).with_context(|| path.display().to_string())?;
+    Ok(Some(file.journal))
+}
+
+fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
+}
