@@ -6,6 +6,7 @@ use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use xenon_mysqld::{QuarantineSummary, quarantine_root, read_summary};
 use xenon_testkit::{Fault, LocalCluster, Node, Volume};
 
 #[derive(Deserialize)]
@@ -24,8 +25,9 @@ struct Journal {
 
 #[derive(Debug, Default)]
 pub(crate) struct Repairs {
-    /// The quarantine of each rewind.
-    rewinds: BTreeSet<PathBuf>,
+    /// The quarantine directories that have been read. Each rewind leaves one.
+    quarantines: BTreeSet<PathBuf>,
+    rewinds: usize,
     /// The cause of each rebuild, by its node and start time.
     rebuilds: BTreeMap<(usize, u64), String>,
     last_faults: BTreeMap<usize, String>,
@@ -46,30 +48,42 @@ impl Repairs {
     pub(crate) fn observe(&mut self, cluster: &LocalCluster) -> Result<Vec<String>> {
         let mut lines = Vec::new();
         for (index, node) in cluster.nodes().iter().enumerate() {
-            // A directory with an extension is still being written.
-            for dir in
-                entries(&xenon_mysqld::quarantine_root(&node.meta())).filter(|dir| dir.extension().is_none())
-            {
-                let summary = xenon_mysqld::read_summary(&dir).with_context(|| dir.display().to_string())?;
-                if summary.dropped.reason == "rewind" && self.rewinds.insert(dir) {
+            let mut discarded = BTreeSet::new();
+            for summary in self.new_quarantines(node)? {
+                if summary.dropped.reason == "rewind" {
+                    self.rewinds += 1;
                     lines.push(format!("{}: rewind of {} transaction(s)", node.name, summary.count));
+                } else {
+                    discarded.extend(summary.transactions.into_iter().map(|transaction| transaction.kind));
                 }
             }
             let Some(journal) = read_journal(node)?.filter(|journal| journal.copied) else { continue };
             let id = (index, journal.started_unix_ms);
             if !self.rebuilds.contains_key(&id) {
                 lines.push(format!("{}: rebuild, because {}", node.name, journal.reason));
-                self.rebuilds.insert(id, self.cause(index, &journal));
+                self.rebuilds.insert(id, self.cause(index, &journal, &discarded));
             }
         }
         Ok(lines)
     }
 
-    /// Returns the agent's reason without its details, and the node's last fault.
-    fn cause(&self, node: usize, journal: &Journal) -> String {
+    fn new_quarantines(&mut self, node: &Node) -> Result<Vec<QuarantineSummary>> {
+        let mut summaries = Vec::new();
+        for dir in entries(&quarantine_root(&node.meta())) {
+            // A directory with an extension is still being written.
+            if dir.extension().is_none() && self.quarantines.insert(dir.clone()) {
+                summaries.push(read_summary(&dir).with_context(|| dir.display().to_string())?);
+            }
+        }
+        Ok(summaries)
+    }
+
+    /// Returns the agent's reason without its details, and the node's last fault. The kinds of the discarded
+    /// transactions show whether a rewind could have removed them.
+    fn cause(&self, node: usize, journal: &Journal, discarded: &BTreeSet<String>) -> String {
         let reason = match journal.errant.is_empty() {
-            true => journal.reason.split(':').next().unwrap_or_default(),
-            false => "it has errant transactions",
+            true => journal.reason.split(':').next().unwrap_or_default().to_owned(),
+            false => format!("it has errant transactions of the kinds {discarded:?}"),
         };
         format!("{reason} (last fault: {})", self.last_faults.get(&node).map_or("none", String::as_str))
     }
@@ -92,7 +106,7 @@ impl Repairs {
         for cause in self.rebuilds.values() {
             *counts.entry(cause).or_default() += 1;
         }
-        let mut lines = vec![format!("{} rewind(s), {} rebuild(s)", self.rewinds.len(), self.rebuilds.len())];
+        let mut lines = vec![format!("{} rewind(s), {} rebuild(s)", self.rewinds, self.rebuilds.len())];
         lines.extend(
             counts.iter().map(|(cause, count)| format!("{count:>4} rebuild(s) of a node because {cause}")),
         );
