@@ -42,19 +42,24 @@ pub(crate) enum Settle {
 pub(crate) enum Scenario {
     /// No node reaches another, but clients reach all.
     Partition,
-    /// The primary is cut off from the other nodes, and then crashes.
+    /// The primary is cut off from the other nodes, and then its server crashes. Its agent must decide alone
+    /// whether to start the server.
     CrashWhileCutOff,
+    /// The primary is cut off, and then its agent and server are killed.
+    HostCrashWhileCutOff,
     /// All agents and servers are killed at once.
     CrashOfAll,
 }
 
 impl Scenario {
-    const ALL: [Self; 3] = [Self::Partition, Self::CrashWhileCutOff, Self::CrashOfAll];
+    const ALL: [Self; 4] =
+        [Self::Partition, Self::CrashWhileCutOff, Self::HostCrashWhileCutOff, Self::CrashOfAll];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Partition => "partition of all nodes",
-            Self::CrashWhileCutOff => "crash while cut off",
+            Self::CrashWhileCutOff => "mysqld crash while cut off",
+            Self::HostCrashWhileCutOff => "host crash while cut off",
             Self::CrashOfAll => "crash of all nodes",
         }
     }
@@ -146,7 +151,7 @@ const KINDS: [(u32, Kind); 29] = [
 ];
 
 /// The weight of each scenario, on the scale of [`KINDS`].
-const SCENARIO_WEIGHT: u32 = 4;
+const SCENARIO_WEIGHT: u32 = 3;
 const HOLD_MS: Range<u64> = 100..7_000;
 /// These faults outlast the timeouts of replication and of the client ports.
 const LONG_HOLD_MS: Range<u64> = 10_000..20_000;
@@ -196,6 +201,7 @@ impl Schedule {
             // The partition ends at about the time at which the primary gives up its replicas' connections.
             self.round_of(Scenario::Partition, Duration::from_millis(12_500)),
             self.round_of(Scenario::CrashWhileCutOff, Duration::from_secs(3)),
+            self.round_of(Scenario::HostCrashWhileCutOff, Duration::from_secs(3)),
             self.round_of(Scenario::CrashOfAll, Duration::from_secs(1)),
         ]
     }
@@ -207,8 +213,8 @@ impl Schedule {
                 let all = [Target::Primary].into_iter().chain((1..self.nodes).map(Target::Replica));
                 all.map(|target| (target, cut, Duration::ZERO)).collect()
             }
-            Scenario::CrashWhileCutOff => {
-                let crash: Kind = match self.random.random_bool(0.7) {
+            Scenario::CrashWhileCutOff | Scenario::HostCrashWhileCutOff => {
+                let crash: Kind = match scenario == Scenario::CrashWhileCutOff {
                     true => |node| Fault::Kill(node, FaultTarget::Mysqld),
                     false => |node| Fault::Kill(node, FaultTarget::Both),
                 };
