@@ -2,6 +2,7 @@
 
 use crate::reply::ERR;
 use crate::routes::Port;
+use crate::server::Failure;
 
 pub(crate) const ACCESS_DENIED: u16 = 1045;
 pub(crate) const UNKNOWN_PREPARED_STATEMENT: u16 = 1243;
@@ -16,9 +17,37 @@ pub(crate) fn is_refusal(error: &[u8]) -> bool {
     }
 }
 
-/// Returns whether the server refused a login because it is shutting down or offline.
-pub(crate) fn is_temporary(error: &[u8]) -> bool {
-    [1053, 3032].contains(&code_of(error))
+/// A reason for which a server may accept later what it has refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// The server is unreachable, offline or shutting down, or has killed the connection or its statement.
+    Unavailable,
+    /// The server or the account has no connection left.
+    Full,
+    /// `init_connect` has failed. A MariaDB server's agent takes it offline that way, and an operator's own statement gives
+    /// the same error. The server accepts the login, and sends the error in reply to the first command.
+    InitConnect,
+}
+
+impl Failure {
+    /// Returns `None` if another attempt would fail in the same way.
+    pub(crate) fn obstacle(&self) -> Option<Obstacle> {
+        match self {
+            Failure::Broken(_) => Some(Obstacle::Unavailable),
+            Failure::Unsupported(_) => None,
+            Failure::Refused(error) => match code_of(error) {
+                1053 | 1152 | 1158..=1161 | 1317 | 1927 | 3032 | 3169 => Some(Obstacle::Unavailable),
+                1040 | 1135 | 1203 | 1226 => Some(Obstacle::Full),
+                1184 => Some(Obstacle::InitConnect),
+                _ => None,
+            },
+        }
+    }
+
+    /// Returns whether the failure concerns the server, and says nothing about the session or the statement.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.obstacle().is_some()
+    }
 }
 
 pub(crate) fn code_of(error: &[u8]) -> u16 {

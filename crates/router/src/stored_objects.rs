@@ -5,8 +5,10 @@
 use crate::login::AgentAccount;
 use crate::routes::Routes;
 use crate::server::{Failure, MALFORMED, Server, Value, with_deadline};
-use crate::sql::leftover::{FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE};
-use crate::sql::state_used_by;
+use crate::sql::leftover::{
+    FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, TRIGGER_CHANGES, VIEW_CHANGES,
+};
+use crate::sql::{changes_session, state_used_by};
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -34,7 +36,7 @@ const SOURCES: [(&str, &str, &str); 4] = [
 #[derive(Clone, Copy, Default)]
 struct Scan {
     /// The result of the last successful scan.
-    used: Option<u8>,
+    used: Option<u16>,
     /// Present while a scan runs.
     wait_until: Option<Instant>,
 }
@@ -48,7 +50,7 @@ pub(crate) struct StoredObjects {
 
 impl StoredObjects {
     /// Returns the `leftover` values that objects use. Without a scan, every session that was not captured may hold a lock.
-    pub(crate) fn used_state(&self) -> u8 {
+    pub(crate) fn used_state(&self) -> u16 {
         self.scan.borrow().used.unwrap_or(HIDDEN_LOCKS)
     }
 
@@ -84,7 +86,7 @@ impl StoredObjects {
                     let takes_locks = objects.iter().any(|object| object.definition.contains("get_lock"));
                     self.takes_locks.store(takes_locks, Ordering::Relaxed);
                 })
-                .map(|objects| combined_use(objects, known.unwrap_or_default()))
+                .map(|objects| combined_use(&objects, known.unwrap_or_default()))
                 .ok();
             self.scan.send_replace(Scan { used: used.or(known), wait_until: None });
             sleep(PAUSE_MIN + started.elapsed() * PAUSE_FACTOR).await;
@@ -98,7 +100,9 @@ impl StoredObjects {
 
 /// All texts are in lower case.
 struct Object {
-    is_routine: bool,
+    /// The table of `information_schema` that lists the object.
+    source: String,
+    changes_session: bool,
     schema: String,
     name: String,
     definition: String,
@@ -114,6 +118,8 @@ async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
     });
     let mut server = with_deadline(Box::pin(account.log_in())).await?;
     let answer = server.query(&selects.join(" UNION ALL ")).await?;
+    let settings = server.query("SHOW SESSION VARIABLES").await?.names()?;
+    let settings: Vec<_> = settings.iter().map(String::as_str).collect();
     let mut objects = Vec::new();
     for index in 0..answer.rows.len() {
         let [table, schema, name, definition] = answer.row(index)?[..] else { return Err(MALFORMED) };
@@ -122,7 +128,8 @@ async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
             definition = show_view(&mut server, &schema, &name).await?;
         }
         let [schema, name, definition] = [schema, name, definition].map(|text| text.to_lowercase());
-        objects.push(Object { is_routine: table == "routines", schema, name, definition });
+        let changes_session = changes_session(&definition, &settings);
+        objects.push(Object { source: table, changes_session, schema, name, definition });
     }
     server.quit().await;
     Ok(objects)
@@ -144,7 +151,7 @@ fn text(value: Value<'_>) -> String {
 }
 
 /// Returns the state that any object uses, and warns of uses that affect switchovers and are not `known` yet.
-fn combined_use(objects: Vec<Object>, known: u8) -> u8 {
+fn combined_use(objects: &[Object], known: u16) -> u16 {
     let use_of = |Object { schema, name, definition, .. }: &Object| {
         let used = state_used_by(definition);
         if used & !known & (ROW_COUNT | FOUND_ROWS | SEQUENCE) != 0 {
@@ -152,17 +159,37 @@ fn combined_use(objects: Vec<Object>, known: u8) -> u8 {
         }
         used
     };
-    let (mut routines, mut implicit): (Vec<_>, Vec<_>) =
-        objects.into_iter().partition(|object| object.is_routine);
     let mut used = 0;
-    while let Some(object) = implicit.pop() {
-        used |= use_of(&object);
-        // A view can set the id in a statement that only reads, so no session is safe without a capture.
-        if used & INSERT_ID != 0 {
-            used |= HIDDEN_LOCKS;
+    // Column defaults cannot call routines.
+    for (source, changes) in [("views", VIEW_CHANGES), ("triggers", TRIGGER_CHANGES), ("columns", 0)] {
+        for object in with_called_routines(objects, source) {
+            used |= use_of(object);
+            if object.changes_session {
+                used |= changes;
+            }
         }
-        implicit.extend(routines.extract_if(.., |routine| object.definition.contains(&routine.name)));
     }
-    // Only statements call the remaining routines, and a session already expects locks and variables after such a call.
-    routines.iter().fold(used, |used, routine| used | use_of(routine) & !(HIDDEN_LOCKS | HIDDEN_VARIABLES))
+    // A view can set the id in a statement that only reads, so no session is safe without a capture.
+    if used & INSERT_ID != 0 {
+        used |= HIDDEN_LOCKS;
+    }
+    // If a statement calls a routine, its session already expects locks and variables.
+    listed_in(objects, "routines")
+        .fold(used, |used, routine| used | use_of(routine) & !(HIDDEN_LOCKS | HIDDEN_VARIABLES))
+}
+
+/// Returns the objects of one source, and the routines that they may call.
+fn with_called_routines<'a>(objects: &'a [Object], source: &'a str) -> Vec<&'a Object> {
+    let mut routines: Vec<_> = listed_in(objects, "routines").collect();
+    let mut unvisited: Vec<_> = listed_in(objects, source).collect();
+    let mut reached = Vec::new();
+    while let Some(object) = unvisited.pop() {
+        unvisited.extend(routines.extract_if(.., |routine| object.definition.contains(&routine.name)));
+        reached.push(object);
+    }
+    reached
+}
+
+fn listed_in<'a>(objects: &'a [Object], source: &'a str) -> impl Iterator<Item = &'a Object> {
+    objects.iter().filter(move |object| object.source == source)
 }

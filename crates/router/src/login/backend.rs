@@ -109,6 +109,18 @@ pub(crate) async fn log_in(
     credential.attempt(Box::pin(log_in_with(target, source, handshake, &credential.secret))).await
 }
 
+/// Logs a session in on a server that is being promoted.
+pub(crate) async fn log_in_early(
+    target: &Target,
+    source: Source,
+    handshake: &Handshake,
+    credential: &Credential,
+) -> Result<Server, Failure> {
+    credential
+        .attempt_early(target.term, Box::pin(log_in_with(target, source, handshake, &credential.secret)))
+        .await
+}
+
 async fn log_in_with(
     target: &Target,
     source: Source,
@@ -131,9 +143,18 @@ pub(super) async fn prove(
     mut handshake: Handshake,
     secret: &Secret,
 ) -> Result<Server, Failure> {
+    handshake.capabilities.remove(Flags::CLIENT_CONNECT_WITH_DB);
+    Ok(prove_with_schema(server, handshake, secret).await?.0)
+}
+
+/// Also returns the server's OK packet.
+pub(super) async fn prove_with_schema(
+    server: Server,
+    mut handshake: Handshake,
+    secret: &Secret,
+) -> Result<(Server, Vec<u8>), Failure> {
     let mut nonce = server.greeting.nonce.clone();
     handshake.capabilities.insert(Flags::CLIENT_PLUGIN_AUTH);
-    handshake.capabilities.remove(Flags::CLIENT_CONNECT_WITH_DB);
     (handshake.method, handshake.proof) = match secret.proof(&server.greeting.method, &nonce) {
         Some(proof) => (server.greeting.method.clone(), proof),
         None => (UNKNOWN_METHOD.to_vec(), Vec::new()),
@@ -141,7 +162,7 @@ pub(super) async fn prove(
     let mut server = respond(server, handshake).await?;
     loop {
         match &*server.link.take_payload(PACKET_MAX).await? {
-            [OK, ..] => return Ok(server),
+            ok @ [OK, ..] => return Ok((server, ok.to_vec())),
             error @ [ERR, ..] => return Err(Failure::Refused(error.to_vec())),
             PROOF_ACCEPTED => {}
             PASSWORD_WANTED => send_password(&mut server, secret, &nonce).await?,

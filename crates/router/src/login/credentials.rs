@@ -5,7 +5,8 @@ use crate::errors::{ACCESS_DENIED, code_of};
 use crate::server::Failure;
 use mysql_common::scramble::{scramble_native, scramble_sha256};
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use subtle::ConstantTimeEq;
@@ -59,6 +60,8 @@ pub(super) struct Challenge {
 pub(crate) struct Credential {
     pub(super) secret: Secret,
     refused: AtomicBool,
+    /// The last term whose primary has refused the login before it was open.
+    refused_early_in: AtomicU64,
     accepted_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -83,6 +86,27 @@ impl Credential {
             _ => {}
         }
         result
+    }
+
+    /// Runs a login at the unopened primary of this term, whose backlog may have the account or its new password. After a
+    /// refusal, the sessions wait until the server is open.
+    pub(super) async fn attempt_early<T>(
+        &self,
+        term: u64,
+        login: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let early = async {
+            if self.refused_early_in.load(Ordering::Relaxed) != term {
+                match login.await {
+                    Err(failure) if !failure.is_temporary() => {
+                        self.refused_early_in.store(term, Ordering::Relaxed)
+                    }
+                    result => return result,
+                }
+            }
+            Err(io::Error::other("the server has refused the login before it was open").into())
+        };
+        self.attempt(early).await
     }
 }
 
@@ -113,7 +137,12 @@ impl Credentials {
         if known.len() >= USERS_MAX {
             known.clear();
         }
-        let credential = Arc::new(Credential { secret, refused: false.into(), accepted_at: None.into() });
+        let credential = Arc::new(Credential {
+            secret,
+            refused: false.into(),
+            refused_early_in: 0.into(),
+            accepted_at: None.into(),
+        });
         known.insert(user.to_vec(), Arc::clone(&credential));
         credential
     }

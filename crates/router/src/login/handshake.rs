@@ -83,6 +83,7 @@ impl Greeting {
             keeps_old_warnings: is_mariadb,
             shows_own_hash: is_mariadb,
             has_single_role: is_mariadb,
+            reports_change_in_eof: is_mariadb,
             has_user_variables_view: is_mariadb,
             parses_prepared_again: !is_mariadb,
         }
@@ -102,6 +103,8 @@ pub(crate) struct Behaviour {
     pub(crate) has_user_variables_view: bool,
     /// A prepared statement is parsed again when the type of a parameter changes.
     pub(crate) parses_prepared_again: bool,
+    /// An EOF packet reports a change of state. MySQL leaves that to the next OK packet (seen on 9.7).
+    pub(crate) reports_change_in_eof: bool,
 }
 
 /// A client's handshake response.

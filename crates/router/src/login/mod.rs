@@ -10,13 +10,13 @@ mod old_tls;
 mod origin;
 mod relay;
 
-pub(crate) use backend::{abandon, connect, log_in};
+pub(crate) use backend::{abandon, connect, log_in, log_in_early};
 pub(crate) use credentials::{Credential, Credentials};
 pub(crate) use handshake::{Behaviour, Greeting, Handshake, auth_switch};
 pub(crate) use key::{Key, random};
 pub use native::AgentAccount;
 pub(crate) use origin::{Origin, Source};
-pub(crate) use relay::{authenticate, greet};
+pub(crate) use relay::{Authenticated, ClientLogin, greet};
 
 /// The longest packet of a login.
 const PACKET_MAX: usize = 128 << 10;

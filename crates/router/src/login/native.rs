@@ -101,24 +101,35 @@ pub(super) async fn derive(
     user: &[u8],
     challenge: &Challenge,
 ) -> Result<Option<Secret>, Failure> {
-    let agent = if server.greeting.behaviour().shows_own_hash { None } else { agent };
-    let answer = match agent {
-        Some(agent) => {
-            timeout(LOOKUP_TIMEOUT, Box::pin(agent.stored_hashes(user))).await.ok().and_then(Result::ok)
-        }
-        None => match server.query("SHOW CREATE USER CURRENT_USER()").await {
-            Err(Failure::Refused(_)) => None,
-            answer => Some(answer?),
-        },
-    };
+    if let Some(agent) = agent
+        && !server.greeting.behaviour().shows_own_hash
+    {
+        return Ok(derive_by_agent(agent, user, challenge).await);
+    }
+    match server.query("SHOW CREATE USER CURRENT_USER()").await {
+        Err(refusal @ Failure::Refused(_)) if !refusal.is_temporary() => Ok(None),
+        answer => Ok(matching_secret(&answer?, challenge)),
+    }
+}
+
+/// Derives a client's secret from the hashes on the agent's own server.
+pub(super) async fn derive_by_agent(
+    agent: &AgentAccount,
+    user: &[u8],
+    challenge: &Challenge,
+) -> Option<Secret> {
+    let hashes = timeout(LOOKUP_TIMEOUT, Box::pin(agent.stored_hashes(user))).await.ok()?.ok()?;
+    matching_secret(&hashes, challenge)
+}
+
+fn matching_secret(hashes: &Answer, challenge: &Challenge) -> Option<Secret> {
     let candidate = |text: &[u8]| {
         let byte = |digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok();
         let stored: Vec<u8> = text.get(..40)?.chunks(2).map(byte).collect::<Option<_>>()?;
         let sha1 = mask(challenge.proof.as_ref()?.first_chunk()?, &challenge.nonce, &stored);
         Some(Secret::Sha1(Zeroizing::new(sha1))).filter(|secret| secret.matches_challenge(challenge))
     };
-    let rows = answer.unwrap_or_default().rows;
-    Ok(rows.iter().flat_map(|row| row[..].split(|byte| *byte == b'*')).find_map(candidate))
+    hashes.rows.iter().flat_map(|row| row[..].split(|byte| *byte == b'*')).find_map(candidate)
 }
 
 /// Returns the message with which MariaDB 11.4 vouches for a self-signed certificate at the end of a login.

@@ -1,6 +1,6 @@
 //! Relays the login between a client and its first server.
 
-use super::backend::{respond, send_password};
+use super::backend::{prove_with_schema, respond, send_password};
 use super::credentials::{Challenge, Credential, Secret};
 use super::handshake::{Greeting, Handshake, auth_switch};
 use super::{
@@ -77,73 +77,128 @@ pub(crate) struct Authenticated {
     pub(crate) ok: Vec<u8>,
 }
 
-/// Lets the server authenticate the client, by any method.
-pub(crate) async fn authenticate(
-    shared: &Shared,
-    client: &mut Link,
-    server: Server,
-    handshake: &Handshake,
-    tls: Option<&Tls>,
-) -> Result<Authenticated, Failure> {
-    let mut challenge = Challenge {
-        method: handshake.method.clone(),
-        nonce: server.greeting.nonce.clone(),
-        proof: Some(handshake.proof.clone().into()),
-    };
-    let loses_tls = handshake.is_encrypted() && !server.greeting.capabilities.contains(Flags::CLIENT_SSL);
-    let check_method =
-        |method: &[u8]| match loses_tls && (CLEAR_TEXT.contains(&method) || method == b"dialog") {
-            true => Err(Failure::Unsupported("this authentication method needs TLS on the server")),
-            false => Ok(()),
+/// A client's login. It can outlast a server that closes meanwhile, because the client gets its OK packet last.
+pub(crate) struct ClientLogin {
+    shared: Arc<Shared>,
+    handshake: Handshake,
+    tls: Option<Tls>,
+    challenge: Challenge,
+    secret: Option<Secret>,
+    /// The port has answered the client's proof of caching_sha2_password.
+    is_proof_answered: bool,
+}
+
+impl ClientLogin {
+    /// `handshake` is the client's response to `greeting`.
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        greeting: &Greeting,
+        handshake: Handshake,
+        tls: Option<Tls>,
+    ) -> Self {
+        let challenge = Challenge {
+            method: handshake.method.clone(),
+            nonce: greeting.nonce.clone(),
+            proof: Some(handshake.proof.clone().into()),
         };
-    check_method(&challenge.method)?;
-    let mut server = respond(server, handshake.clone()).await?;
-    let mut secret = None;
-    // Some drivers send their first commands without waiting for the OK. A command has the sequence number 0.
-    let mut sent_command = false;
-    let ok = loop {
-        let content = tokio::select! {
-            biased;
-            content = server.link.take_payload(PACKET_MAX) => content?,
-            head = client.next(), if !sent_command => {
-                sent_command = head?.number == 0;
-                if !sent_command {
-                    let content = client.take_payload(PACKET_MAX).await?;
-                    challenge.proof.get_or_insert_with(|| content.to_vec().into());
-                    server.link.send(&content).await?;
-                }
-                continue;
-            }
-        };
-        match &*content {
-            [OK, ..] => break content,
-            [ERR, ..] => return Err(Failure::Refused(content.to_vec())),
-            PROOF_ACCEPTED | PASSWORD_WANTED if challenge.method == CACHING_SHA2 => {
-                let asking = (content == PASSWORD_WANTED).then_some(&mut server);
-                secret = caching_sha2(shared, client, asking, handshake, &challenge).await?;
-            }
-            _ => {
-                if let Some((method, nonce)) = auth_switch(&content) {
-                    check_method(method)?;
-                    challenge = Challenge { method: method.to_vec(), nonce: nonce.to_vec(), proof: None };
-                }
-                client.send(&content).await?;
-            }
+        Self { shared, handshake, tls, challenge, secret: None, is_proof_answered: false }
+    }
+
+    /// Logs in at the server that has greeted the client, or at any server after [`Self::prepare_repetition`].
+    pub(crate) async fn attempt(
+        &mut self,
+        client: &mut Link,
+        server: Server,
+    ) -> Result<Authenticated, Failure> {
+        let Some(secret) = &self.secret else { return self.relay(client, server).await };
+        let (server, ok) = prove_with_schema(server, self.handshake.clone(), secret).await?;
+        let has_proof = self.challenge.proof.as_ref().is_some_and(|proof| !proof.is_empty());
+        if self.challenge.method == CACHING_SHA2 && has_proof && !self.is_proof_answered {
+            self.is_proof_answered = true;
+            client.send(PROOF_ACCEPTED).await?;
         }
-    };
-    if secret.is_none() {
-        secret = secret_from_proof(shared, &mut server, &handshake.user, &challenge).await?;
+        self.accept(server, &ok)
     }
-    let mut ok = OkPacket::parse(&ok).ok_or(MALFORMED)?;
-    let voucher;
-    if let ([1, ..], Some(secret), Some(tls)) = (ok.message, &secret, tls) {
-        voucher = native::certificate_proof(secret, &challenge.nonce, &tls.fingerprint);
-        ok.message = &voucher;
+
+    /// Returns whether the port has the secret that the client has proved. Drivers do not answer a second challenge.
+    pub(crate) async fn prepare_repetition(&mut self) -> bool {
+        let Self { shared, handshake, challenge, secret, .. } = self;
+        if secret.is_none() {
+            *secret = shared.credentials.find(&handshake.user, challenge);
+        }
+        if secret.is_none()
+            && challenge.method == NATIVE
+            && let Some(agent) = &shared.options.agent_account
+        {
+            *secret = native::derive_by_agent(agent, &handshake.user, challenge).await;
+        }
+        secret.is_some()
     }
-    let tracks = handshake.capabilities.contains(Flags::CLIENT_SESSION_TRACK);
-    let ok = ok.for_client(if tracks { Tracking::All } else { Tracking::Nothing });
-    let credential = secret.map(|secret| shared.credentials.keep(&handshake.user, secret));
-    Ok(Authenticated { server, credential, ok })
+
+    /// Lets the server authenticate the client, by any method.
+    async fn relay(&mut self, client: &mut Link, server: Server) -> Result<Authenticated, Failure> {
+        let Self { shared, handshake, challenge, secret, is_proof_answered, .. } = self;
+        let loses_tls = handshake.is_encrypted() && !server.greeting.capabilities.contains(Flags::CLIENT_SSL);
+        let check_method =
+            |method: &[u8]| match loses_tls && (CLEAR_TEXT.contains(&method) || method == b"dialog") {
+                true => Err(Failure::Unsupported("this authentication method needs TLS on the server")),
+                false => Ok(()),
+            };
+        check_method(&challenge.method)?;
+        let mut server = respond(server, handshake.clone()).await?;
+        // Some drivers send their first commands without waiting for the OK. A command has the sequence number 0.
+        let mut sent_command = false;
+        let ok = loop {
+            let content = tokio::select! {
+                biased;
+                content = server.link.take_payload(PACKET_MAX) => content?,
+                head = client.next(), if !sent_command => {
+                    sent_command = head?.number == 0;
+                    if !sent_command {
+                        let content = client.take_payload(PACKET_MAX).await?;
+                        challenge.proof.get_or_insert_with(|| content.to_vec().into());
+                        server.link.send(&content).await?;
+                    }
+                    continue;
+                }
+            };
+            match &*content {
+                [OK, ..] => break content,
+                [ERR, ..] => return Err(Failure::Refused(content.to_vec())),
+                PROOF_ACCEPTED | PASSWORD_WANTED if challenge.method == CACHING_SHA2 => {
+                    let asking = (content == PASSWORD_WANTED).then_some(&mut server);
+                    *is_proof_answered = true;
+                    *secret = caching_sha2(shared, client, asking, handshake, challenge).await?;
+                }
+                _ => {
+                    if let Some((method, nonce)) = auth_switch(&content) {
+                        check_method(method)?;
+                        *challenge =
+                            Challenge { method: method.to_vec(), nonce: nonce.to_vec(), proof: None };
+                    }
+                    client.send(&content).await?;
+                }
+            }
+        };
+        if secret.is_none() {
+            *secret = secret_from_proof(shared, &mut server, &handshake.user, challenge).await?;
+        }
+        self.accept(server, &ok)
+    }
+
+    fn accept(&self, server: Server, ok: &[u8]) -> Result<Authenticated, Failure> {
+        let Self { shared, handshake, tls, challenge, secret, .. } = self;
+        let mut ok = OkPacket::parse(ok).ok_or(MALFORMED)?;
+        let voucher;
+        if let ([1, ..], Some(secret), Some(tls)) = (ok.message, secret, tls) {
+            voucher = native::certificate_proof(secret, &challenge.nonce, &tls.fingerprint);
+            ok.message = &voucher;
+        }
+        let tracks = handshake.capabilities.contains(Flags::CLIENT_SESSION_TRACK);
+        let ok = ok.for_client(if tracks { Tracking::All } else { Tracking::Nothing });
+        let credential = secret.clone().map(|secret| shared.credentials.keep(&handshake.user, secret));
+        Ok(Authenticated { server, credential, ok })
+    }
 }
 
 async fn secret_from_proof(

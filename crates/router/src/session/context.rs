@@ -1,7 +1,7 @@
 //! A session's view of its router: the routes, its entry in the list, and waiting for a server.
 
 use crate::drain::{Held, Pass};
-use crate::errors::{self, ACCESS_DENIED};
+use crate::errors::{self, ACCESS_DENIED, Obstacle};
 use crate::listener::Shared;
 use crate::login::{self, Origin, Source};
 use crate::readers::ReaderHost;
@@ -124,7 +124,8 @@ impl Context {
     }
 
     /// Notes that a server has not accepted a connection.
-    pub(super) fn avoid(&self, target: &Target) {
+    pub(super) fn avoid(&self, target: &Target, failure: &Failure) {
+        tracing::debug!(?failure, "a server is not available for a session");
         if let Some(host) = &self.reader_host {
             host.avoid(&self.routes.borrow(), target);
         }
@@ -191,24 +192,27 @@ impl Context {
     }
 
     /// Waits for a server and reads its greeting.
-    pub(super) async fn connect(&mut self) -> Result<Server, Failure> {
-        let mut retry = Retry::new(self);
+    pub(super) async fn connect(&mut self, retry: &mut Retry) -> Result<Server, Failure> {
         loop {
             self.set_busy(true);
             self.check_pass(Held { since: retry.since, opens_work: false, has_stalled: false });
-            // A relayed login cannot be retried, and a server that is not open may be offline or lack the account.
+            // Not every login can be repeated, and a server that is not open may be offline or lack the account.
             if let Some(target) = self.claim_target().filter(|target| !target.opens) {
                 let connected =
                     self.unless_replaced(&target, login::connect(&target, self.source(&target))).await;
-                if let Some(server) = unless_temporary(connected)? {
-                    return Ok(server);
+                let failure = match connected {
+                    Ok(server) => return Ok(server),
+                    Err(failure) => failure,
+                };
+                self.avoid(&target, &failure);
+                if failure.obstacle() != Some(Obstacle::Unavailable) {
+                    return Err(failure);
                 }
-                self.avoid(&target);
             }
             if retry.is_over() {
                 return Err(Failure::Refused(errors::no_server(self.port)));
             }
-            self.pause(&mut retry).await;
+            self.pause(retry).await;
         }
     }
 
@@ -227,17 +231,5 @@ impl Context {
         let user = account.rsplit_once('@').map_or("", |(user, _)| user);
         let text = format!("Access denied for user '{user}'@'{}' (using password: YES)", server.node_address);
         Err(Failure::Refused(errors::error(ACCESS_DENIED, *b"28000", &text)))
-    }
-}
-
-/// Turns a failure that is worth another attempt into `None`.
-pub(super) fn unless_temporary<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
-    match result {
-        Err(Failure::Broken(error)) => {
-            tracing::debug!(%error, "a server is not available for a session");
-            Ok(None)
-        }
-        Err(Failure::Refused(error)) if errors::is_temporary(&error) => Ok(None),
-        result => result.map(Some),
     }
 }

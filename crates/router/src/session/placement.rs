@@ -1,9 +1,10 @@
 //! Keeps a session on the right server: drains it, leaves a server, and moves it to the next one.
 
-use super::context::{DROPPED_SERVER_TIMEOUT, Retry, unless_temporary};
+use super::context::{DROPPED_SERVER_TIMEOUT, Retry};
 use super::{End, Session};
 use crate::command::Command;
 use crate::drain::{Held, STALL};
+use crate::errors::Obstacle;
 use crate::link::{Head, PAYLOAD_MAX};
 use crate::login;
 use crate::reason::PinReason;
@@ -220,9 +221,7 @@ impl Session {
                     return Ok(true);
                 }
             }
-            if self.server.is_none() {
-                self.try_move(&mut next).await?;
-            }
+            let refusal = if self.server.is_none() { self.try_move(&mut next).await? } else { None };
             self.context.set_busy(true);
             if self.is_on_routed_server() {
                 return Ok(true);
@@ -231,7 +230,9 @@ impl Session {
                 self.context.set_busy(false);
             }
             if retry.is_over() {
-                return Ok(false);
+                let Some(error) = refusal else { return Ok(false) };
+                self.client.put_payload(command.number.wrapping_add(1), &error);
+                return Err(Failure::Refused(error).into());
             }
             let server = async {
                 let Some(server) = &mut self.server else { return std::future::pending().await };
@@ -248,14 +249,18 @@ impl Session {
         }
     }
 
-    /// Makes one attempt to continue the session on the server that the routes name.
-    async fn try_move(&mut self, next: &mut Option<Server>) -> Result<(), End> {
-        let Some(target) = self.context.claim_target() else { return Ok(()) };
+    /// Makes one attempt to continue the session on the server that the routes name. Returns the error of a server that
+    /// is open and refuses the session for now, which the client gets if no time is left.
+    async fn try_move(&mut self, next: &mut Option<Server>) -> Result<Option<Vec<u8>>, End> {
+        let Some(target) = self.context.claim_target() else { return Ok(None) };
         let Session { context, state, handshake, .. } = self;
         let credential = self.credential.as_ref().ok_or(End::Pinned(PinReason::Login))?;
         let attempt = async {
             let mut server = match next.take().filter(|server| !context.has_replaced(&server.target)) {
                 Some(server) => server,
+                None if target.opens => {
+                    login::log_in_early(&target, context.source(&target), handshake, credential).await?
+                }
                 None => login::log_in(&target, context.source(&target), handshake, credential).await?,
             };
             // Until the promotion is over, the server may lack the session's schema and tables. The routes can also
@@ -275,18 +280,25 @@ impl Session {
             }
             Ok(Some(server))
         };
-        match unless_temporary(context.unless_replaced(&target, Box::pin(attempt)).await)? {
-            Some(Some(server)) => {
+        match context.unless_replaced(&target, Box::pin(attempt)).await {
+            Ok(Some(server)) => {
                 self.replace_server(Some(server));
                 self.awaits_primary = false;
                 // The session must learn of a lock on the previous primary before it runs a command.
                 self.context.shared.check_locks();
                 self.context.shared.counts.moved();
             }
-            Some(None) => {}
-            None => self.context.avoid(&target),
+            Ok(None) => {}
+            Err(failure) if failure.is_temporary() => {
+                self.context.avoid(&target, &failure);
+                let is_open = !target.opens && failure.obstacle() != Some(Obstacle::Unavailable);
+                if is_open && let Failure::Refused(error) = failure {
+                    return Ok(Some(error));
+                }
+            }
+            Err(failure) => return Err(failure.into()),
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Handles a server that closes an idle session. If the session ends, the client gets the server's last error.
@@ -318,11 +330,16 @@ impl Session {
         let probe = async {
             let mut server = login::log_in(target, context.source(target), handshake, credential).await?;
             let was_replica = target.term == 0;
-            let still_serves = was_replica || server.is_writable().await?;
+            // An offline MariaDB replica refuses only this query, and not the login.
+            let still_serves = server.is_writable().await? || was_replica;
             server.quit().await;
             Ok(still_serves)
         };
-        Ok(unless_temporary(context.unless_replaced(target, Box::pin(probe)).await)? == Some(true))
+        context.unless_replaced(target, Box::pin(probe)).await.or_else(|failure| match failure.obstacle() {
+            Some(Obstacle::Unavailable | Obstacle::InitConnect) => Ok(false),
+            Some(Obstacle::Full) => Ok(true),
+            None => Err(failure),
+        })
     }
 
     /// Returns whether the session can recover if a read-only primary refuses this command.

@@ -1,14 +1,14 @@
 //! Starts a session: at the first login, and again after COM_CHANGE_USER or COM_RESET_CONNECTION.
 
-use super::context::Context;
+use super::context::{Context, Retry};
 use super::pacing::Writes;
 use super::unlogged::UnloggedWrites;
 use super::{End, Session};
 use crate::command::Command;
-use crate::errors;
+use crate::errors::{self, Obstacle};
 use crate::link::Link;
 use crate::listener::Shared;
-use crate::login::{self, Origin};
+use crate::login::{self, Authenticated, ClientLogin, Origin};
 use crate::routes::Port;
 use crate::server::{Failure, MALFORMED, Server};
 use crate::state::State;
@@ -22,6 +22,9 @@ use tokio::time::{Instant, timeout};
 /// The deadline for each half of a login. It is below the servers' default `connect_timeout`, so that the port can still
 /// complete the handshake of a silent client.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(9);
+/// The routes soon drop a server that its agent has taken offline. If one stays in them and `init_connect` keeps failing for
+/// this long, the operator's own statement fails, and the client should see that error before its own timeout.
+const INIT_CONNECT_GRACE: Duration = Duration::from_secs(2);
 const MUST_CHANGE_PASSWORD: u16 = 1820;
 
 fn error_packet(failure: &Failure) -> Vec<u8> {
@@ -59,7 +62,8 @@ impl Session {
             stopping,
         };
         let mut client = Link::new(Box::new(stream));
-        let server = match context.connect().await {
+        let mut retry = Retry::new(&context);
+        let server = match context.connect(&mut retry).await {
             Ok(server) => server,
             Err(failure) => {
                 client.put_payload(0, &errors::before_greeting(&error_packet(&failure)));
@@ -93,7 +97,7 @@ impl Session {
             writes: Writes::new(),
             account_use: None,
         });
-        let result = session.authenticate(server).await;
+        let result = session.authenticate(server, retry).await;
         match session.answer_login(result).await {
             Ok(()) => Ok(session),
             Err(end) => {
@@ -114,31 +118,58 @@ impl Session {
         (self.state, self.is_started) = (self.state.cleared(), false);
         self.account_use = None;
         self.withdraw_locks();
-        let result = match self.context.connect().await {
-            Ok(server) => self.authenticate(server).await,
+        let mut retry = Retry::new(&self.context);
+        let result = match self.context.connect(&mut retry).await {
+            Ok(server) => self.authenticate(server, retry).await,
             Err(failure) => Err(failure),
         };
         self.answer_login(result).await
     }
 
-    /// Returns the OK packet for the client.
-    async fn authenticate(&mut self, server: Server) -> Result<Vec<u8>, Failure> {
-        let relay = login::authenticate(
-            &self.context.shared,
-            &mut self.client,
-            server,
-            &self.handshake,
-            self.tls.as_ref(),
-        );
-        let mut login = timeout(LOGIN_TIMEOUT, Box::pin(relay)).await.map_err(io::Error::from)??;
+    /// Logs the client in, on another server if this one closes meanwhile. Returns the OK packet for the client.
+    async fn authenticate(&mut self, mut server: Server, mut retry: Retry) -> Result<Vec<u8>, Failure> {
+        let shared = Arc::clone(&self.context.shared);
+        let mut login = ClientLogin::new(shared, &server.greeting, self.handshake.clone(), self.tls.clone());
+        let mut refused_since = None;
+        loop {
+            let target = server.target.clone();
+            let failure = match Box::pin(self.try_login(&mut login, server)).await {
+                Ok(ok) => return Ok(ok),
+                Err(failure) => failure,
+            };
+            let may_pass = match failure.obstacle() {
+                None => return Err(failure),
+                Some(Obstacle::Unavailable) => true,
+                Some(Obstacle::InitConnect) => {
+                    refused_since.get_or_insert_with(Instant::now).elapsed() < INIT_CONNECT_GRACE
+                }
+                // A pool relies on this error to limit itself.
+                Some(Obstacle::Full) => false,
+            };
+            self.context.avoid(&target, &failure);
+            if !may_pass || retry.is_over() || !login.prepare_repetition().await {
+                return Err(failure);
+            }
+            self.replace_server(None);
+            self.state = self.state.cleared();
+            self.context.set_busy(false);
+            self.context.pause(&mut retry).await;
+            server = self.context.connect(&mut retry).await?;
+        }
+    }
+
+    async fn try_login(&mut self, login: &mut ClientLogin, server: Server) -> Result<Vec<u8>, Failure> {
+        let attempt = Box::pin(login.attempt(&mut self.client, server));
+        let Authenticated { mut server, credential, ok } =
+            timeout(LOGIN_TIMEOUT, attempt).await.map_err(io::Error::from)??;
         if let id @ 256.. = self.handshake.collation {
             let sql = format!(
                 "SET character_set_client = {id}, character_set_results = {id}, collation_connection = {id}"
             );
-            login.server.query(&sql).await?;
+            server.query(&sql).await?;
         }
-        self.credential = login.credential;
-        self.replace_server(Some(login.server));
+        self.credential = credential;
+        self.replace_server(Some(server));
         self.start().await?;
         self.context.registration.update(|entry| {
             entry.user.clone_from(&self.handshake.user);
@@ -150,7 +181,7 @@ impl Session {
                 self.context.shared.closings.on_login(&self.handshake.user, self.credential.is_some());
         }
         self.publish_pin();
-        Ok(login.ok)
+        Ok(ok)
     }
 
     async fn answer_login(&mut self, result: Result<Vec<u8>, Failure>) -> Result<(), End> {

@@ -42,6 +42,8 @@ impl Statement {
                     }
                 }
                 Token::Symbol(b'(') if !expects_columns => {
+                    // With its schema, a stored function can have the name of a built-in one.
+                    self.may_call_function |= before_previous == Token::Symbol(b'.');
                     checks_lock |= previous.is("is_used_lock");
                     self.function(previous, *lexer, follows_parameter);
                 }

@@ -12,7 +12,7 @@ mod set;
 mod tests;
 
 use crate::reason::PinReason;
-pub(crate) use definition::state_used_by;
+pub(crate) use definition::{changes_session, state_used_by};
 pub(crate) use lock_name::LockName;
 pub(crate) use xenon_dialect::lexer::Syntax;
 use xenon_dialect::lexer::{Lexer, Token};
@@ -22,17 +22,20 @@ const EFFECTS_MAX: usize = 1000;
 
 /// Bits for the values that a statement leaves for later ones.
 pub(crate) mod leftover {
-    pub(crate) const WARNINGS: u8 = 1;
-    pub(crate) const ROW_COUNT: u8 = 2;
-    pub(crate) const FOUND_ROWS: u8 = 4;
-    pub(crate) const INSERT_ID: u8 = 8;
-    pub(crate) const SEQUENCE: u8 = 16;
+    pub(crate) const WARNINGS: u16 = 1;
+    pub(crate) const ROW_COUNT: u16 = 2;
+    pub(crate) const FOUND_ROWS: u16 = 4;
+    pub(crate) const INSERT_ID: u16 = 8;
+    pub(crate) const SEQUENCE: u16 = 16;
     /// Locks and user variables that a trigger or view may have created without a report from the server.
-    pub(crate) const HIDDEN_LOCKS: u8 = 32;
-    pub(crate) const HIDDEN_VARIABLES: u8 = 64;
+    pub(crate) const HIDDEN_LOCKS: u16 = 32;
+    pub(crate) const HIDDEN_VARIABLES: u16 = 64;
     /// Settings that a routine may have changed and that no variable shows: `SET TRANSACTION` and the random seed.
-    pub(crate) const HIDDEN_SETTINGS: u8 = 128;
-    pub(crate) const DIAGNOSTICS: u8 = WARNINGS | ROW_COUNT | FOUND_ROWS;
+    pub(crate) const HIDDEN_SETTINGS: u16 = 128;
+    /// Variables and temporary tables that a view or a trigger has changed in a statement whose reply could not report it.
+    pub(crate) const VIEW_CHANGES: u16 = 256;
+    pub(crate) const TRIGGER_CHANGES: u16 = 512;
+    pub(crate) const DIAGNOSTICS: u16 = WARNINGS | ROW_COUNT | FOUND_ROWS;
 }
 
 /// How a text relates to transactions.
@@ -115,8 +118,8 @@ pub(crate) struct Statement {
     pub(crate) effects: Vec<Effect>,
     pub(crate) kills: Vec<Kill>,
     /// The [`leftover`] values of earlier commands that the text reads, and those that it replaces.
-    pub(crate) reads: u8,
-    pub(crate) renews: u8,
+    pub(crate) reads: u16,
+    pub(crate) renews: u16,
     pub(crate) calls_procedure: bool,
     /// The text runs statements that the port cannot see, and that need not be in any stored object.
     pub(crate) is_dynamic: bool,
@@ -180,6 +183,10 @@ impl Statement {
         if count > 1 || lexer.is_conditional {
             statement.kind = Kind::Compound;
         }
+        // The server may have skipped the GLOBAL that seems to apply to a later assignment.
+        if lexer.is_conditional && statement.only_sets {
+            statement.add(Effect::Settings);
+        }
         let is_ambiguous =
             syntax.double_byte && text.windows(2).any(|pair| matches!(pair, [0x80..=0xFF, b'\\' | b'`']));
         if is_ambiguous || statement.effects.len() >= EFFECTS_MAX {
@@ -224,7 +231,7 @@ impl Statement {
         self.add(effect);
     }
 
-    fn read(&mut self, values: u8) {
+    fn read(&mut self, values: u16) {
         self.reads |= values & !self.renews;
     }
 

@@ -134,7 +134,7 @@ impl VariableCatalog {
                     Ok(_) => true,
                     Err(Failure::Refused(error)) if NOT_IN_SESSION.contains(&code_of(&error)) => false,
                     // The remaining answers are unread, so the session cannot be used.
-                    Err(Failure::Refused(_)) => {
+                    Err(refusal @ Failure::Refused(_)) if !refusal.is_temporary() => {
                         return Err(Failure::Unsupported("the server's variables cannot be read"));
                     }
                     Err(failure) => return Err(failure),

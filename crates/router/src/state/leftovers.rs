@@ -12,7 +12,7 @@ use crate::sql::leftover::{DIAGNOSTICS, FOUND_ROWS, ROW_COUNT, WARNINGS};
 #[derive(Debug, Default)]
 pub(crate) struct Leftovers {
     /// The values that the server no longer has, as a mask of [`crate::sql::leftover`] bits.
-    pub(super) lost: u8,
+    pub(super) lost: u16,
     pub(crate) were_just_read: bool,
     has_warnings: bool,
     last_statement_warned: bool,
@@ -47,12 +47,12 @@ impl Leftovers {
         self.has_lost(statement.reads & DIAGNOSTICS)
     }
 
-    pub(crate) fn has_lost(&self, values: u8) -> bool {
+    pub(crate) fn has_lost(&self, values: u16) -> bool {
         self.lost & values != 0
     }
 
     /// Notes that the server has overwritten these values. An empty list of warnings cannot be lost.
-    pub(super) fn lose(&mut self, values: u8) {
+    pub(super) fn lose(&mut self, values: u16) {
         self.lost |= if self.has_warnings { values } else { values & !WARNINGS };
     }
 }

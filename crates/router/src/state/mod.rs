@@ -79,11 +79,17 @@ pub(crate) struct State {
     are_settings_stale: bool,
     /// A stored program, trigger or dynamic SQL may have changed anything since the last capture.
     has_unexplained_change: bool,
+    /// The [`leftover`] changes that may have gone unreported since the last capture.
+    unreported: u16,
+    /// The end of a result set reports changes of state.
+    rows_report_changes: bool,
     /// The number of the client's own statements that the server has counted; see [`Statement::is_counted`].
     counted_statements: u64,
     has_called_procedure: bool,
     prepare_context: Option<Arc<Settings>>,
     variables: UserVariables,
+    /// The variables of `init_connect`, with their values at the start. The next server may compute other ones.
+    initial_variables: UserVariables,
     /// Stored programs may have set user variables whose names are unknown: on this server, and on an earlier one.
     has_unlisted_variables: bool,
     lost_unlisted_variables: bool,
@@ -197,6 +203,7 @@ impl State {
         if std::mem::take(&mut self.has_called_procedure) {
             self.leftovers.lose(leftover::HIDDEN_SETTINGS);
         }
+        self.leftovers.lose(std::mem::take(&mut self.unreported));
         self.counted_statements = 0;
         self.lost_unlisted_variables |= std::mem::take(&mut self.has_unlisted_variables);
     }

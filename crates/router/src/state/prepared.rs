@@ -216,7 +216,7 @@ impl PreparedStatements {
             batch.iter().for_each(|prepared| server.queue(PREPARE, &prepared.text));
             for prepared in batch {
                 let ok = match server.answer(Shape::Prepared).await {
-                    Err(Failure::Refused(_)) => None,
+                    Err(refusal @ Failure::Refused(_)) if !refusal.is_temporary() => None,
                     answer => reply::prepared(&answer?.first),
                 };
                 prepared.server_id = ok

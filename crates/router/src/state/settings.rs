@@ -30,15 +30,21 @@ pub(crate) struct Settings {
     pub(super) prevent_move: bool,
 }
 
+/// What a new session needs to know besides its settings. One query reads both.
+pub(super) struct LoginFacts {
+    /// The account, as `user@host`.
+    pub(super) account: Vec<u8>,
+    pub(super) init_connect: Vec<u8>,
+}
+
 impl Settings {
-    /// Reads the settings. Also returns the account, as `user@host`.
     pub(super) async fn read(
         server: &mut Server,
         list: Arc<VariableList>,
-    ) -> Result<(Settings, Vec<u8>), Failure> {
+    ) -> Result<(Settings, LoginFacts), Failure> {
         // MySQL 5.7 has no roles.
         let mut sql = format!(
-            "SELECT CAST(CURRENT_USER() AS BINARY) v,CAST(DATABASE() AS BINARY) v,\
+            "SELECT CAST(CURRENT_USER() AS BINARY) v,CAST(@@global.init_connect AS BINARY) v,CAST(DATABASE() AS BINARY) v,\
              CAST(COALESCE(/*!80000 CURRENT_ROLE(),*/ /*M! CURRENT_ROLE(),*/ NULL) AS BINARY) v,({}) v,@@session.timestamp v",
             list.condition
         );
@@ -48,16 +54,17 @@ impl Settings {
         // Two statements see the same time only after SET timestamp. On MySQL this one also clears the warnings about
         // deprecated variables.
         server.queue(QUERY, CLOCK);
-        let answer = server.answer(Shape::Results).await;
-        if let Err(failure @ (Failure::Broken(_) | Failure::Unsupported(_))) = answer {
-            return Err(failure);
-        }
+        let answer = match server.answer(Shape::Results).await {
+            // The session remains usable, so the second answer must be read.
+            Err(refusal @ Failure::Refused(_)) if !refusal.is_temporary() => Err(refusal),
+            answer => Ok(answer?),
+        };
         let later = server.answer(Shape::Results).await?;
         let answer = answer?;
         if answer.has_warnings && server.greeting.behaviour().keeps_old_warnings {
             server.clear_warnings().await?;
         }
-        let [account, schema, role, condition, time, values @ ..] = &answer.row(0)?[..] else {
+        let [account, init_connect, schema, role, condition, time, values @ ..] = &answer.row(0)?[..] else {
             return Err(MALFORMED);
         };
         let literals = list.names.iter().zip(values).map(|(name, value)| {
@@ -75,7 +82,9 @@ impl Settings {
             prevent_move: condition.bytes != Some(b"1") || has_fixed_time || has_wide_results,
             list,
         };
-        Ok((settings, account.bytes.unwrap_or_default().to_vec()))
+        let [account, init_connect] =
+            [account, init_connect].map(|value| value.bytes.unwrap_or_default().to_vec());
+        Ok((settings, LoginFacts { account, init_connect }))
     }
 
     fn variables(&self) -> impl Iterator<Item = (&str, &str)> {
@@ -172,7 +181,8 @@ impl Settings {
         changes.retain(|(name, _)| *name != "collation_database" || wanted.schema.is_none());
         for (name, value) in changes.extract_if(.., |(name, _)| is_tuning(name)).collect::<Vec<_>>() {
             match server.query(&format!("SET @@session.{name} = {value}")).await {
-                Ok(_) | Err(Failure::Refused(_)) => {}
+                Ok(_) => {}
+                Err(refusal @ Failure::Refused(_)) if !refusal.is_temporary() => {}
                 Err(failure) => return Err(failure),
             }
         }

@@ -87,10 +87,20 @@ impl State {
         if self.transaction == Transaction::Open {
             self.next_transaction = NextTransaction::Unset;
         }
-        // An error packet does not report what a procedure changed before it failed, and no reply reports a table lock.
+        // An error packet reports nothing, and a report that the text explains can have a second cause.
+        let hides_report = summary.failed || summary.reports_change && statement.explains_change;
+        let may_lack_report = hides_report || !self.rows_report_changes;
+        if may_lack_report {
+            self.unreported |= leftover::VIEW_CHANGES;
+        }
+        if hides_report && statement.changes_data {
+            self.unreported |= leftover::TRIGGER_CHANGES;
+        }
+        // No reply reports a table lock.
         let is_unexplained = summary.reports_change
             && (statement.runs_program() || !statement.explains_change)
             || summary.failed && statement.calls_procedure
+            || may_lack_report && statement.may_call_function && !statement.calls_procedure
             || statement.is_dynamic;
         self.has_unexplained_change |= is_unexplained;
         self.are_settings_stale |= is_unexplained && statement.calls_procedure;

@@ -1,6 +1,6 @@
 //! Reads a session's state from one server and recreates it on another.
 
-use super::settings::{STATE_TRACKER, Settings};
+use super::settings::{LoginFacts, STATE_TRACKER, Settings};
 use super::{NextTransaction, State, Uncaptured, VariableCatalog};
 use crate::command::{CLOSE, Command, PING, PREPARE, QUERY};
 use crate::errors::code_of;
@@ -13,6 +13,7 @@ use crate::sql::leftover::{
     DIAGNOSTICS, FOUND_ROWS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, WARNINGS,
 };
 use crate::sql::{Access, Effect, Kind, Statement};
+use mysql_common::constants::CapabilityFlags;
 use std::sync::Arc;
 
 const READ_ONLY: &str = "SET SESSION TRANSACTION READ ONLY";
@@ -32,11 +33,11 @@ const STATEMENT_COUNTERS: [&str; 9] = [
 ];
 const COMMIT_COUNTER: [&str; 1] = ["Handler_commit"];
 
-/// Reads the settings of a new session, and its account.
+/// Reads the settings of a new session.
 async fn read_defaults(
     server: &mut Server,
     catalog: &VariableCatalog,
-) -> Result<(Settings, Vec<u8>), Failure> {
+) -> Result<(Settings, LoginFacts), Failure> {
     let list = catalog.list(server).await?;
     match Settings::read(server, list).await {
         Err(Failure::Refused(error)) if code_of(&error) == UNKNOWN_VARIABLE => {
@@ -59,14 +60,25 @@ impl State {
         if port == Port::Replica {
             server.query(READ_ONLY).await?;
         }
-        let (mut settings, account) = read_defaults(server, catalog).await?;
+        let (mut settings, login) = read_defaults(server, catalog).await?;
         self.client_tracks_changes = settings.value(STATE_TRACKER) == Some("1");
         self.behaviour = server.greeting.behaviour();
         settings.record(STATE_TRACKER, "1");
         self.adopt(settings);
+        self.rows_report_changes = self.behaviour.reports_change_in_eof
+            || server.capabilities.contains(CapabilityFlags::CLIENT_DEPRECATE_EOF);
+        match self
+            .initial_variables
+            .capture_initial(server, &Statement::parse(&login.init_connect, self.syntax))
+            .await
+        {
+            Ok(()) => {}
+            Err(failure) if failure.is_temporary() => return Err(failure),
+            Err(_) => self.set_pin(PinReason::Variable),
+        }
         let answer = server.query(&format!("SET SESSION {STATE_TRACKER} = 1")).await?;
         self.on_status(answer.status.ok_or(MALFORMED)?);
-        Ok(account)
+        Ok(login.account)
     }
 
     fn adopt(&mut self, settings: Settings) {
@@ -97,7 +109,7 @@ impl State {
         });
         match Settings::read(server, Arc::clone(&self.settings.list)).await {
             Ok((settings, _)) => self.adopt(settings),
-            Err(broken @ Failure::Broken(_)) => return Err(broken),
+            Err(failure) if failure.is_temporary() => return Err(failure),
             Err(_) => {
                 self.set_pin(PinReason::Variable);
                 self.are_settings_stale = false;
@@ -166,7 +178,7 @@ impl State {
         for names in names.chunks(row_limit) {
             match server.sum_of_counters(names).await {
                 Ok(part) => sum += part,
-                Err(broken @ Failure::Broken(_)) => return Err(broken),
+                Err(failure) if failure.is_temporary() => return Err(failure),
                 Err(_) => return Ok(None),
             }
         }
@@ -196,15 +208,20 @@ impl State {
         Ok(())
     }
 
-    /// Finds out what stored programs, triggers and dynamic SQL have done to the session.
-    async fn explain_changes(&mut self, server: &mut Server) -> Result<(), Failure> {
+    /// Finds out what stored programs, triggers and dynamic SQL have done to the session. The settings are read in any case,
+    /// because neither a statement's text nor its reply shows every change.
+    async fn find_changes(&mut self, server: &mut Server) -> Result<(), Failure> {
         let context = self.settings.prepare_context();
         self.refresh_settings(server).await?;
         // The port cannot tell which statements were prepared before the change.
-        let has_outdated_statements = !self.prepared.is_empty() && self.settings.prepare_context() != context;
-        let counted = self.read_counters(server, &STATEMENT_COUNTERS).await?;
-        if has_outdated_statements || counted.is_none_or(|counted| counted > self.counted_statements) {
+        if !self.prepared.is_empty() && self.settings.prepare_context() != context {
             self.set_pin(PinReason::StoredProgram);
+        }
+        if self.has_unexplained_change {
+            let counted = self.read_counters(server, &STATEMENT_COUNTERS).await?;
+            if counted.is_none_or(|counted| counted > self.counted_statements) {
+                self.set_pin(PinReason::StoredProgram);
+            }
         }
         self.has_unexplained_change = false;
         Ok(())
@@ -215,21 +232,21 @@ impl State {
         &mut self,
         server: &mut Server,
         peers: Option<&dyn Peers>,
-        used_by_objects: u8,
+        used_by_objects: u16,
     ) -> Result<(), Failure> {
         if self.uncaptured == Uncaptured::Nothing {
             return Ok(());
         }
-        if self.has_unexplained_change {
-            self.explain_changes(server).await?;
-        }
+        let may_have_changed = self.unreported & used_by_objects != 0;
+        self.has_unexplained_change |= may_have_changed;
+        self.find_changes(server).await?;
         self.leftovers.lose(DIAGNOSTICS);
-        if used_by_objects & HIDDEN_VARIABLES != 0 {
+        if may_have_changed || used_by_objects & HIDDEN_VARIABLES != 0 {
             (self.has_unlisted_variables, self.has_run_program) = (true, true);
         }
         match self.capture_variables(server, peers).await {
             Ok(()) => {}
-            Err(broken @ Failure::Broken(_)) => return Err(broken),
+            Err(failure) if failure.is_temporary() => return Err(failure),
             Err(_) => self.set_pin(PinReason::Variable),
         }
         if self.pin().is_some() {
@@ -237,6 +254,7 @@ impl State {
         }
         self.last_insert_id = self.release_unknown_locks(server).await?;
         self.uncaptured = Uncaptured::Nothing;
+        self.unreported = 0;
         Ok(())
     }
 
@@ -288,6 +306,7 @@ impl State {
     ) -> Result<Vec<u8>, Failure> {
         let (mut current, _) = read_defaults(server, catalog).await?;
         // MySQL derives types from the user variables when it prepares a statement.
+        self.initial_variables.restore(server).await?;
         self.variables.restore(server).await?;
         self.prepared.restore(server, &mut current).await?;
         current.change_to(&self.settings, server).await?;
@@ -296,12 +315,12 @@ impl State {
         if self.behaviour.keeps_old_warnings {
             server.clear_warnings().await?;
         }
-        let (restored, account) = Settings::read(server, current.list).await?;
+        let (restored, login) = Settings::read(server, current.list).await?;
         if !restored.fulfil(&self.settings) {
             return Err(Failure::Unsupported("the new server has not accepted the session's settings"));
         }
         self.adopt(restored);
-        Ok(account)
+        Ok(login.account)
     }
 
     /// Returns whether the statement reads a value that stayed behind on an earlier server and will not be replaced soon.

@@ -2,7 +2,7 @@
 
 use crate::peers::Peers;
 use crate::server::{Failure, MALFORMED, Server, Value, ValueKind, hex};
-use crate::sql::plain_name;
+use crate::sql::{Effect, Statement, plain_name};
 use std::collections::BTreeSet;
 
 const COUNT_MAX: usize = 256;
@@ -34,7 +34,7 @@ impl UserVariables {
             let sql =
                 "SELECT CAST(variable_name AS BINARY) FROM information_schema.user_variables LIMIT 1000";
             match server.query(sql).await {
-                Err(Failure::Refused(_)) => None,
+                Err(refusal @ Failure::Refused(_)) if !refusal.is_temporary() => None,
                 answer => Some(answer?.names()?),
             }
         } else if let Some(peers) = peers {
@@ -49,6 +49,25 @@ impl UserVariables {
             }
         }
         Ok(true)
+    }
+
+    /// Captures the variables that `init_connect` may have set. No agent is asked, because every login would wait for it.
+    pub(super) async fn capture_initial(
+        &mut self,
+        server: &mut Server,
+        init_connect: &Statement,
+    ) -> Result<(), Failure> {
+        for effect in &init_connect.effects {
+            if let Effect::UserVariable { name, .. } = effect
+                && !self.add(name)
+            {
+                return Err(NOT_COPYABLE);
+            }
+        }
+        if init_connect.runs_program() {
+            self.discover(server, None).await?;
+        }
+        self.capture(server).await
     }
 
     pub(super) async fn capture(&mut self, server: &mut Server) -> Result<(), Failure> {

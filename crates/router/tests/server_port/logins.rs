@@ -1,10 +1,12 @@
 //! The greeting and the login.
 
-use crate::client::{CLOSED, Login};
-use crate::fixture::{Fixture, USER, connect};
+use crate::client::{CLOSED, Client, Login};
+use crate::fixture::{Fixture, USER, connect, wait_until};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, SslOpts};
 use mysql_common::constants::CapabilityFlags;
+use std::net::TcpStream;
+use std::time::Duration;
 
 crate::on_both_families!(
     greeting_is_the_servers,
@@ -18,6 +20,12 @@ crate::on_both_families!(
     outdated_password_is_tried_once,
     change_user_works_after_a_move,
     node_accounts_are_refused_from_elsewhere,
+    sessions_outlast_an_offline_server,
+    login_outlasts_an_offline_server,
+    login_outlasts_a_crash,
+    failing_init_connect_gives_its_error,
+    move_waits_for_a_free_connection,
+    move_waits_for_an_account_in_the_backlog,
 );
 
 fn login(user: &str) -> Login<'_> {
@@ -183,4 +191,102 @@ fn node_accounts_are_refused_from_elsewhere(fixture: &mut Fixture<'_>) {
     let allowing =
         Fixture::with_options(fixture.server, fixture.base, |options| options.allow_node_accounts = true);
     assert_eq!(from_elsewhere(&allowing, login("node")).err(), None);
+}
+
+/// Refuses or admits clients as an agent does.
+fn set_offline(fixture: &mut Fixture<'_>, is_offline: bool) {
+    if !fixture.is_mariadb() {
+        fixture.admin.run(&format!("SET GLOBAL offline_mode = {is_offline}"));
+    } else if is_offline {
+        fixture.admin.run("SET GLOBAL init_connect = 'CALL a.only_fail()'; KILL USER shop");
+    } else {
+        fixture.admin.run("SET GLOBAL init_connect = ''");
+    }
+}
+
+fn counter(fixture: &mut Fixture<'_>, name: &str) -> u64 {
+    let row = fixture.admin.run(&format!("SHOW GLOBAL STATUS LIKE '{name}'"));
+    row.split_once(',').unwrap().1.parse().unwrap()
+}
+
+fn wait_for_repeated_logins(fixture: &mut Fixture<'_>) {
+    let before = counter(fixture, "Connections");
+    wait_until(|| counter(fixture, "Connections") > before + 5);
+}
+
+fn sessions_outlast_an_offline_server(fixture: &mut Fixture<'_>) {
+    let replica = fixture.relay(0);
+    fixture.routes.send_modify(|routes| routes.replicas = vec![replica.target.clone()]);
+    for port in [fixture.write_port, fixture.read_port] {
+        let mut client = connect(port, USER).unwrap();
+        client.run("SET time_zone = '+03:00'");
+        set_offline(fixture, true);
+        wait_until(|| fixture.router.locate(client.greeting.connection_id()).is_none());
+        client.start("DO 1");
+        wait_for_repeated_logins(fixture);
+        set_offline(fixture, false);
+        assert_eq!(client.reply().error, None);
+        assert_eq!(client.run("SELECT @@time_zone"), "+03:00");
+    }
+}
+
+fn login_outlasts_an_offline_server(fixture: &mut Fixture<'_>) {
+    set_offline(fixture, true);
+    let port = fixture.write_port;
+    let login = std::thread::spawn(move || connect(port, USER));
+    wait_for_repeated_logins(fixture);
+    set_offline(fixture, false);
+    assert_eq!(login.join().unwrap().unwrap().run("SELECT DATABASE()"), "a");
+}
+
+fn login_outlasts_a_crash(fixture: &mut Fixture<'_>) {
+    fixture.client();
+    for (password, expected) in [(USER.password, Ok("a".to_owned())), ("wrong", Err(1043))] {
+        let stream = TcpStream::connect(fixture.write_port).unwrap();
+        // The greeting comes from the server that is about to crash.
+        stream.peek(&mut [0]).unwrap();
+        fixture.fail_over();
+        let client = Client::log_in(stream, Login { password, ..USER });
+        assert_eq!(client.map(|mut client| client.run("SELECT DATABASE()")), expected);
+    }
+}
+
+fn failing_init_connect_gives_its_error(fixture: &mut Fixture<'_>) {
+    let mut impatient = Fixture::with_options(fixture.server, fixture.base, |options| {
+        options.wait = Duration::from_millis(200)
+    });
+    let mut client = impatient.client();
+    fixture.admin.run("SET GLOBAL init_connect = 'CALL a.only_fail()'");
+    impatient.switch_over();
+    let errors = [client.query("SELECT 1").error, connect(fixture.write_port, USER).err()];
+    fixture.admin.run("SET GLOBAL init_connect = ''");
+    assert_eq!(errors, [Some(1184); 2]);
+    client.wait_until_closed();
+}
+
+fn move_waits_for_a_free_connection(fixture: &mut Fixture<'_>) {
+    fixture.admin.run("CREATE USER limited IDENTIFIED BY 'for-tests' WITH MAX_USER_CONNECTIONS 2");
+    let mut client = connect(fixture.write_port, login("limited")).unwrap();
+    let other = connect(fixture.server.address, login("limited")).unwrap();
+    assert_eq!(connect(fixture.write_port, login("limited")).err(), Some(1226));
+    fixture.admin.run("ALTER USER limited WITH MAX_USER_CONNECTIONS 1; FLUSH USER_RESOURCES");
+    fixture.switch_over();
+    client.start("DO 1");
+    wait_for_repeated_logins(fixture);
+    drop(other);
+    assert_eq!(client.reply().error, None);
+}
+
+fn move_waits_for_an_account_in_the_backlog(fixture: &mut Fixture<'_>) {
+    fixture.admin.run("CREATE USER late IDENTIFIED BY 'for-tests'");
+    let mut client = connect(fixture.write_port, login("late")).unwrap();
+    fixture.switch_over();
+    fixture.routes.send_modify(|routes| routes.primary.as_mut().unwrap().opens = true);
+    fixture.admin.run("ALTER USER late IDENTIFIED BY 'earlier'");
+    let refused = counter(fixture, "Aborted_connects");
+    client.start("DO 1");
+    wait_until(|| counter(fixture, "Aborted_connects") > refused);
+    fixture.admin.run("ALTER USER late IDENTIFIED BY 'for-tests'");
+    fixture.routes.send_modify(|routes| routes.primary.as_mut().unwrap().opens = false);
+    assert_eq!(client.reply().error, None);
 }

@@ -6,6 +6,8 @@ use xenon_router::PinReason;
 
 crate::on_both_families!(
     values_move,
+    unreported_changes_move,
+    variables_of_init_connect_move,
     prepared_statement_keeps_its_schema,
     prepared_statement_keeps_its_sql_mode_or_fails,
     role_is_restored_before_the_schema,
@@ -60,6 +62,66 @@ fn values_move(fixture: &mut Fixture<'_>) {
         client.run(statement);
         fixture.switch_over();
         assert_eq!(client.run(&format!("SELECT {expression}")), expected, "{statement}");
+    }
+}
+
+/// Error packets and MySQL's EOF packets report no change, and the port has not seen these objects.
+fn unreported_changes_move(fixture: &mut Fixture<'_>) {
+    let mut fixture =
+        Fixture::with_options(fixture.server, fixture.base, |options| options.agent_account = None);
+    fixture.admin.run(
+        "CREATE DATABASE c; GRANT ALL ON c.* TO shop; USE c;
+         CREATE FUNCTION widen() RETURNS INT BEGIN SET SESSION group_concat_max_len = 4000000; RETURN 1; END;
+         CREATE FUNCTION c.format() RETURNS INT BEGIN CREATE TEMPORARY TABLE u (i INT); RETURN 1; END;
+         CREATE VIEW wide AS SELECT widen() x; CREATE TABLE once (i INT PRIMARY KEY); INSERT INTO once VALUES (1);
+         CREATE TRIGGER g BEFORE INSERT ON once FOR EACH ROW DO widen()",
+    );
+    let mut wrong = Vec::new();
+    for (statement, moves) in [
+        ("SELECT widen()", true),
+        ("SELECT * FROM wide", true),
+        ("SET @x = (SELECT x FROM wide)", true),
+        ("INSERT INTO once VALUES (1)", true),
+        ("REPLACE /*+ NO_ICP(once) */ INTO once VALUES (1)", true),
+        ("SET @x = 1 /*!999999 , GLOBAL port = 1 */, group_concat_max_len = 4000000", true),
+        ("SELECT c.format()", false),
+    ] {
+        for (capabilities, is_prepared) in [(0, false), (0, true), (USER.capabilities, false)] {
+            let mut client =
+                connect(fixture.write_port, Login { capabilities, schema: "c", ..USER }).unwrap();
+            let reply = if is_prepared {
+                client.prepare(statement);
+                client.execute(0, None, false)
+            } else {
+                client.query(statement)
+            };
+            assert!(matches!(reply.error, None | Some(1062)), "{statement}: {reply:?}");
+            fixture.switch_over();
+            let reply = client.query("SELECT 1 FROM dual WHERE @@group_concat_max_len = 4000000");
+            let is_right = if moves { reply.rows.len() == 1 } else { reply.error == Some(CLOSED) };
+            if !is_right {
+                wrong.push((statement, capabilities, is_prepared, reply.error));
+            }
+        }
+    }
+    fixture.admin.run("DROP DATABASE c");
+    assert_eq!(wrong, []);
+}
+
+fn variables_of_init_connect_move(fixture: &mut Fixture<'_>) {
+    for change_primary in [Fixture::switch_over, Fixture::fail_over] {
+        fixture.admin.run(
+            "SET GLOBAL init_connect = 'SET @tenant = 1, default_week_format = 1; CALL a.hidden_variable()'",
+        );
+        let mut client = fixture.client();
+        fixture.admin.run("SET GLOBAL init_connect = 'SET @tenant = 2, default_week_format = 2'");
+        change_primary(fixture);
+        client.run("DO 1");
+        fixture.admin.run("SET GLOBAL init_connect = ''");
+        assert_eq!(client.run("SELECT @tenant, @@default_week_format"), "1,1");
+        if fixture.is_mariadb() {
+            assert_eq!(client.run("SELECT @hidden"), "8");
+        }
     }
 }
 

@@ -1,17 +1,19 @@
 //! Session state that is used by something other than a statement's own text.
 
-use crate::client::CLOSED;
-use crate::fixture::{Fixture, wait_until};
+use crate::client::{CLOSED, Login};
+use crate::fixture::{Fixture, USER, connect, wait_until};
 
 crate::on_both_families!(
     insert_id,
     counts_and_sequences,
     locks_and_variables,
+    unreported_changes,
     ordinary_objects_close_nothing,
     later_objects_are_found
 );
 
 const INSERT: &str = "INSERT INTO t () VALUES ()";
+const DUPLICATE: &str = "INSERT INTO t (id) VALUES (1), (1)";
 const TRIGGER: &str = "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW";
 
 /// Checks the result of `after` following a switchover and following a crash. `None` stands for a closed connection.
@@ -25,9 +27,9 @@ fn check(fixture: &mut Fixture<'_>, objects: &str, before: &str, after: &str, ex
         let mut first = fixture.client();
         fixture.switch_over();
         first.query("DO 1");
-        let mut client = fixture.client();
-        client.run("USE b");
-        client.run(before);
+        // With EOF packets, the server reports the fewest changes.
+        let mut client = connect(fixture.write_port, Login { capabilities: 0, schema: "b", ..USER }).unwrap();
+        assert_eq!(client.query(before).error, (before == DUPLICATE).then_some(1062));
         if crashes {
             fixture.fail_over()
         } else {
@@ -87,6 +89,28 @@ fn locks_and_variables(fixture: &mut Fixture<'_>) {
     ] {
         let after = "INSERT INTO t () VALUES (); SELECT MAX(v) FROM t";
         check(fixture, &format!("{TRIGGER} {body}"), INSERT, after, [Some("2"), None]);
+    }
+}
+
+fn unreported_changes(fixture: &mut Fixture<'_>) {
+    fixture.admin.run("DROP TRIGGER a.g2");
+    for (body, after, expected) in [
+        ("SET default_week_format = 3", "SELECT @@default_week_format", [Some("3"), None]),
+        ("SET @a = 3", "SELECT @a", [Some("3"), None]),
+        ("CREATE TEMPORARY TABLE IF NOT EXISTS u (i INT)", "DO 1", [None; 2]),
+        ("UPDATE settings SET time_zone = 1, role = 2", "SELECT 1", [Some("1"); 2]),
+    ] {
+        let objects = format!(
+            "CREATE TABLE settings (time_zone INT, role INT); CREATE FUNCTION act() RETURNS INT BEGIN {body}; RETURN 1; END"
+        );
+        check(
+            fixture,
+            &format!("{objects}; CREATE VIEW w AS SELECT act() x"),
+            "SELECT * FROM w",
+            after,
+            expected,
+        );
+        check(fixture, &format!("{objects}; {TRIGGER} SET NEW.v = act()"), DUPLICATE, after, expected);
     }
 }
 
