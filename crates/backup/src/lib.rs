@@ -19,6 +19,7 @@ mod data_dir;
 mod donor;
 mod error;
 mod logical;
+mod lost_tables;
 mod memory;
 mod new_data;
 mod old_data;
@@ -48,7 +49,6 @@ pub use data_dir::keyring::Keyring;
 pub use data_dir::layout::{Layout, LogsOutside};
 pub use data_dir::node_files::copy_node_files;
 pub use data_dir::required_keys::check_keys;
-pub use data_dir::tables::tables_only_in;
 pub use data_dir::{
     DirectorySize, check_complete, chown_like, dir_facts, strip_identity, sync_all, sync_generated_files,
 };
@@ -60,6 +60,7 @@ pub use logical::export::Export;
 pub use logical::import::{Checksums, ImportCopy, import_data, remove_import};
 pub use logical::load::Load;
 pub use logical::support::logical_copy_obstacle;
+pub use lost_tables::lost_tables;
 pub use new_data::NewData;
 pub use old_data::{OldData, QuarantineError, quarantine_old_data};
 pub use scratch::events::disable_events_in;

@@ -92,7 +92,7 @@ fn describe_error(error: DiskError) -> QuarantineError {
 }
 
 /// Lists the old data's binary log files, if any.
-fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, QuarantineError> {
+pub(crate) fn binlog_files(old: &OldData) -> Result<Vec<PathBuf>, QuarantineError> {
     let file = &old.mysqld.defaults_file;
     let defaults = Defaults::of(&old.mysqld)
         .map_err(|error| HostError::from(format!("{} cannot be read: {error}", file.display())))?;

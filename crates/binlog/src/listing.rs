@@ -3,13 +3,15 @@
 //! Only its own server can read an encrypted log. The listing shows less than the bytes do: it has no commit times, and
 //! does not say whether recovery can undo a transaction.
 
+use xenon_dialect::lexer::{Lexer, Syntax};
 use xenon_gtid::mariadb::{Position, set_of, uuid_of};
 use xenon_gtid::{Gtid, GtidSet};
 
 use crate::boundary::{Boundary, Event, EventClass};
 use crate::gtid_event::GtidEvent;
 use crate::header::{EventKind, Header};
-use crate::{Damage, LogKind, ScanError, Transaction, Unfinished, query};
+use crate::statement::name;
+use crate::{Damage, LogKind, ScanError, TableChange, Transaction, Unfinished, query};
 
 /// One row of a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,6 +37,20 @@ impl ListedEvent {
             "Gtid_list" => set_of(self.info.strip_prefix('[')?.strip_suffix(']')?),
             _ => None,
         }
+    }
+
+    pub(crate) fn gtid(&self) -> Option<Gtid> {
+        let (_, EventClass::Gtid(event)) = self.class()? else { return None };
+        event.gtid
+    }
+
+    pub(crate) fn table_changes(&self) -> Vec<TableChange> {
+        if !matches!(self.class(), Some((EventKind::QUERY, _))) {
+            return Vec::new();
+        }
+        let mut lexer = Lexer::new(self.info.as_bytes(), Syntax::default());
+        let schema = if lexer.accept(&["use"]) { name(lexer.next_token()) } else { None };
+        TableChange::parse(statement(&self.info).as_bytes(), &schema.unwrap_or_default())
     }
 
     fn class(&self) -> Option<(EventKind, EventClass)> {

@@ -10,8 +10,8 @@ use crate::xa::take_event;
 
 const OBJECT_VERBS: [&str; 7] = ["CREATE", "ALTER", "DROP", "RENAME", "ANALYZE", "OPTIMIZE", "REPAIR"];
 const TRANSACTION_CONTROL: [&str; 6] = ["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "XA"];
-const TABLES: [&str; 4] = ["TABLE", "TABLES", "VIEW", "SEQUENCE"];
-const SCHEMAS: [&str; 2] = ["DATABASE", "SCHEMA"];
+pub(crate) const TABLES: [&str; 4] = ["TABLE", "TABLES", "VIEW", "SEQUENCE"];
+pub(crate) const SCHEMAS: [&str; 2] = ["DATABASE", "SCHEMA"];
 const TABLE_PARTS: [&str; 2] = ["INDEX", "TRIGGER"];
 const OTHER_OBJECTS: [&str; 9] =
     ["USER", "ROLE", "EVENT", "FUNCTION", "PROCEDURE", "PACKAGE", "TABLESPACE", "SERVER", "INSTANCE"];
@@ -32,13 +32,7 @@ impl Statement {
     /// Summarizes the first statement in `events` that is not transaction control. Ignores a truncated last event.
     #[must_use]
     pub fn first_in(events: &[u8], checksummed: bool) -> Option<Self> {
-        let mut events = Bytes(events);
-        let checksum_bytes = if checksummed { CHECKSUM_BYTES as usize } else { 0 };
-        let events = std::iter::from_fn(|| take_event(&mut events));
-        events.filter(|(kind, ..)| *kind == EventKind::QUERY).find_map(|(_, _, Bytes(body))| {
-            let (_, schema, text) = query::parts(body.get(..body.len().checked_sub(checksum_bytes)?)?)?;
-            Self::parse(text, &String::from_utf8_lossy(schema))
-        })
+        queries(events, checksummed).find_map(|(schema, text)| Self::parse(text, &schema))
     }
 
     /// Returns whether the statement is a `CREATE TABLE`.
@@ -49,27 +43,49 @@ impl Statement {
 
     fn parse(text: &[u8], schema: &str) -> Option<Self> {
         let mut lexer = Lexer::new(text, Syntax::default());
-        let mut verb = lexer.next_token();
-        if verb.is("SET") && lexer.accept(&["STATEMENT"]) && lexer.skip_past(|token| token.is("FOR")) {
-            verb = lexer.next_token();
-        }
+        let verb = verb(&mut lexer);
         if verb.is_any(&TRANSACTION_CONTROL) {
             return None;
         }
-        let object = if verb.is("TRUNCATE") {
-            lexer.accept(&["TABLE"]);
-            Some(Token::Word(b"TABLE"))
-        } else if verb.is_any(&OBJECT_VERBS) {
-            let objects = [&TABLES[..], &SCHEMAS, &TABLE_PARTS, &OTHER_OBJECTS].concat();
-            let tokens = std::iter::repeat_with(|| lexer.next_token());
-            tokens.take_while(|token| *token != Token::End).find(|token| token.is_any(&objects))
-        } else {
-            None
-        };
+        let object = object(&mut lexer, verb);
         let words: Vec<_> = std::iter::once(verb).chain(object).filter_map(name).collect();
         let tables = object.map(|object| tables(lexer, verb, object, schema)).unwrap_or_default();
         Some(Self { kind: words.join(" ").to_ascii_uppercase(), tables })
     }
+}
+
+/// Returns the default schema and the text of each statement in `events`.
+pub(crate) fn queries(events: &[u8], checksummed: bool) -> impl Iterator<Item = (String, &[u8])> {
+    let mut events = Bytes(events);
+    let checksum_bytes = if checksummed { CHECKSUM_BYTES as usize } else { 0 };
+    let events = std::iter::from_fn(move || take_event(&mut events));
+    events.filter(|(kind, ..)| *kind == EventKind::QUERY).filter_map(move |(_, _, Bytes(body))| {
+        let (_, schema, text) = query::parts(body.get(..body.len().checked_sub(checksum_bytes)?)?)?;
+        Some((String::from_utf8_lossy(schema).into_owned(), text))
+    })
+}
+
+/// Consumes the first keyword, and any `SET STATEMENT … FOR` before it.
+pub(crate) fn verb<'a>(lexer: &mut Lexer<'a>) -> Token<'a> {
+    let first = lexer.next_token();
+    if first.is("SET") && lexer.accept(&["STATEMENT"]) && lexer.skip_past(|token| token.is("FOR")) {
+        return lexer.next_token();
+    }
+    first
+}
+
+/// Consumes the text up to the keyword for the kind of object that `verb` acts on.
+pub(crate) fn object<'a>(lexer: &mut Lexer<'a>, verb: Token<'_>) -> Option<Token<'a>> {
+    if verb.is("TRUNCATE") {
+        lexer.accept(&["TABLE"]);
+        return Some(Token::Word(b"TABLE"));
+    }
+    if !verb.is_any(&OBJECT_VERBS) {
+        return None;
+    }
+    let objects = [&TABLES[..], &SCHEMAS, &TABLE_PARTS, &OTHER_OBJECTS].concat();
+    let tokens = std::iter::repeat_with(|| lexer.next_token());
+    tokens.take_while(|token| *token != Token::End).find(|token| token.is_any(&objects))
 }
 
 /// Returns the kinds of row changes in `events`, as SQL keywords. Ignores compressed transactions.
@@ -114,7 +130,7 @@ fn tables(mut lexer: Lexer<'_>, verb: Token<'_>, object: Token<'_>, schema: &str
     tables
 }
 
-fn table(lexer: &mut Lexer<'_>, schema: &str) -> Option<(String, String)> {
+pub(crate) fn table(lexer: &mut Lexer<'_>, schema: &str) -> Option<(String, String)> {
     let first = name(lexer.next_token())?;
     if lexer.peek() != Token::Symbol(b'.') {
         return Some((schema.to_owned(), first));
@@ -123,7 +139,7 @@ fn table(lexer: &mut Lexer<'_>, schema: &str) -> Option<(String, String)> {
     Some((first, name(lexer.next_token())?))
 }
 
-fn name(token: Token<'_>) -> Option<String> {
+pub(crate) fn name(token: Token<'_>) -> Option<String> {
     match token {
         Token::Word(name) | Token::Quoted(name) => Some(String::from_utf8_lossy(name).replace("``", "`")),
         _ => None,

@@ -4,3 +4,4 @@ mod any_bytes;
 mod files;
 mod listing;
 mod mariadb;
+mod missing_tables;

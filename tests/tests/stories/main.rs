@@ -89,6 +89,7 @@ mod rebuild_phases;
 mod rebuild_queue;
 mod rebuild_recheck;
 mod rebuild_streams;
+mod rebuild_tables;
 mod recovery;
 mod relay_log_gap;
 mod released;

@@ -5,18 +5,21 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
+use xenon_mysqld::Table;
+
+use super::file_name::decode;
 use crate::CopyError;
 
 const TABLE_EXTENSIONS: [&str; 6] = ["ibd", "frm", "MYD", "MAD", "CSV", "ARZ"];
 const NOT_USER_DATABASES: [&str; 4] = ["mysql", "sys", "performance_schema", super::LOST_AND_FOUND];
 
-/// Returns the tables that have a file in `old` and none in `new`, as `database.table`. Blocking.
-pub fn tables_only_in(old: &Path, new: &Path) -> Result<Vec<String>, CopyError> {
+/// Returns the tables that have a file in `old` and none in `new`. Blocking.
+pub(crate) fn tables_only_in(old: &Path, new: &Path) -> Result<Vec<Table>, CopyError> {
     let list = |data| tables(data).map_err(|error| CopyError::io("cannot list the tables in", data, error));
     Ok(list(old)?.difference(&list(new)?).cloned().collect())
 }
 
-fn tables(data: &Path) -> io::Result<BTreeSet<String>> {
+fn tables(data: &Path) -> io::Result<BTreeSet<Table>> {
     let mut tables = BTreeSet::new();
     for database in file_names(data)? {
         let dir = data.join(&database);
@@ -28,7 +31,7 @@ fn tables(data: &Path) -> io::Result<BTreeSet<String>> {
         }
         let files = file_names(&dir)?;
         tables.extend(
-            files.iter().filter_map(|file| table_of(file)).map(|table| format!("{database}.{table}")),
+            files.iter().filter_map(|file| table_of(file)).map(|table| (decode(&database), decode(table))),
         );
     }
     Ok(tables)
@@ -71,6 +74,6 @@ mod tests {
             std::fs::write(path, "").expect("file");
         }
         let missing = tables_only_in(&dir.path().join("old"), &dir.path().join("new"));
-        assert_eq!(missing.expect("tables"), ["app.imported"]);
+        assert_eq!(missing.expect("tables"), [("app".to_owned(), "imported".to_owned())]);
     }
 }

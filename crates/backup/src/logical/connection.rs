@@ -10,7 +10,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts, OptsBuilder, Row, Value};
 use xenon_dialect::Dialect;
-use xenon_mysql::link::{PROGRAM_ATTRIBUTE, Purpose, text, until};
+use xenon_mysql::link::{Link, PROGRAM_ATTRIBUTE, Purpose, text, until};
 use xenon_mysql::{FromDriver, MysqlClient};
 use xenon_plan::SqlError;
 
@@ -23,28 +23,31 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Results are not converted, and every value that a table can hold is accepted. `NO_DIR_IN_CREATE` places tables with
 /// `DATA DIRECTORY` inside the copy.
-pub(super) const SESSION: &str = "SET NAMES utf8mb4; SET character_set_results = binary, time_zone = '+00:00', \
+pub(crate) const SESSION: &str = "SET NAMES utf8mb4; SET character_set_results = binary, time_zone = '+00:00', \
      sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION,NO_DIR_IN_CREATE', \
      timestamp = DEFAULT, autocommit = 1, completion_type = 0, sql_quote_show_create = 1, \
      sql_select_limit = 18446744073709551615, sql_big_selects = 1, wait_timeout = 86400, net_write_timeout = 300, \
      lock_wait_timeout = 1 /*!80030 , show_gipk_in_create_table_and_information_schema = ON */";
 
 /// The address and login of a server.
-pub(super) struct Server {
+pub(crate) struct Server {
     options: Opts,
-    pub(super) dialect: Dialect,
+    pub(crate) dialect: Dialect,
 }
 
 impl Server {
-    pub(super) async fn of(client: &MysqlClient) -> Result<Self, SqlError> {
-        let link = client.open(Purpose::Reading, until(CONNECT_TIMEOUT)).await?;
+    pub(crate) async fn of(client: &MysqlClient) -> Result<Self, SqlError> {
+        Self::behind(&client.open(Purpose::Reading, until(CONNECT_TIMEOUT)).await?)
+    }
+
+    pub(crate) fn behind(link: &Link) -> Result<Self, SqlError> {
         let options = link.options().ok_or_else(|| SqlError::lost(WHAT, "closed by the server"))?;
         let attributes = HashMap::from([(PROGRAM_ATTRIBUTE.to_owned(), "xenon-copy".to_owned())]);
         let options = OptsBuilder::from_opts(options).connect_attributes(attributes).into();
         Ok(Self { options, dialect: link.dialect() })
     }
 
-    pub(super) async fn connect(&self) -> Result<Connection, SqlError> {
+    pub(crate) async fn connect(&self) -> Result<Connection, SqlError> {
         let conn = with_deadline(WHAT, Conn::new(self.options.clone())).await?;
         let mut connection = Connection { conn, dialect: self.dialect, what: WHAT.to_owned() };
         let no_limits = if self.dialect.has_max_statement_time() {
@@ -57,29 +60,39 @@ impl Server {
     }
 }
 
-pub(super) struct Connection {
+pub(crate) struct Connection {
     conn: Conn,
-    pub(super) dialect: Dialect,
+    pub(crate) dialect: Dialect,
     /// The context of error messages.
-    pub(super) what: String,
+    pub(crate) what: String,
 }
 
 impl Connection {
     /// Runs one or more statements.
-    pub(super) async fn run(&mut self, sql: impl AsRef<[u8]>) -> Result<(), SqlError> {
+    pub(crate) async fn run(&mut self, sql: impl AsRef<[u8]>) -> Result<(), SqlError> {
         with_deadline(&self.what, self.conn.query_drop(sql.as_ref())).await
     }
 
-    pub(super) async fn rows(&mut self, sql: impl AsRef<[u8]>) -> Result<Vec<Row>, SqlError> {
+    pub(crate) async fn rows(&mut self, sql: impl AsRef<[u8]>) -> Result<Vec<Row>, SqlError> {
         with_deadline(&self.what, self.conn.query(sql.as_ref())).await
     }
 
-    pub(super) async fn row(&mut self, sql: impl AsRef<[u8]>) -> Result<Row, SqlError> {
+    pub(crate) async fn row(&mut self, sql: impl AsRef<[u8]>) -> Result<Row, SqlError> {
         self.rows(sql).await?.pop().ok_or_else(|| SqlError::decode(&self.what, "no row"))
     }
 
+    /// Passes each row of a short result to `visit`, without keeping the rows in memory.
+    pub(crate) async fn scan(
+        &mut self,
+        sql: String,
+        mut visit: impl FnMut(Row) -> Result<(), SqlError> + Send,
+    ) -> Result<(), SqlError> {
+        let step = |result: Result<(), SqlError>, row: Row| result.and_then(|()| visit(row));
+        with_deadline(&self.what, self.conn.query_fold(sql, Ok(()), step)).await?
+    }
+
     /// Streams the result of a query, one row at a time.
-    pub(super) async fn for_each(
+    pub(crate) async fn for_each(
         &mut self,
         sql: &str,
         mut visit: impl AsyncFnMut(Row) -> Result<(), CopyError>,
@@ -103,7 +116,7 @@ async fn with_deadline<T>(
 }
 
 /// Returns the bytes of a column, or `None` for NULL.
-pub(super) fn bytes(row: &Row, index: usize) -> Option<&[u8]> {
+pub(crate) fn bytes(row: &Row, index: usize) -> Option<&[u8]> {
     match row.as_ref(index)? {
         Value::Bytes(bytes) => Some(bytes),
         _ => None,
@@ -111,6 +124,6 @@ pub(super) fn bytes(row: &Row, index: usize) -> Option<&[u8]> {
 }
 
 /// Returns the first columns of a row as text. NULL becomes an empty string.
-pub(super) fn strings<const N: usize>(row: &Row) -> [String; N] {
+pub(crate) fn strings<const N: usize>(row: &Row) -> [String; N] {
     std::array::from_fn(|index| text(row, index).unwrap_or_default())
 }

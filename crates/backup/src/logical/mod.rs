@@ -6,7 +6,7 @@
 
 pub(crate) mod accounts;
 mod catalog;
-mod connection;
+pub(crate) mod connection;
 mod definition;
 mod derived;
 pub(crate) mod dump;

@@ -26,8 +26,6 @@ const DONOR_CHECK_INTERVAL: Duration = Duration::from_secs(12);
 /// The members are polled several times, because a replica that reconnects or lags recovers within moments.
 const RETRIES: u32 = 5;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// A node that turns INVALID repeatedly needs an operator, and each rebuild keeps another data directory.
-const KEPT_MAX: usize = 2;
 const SEE_STATUS: &str = "see: xenoncli status";
 /// The remedy for a data directory that cannot be replaced.
 pub const LAYOUT_HINT: &str =
@@ -101,11 +99,13 @@ fn check_space(space: &DiskSpace, donor: &str, facts: &DonorFacts) -> Result<u64
             donor,
             bytes(space.free_bytes)
         );
-        return Err(BlockedRepair::new(
-            BlockCause::Disk,
-            detail,
-            "free space on that disk, or give the node a larger one",
-        ));
+        let hint = match space.kept {
+            0 => "free space on that disk, or give the node a larger one".to_owned(),
+            kept => format!(
+                "the old data of {kept} earlier rebuilds is still kept there: review and delete it, or free other space"
+            ),
+        };
+        return Err(BlockedRepair::new(BlockCause::Disk, detail, hint));
     }
     Ok(needed)
 }
@@ -252,20 +252,10 @@ async fn check_disk(host: &impl Host, request: &CheckRequest) -> Result<DiskSpac
     if !request.force {
         check_mount(host).await?;
     }
-    let space = host.disk_space().await.map_err(|why| {
+    host.disk_space().await.map_err(|why| {
         let detail = format!("this node's data directory cannot be replaced: {why}");
         BlockedRepair::new(BlockCause::Disk, detail, LAYOUT_HINT)
-    })?;
-    if request.automatic && space.kept >= KEPT_MAX {
-        let detail = format!(
-            "the old data of {} earlier rebuilds is still kept beside {}",
-            space.kept,
-            space.data.display()
-        );
-        let hint = "review and delete the old data, and run: xenoncli rebuild";
-        return Err(BlockedRepair::new(BlockCause::Disk, detail, hint));
-    }
-    Ok(space)
+    })
 }
 
 async fn donor_facts(host: &impl Host, donor: &NodeId) -> Result<DonorFacts, BlockedRepair> {

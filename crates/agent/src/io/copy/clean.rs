@@ -1,9 +1,9 @@
 //! W3, W4: cleanup after a successful rebuild. Quarantines transactions that only the old data has, then removes it.
 
-use super::{CopyRequest, JobError, blocking};
-use std::path::{Path, PathBuf};
+use super::{CopyRequest, JobError, QUERY_TIMEOUT, blocking, donor_of};
+use std::path::PathBuf;
 use std::time::Duration;
-use xenon_backup::{CopyError, OldData, Swap, rebuild_dir};
+use xenon_backup::{Donor, OldData, Swap, lost_tables, quarantine_old_data, rebuild_dir};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::DiskLimits;
 
@@ -45,18 +45,20 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, JobErro
             "the old data may hold the only copy of some rows and is kept in {aside}: check it, then remove it"
         )));
     };
+    let old = old_data(order, dropped, swap);
     // Search even if no errant transactions are known: the server may have died before they were observed.
-    match quarantine(order, dropped, &swap).await {
+    match quarantine_old_data(&old, QUARANTINE_BYTES_MAX, QUARANTINE_LIMITS).await {
         Ok(kept) => {
             let quarantined = kept
                 .as_ref()
                 .map(|dir| format!("transactions that only its old data had are kept in {}", dir.display()));
-            let of = swap.clone();
-            let tables = blocking(move || lost_tables(&of, kept.as_deref())).await?;
+            let members = members_with_history(order).await;
+            let tables = Box::pin(lost_tables(&old, kept, &order.mysql_client, &members)).await?;
             if tables.is_empty() {
-                blocking(move || swap.remove_old()).await?;
+                blocking(move || old.swap.remove_old()).await?;
                 return Ok(quarantined);
             }
+            let tables: Vec<_> = tables.iter().map(|(schema, name)| format!("{schema}.{name}")).collect();
             let tables = xenon_plan::brief_list(tables.iter().map(String::as_str), TABLES_SHOWN);
             let quarantined = quarantined.map(|text| format!("; {text}")).unwrap_or_default();
             Ok(Some(format!(
@@ -74,30 +76,34 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, JobErro
     }
 }
 
-/// Returns the tables that neither the new data nor the quarantine has. Blocking.
-fn lost_tables(swap: &Swap, quarantine: Option<&Path>) -> Result<Vec<String>, CopyError> {
-    let mut tables = xenon_backup::tables_only_in(swap.old(), swap.data())?;
-    for (database, table) in quarantine.map(xenon_mysqld::tables_created_in).unwrap_or_default() {
-        tables.retain(|name| *name != format!("{database}.{table}"));
+/// Returns the servers whose logs may have what the old data has missed. The donor comes first, to spare the primary. Its
+/// log is not enough if it lags, or has been rebuilt itself.
+async fn members_with_history(order: &CopyRequest) -> Vec<Donor> {
+    let mut members = vec![donor_of(order)];
+    if let Ok(server) = order.mysql_client.observe(QUERY_TIMEOUT).await
+        && let Some(replication) = server.replication
+    {
+        members.push(Donor {
+            host: replication.source.host,
+            port: replication.source.port,
+            ..donor_of(order)
+        });
     }
-    Ok(tables)
+    // A restore has no donor.
+    members.retain(|member| !member.host.is_empty());
+    members.dedup_by(|one, other| one.host == other.host && one.port == other.port);
+    members
 }
 
-/// W3: extracts the dropped transactions. After an error, the caller must keep all of the old data.
-async fn quarantine(
-    order: &CopyRequest,
-    dropped: &Dropped,
-    swap: &Swap,
-) -> Result<Option<PathBuf>, xenon_backup::QuarantineError> {
-    let data = OldData {
+fn old_data(order: &CopyRequest, dropped: &Dropped, swap: Swap) -> OldData {
+    OldData {
         mysqld: order.mysqld.clone(),
-        swap: swap.clone(),
+        swap,
         meta_dir: dropped.meta_dir.clone(),
         errant: dropped.errant.clone(),
         known: dropped.known.clone(),
         node: dropped.node.clone(),
         reason: dropped.reason.clone(),
         why: dropped.why.clone(),
-    };
-    xenon_backup::quarantine_old_data(&data, QUARANTINE_BYTES_MAX, QUARANTINE_LIMITS).await
+    }
 }

@@ -1,0 +1,108 @@
+//! W4: finds the tables whose only copy may be in the data that a rebuild has replaced.
+//!
+//! A table counts as lost unless the new server opens it, the quarantine has its creation, or a member's binary log shows
+//! that it was dropped or renamed after the old data's last transaction. Whatever cannot be read accounts for nothing.
+
+mod member_log;
+mod old_log;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use xenon_binlog::{LaterChanges, MissingTables};
+use xenon_gtid::GtidSet;
+use xenon_mysql::MysqlClient;
+use xenon_mysql::link::{Link, Purpose, text, until};
+use xenon_mysql::literal::identifier;
+use xenon_mysqld::Table;
+
+use crate::data_dir::tables::tables_only_in;
+use crate::{CopyError, Donor, OldData, blocking};
+use member_log::MemberLog;
+
+const WHAT: &str = "looking for the tables of the old data";
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The limit for one member's log. Other rebuilds wait meanwhile.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Returns the lost tables. `own` runs on the new data, and the logs of `members` are read in order, as far as needed.
+///
+/// # Errors
+/// A data directory cannot be listed, or the new server does not answer. The caller must then keep the old data.
+pub async fn lost_tables(
+    old: &OldData,
+    quarantine: Option<PathBuf>,
+    own: &MysqlClient,
+    members: &[Donor],
+) -> Result<Vec<Table>, CopyError> {
+    let swap = old.swap.clone();
+    let tables = blocking(move || tables_only_in(swap.old(), swap.data())).await?;
+    if tables.is_empty() {
+        return Ok(tables);
+    }
+    let mut own = own.open(Purpose::Reading, until(QUERY_TIMEOUT)).await?;
+    let sets = own.query(WHAT, "SELECT @@lower_case_table_names", until(QUERY_TIMEOUT)).await?;
+    let ignores_case = sets.iter().flatten().any(|row| text(row, 0).as_deref() == Some("1"));
+    let mut missing = MissingTables::new(tables, ignores_case);
+    if let Some(quarantine) = quarantine {
+        let changes = blocking(move || old_log::quarantined_changes(&quarantine)).await?;
+        changes.into_iter().rev().for_each(|change| missing.undo(change));
+    }
+    for table in missing.current_names().cloned().collect::<Vec<_>>() {
+        look_up(&mut own, &table, &mut missing).await?;
+    }
+    let of = old.clone();
+    let shared = blocking(move || Ok(old_log::logged(&of).unwrap_or_default())).await?.intersect(&old.known);
+    for member in members {
+        // Without a shared transaction, nothing shows which statements came after the old data.
+        if shared.is_empty() || missing.current_names().next().is_none() {
+            break;
+        }
+        let mut unexplained = missing.clone();
+        // The next member's log may have what this one does not yield.
+        match timeout(SEARCH_TIMEOUT, Box::pin(search(member, &shared, &mut own, &mut unexplained))).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                tracing::warn!(member.host, %error, "cannot search a binary log for dropped tables")
+            }
+            Err(_) => {
+                tracing::warn!(member.host, "the search of a binary log for dropped tables took too long")
+            }
+        }
+        missing.intersect(&unexplained);
+    }
+    Ok(missing.old_names().cloned().collect())
+}
+
+async fn search(
+    member: &Donor,
+    shared: &GtidSet,
+    own: &mut Link,
+    missing: &mut MissingTables,
+) -> Result<(), CopyError> {
+    let mut log = MemberLog::open(member).await?;
+    let mut later = LaterChanges::new(shared, log.seek_last_of(shared).await?);
+    while missing.current_names().next().is_some()
+        && let Some(changes) = log.next_page(&mut later).await?
+    {
+        for change in changes {
+            if let Some(renamed) = missing.apply(change) {
+                look_up(own, &renamed, missing).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Asks the new server for a table, which has no file after a change to some engines or to a shared tablespace. A listing
+/// would also show a table whose file is lost.
+async fn look_up(own: &mut Link, table: &Table, missing: &mut MissingTables) -> Result<(), CopyError> {
+    let sql = format!("SELECT 1 FROM {}.{} LIMIT 1", identifier(&table.0), identifier(&table.1));
+    match own.run(WHAT, sql, until(QUERY_TIMEOUT)).await {
+        Ok(()) => missing.found(table),
+        Err(_) if own.is_usable() => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
+}
