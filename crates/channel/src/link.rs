@@ -5,11 +5,12 @@ use crate::dial::{Dialed, Purpose};
 use crate::error::ChannelError;
 use crate::limits::deadline_after;
 use crate::messages::{self, CONFIRM};
-use crate::pool::{Pool, Progress, Tls};
+use crate::pool::{Pool, Progress, Stage, Tls};
 use hyper::body::Bytes;
 use std::collections::VecDeque;
 use std::io;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -150,8 +151,11 @@ impl Sender {
         let Some(message) = shared.queue().pop_front() else { return Ok(()) };
         if self.open.is_none() && !(self.is_http_only && pool.has_idle()) {
             // The connection and TLS futures are large, so they are boxed.
-            self.open = Box::pin(LinkConnection::connect(pool, &shared.path, message.until)).await?;
+            self.open = Box::pin(LinkConnection::connect(pool, &shared, message.until)).await?;
             self.is_http_only = self.open.is_none();
+            if Instant::now() >= message.until {
+                return Ok(());
+            }
         }
         let Some(open) = &mut self.open else {
             let left = message.until.saturating_duration_since(Instant::now());
@@ -189,18 +193,28 @@ async fn confirmation(open: Option<&mut LinkConnection>) -> io::Result<()> {
 
 impl LinkConnection {
     /// Returns `None` if the peer supports only HTTP. The connection then goes to the pool.
-    async fn connect(pool: Arc<Pool>, path: &str, until: Instant) -> Result<Option<Self>, ChannelError> {
+    async fn connect(pool: Arc<Pool>, shared: &Shared, until: Instant) -> Result<Option<Self>, ChannelError> {
+        let progress = Progress::new();
+        let handshake_until = deadline_after(Instant::now(), shared.deadline);
         let work = async {
-            let mut dialed = pool.dial(Purpose::Link, &Progress::new()).await?;
+            let mut dialed = pool.dial(Purpose::Link, &progress).await?;
             if dialed.stream.get_ref().1.alpn_protocol() != Some(messages::ALPN) {
                 pool.keep(pool.start_http(dialed).await?);
                 return Ok(None);
             }
-            let written = dialed.stream.write_all(&messages::frame(path.as_bytes())).await;
+            let written = dialed.stream.write_all(&messages::frame(shared.path.as_bytes())).await;
             written.map_err(|error| ChannelError::from_io(&pool.endpoint, pool.naming, &error))?;
             Ok(Some(dialed))
         };
-        let dialed = timeout_at(until, work).await;
+        let dialed = {
+            let mut work = pin!(work);
+            match timeout_at(until, &mut work).await {
+                // After a partition the oldest message is always about to expire. A distant peer could never finish a
+                // handshake in the time that is left.
+                Err(_) if progress.stage() == Stage::Handshake => timeout_at(handshake_until, work).await,
+                dialed => dialed,
+            }
+        };
         let dialed =
             dialed.map_err(|_| pool.unreachable("the connection attempt timed out".to_owned()))??;
         Ok(dialed.map(|Dialed { stream, address }| Self {

@@ -236,3 +236,27 @@ async fn a_server_confirms_and_ends_a_link_that_breaks_a_limit() {
         assert!(inbox.0.is_empty());
     }
 }
+
+/// After a failed attempt, the next message expires one pause later.
+#[tokio::test]
+async fn reconnects_when_a_handshake_takes_longer_than_the_pause_between_messages() {
+    const PAUSE: Duration = Duration::from_millis(100);
+    let raw = Raw::new("127.0.106.20", LINK, 20 * PAUSE).await;
+    let send = async {
+        loop {
+            raw.link.send(message(1));
+            sleep(PAUSE).await;
+        }
+    };
+    let receive = async {
+        let _unanswered = raw.listener.accept().await.unwrap();
+        let (stream, _) = raw.listener.accept().await.unwrap();
+        sleep(3 * PAUSE).await;
+        let mut stream = raw.acceptor.accept(stream).await.unwrap();
+        expect(&mut stream, &["/peer", "1"]).await;
+    };
+    tokio::select! {
+        () = send => {}
+        received = timeout(LONG, receive) => received.unwrap(),
+    }
+}
