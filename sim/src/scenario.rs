@@ -195,6 +195,11 @@ impl Scenario {
         self.world.nodes[node - 1].agent.as_ref().map(|agent| agent.node.status())
     }
 
+    /// Returns the summary of the cluster's latest report of a promotion.
+    pub fn last_promotion(&self) -> Option<&xenon_api::ReportHead> {
+        self.world.reports.iter().rfind(|head| head.outcome == xenon_api::ReportOutcome::Promoted)
+    }
+
     /// Returns whether this node's agent runs and would answer `/ready` with 200.
     pub fn is_ready(&self, node: usize) -> bool {
         self.world.nodes[node - 1].agent.as_ref().is_some_and(|agent| agent.node.checks().ready.is_ok())

@@ -27,6 +27,7 @@ mod databases;
 mod error;
 mod facts;
 mod greeting;
+mod heartbeats;
 mod idle_session;
 mod lag;
 pub mod link;

@@ -13,7 +13,7 @@ use xenon_plan::observation::{
 };
 
 use crate::link::{Link, Rows, named, redacted, text};
-use crate::{lag, mariadb};
+use crate::{heartbeats, lag, mariadb};
 
 pub(crate) const WHAT: &str = "observing mysqld";
 
@@ -53,7 +53,11 @@ async fn observe_mysql(link: &mut Link, short: bool, until: Instant) -> Result<S
         outcome => outcome?,
     };
     link.semi_sync_variables = semi_sync_names(sets.get(SEMI_SYNC_VARIABLES));
+    let replica_status = sets.first().and_then(|rows| rows.first()).cloned();
     let mut state = decode(sets)?;
+    if !short && let (Some(replication), Some(row)) = (&mut state.replication, &replica_status) {
+        replication.heartbeats = heartbeats::of_mysql(link, replication, row, until).await?;
+    }
     read_worker_error(link, &mut state, until).await?;
     lag::measure(link, &mut state, short, until).await?;
     Ok(state)
@@ -237,6 +241,7 @@ pub(crate) fn replication_of(row: &Row) -> Result<Option<Replication>, SqlError>
             .map(|text| parse("the delay", &text))
             .transpose()?,
         lag_us: None,
+        heartbeats: None,
         left_out: describe_filters(|name| named(row, &[name]), &FILTERS),
         // Old servers say NULL before the applier has ever run.
         delay_s: named(row, &["SQL_Delay"]).and_then(|text| text.parse().ok()).unwrap_or(0),

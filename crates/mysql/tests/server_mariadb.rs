@@ -367,25 +367,38 @@ async fn server_mariadb_commit_whose_acknowledgement_was_lost_is_released() {
     observed(&two, "it follows", |state| state.executed.contains_set(&all)).await;
     one.client.control(LONG).await.unwrap().semi_sync_source(true, 1, false, LONG).await.unwrap();
     let socket = format!("--socket={}", one.dir.join("s").display());
-    let mut insert = Command::new(base.join("bin/mariadb"))
-        .args(["--no-defaults", "-u", "agent", "-e", "INSERT INTO d.t VALUES (1)", &socket])
-        .env("MYSQL_PWD", "secret")
-        .stdin(Stdio::null())
-        .spawn()
-        .unwrap();
-    let waits = |state: &ServerState| state.semi_sync_source.unwrap().waiting_sessions == 1;
-    let waiting = observed(&one, "it waits", waits).await.executed;
-    observed(&two, "the replica has it", |state| state.executed.contains_set(&waiting)).await;
+    // The second commit group waits behind the first, and keeps the binary log locked.
+    let mut inserts = Vec::new();
+    let mut logged = vec![all];
+    for id in 1..=2 {
+        let insert = Command::new(base.join("bin/mariadb"))
+            .args(["--no-defaults", "-u", "agent", "-e", &format!("INSERT INTO d.t VALUES ({id})"), &socket])
+            .env("MYSQL_PWD", "secret")
+            .stdin(Stdio::null())
+            .spawn();
+        inserts.push(insert.unwrap());
+        let executed =
+            observed(&one, "it is logged", |state| !logged.contains(&state.executed)).await.executed;
+        observed(&two, "the replica has it", |state| state.executed.contains_set(&executed)).await;
+        logged.push(executed);
+    }
     two.sql("SET GLOBAL rpl_semi_sync_slave_enabled = 1; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD")
         .unwrap();
     observed(&one, "it acknowledges", |state| state.semi_sync_source.unwrap().clients == 1).await;
+    let mut control = one.client.control(LONG).await.unwrap();
+    assert!(!control.acknowledge_commits(&logged[1], LONG).await.unwrap(), "D2: the log has more");
     tokio::time::sleep(Duration::from_millis(500)).await;
-    assert!(insert.try_wait().unwrap().is_none(), "nothing has released it yet");
-    let last = waiting.last_number(&uuid_of(0, 1)).unwrap();
-    let gtid = xenon_gtid::Gtid::untagged(uuid_of(0, 1), last + 1_000);
-    one.client.control(LONG).await.unwrap().release_commits(&gtid, LONG).await.unwrap();
-    observed(&one, "nothing waits", |state| state.semi_sync_source.unwrap().waiting_sessions == 0).await;
-    assert!(insert.wait().unwrap().success());
+    assert_eq!(one.sql("SELECT COUNT(*) FROM d.t").unwrap(), "0", "nothing has released them yet");
+
+    assert!(control.acknowledge_commits(&logged[2], LONG).await.unwrap());
+    let is_released = |state: &ServerState| {
+        state.semi_sync_source.is_some_and(|it| it.waiting_sessions == 0 && it.clients == 1)
+    };
+    let state = observed(&one, "nothing waits, and the agent has left", is_released).await;
+    assert_eq!((state.unacknowledged_commits, &state.executed), (0, &logged[2]));
+    for mut insert in inserts {
+        assert!(insert.wait().unwrap().success());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,10 +5,11 @@ use crate::disk::Disk;
 use crate::observation::ServerState;
 use crate::stopwatch::Stopwatch;
 use std::collections::BTreeSet;
+use xenon_gtid::mariadb::{last_of_domains, uuid_of};
 use xenon_gtid::{Gtid, GtidSet, Uuid};
 
-/// An acknowledgement counts as lost if a commit waits this long although the replicas have it.
-pub const ACK_LOST_AFTER_MS: u64 = 3_000;
+/// An acknowledgement counts as lost if the replicas have a commit that has waited this long.
+pub const ACK_LOST_AFTER_MS: u64 = 1_000;
 /// If such commits still wait after this long, the server no longer receives acknowledgements.
 pub const NO_ACKS_TIMEOUT_MS: u64 = 15_000;
 /// The server counts as stuck if no pending commit finishes for this long on a responsive disk.
@@ -28,6 +29,8 @@ pub struct Commits {
     idle_observations: u32,
     /// The last observation got no answer.
     unanswered: bool,
+    /// How long commits have waited for an acknowledgement, whether the replicas have them or not.
+    waiting: Option<Stopwatch>,
     /// Transactions that wait for an acknowledgement, and that enough replicas are known to have.
     held: GtidSet,
     lost: Stopwatch,
@@ -57,17 +60,9 @@ impl Commits {
         self.unanswered = false;
         let waiting =
             server.semi_sync_source.is_some_and(|source| source.enabled && source.waiting_sessions > 0);
-        // Only the server's own transactions and markers can be waiting.
-        let missing = match waiting {
-            true if server.waits_for_one => {
-                last_own(server).filter(|gtid| held.contains(gtid)).into_iter().collect()
-            }
-            true => held.subtract(&server.executed),
-            false => GtidSet::new(),
-        };
-        let unheard = missing.only_uuid(&server.server_uuid).union(&missing.only_uuid(markers));
-        if self.held.is_empty() || unheard.is_empty() {
-            self.held = unheard;
+        self.waiting = waiting.then(|| self.waiting.unwrap_or_default());
+        self.held = if waiting { waiting_among(held, server, markers) } else { GtidSet::new() };
+        if self.held.is_empty() {
             self.lost.reset();
         }
         let is_connected =
@@ -79,6 +74,11 @@ impl Commits {
             self.stuck.clear();
             self.stuck_for.reset();
         }
+    }
+
+    /// Records that the agent has acknowledged the waiting commits. If they still wait, it does so again after a pause.
+    pub fn on_acknowledged(&mut self) {
+        self.waiting = None;
     }
 
     /// Records that an observation timed out, which may mean that the server is stuck.
@@ -107,6 +107,9 @@ impl Commits {
 
     /// Advances the timers.
     pub fn on_tick(&mut self, now_ms: u64) {
+        if let Some(waiting) = &mut self.waiting {
+            waiting.tick(now_ms);
+        }
         if let Some(unreceived) = &mut self.unreceived {
             unreceived.tick(now_ms);
         }
@@ -130,9 +133,14 @@ impl Commits {
         self.unreceived.is_some_and(|wait| wait.waited_ms() >= UNRECEIVED_MS)
     }
 
+    /// Returns whether commits have waited for longer than an acknowledgement takes.
+    pub fn are_overdue(&self) -> bool {
+        self.waiting.is_some_and(|wait| wait.waited_ms() >= ACK_LOST_AFTER_MS)
+    }
+
     /// Returns the transactions whose acknowledgements were lost.
     pub fn unreleased(&self) -> Option<&GtidSet> {
-        (self.lost.waited_ms() >= ACK_LOST_AFTER_MS && !self.held.is_empty()).then_some(&self.held)
+        (self.are_overdue() && !self.held.is_empty()).then_some(&self.held)
     }
 
     /// Returns the kind of stall, once it has exceeded its limit.
@@ -146,10 +154,19 @@ impl Commits {
     }
 }
 
-/// MariaDB shows waiting commits as executed. Commits finish in order, so the last one waits as long as any does.
-fn last_own(server: &ServerState) -> Option<Gtid> {
-    let number = server.executed.last_number(&server.server_uuid)?;
-    Some(Gtid::untagged(server.server_uuid, number))
+/// Returns the transactions of `held` whose commits wait.
+fn waiting_among(held: &GtidSet, server: &ServerState, markers: &Uuid) -> GtidSet {
+    if server.waits_for_one {
+        // MariaDB shows waiting commits as executed. Commits finish in order, so the last one waits as long as any does.
+        let last: GtidSet = last_of_domains(&server.executed)
+            .iter()
+            .map(|last| Gtid::untagged(uuid_of(last.domain, last.server_id), last.number))
+            .collect();
+        return if held.contains_set(&last) { last } else { GtidSet::new() };
+    }
+    // Only the server's own transactions and markers can be waiting.
+    let missing = held.subtract(&server.executed);
+    missing.only_uuid(&server.server_uuid).union(&missing.only_uuid(markers))
 }
 
 /// A commit stall that is not expected to end.

@@ -12,6 +12,7 @@ pub mod backup_hold;
 pub mod backup_schedule;
 mod blockers;
 mod clone_deadlock;
+mod commit_clock;
 mod commit_groups;
 mod commits;
 mod connections;
@@ -48,6 +49,7 @@ pub mod retry;
 pub mod rewind;
 mod role;
 pub mod rotation;
+mod silence;
 mod skipped_gtids;
 mod sql_error;
 mod stall;
@@ -64,6 +66,7 @@ pub mod xa;
 pub use applier::{ApplierWatch, Conflict, HistoryWatch, relay_log_is_torn};
 pub use blockers::{Blocker, SessionActivity, blockers};
 pub use clone_deadlock::{CloneCheck, CloneFindings};
+pub use commit_clock::CommitClock;
 pub use commit_groups::CommitGroupWatch;
 pub use commits::{
     ACK_LOST_AFTER_MS, CommitStall, Commits, NO_ACKS_TIMEOUT_MS, STUCK_MS, STUCK_ON_SLOW_DISK_MS,
@@ -95,6 +98,7 @@ pub use role::{
     Address, BinlogReset, DesiredRole, OldSessions, Opening, OtherLeader, Process, ReplicationTls, Seen,
     Variables,
 };
+pub use silence::{Contact, SilenceWatch};
 pub use skipped_gtids::{skipped_gtids, skipped_gtids_reason};
 pub use sql_error::SqlError;
 pub use stall::StallWatch;

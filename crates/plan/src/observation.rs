@@ -235,6 +235,8 @@ pub struct Replication {
     pub source_log_file: String,
     /// `Read_Source_Log_Pos`, bytes.
     pub read_source_log_pos: u64,
+    /// The number of heartbeats received. `None` if it was not read, or if the receiver does not expect one every second.
+    pub heartbeats: Option<u64>,
 }
 
 impl Replication {

@@ -1,8 +1,8 @@
 //! L7: schedules the logins to one other member's server, and judges their results.
 
-use crate::SqlError;
 use crate::account::is_refusal;
 use crate::warning::{Code, Warning};
+use crate::{Contact, SqlError};
 
 const INTERVAL_MS: u64 = 3_000;
 const TIMEOUT_MS: u64 = 2_000;
@@ -21,7 +21,8 @@ pub struct PeerLogins {
     began_ms: u64,
     /// How long the last successful login took.
     took_ms: u64,
-    is_proved: bool,
+    /// When the last login began, if it has succeeded.
+    proved_ms: Option<u64>,
     /// The number of coming logins that somebody waits for.
     urgent: u8,
     failure: Option<Failure>,
@@ -70,7 +71,7 @@ impl PeerLogins {
 
     /// Records the result of the login that began last.
     pub fn on_result(&mut self, now_ms: u64, result: Result<(), SqlError>) {
-        self.is_proved = result.is_ok();
+        self.proved_ms = result.is_ok().then_some(self.began_ms);
         self.urgent = self.urgent.saturating_sub(1);
         let earlier = self.failure.take();
         let Err(error) = result else {
@@ -100,7 +101,16 @@ impl PeerLogins {
 
     /// Returns whether the last login has succeeded.
     pub fn is_proved(&self) -> bool {
-        self.is_proved
+        self.proved_ms.is_some()
+    }
+
+    /// Returns the outcome of the last login.
+    pub fn contact(&self) -> Contact {
+        match (self.proved_ms, &self.failure) {
+            (Some(began_ms), _) => Contact::LoggedIn { began_ms },
+            (None, Some(_)) => Contact::Lost,
+            (None, None) => Contact::Untried,
+        }
     }
 
     /// Returns the last error of logins that keep failing.

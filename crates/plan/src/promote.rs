@@ -161,12 +161,20 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
 /// The distance from the last known GTID that avoids pending commits. The server fills the gap later.
 const RELEASE_GTID_GAP: u64 = 1_000;
 
-/// Writes an empty transaction to release commits whose acknowledgements were lost.
+/// Releases commits whose acknowledgements were lost, on MySQL with an empty transaction.
 ///
 /// Semi-sync acknowledges positions, so a later acknowledgement covers all earlier commits, and its sender has them all
 /// (D2). The GTID has the server's own UUID, so no follower considers it errant while it waits (F2).
 fn release(server: &ServerState, seen: &Seen, plan: &mut Plan) {
     let Some(unreleased) = &seen.faults.unreleased else { return };
+    if server.waits_for_one {
+        // As the only semi-sync connection, the agent's could leave a dump thread that hangs on exit.
+        if server.semi_sync_source.is_some_and(|source| source.clients > 0) {
+            let why = "the voters have them, but their acknowledgements were lost";
+            plan.push(Step::AcknowledgeCommits { held: unreleased.clone() }, why);
+        }
+        return;
+    }
     let uuid = server.server_uuid;
     let last = [&server.executed, unreleased].into_iter().filter_map(|set| set.last_number(&uuid)).max();
     let gtid = Gtid::untagged(uuid, last.unwrap_or(0).saturating_add(RELEASE_GTID_GAP));

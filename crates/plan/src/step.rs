@@ -91,6 +91,11 @@ pub enum Step {
         /// The GTID of that transaction.
         gtid: Gtid,
     },
+    /// MariaDB: acknowledge the waiting commits on behalf of the voters, if the binary log still ends with `held`.
+    AcknowledgeCommits {
+        /// The last transaction of each domain, which enough voters have received.
+        held: GtidSet,
+    },
     /// Write empty transactions with the GTIDs of other members' harmless transactions.
     WriteEmpties {
         /// The GTIDs of these transactions.
@@ -153,7 +158,7 @@ impl Step {
             Step::SemiSyncReplica { .. } => "semi-sync-replica",
             Step::AllowOwnWrites => "allow-own-writes",
             Step::WriteMarker { .. } => "write-marker",
-            Step::ReleaseCommits { .. } => "release-commits",
+            Step::ReleaseCommits { .. } | Step::AcknowledgeCommits { .. } => "release-commits",
             Step::WriteEmpties { .. } => "write-empties",
             Step::ForgetOwn { .. } => "forget-own",
             Step::RepairData => "repair-data",
@@ -206,6 +211,7 @@ impl fmt::Display for Step {
             }
             Step::WriteMarker { term, .. } => write!(f, "write the marker of term {term}"),
             Step::ReleaseCommits { gtid } => write!(f, "write the empty transaction {gtid}"),
+            Step::AcknowledgeCommits { held } => write!(f, "acknowledge the commits up to {}", brief(held)),
             Step::WriteEmpties { gtids } => write!(f, "write empty transactions: {}", brief(gtids)),
             Step::ForgetOwn { gtids } => write!(f, "forget {}", named(gtids)),
             Step::RepairData => write!(f, "resolve conflicts in favour of the logged transactions"),

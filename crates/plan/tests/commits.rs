@@ -5,10 +5,11 @@
 use crate::support::*;
 use std::collections::BTreeSet;
 use xenon_gtid::GtidSet;
+use xenon_gtid::mariadb::set_of;
 use xenon_plan::disk::Disk;
 use xenon_plan::observation::ServerState;
 use xenon_plan::{
-    ACK_LOST_AFTER_MS, CommitStall, Commits, NO_ACKS_TIMEOUT_MS, STUCK_MS, STUCK_ON_SLOW_DISK_MS,
+    ACK_LOST_AFTER_MS, CommitClock, CommitStall, Commits, NO_ACKS_TIMEOUT_MS, STUCK_MS, STUCK_ON_SLOW_DISK_MS,
 };
 
 /// A primary with this many sessions that wait for an acknowledgement.
@@ -66,15 +67,47 @@ fn distinguishes_lost_from_pending_acknowledgement() {
 /// MariaDB counts a waiting transaction as executed.
 #[test]
 fn an_acknowledgement_is_lost_where_the_voters_have_all_that_waits() {
-    for (held, unreleased) in [("a:1-10", Some("a:10")), ("a:1-9", None), ("b:1-10", None)] {
-        let (mut commits, held) = (Commits::default(), set(held));
-        let server = ServerState { waits_for_one: true, ..primary_with_waiting(1) };
+    for (held, is_lost) in
+        [("0-1-10,7-1-3", true), ("0-1-9,7-1-3", false), ("0-2-10,7-1-3", false), ("0-1-10,7-1-2", false)]
+    {
+        let mut commits = Commits::default();
+        let held = set_of(held).unwrap();
+        let executed = set_of("0-1-10,7-1-3").unwrap();
+        let server = ServerState { waits_for_one: true, executed, ..primary_with_waiting(1) };
         commits.on_observation(&server, &held, &uuid(MARKERS));
         watch(&mut commits, 1_000, 1_000 + ACK_LOST_AFTER_MS, |commits| {
             commits.on_observation(&server, &held, &uuid(MARKERS))
         });
-        assert_eq!(commits.unreleased().cloned(), unreleased.map(set), "{held}");
+        assert_eq!(commits.unreleased().is_some(), is_lost, "{held}");
     }
+}
+
+#[test]
+fn commits_that_have_waited_through_a_partition_are_released_as_soon_as_the_voters_report_them() {
+    let mut commits = Commits::default();
+    let server = primary_with_waiting(1);
+    watch(&mut commits, 1_000, 60_000, |commits| {
+        commits.on_observation(&server, &GtidSet::new(), &uuid(MARKERS))
+    });
+    commits.on_observation(&server, &set("a:1-11"), &uuid(MARKERS));
+    assert_eq!(commits.unreleased(), Some(&set("a:11")));
+    assert_eq!(commits.stall(&Disk::Healthy), None);
+}
+
+#[test]
+fn stuck_commits_date_from_the_last_sign_that_none_was_stuck() {
+    let mut clock = CommitClock::default();
+    let server = primary_with_waiting(0);
+    for (now_ms, are_committing, hung_since_ms) in
+        [(1_000, false, None), (4_000, false, None), (7_000, true, Some(4_000)), (8_000, true, Some(4_000))]
+    {
+        clock.on_observation(now_ms, &server);
+        clock.on_sessions(are_committing);
+        assert_eq!(clock.hung_since_ms(&Disk::Healthy), hung_since_ms, "at {now_ms} ms");
+    }
+    clock.on_observation(9_000, &ServerState { executed: set("a:1-11,m:1-5"), ..server });
+    assert_eq!(clock.hung_since_ms(&Disk::Healthy), None);
+    assert_eq!(clock.hung_since_ms(&Disk::Full), Some(8_000));
 }
 
 #[test]

@@ -23,6 +23,7 @@ mod rebuild;
 mod removed;
 mod rewind;
 mod rotation;
+mod silence;
 mod skipped_gtids;
 mod start_command;
 mod support;

@@ -162,11 +162,11 @@ impl World {
                     Some(Reply::refused("nothing is known of that here", "ask a real one")),
                 );
             }
+            Action::StoreReport(report) => self.reports.push(report.head),
             // These actions have no effect in the simulation.
             Action::KillMysqld { .. }
             | Action::TerminateMysqld { .. }
             | Action::BeginTrace { .. }
-            | Action::StoreReport(_)
             | Action::AmendReport { .. }
             | Action::WatchMysqld { .. }
             | Action::CloseIdle

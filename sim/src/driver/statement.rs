@@ -138,6 +138,7 @@ impl World {
                     self.append(at, tx, Waiter::Marker);
                 }
             }
+            Step::AcknowledgeCommits { held } => return self.acknowledge_commits(at, held),
             Step::ForgetOwn { .. } => return refused("only MariaDB needs it"),
             Step::WriteEmpties { gtids } => self.write_empties(at, gtids),
             Step::Open => {
@@ -163,7 +164,7 @@ impl World {
         let threads = server.receiver != ReceiverState::Stopped || server.applier;
         let refusal = match step {
             Step::ForgetOwn { .. } if self.setup.mutant == Some(Mutant::KeepOwnFlush) => "a planted mistake",
-            Step::ReleaseCommits { .. } if self.setup.mutant == Some(Mutant::ReleaseNothing) => {
+            Step::AcknowledgeCommits { .. } if self.setup.mutant == Some(Mutant::ReleaseNothing) => {
                 "a planted mistake"
             }
             Step::StartReceiver if !server.applier && unapplied => RELAY_LOG_REFUSAL,

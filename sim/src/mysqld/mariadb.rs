@@ -193,8 +193,8 @@ impl World {
             waits_for_one: true,
             kill_can_tear_binlog: true,
             unacknowledged_marker: self.unacknowledged_marker(at),
-            binlog_file: String::new(),
-            binlog_position: 0,
+            // The position moves only when a commit finishes.
+            binlog_position: server.committed as u64,
             ..state
         };
         state.drop_rejected_transactions();
@@ -275,6 +275,17 @@ impl World {
 }
 
 impl World {
+    /// Acknowledges the whole binary log, if it still ends with a transaction of `held`.
+    pub(crate) fn acknowledge_commits(&mut self, at: usize, held: &GtidSet) -> StatementState {
+        let server = &mut self.nodes[at].mysqld;
+        if !server.last().is_some_and(|last| held.contains(&last)) {
+            return StatementState::Ended(StepOutcome::NotYet);
+        }
+        server.acknowledged.insert(at, server.binlog.len());
+        self.release(at);
+        StatementState::Ended(StepOutcome::Done(None))
+    }
+
     /// Kills an abandoned marker before a new operation. That commits it locally, unless an earlier commit is waiting.
     pub(crate) fn kill_abandoned_marker(&mut self, at: usize) {
         let server = &self.nodes[at].mysqld;

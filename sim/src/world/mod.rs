@@ -162,6 +162,8 @@ pub(crate) struct World {
     pub(crate) coverage: Option<Coverage>,
     /// The number of times that any server was opened for writes.
     pub(crate) opened: u64,
+    /// The summaries of all reports, oldest first.
+    pub(crate) reports: Vec<xenon_api::ReportHead>,
     /// The time at which the faults ended.
     pub(crate) healed: Option<Us>,
     /// I8 is being checked: the number of acknowledged transactions at the last check.
@@ -212,6 +214,7 @@ impl World {
             log,
             coverage: None,
             opened: 0,
+            reports: Vec::new(),
             healed: None,
             awaits_primary: None,
             status_read: 0,

@@ -16,6 +16,7 @@ mod leading;
 mod maintenance;
 mod majority;
 mod primary_tasks;
+mod reports;
 mod self_forming;
 mod stopping;
 mod switching;

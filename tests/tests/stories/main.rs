@@ -46,6 +46,7 @@ mod go_guides;
 mod go_migration;
 mod gtid_waits;
 mod guarantees;
+mod healed_partition;
 mod health;
 mod host_setup;
 mod http;

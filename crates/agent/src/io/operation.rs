@@ -247,6 +247,11 @@ async fn run_step(
             return Ok(StepOutcome::Done(Some(format!("{written:?}").to_lowercase())));
         }
         Step::ReleaseCommits { gtid } => control.release_commits(gtid, STATEMENT_TIMEOUT).await?,
+        Step::AcknowledgeCommits { held } => {
+            if !control.acknowledge_commits(held, STATEMENT_TIMEOUT).await? {
+                return Ok(StepOutcome::NotYet);
+            }
+        }
         Step::ForgetOwn { gtids } => control.forget_own(gtids, STATEMENT_TIMEOUT).await?,
         Step::RepairData => match control.repair_data(APPLY_SLICE_TIMEOUT).await? {
             RepairProgress::Done => {}

@@ -6,16 +6,19 @@
 //! | `server_uuid` tells data directories apart | a random ID that the agent writes ([`data_dir_id`]) |
 //! | the marker is a GTID of its own | the sequence number encodes the term |
 //! | relay logs survive a change of source | they are applied first |
+//! | an empty transaction makes up for a lost acknowledgement | the agent sends it ([`acknowledge`]) |
 //! | `super_read_only` | `read_only` alone |
 //! | `offline_mode` | an `init_connect` that fails |
 //! | `performance_schema` | the process list, and the server's files ([`locks`], [`log_readers`]) |
 //! | a copy's data says which transactions it has | it says the last one ([`copy_position`]) |
 
 mod account;
+mod acknowledge;
 mod cache;
 pub(crate) mod copy_position;
 mod data_dir_id;
 pub(crate) mod definers;
+mod dump_request;
 pub(crate) mod gtid_waits;
 pub(crate) mod locks;
 pub(crate) mod log_readers;

@@ -16,13 +16,13 @@ use super::offline::is_offline;
 use super::relay_logs::{Backlog, GAP_ERROR, ScanFor, backlog};
 use super::reset_binlog::saved_binlog_state;
 use crate::control::XaRecovery;
-use crate::lag;
 use crate::link::{Link, Rows, named, text};
 use crate::observe::{
     UNLOGGED, WHAT, commit_sync, describe_filters, is_on, pairs, parse, replication_of, semi_sync_replica,
     semi_sync_source, skipped_errors,
 };
 use crate::relay_log_names::relay_log_index;
+use crate::{heartbeats, lag};
 
 /// The retrieved position is read before the executed one, so that a transaction applied in between is not missed.
 const STATEMENTS: &str = concat!(
@@ -36,7 +36,7 @@ const STATEMENTS: &str = concat!(
      SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'; \
      SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
      'Rpl_semi_sync_master_status', 'Rpl_semi_sync_slave_status', 'Threads_connected', 'Binlog_snapshot_file', \
-     'Binlog_snapshot_position', 'Rpl_semi_sync_master_no_tx')"
+     'Binlog_snapshot_position', 'Rpl_semi_sync_master_no_tx', 'Slave_received_heartbeats', 'Slave_heartbeat_period')"
 );
 
 /// Returns a row if a replica waits for its previous dump thread to exit.
@@ -70,7 +70,8 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     variables.insert("rpl_semi_sync_source_wait_for_replica_count".to_owned(), ACKNOWLEDGEMENTS.to_owned());
     let status = pairs(&status);
     let replication = match replication.first() {
-        Some(row) => replication_of(row)?,
+        Some(row) => replication_of(row)?
+            .map(|it| Replication { heartbeats: heartbeats::of_mariadb(&it, row, &status), ..it }),
         None => None,
     };
     if link.dir.is_none_or(|directory_id| directory_id == Uuid::default()) {

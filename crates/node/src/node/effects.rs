@@ -99,7 +99,10 @@ impl Node {
                         self.then(rest, Event::Frozen { ticket, result: Err(reason.to_string()) });
                     }
                 }
-                Effect::Quiesce { ticket } => self.drain.begin(&context!(self), &mut self.out, ticket),
+                Effect::Quiesce { ticket } => {
+                    self.reports.on_closing(self.now);
+                    self.drain.begin(&context!(self), &mut self.out, ticket);
+                }
                 Effect::CatchUp { ticket, set } => self.operate(Op::CatchUp(ticket, set)),
                 Effect::Rescue { ticket, from, lacks } => {
                     self.out.trace(|trace| trace.on_rescue(&lacks));

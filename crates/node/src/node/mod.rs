@@ -145,6 +145,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.switchover.answer_pause(&context!(node), &mut node.out),
     |node| node.server.unblock_copy(&server_context!(node), &mut node.out),
     Node::check_serving,
+    |node| node.reports.finish_resumption(&context!(node), &mut node.out),
     |node| {
         let event = node.server.check_first_opening(&server_context!(node));
         node.step_if(event);

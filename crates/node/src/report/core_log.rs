@@ -11,6 +11,12 @@ const DEDUPLICATED_MAX: usize = 64;
 impl Reports {
     /// Logs a note and adds it to the failover trace.
     pub(crate) fn on_note(&mut self, cx: &Context, out: &mut Out, note: &Note) {
+        let campaigns = matches!(note, Note::AskingPreVotes { .. } | Note::Standing { .. });
+        let traces_handover = out.active_trace().is_some_and(|trace| trace.handover.is_some());
+        if campaigns && traces_handover && self.context.primary.has_handed_over() {
+            // The successor's first heartbeat would have ended this trace. The campaign is no part of the handover.
+            out.end_trace();
+        }
         self.log_note(cx, out, note.clone());
         self.trace_note(cx, out, note);
     }
@@ -36,7 +42,11 @@ impl Reports {
         };
         let (kind, text) = match note {
             Note::AskingPreVotes { term, why } => {
-                let leader = cx.core.leader().or(self.primary()).filter(|leader| *leader != cx.core.id());
+                let leader = cx
+                    .core
+                    .leader()
+                    .or(self.context.primary.presumed())
+                    .filter(|leader| *leader != cx.core.id());
                 out.begin_trace(leader.map_or(CauseCode::Start, |_| CauseCode::LeaderLost), leader, &why);
                 (Kind::Election, format!("asking for pre-votes in term {term}: {why}"))
             }

@@ -2,6 +2,7 @@
 
 mod core_log;
 pub(crate) mod follow_up;
+mod last_primary;
 pub(crate) mod metric_counters;
 mod outage;
 mod recorder;

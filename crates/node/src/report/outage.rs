@@ -1,11 +1,11 @@
 //! The outage clock: for how long no primary has taken writes, as far as this node knows.
 
 use super::Reports;
-use crate::Context;
 use crate::clock::millis;
+use crate::{Context, Out};
 use std::time::{Duration, Instant};
 use xenon_api::Outage;
-use xenon_election::State;
+use xenon_election::{NodeId, State};
 
 /// An outage is reported after this many missed heartbeats.
 const HEARTBEATS_MISSED_MAX: u32 = 3;
@@ -48,13 +48,43 @@ impl Reports {
             began: cx.agent.began,
         };
         let (since, at_least) = last.outage_start(cx.now, heartbeat * HEARTBEATS_MISSED_MAX)?;
-        let for_ms = millis(cx.now - since);
+        let hung_for = if last.elsewhere == Some(since) { self.context.hung_for } else { Duration::ZERO };
+        let for_ms = millis((cx.now - since).saturating_add(hung_for));
         Some(Outage {
             since_unix_ms: cx.unix_ms.saturating_sub(for_ms),
             for_ms,
             at_least,
             old_primary: self.primary().cloned(),
         })
+    }
+
+    /// Returns when a primary was last known to serve. `old` is the primary that a report names.
+    pub(super) fn last_good_unix_ms(&self, cx: &Context, old: Option<&NodeId>) -> Option<u64> {
+        let here = cx.server.served_at();
+        // A successor that was never heard leaves this node's own service as the last that is known.
+        let ago = if old == Some(cx.core.id()) || here > self.context.heard_open {
+            cx.now - here?
+        } else {
+            (cx.now - self.context.heard_open?).saturating_add(self.context.hung_for)
+        };
+        Some(cx.unix_ms.saturating_sub(millis(ago)))
+    }
+
+    /// T1: clients wait from now on, at the client ports and then behind the commits that drain.
+    pub(crate) fn on_closing(&mut self, now: Instant) {
+        self.context.closing_since = Some(now);
+    }
+
+    /// Stores the report of a resumed leader when its commits finish again, or when it loses its role.
+    pub(crate) fn finish_resumption(&mut self, cx: &Context, out: &mut Out) {
+        let clients_wait = !serves_clients(cx) || cx.server.commits_hung_since_ms().is_some();
+        if cx.server.promoted().is_some() && clients_wait {
+            return;
+        }
+        let Some(mut report) = self.context.resumption.take() else { return };
+        let last_good = report.head.last_good_unix_ms;
+        report.head.outage_at_most_ms = last_good.map(|at| cx.unix_ms.saturating_sub(at) as f64);
+        self.store_report(out, report);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Builds failover reports from local events and from metadata on election messages. No decision depends on this data.
 
 use super::Reports;
+use super::last_primary::LastPrimary;
 use super::trace::{Ending, FailoverTrace, HandedOver, Nomination, timing_of};
 use crate::clock::millis;
 use crate::members::majority::Decision;
@@ -25,10 +26,15 @@ const EARLY_FOLLOW_UP_WINDOW: Duration = Duration::from_secs(300);
 /// The report state that outlives a single trace.
 #[derive(Default)]
 pub(crate) struct TraceContext {
-    /// The last known primary, which may be this node.
-    pub(super) primary: Option<NodeId>,
+    pub(super) primary: LastPrimary,
     /// The time of that primary's last heartbeat while writable.
     pub(super) heard_open: Option<Instant>,
+    /// For how long that primary's commits had hung at that heartbeat.
+    pub(super) hung_for: Duration,
+    /// T1: when this leader last began to hold its clients for a handover.
+    pub(super) closing_since: Option<Instant>,
+    /// D4: the report of this resumed leader, while its commits still wait for a replica.
+    pub(super) resumption: Option<xenon_api::Report>,
     /// L1: the monotonic time, Unix time and reason of this leader's suspension for lack of a quorum.
     suspended: Option<(Instant, u64, String)>,
     /// L6: why this leader could not serve.
@@ -71,9 +77,14 @@ impl Reports {
                 let short = |set: &&GtidSet| set.to_string().len() <= GTID_SET_BYTES_MAX;
                 TraceMetadata {
                     received: received.filter(short).cloned(),
-                    primary: self.context.primary.clone(),
+                    primary: self.context.primary.presumed().cloned(),
                     ..TraceMetadata::default()
                 }
+            }
+            // If this node is lost too, its successor must know that the outage began before the last heartbeat.
+            Message::Heartbeat { info, .. } if info.open && cx.server.commits_hung_since_ms().is_some() => {
+                let served_ms_ago = cx.server.served_at().map(|at| millis(cx.now - at));
+                TraceMetadata { served_ms_ago, ..TraceMetadata::default() }
             }
             // T1: planned.
             Message::TimeoutNow { after: Some(_), .. } => {
@@ -84,8 +95,8 @@ impl Reports {
                 TraceMetadata {
                     why: asked.map(|asked| asked.what.clone()).or(stops).or_else(own),
                     by: asked.map(|asked| asked.by.clone()),
-                    served_ms_ago: cx.server.handing_over_since().map(|at| millis(cx.now - at)),
-                    primary: self.context.primary.clone(),
+                    served_ms_ago: self.context.closing_since.map(|at| millis(cx.now - at)),
+                    primary: self.context.primary.presumed().cloned(),
                     ..TraceMetadata::default()
                 }
             }
@@ -113,7 +124,7 @@ impl Reports {
                         .served_at()
                         .filter(|_| why.is_some())
                         .map(|at| millis(cx.now - at)),
-                    primary: self.context.primary.clone().filter(|_| why.is_some()),
+                    primary: self.context.primary.presumed().cloned().filter(|_| why.is_some()),
                     ..TraceMetadata::default()
                 }
             }
@@ -138,17 +149,17 @@ impl Reports {
         let metadata = envelope.metadata.as_deref();
         match &envelope.message {
             Message::Heartbeat { term, info, .. } if *term >= record.term && info.open && !info.suspended => {
-                if self.context.primary.as_ref() != Some(from) {
-                    self.context.primary = Some(from.clone());
-                }
+                self.context.primary.set(from);
+                let hung_ms = metadata.and_then(|metadata| metadata.served_ms_ago);
+                self.context.hung_for = Duration::from_millis(hung_ms.unwrap_or(0));
                 self.context.heard_open = Some(cx.now);
             }
             Message::TimeoutNow { term, after }
                 if *term == record.term && cx.core.state() != State::Leader =>
             {
                 // A primary that served for less than a heartbeat interval is known only from this metadata.
-                if let Some(primary) = metadata.and_then(|metadata| metadata.primary.clone()) {
-                    self.context.primary = Some(primary);
+                if let Some(primary) = metadata.and_then(|metadata| metadata.primary.as_ref()) {
+                    self.context.primary.set(primary);
                 }
                 self.context.nomination =
                     metadata.filter(|metadata| after.is_none() && metadata.why.is_some()).map(|metadata| {
@@ -172,6 +183,9 @@ impl Reports {
                 let received = metadata.and_then(|metadata| metadata.received.clone());
                 let vote = ReportVote { node: from.clone(), term: *term, granted, why, received };
                 let primary = metadata.and_then(|metadata| metadata.primary.clone());
+                if let Some(named) = &primary {
+                    self.context.primary.on_named(cx.core.id(), from, named);
+                }
                 out.trace(|trace| {
                     trace.vote(vote);
                     if trace.primary_by_others.is_none() {
@@ -201,7 +215,10 @@ impl Reports {
                     trace.votes.rotate_right(1);
                 });
             }
-            Note::Leading { resumed: true, .. } => self.context.primary = Some(cx.core.id().clone()),
+            Note::Leading { resumed: true, .. } => self.context.primary.set(cx.core.id()),
+            Note::VoteGranted { to, .. } if cx.server.has_closed_for_handover() => {
+                self.context.primary.on_handed_over(cx.core.id(), to);
+            }
             Note::SteppedDown { .. } => self.context.suspended = None,
             Note::Rescued { result, .. } => out.trace(|trace| match result {
                 Ok(()) => {
@@ -241,7 +258,8 @@ impl Reports {
     }
 
     fn gather_evidence(&self, cx: &Context, out: &mut Out) {
-        let heard = self.context.heard_open.map(|at| millis(cx.now - at)).zip(self.context.primary.clone());
+        let primary = self.primary().filter(|primary| *primary != cx.core.id());
+        let heard = self.context.heard_open.map(|at| millis(cx.now - at)).zip(primary);
         let receiver = cx
             .server
             .replication()
@@ -266,12 +284,6 @@ impl Reports {
         });
     }
 
-    /// Returns when the old primary was last known to serve, in Unix milliseconds.
-    fn last_good(&self, cx: &Context, old: Option<&NodeId>) -> Option<u64> {
-        let at = if old == Some(cx.core.id()) { cx.server.served_at() } else { self.context.heard_open };
-        at.map(|at| cx.unix_ms.saturating_sub(millis(cx.now - at)))
-    }
-
     /// Turns the trace into a report after a promotion. Resuming from a suspension also gets one, because clients had
     /// an outage.
     pub(crate) fn report_promotion(&mut self, cx: &Context, out: &mut Out, term: u64) {
@@ -282,14 +294,16 @@ impl Reports {
         });
         out.log(EventKind::Election, format!("open for writes as the primary of term {term}{took}"));
         let suspended = self.context.suspended.take();
+        let is_resumption = trace.is_none() && suspended.is_some();
         let trace =
             trace.or_else(|| suspended.map(|(at, unix_ms, why)| FailoverTrace::begin(at, unix_ms, &why)));
         let me = cx.core.id().clone();
-        let before = self.context.primary.replace(me.clone());
+        let before = self.context.primary.presumed().cloned();
+        self.context.primary.set(&me);
         self.context.away = None;
         let Some(mut trace) = trace else { return };
         let old = before.or_else(|| trace.primary_by_others.clone());
-        let last_good_unix_ms = self.last_good(cx, old.as_ref());
+        let last_good_unix_ms = self.last_good_unix_ms(cx, old.as_ref());
         if let Some(config) = cx.core.config().filter(|_| !trace.votes.is_empty()) {
             let silent: Vec<_> = config
                 .voters()
@@ -335,6 +349,10 @@ impl Reports {
                 format!("DEGRADED: {why}. Bring a replica back: this node's disk holds the only copy"),
             );
         }
+        if is_resumption {
+            self.context.resumption = Some(report);
+            return self.finish_resumption(cx, out);
+        }
         self.store_report(out, report);
         self.context.away.clone_from(&away);
         let Some(away) = away else { return };
@@ -357,12 +375,13 @@ impl Reports {
             trace.campaigned.is_some() || trace.handover.as_ref().is_some_and(|handover| handover.aborted)
         };
         let Some(trace) = trace.filter(worth) else { return };
-        let old_primary = self.context.primary.clone().or_else(|| trace.primary_by_others.clone());
+        let old_primary =
+            self.context.primary.presumed().cloned().or_else(|| trace.primary_by_others.clone());
         let mut todo = Vec::new();
         if cx.core.leader().is_none() {
             todo.push("nobody leads: xenoncli status and xenoncli explain show the cause".to_owned());
         }
-        let last_good_unix_ms = self.last_good(cx, old_primary.as_ref());
+        let last_good_unix_ms = self.last_good_unix_ms(cx, old_primary.as_ref());
         let term = cx.core.record().term;
         let ending = Ending { outcome: ReportOutcome::GivenUp, term, old_primary, last_good_unix_ms, todo };
         let mut report = ending.report(trace, cx.core.id(), cx.now, cx.unix_ms);
@@ -370,7 +389,7 @@ impl Reports {
         self.store_report(out, report);
     }
 
-    fn store_report(&mut self, out: &mut Out, report: xenon_api::Report) {
+    pub(super) fn store_report(&mut self, out: &mut Out, report: xenon_api::Report) {
         let word = match report.head.outcome {
             ReportOutcome::Promoted => "show",
             ReportOutcome::GivenUp => "list",
@@ -424,7 +443,7 @@ if lost.is_empty() { return; }
 
     /// Returns the last known primary, which may be this node.
     pub(crate) fn primary(&self) -> Option<&NodeId> {
-        self.context.primary.as_ref()
+        self.context.primary.known()
     }
 
     /// L6: this leader gives leadership away.

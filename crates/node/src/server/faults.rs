@@ -7,20 +7,21 @@ use super::observation_errors::ObservationErrors;
 use super::space_waiters::SpaceWaiters;
 use crate::{Action, DiskProbe, Out, Query, ServerContext};
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use xenon_gtid::GtidSet;
 use xenon_plan::health::Verdict;
 use xenon_plan::observation::ServerState;
 use xenon_plan::{
-    ApplierWatch, CommitGroupWatch, Commits, Committing, DataDirState, Faults, Overload, ServerPaths,
-    SqlError,
+    ApplierWatch, CommitClock, CommitGroupWatch, Commits, Committing, DataDirState, Faults, Overload,
+    ServerPaths, SqlError,
 };
 
 /// The state of all health checks other than probes.
 #[derive(Default)]
 pub(crate) struct FaultWatch {
     pub(super) disks: Disks,
-    commits: Commits,
+    pub(super) commits: Commits,
+    commit_clock: CommitClock,
     commit_groups: CommitGroupWatch,
     pub(super) applier: ApplierWatch,
     pub(super) overload: Overload,
@@ -45,6 +46,7 @@ impl FaultWatch {
         }
         self.observation_errors = ObservationErrors::default();
         self.commits.on_observation(state, &held_by_enough, &markers);
+        self.commit_clock.on_observation(cx.now_ms(), state);
         self.commit_groups.on_observation(cx.now_ms(), state);
         self.applier.on_observation(cx.now_ms(), state);
         self.disks.watch_binlog(cx.now, out, &state.binlog_file);
@@ -54,6 +56,7 @@ impl FaultWatch {
     fn on_observation_timeout(&mut self, now: Instant, out: &mut Out) {
         self.observation_errors.on_timeout(now);
         self.commits.on_missed_observation();
+        self.commit_clock.on_missed_observation();
         self.ask_sessions(out);
     }
 
@@ -68,6 +71,7 @@ impl FaultWatch {
     /// Resets the per-process state when mysqld starts or exits.
     pub(super) fn on_process_change(&mut self, now: Instant, out: &mut Out, pid: Option<i32>) {
         self.commits = Commits::default();
+        self.commit_clock = CommitClock::default();
         self.overload = Overload::default();
         self.commit_groups.on_process_change();
         self.observation_errors = ObservationErrors::default();
@@ -111,8 +115,21 @@ impl Server {
         if wakes_threads {
             out.act(Action::Query(Query::SpaceWaiters));
         }
+        self.discount_hung_commits(cx);
         // Faults affect eligibility, which peers must know before they choose this node as a successor.
         previous.cannot_serve().is_some() != self.faults().cannot_serve().is_some()
+    }
+
+    /// Moves the time of the last service back to before the commits that hang.
+    fn discount_hung_commits(&mut self, cx: &ServerContext) {
+        if let Some(since_ms) = self.commits_hung_since_ms() {
+            self.local.limit_served_at(cx.agent.began + Duration::from_millis(since_ms));
+        }
+    }
+
+    /// See [`CommitClock::hung_since_ms`].
+    pub(crate) fn commits_hung_since_ms(&self) -> Option<u64> {
+        self.fault_watch.commit_clock.hung_since_ms(&self.faults().disk)
     }
 
     /// Updates the fault detectors after a failed observation.
@@ -142,6 +159,7 @@ impl Server {
         self.fault_watch.query_pending = false;
         if began >= self.local.started_at {
             self.fault_watch.commits.on_sessions(&found.sessions);
+            self.fault_watch.commit_clock.on_sessions(!found.sessions.is_empty());
             self.locks.on_locked_out(cx.now, &self.local, out, found.locked_out);
         }
     }

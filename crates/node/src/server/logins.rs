@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use xenon_api::CauseCode;
 use xenon_election::{Event, LoginFailure, Logins, NodeId, Term};
 use xenon_plan::observation::ServerState;
-use xenon_plan::{PeerLogins, SqlError, Warning};
+use xenon_plan::{Contact, PeerLogins, SqlError, Warning};
 
 /// The time that a requested handover needs to begin.
 const HANDOVER_START: Duration = Duration::from_millis(500);
@@ -83,9 +83,24 @@ impl LoginWatch {
         }
     }
 
+    pub(super) fn contact_with_leader(&self, cx: &ServerContext) -> Contact {
+        let Some((leader, _)) = cx.core.followed() else { return Contact::Lost };
+        self.servers.get(leader).map_or(Contact::Untried, |server| server.logins.contact())
+    }
+
     /// Starts the logins that are due.
-    pub(super) fn check(&mut self, cx: &ServerContext, local: &Local, out: &mut Out) {
-        let targets = targets(cx);
+    pub(super) fn check(
+        &mut self,
+        cx: &ServerContext,
+        local: &Local,
+        out: &mut Out,
+        is_receiver_silent: bool,
+    ) {
+        let mut targets = targets(cx);
+        if is_receiver_silent {
+            // F1: the renewal needs this login, also without a vote or before the leader opens.
+            targets.extend(cx.core.followed().map(|(id, leader)| (id, leader.server())));
+        }
         let is_same_term = self.term == cx.core.record().term;
         self.term = cx.core.record().term;
         self.servers.retain(|id, _| is_same_term && targets.contains_key(id));

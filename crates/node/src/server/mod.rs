@@ -78,8 +78,8 @@ use xenon_gtid::GtidSet;
 use xenon_plan::health::Health;
 use xenon_plan::observation::{Replication, ServerState};
 use xenon_plan::{
-    AcknowledgingList, DesiredRole, Faults, LockWait, LogPaths, SqlError, StallWatch, ToPersist,
-    UnsafeSetting,
+    AcknowledgingList, DesiredRole, Faults, LockWait, LogPaths, SilenceWatch, SqlError, StallWatch,
+    ToPersist, UnsafeSetting,
 };
 
 pub(crate) struct Server {
@@ -103,6 +103,7 @@ pub(crate) struct Server {
     until: until::Until,
     tmpdirs: tmpdir::Tmpdirs,
     stall: StallWatch,
+    silence: SilenceWatch,
     /// The reason why this node keeps leading although it cannot serve.
     cannot_hand_over: Option<String>,
     logged_warnings: ActiveWarnings,
@@ -139,6 +140,7 @@ impl Server {
             donor: donor::DonorState::default(),
             tmpdirs: tmpdir::Tmpdirs::default(),
             stall: StallWatch::default(),
+            silence: SilenceWatch::default(),
             cannot_hand_over: None,
             logged_warnings: ActiveWarnings::default(),
         }
@@ -153,7 +155,7 @@ impl Server {
     /// Runs the periodic queries that are due. Called in every turn, after planning.
     pub(crate) fn run_due_queries(&mut self, cx: &ServerContext, out: &mut Out) {
         self.check_connections(cx, out);
-        self.logins.check(cx, &self.local, out);
+        self.logins.check(cx, &self.local, out, self.silence.is_silent());
         self.clone_watch.check(cx.now, &self.local, out);
         self.locks.check(cx, &self.local, out);
         self.startup.check(cx.now, &self.local, &self.fault_watch.faults.disk, out);
@@ -263,9 +265,9 @@ impl Server {
         self.local.observed_at
     }
 
-    /// Returns when writes were stopped for a handover.
-    pub(crate) fn handing_over_since(&self) -> Option<Instant> {
-        self.local.handing_over_since
+    /// Returns whether writes were stopped for a handover.
+    pub(crate) fn has_closed_for_handover(&self) -> bool {
+        self.local.handing_over_since.is_some()
     }
 
     pub(crate) fn doing(&self) -> &[String] {
@@ -280,7 +282,7 @@ impl Server {
         self.local.is_running()
     }
 
-    /// When the server last answered as the primary.
+    /// When the server was last known to serve clients as the primary.
     pub(crate) fn served_at(&self) -> Option<Instant> {
         self.local.served_at
     }

@@ -15,6 +15,9 @@ const FAST_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long fast polling lasts after an operation.
 const FAST_POLL_WINDOW: Duration = Duration::from_secs(1);
 
+/// The polling interval of a primary whose commits are overdue. Their release begins with an observation.
+const OVERDUE_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
 /// The retry interval for replicating from a leader that is still applying.
 const LAGGING_LEADER_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -110,6 +113,9 @@ impl Server {
             self.local.offline_is_ours = false;
         }
         self.local.observe_at = self.needs_fast_polling(cx.now, &state).then(|| cx.now + FAST_POLL_INTERVAL);
+        if self.local.role_is_primary() && self.fault_watch.commits.are_overdue() {
+            self.local.observe_at = Some(cx.now + OVERDUE_POLL_INTERVAL);
+        }
         self.await_lagging_leader(cx, &state);
         let observed_leader = cx.core.followed().filter(|(_, leader)| leader.observation > 0);
         let leader_history = observed_leader.map(|(_, leader)| (cx.core.record().term, &leader.received));

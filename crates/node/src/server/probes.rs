@@ -2,11 +2,21 @@
 
 use super::Server;
 use super::faults::ask_paths;
+use super::local::Local;
 use crate::{Action, Out, ServerContext};
 use std::time::Instant;
 use xenon_api::EventKind;
 use xenon_plan::Witnessed;
 use xenon_plan::health::{Probe, Verdict};
+
+impl Local {
+    /// Records that a primary may have finished no commit after `latest`, although it has answered probes.
+    pub(super) fn limit_served_at(&mut self, latest: Instant) {
+        if self.promoted.is_some() {
+            self.served_at = Some(self.served_at.map_or(latest, |at| at.min(latest)));
+        }
+    }
+}
 
 impl Server {
     /// Handles a probe result and returns whether the election core needs a new view. `ending` is set if the process

@@ -68,6 +68,7 @@ impl Server {
     ) {
         let seen = self.seen(cx);
         let mut plan = plan(&self.planned_role(cx), &seen);
+        self.plan_for_silence(cx, &mut plan);
         if self.local.stale {
             plan = plan.without_observation();
         }

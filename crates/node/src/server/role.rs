@@ -23,6 +23,11 @@ impl Server {
             self.abandon_work(cx, out, &role);
         }
         let local = &mut self.local;
+        if matches!(role, DesiredRole::Suspended { .. }) {
+            // In a partition, commits have waited ever since a majority was last heard.
+            let lease = Duration::from_millis(cx.config.timers().lease_ms);
+            local.limit_served_at(cx.now.checked_sub(lease).unwrap_or(cx.now));
+        }
         if must_be_confirmed(&role) {
             local.view_withheld = true;
             local.changed_at = cx.now;

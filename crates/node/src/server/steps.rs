@@ -170,6 +170,9 @@ impl Server {
                 // Keep the delay even if the thread is next seen running. It may not have hit its error yet, such as
                 // purged binlogs on the source, and would be restarted many times a second.
                 self.local.threads_retry_at = Some(cx.now + THREAD_RETRY_INTERVAL);
+                if matches!(step, Step::StartReceiver) {
+                    self.silence.on_receiver_started();
+                }
                 if matches!(step, Step::StartApplier)
                     && let Some(server) = self.local.server_mut()
                     && let Some(replication) = &mut server.replication
@@ -191,6 +194,7 @@ impl Server {
                     server.executed.insert(Gtid::untagged(*markers, *term));
                 }
             }
+            Step::AcknowledgeCommits { .. } => self.fault_watch.commits.on_acknowledged(),
             Step::Open => self.local.record_read_only(false),
             _ => {}
         }

@@ -439,6 +439,7 @@ impl World {
                     | Step::Open
                     | Step::WriteMarker { .. }
                     | Step::ReleaseCommits { .. }
+                    | Step::AcknowledgeCommits { .. }
                     | Step::AddressUp
             ) =>
             {

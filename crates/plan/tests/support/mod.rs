@@ -116,6 +116,7 @@ pub(crate) fn replication(host: &str) -> Replication {
         password: Default::default(),
         source_log_file: String::new(),
         read_source_log_pos: 0,
+        heartbeats: None,
     }
 }
 
