@@ -7,7 +7,7 @@ use xenon_binlog::add_received;
 use xenon_gtid::GtidSet;
 use xenon_mysqld::{
     BinlogTail, Defaults, DiskError, DiskLimits, Dropped, MysqldOptions, errant_tail, quarantine_tail,
-    server_uuid_in,
+    rewound_gtids, server_uuid_in,
 };
 
 use crate::task::blocking;
@@ -63,13 +63,15 @@ pub async fn quarantine_old_data(
     bytes_max: u64,
     limits: DiskLimits,
 ) -> Result<Option<PathBuf>, QuarantineError> {
+    // A rewind that has failed may have cut its tail from the log all the same. That tail is in quarantine already.
+    let meta_dir = old.meta_dir.clone();
+    let saved = old.known.union(&run_blocking(move || Ok(rewound_gtids(&meta_dir))).await?);
     // Read the log even if this set is empty: more errant transactions may have followed.
-    let wanted = old.errant.subtract(&old.known);
+    let wanted = old.errant.subtract(&saved);
     let of = old.clone();
     let files = run_blocking(move || binlog_files(&of)).await?;
-    let (tail, wanted) = errant_tail(old.swap.old(), files, old.known.clone(), wanted, limits)
-        .await
-        .map_err(describe_error)?;
+    let (tail, wanted) =
+        errant_tail(old.swap.old(), files, saved, wanted, limits).await.map_err(describe_error)?;
     let Some(tail) = tail else {
         return if wanted.is_empty() { Ok(None) } else { Err(QuarantineError::NotLogged) };
     };
@@ -233,6 +235,30 @@ mod tests {
         old.errant = set("0-1-1099511627799").subtract(&old.known);
         let kept = quarantine_old_data(&old, 1 << 20, LIMITS).await;
         assert!(matches!(kept, Ok(None)), "these commits failed on a full disk: {kept:?}");
+    }
+
+    #[tokio::test]
+    async fn a_tail_that_a_rewind_has_quarantined_need_not_be_in_the_log() {
+        let dir = tempfile::tempdir().expect("directory");
+        let root = std::fs::canonicalize(dir.path()).expect("canonical");
+        std::fs::create_dir(root.join("logs")).expect("create");
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../binlog/tests/fixtures/mariadb-10.11");
+        for name in ["bin.000001", "bin.000002", "bin.000003"] {
+            std::fs::copy(fixtures.join(name), root.join("logs").join(name)).expect("copy");
+        }
+        let set = |text: &str| xenon_gtid::mariadb::set_of(text).expect("positions");
+        let mut old = old_data(&root, "log-bin=../logs/bin");
+        old.known = set("0-1-1099511627793,3-1-9");
+        old.errant = set("0-1-1099511627795").subtract(&old.known);
+        let rewind = OldData { reason: xenon_mysqld::REWIND_REASON.to_owned(), ..old.clone() };
+        let tail = quarantine_old_data(&rewind, 1 << 20, LIMITS).await.expect("kept").expect("a directory");
+        for file in binlog_files(&old).expect("the logs") {
+            std::fs::remove_file(file).expect("remove");
+        }
+        let kept = quarantine_old_data(&old, 1 << 20, LIMITS).await;
+        assert!(matches!(kept, Ok(None)), "{kept:?}");
+        std::fs::remove_dir_all(tail).expect("remove");
+        quarantine_old_data(&old, 1 << 20, LIMITS).await.expect_err("the tail is nowhere");
     }
 
     #[test]

@@ -35,12 +35,6 @@ impl Statement {
         queries(events, checksummed).find_map(|(schema, text)| Self::parse(text, &schema))
     }
 
-    /// Returns whether the statement is a `CREATE TABLE`.
-    #[must_use]
-    pub fn creates_table(&self) -> bool {
-        self.kind == "CREATE TABLE"
-    }
-
     fn parse(text: &[u8], schema: &str) -> Option<Self> {
         let mut lexer = Lexer::new(text, Syntax::default());
         let verb = verb(&mut lexer);

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use xenon_binlog::{ChangedTables, CompressedPayload, Statement, Transaction, TransactionKind};
+use xenon_binlog::{ChangedTables, CompressedPayload, Transaction, TransactionKind};
 
 use crate::BinlogTail;
 
@@ -35,22 +35,6 @@ pub fn tables_changed_by(path: &Path, transaction: &Transaction) -> io::Result<(
     let mut all = TableCollector { left: u64::MAX, tables: BTreeSet::new(), complete: true };
     all.scan_file(path, std::iter::once(transaction))?;
     Ok((all.tables, all.complete))
-}
-
-/// Returns the tables that quarantined transactions create. Unreadable transactions are left out. Blocking.
-pub fn tables_created_in(quarantine: &Path) -> BTreeSet<Table> {
-    let transactions =
-        crate::read_summary(quarantine).map(|summary| summary.transactions).unwrap_or_default();
-    let statements = transactions.iter().filter_map(|transaction| {
-        let mut file = File::open(quarantine.join(&transaction.file)).ok()?;
-        file.seek(SeekFrom::Start(transaction.start)).ok()?;
-        let length = transaction.end.saturating_sub(transaction.start).min(CHUNK_BYTES as u64);
-        let mut events = Vec::new();
-        file.take(length).read_to_end(&mut events).ok()?;
-        // Without checksums this drops the end of the statement, which follows the table's name.
-        Statement::first_in(&events, true)
-    });
-    statements.filter(Statement::creates_table).flat_map(|statement| statement.tables).collect()
 }
 
 struct TableCollector {

@@ -16,7 +16,7 @@ mod process;
 mod quarantine;
 mod rewind;
 
-pub use changed_tables::{Table, tables_changed_by, tables_created_in};
+pub use changed_tables::{Table, tables_changed_by};
 pub use installation::{has_old_system_tables, replaced_files, upgrade_system_tables};
 pub use logs::DiskLimits;
 pub use logs::classify::classify_transactions;
@@ -52,6 +52,9 @@ pub use process::start::{holds_data, holds_databases, run_as_user};
 pub use process::watch::{DetectedBy, DetectedExit, Mysqld};
 pub use process::{MysqldOptions, find_mysqld};
 pub use quarantine::summary::{Dropped, DroppedTransaction, QuarantineSummary, describe_kind};
-pub use quarantine::{QuarantineError, quarantine_root, quarantine_tail, quarantine_usage, read_summary};
+pub use quarantine::{
+    QuarantineError, REWIND_REASON, quarantine_root, quarantine_tail, quarantine_usage, read_summary,
+    rewound_gtids,
+};
 pub use rewind::identity::{rename_server, save_server_id};
 pub use rewind::{REWIND_STEPS, Rewind, RewindError, start_options};

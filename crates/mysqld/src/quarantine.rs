@@ -11,6 +11,8 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use xenon_gtid::GtidSet;
+
 use crate::BinlogTail;
 use crate::changed_tables::changed_tables;
 use crate::quarantine::summary::{
@@ -95,6 +97,17 @@ pub fn quarantine_usage(meta_dir: &Path) -> (u64, usize) {
         }
     }
     sum
+}
+
+/// The [`Dropped::reason`] of a rewind.
+pub const REWIND_REASON: &str = "rewind";
+
+/// Returns the transactions that rewinds have quarantined. A rewound server never uses these GTIDs again. Blocking.
+pub fn rewound_gtids(meta_dir: &Path) -> GtidSet {
+    let dirs = std::fs::read_dir(quarantine_root(meta_dir)).into_iter().flatten().flatten();
+    let summaries = dirs.take(DIRS_MAX).filter_map(|dir| read_summary(&dir.path()).ok());
+    let rewinds = summaries.filter(|summary| summary.dropped.reason == REWIND_REASON);
+    rewinds.fold(GtidSet::new(), |all, summary| all.union(&summary.gtids))
 }
 
 fn fill(dir: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<(), QuarantineError> {

@@ -66,7 +66,7 @@ impl DeadServer {
         let tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner).take();
         let kept = Arc::clone(&self.rewind);
         let dropped = Dropped {
-            reason: "rewind".to_owned(),
+            reason: xenon_mysqld::REWIND_REASON.to_owned(),
             why,
             node: context.me.to_string(),
             server_uuid: old.to_string(),

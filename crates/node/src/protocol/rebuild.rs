@@ -62,8 +62,6 @@ pub struct CheckRequest {
     pub force: bool,
     /// Check only, without starting a rebuild.
     pub dry_run: bool,
-    /// The rejoin policy started this rebuild.
-    pub automatic: bool,
     /// The copy method that an operator has named.
     pub wanted: Option<CopyMethod>,
     /// The data directory that the server reported.

@@ -344,7 +344,6 @@ impl Rebuild {
             from: from.or_else(primary),
             force,
             dry_run,
-            automatic: self.active_job().is_some_and(|job| job.journal.automatic),
             wanted: self.job.as_ref().and_then(|job| job.journal.wanted),
             data_dir: cx.server.data_dir(),
         }
