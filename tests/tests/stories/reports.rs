@@ -1,6 +1,7 @@
 //! Reports of failovers, switchovers and outages are available on every node and survive restarts.
 
 use anyhow::{Context, Result, ensure};
+use std::collections::BTreeSet;
 use xenon_api::{EventKind, Explanation, Report, ReportHead, ReportKind, ReportOutcome};
 use xenon_testkit::Signal;
 use xenon_tests::{
@@ -105,7 +106,9 @@ async fn reports_failover_and_switchover() -> Result<()> {
     let before = story.events(now).await?;
     let measured = last_promotion(&story, now).await?;
     let phases = measured.iter().filter(|line| line.contains("phase=")).count();
-    ensure!(phases == report.phases.len(), "{measured:?}\n{report:?}");
+    // A promotion that waits for the read leases is planned twice. The metric has one series for a step that it repeats.
+    let distinct: BTreeSet<_> = report.phases.iter().map(|phase| &phase.name).collect();
+    ensure!(phases == distinct.len(), "{measured:?}\n{report:?}");
     story.cluster.kill_agent(now)?;
     story.cluster.start_agent(now)?;
     let what = "its agent has what it had";
