@@ -1,4 +1,4 @@
-//! What the report of a promotion says about the old primary and the outage.
+//! The old primary and the outage in the report of a promotion.
 
 use crate::{SECOND, ask, in_each, of_three, others, status};
 use std::cell::Cell;

@@ -40,7 +40,7 @@ impl Mode {
         [Self::ReadWrite, Self::ReadOnly, Self::AutocommitAppend, Self::AutocommitRead, Self::IdleRead];
 }
 
-/// What the client knows about the commit.
+/// The outcome of the commit, as the client knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     /// The commit was acknowledged.
@@ -64,7 +64,7 @@ pub struct Transaction {
     pub begun: Duration,
     /// The time after the last reply or the timeout, on the same clock.
     pub ended: Duration,
-    /// What the client was told.
+    /// The answer that the client got.
     pub outcome: Outcome,
     /// The error that ended the transaction.
     pub error: Option<String>,

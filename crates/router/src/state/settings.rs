@@ -30,7 +30,7 @@ pub(crate) struct Settings {
     pub(super) prevent_move: bool,
 }
 
-/// What a new session needs to know besides its settings. One query reads both.
+/// The facts that a new session needs besides its settings. One query reads both.
 pub(super) struct LoginFacts {
     /// The account, as `user@host`.
     pub(super) account: Vec<u8>,

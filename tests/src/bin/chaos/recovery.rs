@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// A round is listed with its phases if one of its waits is longer.
 const SLOW: Duration = Duration::from_secs(5);
 
-/// What happened in one round.
+/// The record of one round.
 pub(crate) struct Timeline {
     pub(crate) round: Range<Instant>,
     pub(crate) voters: Vec<usize>,
