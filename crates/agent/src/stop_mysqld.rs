@@ -52,6 +52,7 @@ pub(crate) async fn shut_down(options: &MysqldOptions, client: &MysqlClient) -> 
     match drain_commits(client, &descriptors).await {
         Ok(()) => {
             tracing::info!("shutting down mysqld (process {pid})");
+            client.prepare_shutdown().await;
             client.terminate(&mysqld)?;
         }
         Err(why) => {

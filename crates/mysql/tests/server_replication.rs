@@ -479,6 +479,21 @@ async fn partial_transaction_does_not_block_stop() {
     assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn partial_transaction_does_not_block_shutdown() {
+    if is_57() {
+        return xenon_skip::unsupported("MySQL 5.7 does not show the transaction of its applier");
+    }
+    let mut pair = Pair::start(194, false).await;
+    let all = receive_a_part(&pair).await;
+    pair.replica.mysql_client.prepare_shutdown().await;
+    pair.replica.mysql_client.terminate(&pair.replica.mysqld).unwrap();
+    // By default the shutdown takes a minute.
+    pair.replica.mysqld.gone(45 * SECOND).await.unwrap();
+    pair.replica.restart().await;
+    assert_eq!(pair.replica.mysql_client.observe(LONG).await.unwrap().executed, all);
+}
+
 /// W2: the applier that has the part owns the GTID.
 #[tokio::test]
 async fn rescues_partly_received_transaction() {

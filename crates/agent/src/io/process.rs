@@ -77,13 +77,22 @@ impl Process {
     /// Sends SIGKILL if `at_once`, and otherwise SIGTERM.
     pub(super) fn end(&self, pid: i32, context: &Arc<Context>, at_once: bool) {
         let Some(mysqld) = self.mysqld.as_ref().filter(|mysqld| mysqld.pid() == pid) else { return };
-        let ended = if at_once { mysqld.kill() } else { context.mysql_client.terminate(mysqld) };
-        if let Err(error) = ended {
-            let context = Arc::clone(context);
-            tokio::spawn(async move {
+        // A fence must not wait for another task to run.
+        let killed = at_once.then(|| mysqld.kill());
+        let mysqld = Arc::clone(mysqld);
+        let context = Arc::clone(context);
+        tokio::spawn(async move {
+            let ended = match killed {
+                Some(killed) => killed,
+                None => {
+                    context.mysql_client.prepare_shutdown().await;
+                    context.mysql_client.terminate(&mysqld)
+                }
+            };
+            if let Err(error) = ended {
                 context.report(NodeInput::KillFailed { pid, why: error.to_string() }).await;
-            });
-        }
+            }
+        });
     }
 }
 

@@ -8,9 +8,9 @@ use xenon_plan::SqlError;
 use xenon_plan::observation::{ChannelPassword, ReceiverState, Replication, ServerState, SourceAddress};
 
 use super::Control;
-use crate::link::{named, text, until};
+use crate::link::{Purpose, named, text, until};
 use crate::literal::{quoted, quoted_line};
-use crate::{PeerTls, Secret, mariadb, mysql57, observe};
+use crate::{MysqlClient, PeerTls, Secret, mariadb, mysql57, observe};
 
 /// The server gave up waiting for its receiver to stop; it stops later.
 const STOP_TIMED_OUT: u16 = 1876;
@@ -79,6 +79,30 @@ pub enum Applied {
     Applied,
     /// The timeout expired first.
     TimedOut,
+}
+
+impl MysqlClient {
+    /// Ends an applier that waits for the rest of a transaction from a lost source, which would delay a shutdown by a
+    /// minute. A failure costs only that time, so it is logged and not returned.
+    pub async fn prepare_shutdown(&self) {
+        if let Err(error) = self.kill_starved_applier(until(ANSWER_TIMEOUT)).await {
+            tracing::debug!(%error, "the applier was not checked before the shutdown");
+        }
+    }
+
+    async fn kill_starved_applier(&self, until: Instant) -> Result<(), SqlError> {
+        let mut link = self.open(Purpose::Reading, until).await?;
+        let sets = link.query(CHECKING_PARTIAL, PARTIAL_TRANSACTION_QUERY, until).await?;
+        let Some(row) = sets.first().and_then(|rows| rows.first()) else { return Ok(()) };
+        let is_receiving = text(row, 1).as_deref() == Some("ON");
+        let has_applied_the_rest = text(row, 2).as_deref() == Some("1");
+        match text(row, 0) {
+            Some(coordinator) if !is_receiving && has_applied_the_rest => {
+                link.run(CHECKING_PARTIAL, format!("KILL {coordinator}"), until).await
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 impl Control {
