@@ -63,7 +63,8 @@ impl Election {
             return Directive::Fence { reason: "its GTID set has shrunk, so it needs a rebuild".to_owned() };
         }
         // F2: follow only without errant transactions, unless the leader needs this node's acknowledgements.
-        if !self.record.errant.is_empty() && known.info.reserves < Reserves::Invalid {
+        let is_needed = known.info.reserves >= Reserves::Invalid && self.may_acknowledge(config, &self.id);
+        if !self.record.errant.is_empty() && !is_needed {
             return Directive::Invalid { errant: self.record.errant.clone() };
         }
         let unseen = self.observe_first || self.local.server.is_none() || known.info.observation == 0;

@@ -6,7 +6,7 @@ use super::queue::{SECOND, Us};
 use crate::driver::ReplyTo;
 use crate::schedule::text::node_of;
 use std::time::Duration;
-use xenon_api::{Command, MajorityPlan, NodeStatus, Request};
+use xenon_api::{BlockCause, Command, MajorityPlan, NodeStatus, Request};
 use xenon_diagnosis::{Cluster, Health, Node, Remedy, Silence};
 use xenon_election::NodeId;
 
@@ -26,6 +26,17 @@ impl World {
             self.run_remedy(remedy);
         }
         self.rejoin_sites();
+        self.give_up_only_copies();
+    }
+
+    /// W5.10: the status asks the operator to save the data that only this node has, and then to rebuild it.
+    fn give_up_only_copies(&mut self) {
+        for at in 0..self.nodes.len() {
+            let blocked = self.nodes[at].agent.as_ref().and_then(|agent| agent.node.status().repair_blocked);
+            if blocked.is_some_and(|blocked| blocked.cause == BlockCause::OnlyCopy) {
+                self.ask_rebuild(at);
+            }
+        }
     }
 
     /// Returns the status as the member with the newest member list shows it.
