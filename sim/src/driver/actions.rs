@@ -190,6 +190,7 @@ impl World {
 
     /// Saves the election record. The agent blocks until the disk responds, for at most two seconds.
     fn save(&mut self, at: usize) {
+        const TIMEOUT: u64 = 2_000 * MS;
         if let Some((landed, for_ms)) = self.nodes[at].kill_at_save.take() {
             if landed {
                 self.persist_record(at);
@@ -201,7 +202,10 @@ impl World {
         let (delay, landed, answered) = match (disk.fail, disk.stall) {
             // A failed write may still reach the disk.
             (true, _) => (self.rng.between(MS / 10, 5 * MS), self.rng.percent(30), false),
-            (_, true) => (2_000 * MS, self.rng.percent(50), false),
+            (_, true) if (self.now..self.now + TIMEOUT).contains(&disk.stall_ends) => {
+                (disk.stall_ends - self.now, true, true)
+            }
+            (_, true) => (TIMEOUT, self.rng.percent(50), false),
             _ => (self.rng.skewed(MS / 10, 20 * MS), true, true),
         };
         let Some(agent) = self.nodes[at].agent.as_ref().map(|agent| agent.number) else { return };

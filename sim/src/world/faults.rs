@@ -81,6 +81,8 @@ impl World {
             F::SavesStall { node, for_ms } => {
                 self.disturb(node, for_ms);
                 self.nodes[node].state_disk.stall = true;
+                let ends = self.now + for_ms * MS;
+                self.nodes[node].state_disk.stall_ends = ends.min(self.schedule.length_ms * MS);
             }
             F::DiskFull { node, .. } => self.nodes[node].mysqld.disk_full = true,
             F::AgentDenied { node, .. } => self.nodes[node].mysqld.denies_agent = true,

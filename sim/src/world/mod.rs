@@ -71,6 +71,8 @@ impl Setup {
 pub(crate) struct DiskFaults {
     pub(crate) fail: bool,
     pub(crate) stall: bool,
+    /// The time at which a stalled write completes.
+    pub(crate) stall_ends: Us,
 }
 
 /// A host with its agent and server.
