@@ -26,7 +26,12 @@ pub(crate) struct Candidate {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Stage {
     /// Collecting pre-votes. `doubtful` ones come from voters that may have lost transactions (S3).
-    Asking { granted: BTreeSet<NodeId>, doubtful: DoubtfulVotes },
+    Asking {
+        granted: BTreeSet<NodeId>,
+        doubtful: DoubtfulVotes,
+        /// V1.8: the previous pre-vote failed, so this term's leader may only have been cut off.
+        may_follow_partition: bool,
+    },
     /// Term and own vote saved; the local server is being frozen.
     Freezing { ticket: Ticket },
     /// Collecting votes.
@@ -73,6 +78,8 @@ impl Election {
             return out.arm(Timer::Election, Delay::Election { rank: 1 });
         }
         let has_waited = self.may_be_removed() && self.pre_vote_tally() == Tally::Elected;
+        let is_repeated =
+            matches!(&self.role, Role::Candidate(Candidate { stage: Stage::Asking { .. }, .. }));
         // Any campaign in progress has timed out.
         self.role = Role::Follower;
         self.ask_standby_sites(out);
@@ -94,10 +101,18 @@ impl Election {
             Some(leader) => format!("nothing heard of leader {}", leader.id),
             None => "no leader is known".to_owned(),
         };
-        self.ask_pre_votes(why, out);
+        self.ask_pre_votes(why, is_repeated, out);
     }
 
-    fn ask_pre_votes(&mut self, why: String, out: &mut Out) {
+    /// V1.9: shortens the election timeout if the server has become fit, because the others may be waiting for it.
+    pub(crate) fn hasten_election(&self, out: &mut Out) {
+        let is_leaderless = self.role == Role::Follower && !self.leader_fresh && !self.just_started;
+        if is_leaderless && self.record.term > 0 && self.unfit().is_none() {
+            out.arm(Timer::Election, Delay::LeaderContact);
+        }
+    }
+
+    fn ask_pre_votes(&mut self, why: String, is_repeated: bool, out: &mut Out) {
         let term = self.record.term + 1;
         out.note(Note::AskingPreVotes { term, why: why.clone() });
         let others = self.other_voters();
@@ -108,8 +123,10 @@ impl Election {
         for other in &others {
             out.send(other, Message::PreVote { term, config });
         }
-        self.role = Role::Candidate(Candidate { stage: self.asking(), nominated: false });
-        out.arm(Timer::Election, Delay::Election { rank: self.rank });
+        let stage = self.asking(is_repeated && self.leader.is_some());
+        self.role = Role::Candidate(Candidate { stage, nominated: false });
+        // The nodes that come earlier in the succession have had their turn.
+        out.arm(Timer::Election, Delay::Election { rank: 0 });
     }
 
     pub(crate) fn on_pre_vote_reply(
@@ -122,7 +139,8 @@ impl Election {
         if asked != self.record.term + 1 || !self.config().is_some_and(|config| config.is_voter(&from)) {
             return;
         }
-        let Role::Candidate(Candidate { stage: Stage::Asking { granted, doubtful }, .. }) = &mut self.role
+        let Role::Candidate(Candidate { stage: Stage::Asking { granted, doubtful, .. }, .. }) =
+            &mut self.role
         else {
             return;
         };
@@ -144,10 +162,10 @@ impl Election {
         }
     }
 
-    fn asking(&self) -> Stage {
+    fn asking(&self, may_follow_partition: bool) -> Stage {
         let (mut granted, mut doubtful) = (BTreeSet::new(), DoubtfulVotes::new());
         self.own_vote(&mut granted, &mut doubtful);
-        Stage::Asking { granted, doubtful }
+        Stage::Asking { granted, doubtful, may_follow_partition }
     }
 
     /// Adds this node's own vote, to which S3 also applies.
@@ -162,7 +180,8 @@ impl Election {
     }
 
     fn pre_vote_tally(&self) -> Tally {
-        let Role::Candidate(Candidate { stage: Stage::Asking { granted, doubtful }, .. }) = &self.role else {
+        let Role::Candidate(Candidate { stage: Stage::Asking { granted, doubtful, .. }, .. }) = &self.role
+        else {
             return Tally::TooFew;
         };
         self.count(granted, doubtful)
@@ -175,9 +194,18 @@ impl Election {
     }
 
     fn count_pre_votes(&mut self, out: &mut Out) {
+        let may_follow_partition = matches!(
+            &self.role,
+            Role::Candidate(Candidate { stage: Stage::Asking { may_follow_partition: true, .. }, .. })
+        );
         match self.pre_vote_tally() {
             // The other voters have until the election timeout to send their config.
             Tally::Elected if self.may_be_removed() => {}
+            Tally::Elected if may_follow_partition => {
+                // A campaign would kill a suspended primary that is about to resume (D4).
+                self.role = Role::Follower;
+                out.arm(Timer::Election, Delay::LeaderContact);
+            }
             Tally::Elected => self.campaign("a majority granted pre-votes".to_owned(), false, out),
             Tally::WaitsFor(missing) => self.warn_missing_voters(&missing, out),
             Tally::TooFew => {}

@@ -113,6 +113,8 @@ pub enum Delay {
     Now,
     /// The heartbeat interval.
     Heartbeat,
+    /// V1: two to three heartbeat intervals, in which a reachable leader makes itself heard.
+    LeaderContact,
     /// The lease, counted from the *first* time that this term's heartbeat round was sent. A round is resent when
     /// something changes.
     LeaseFrom {

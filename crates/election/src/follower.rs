@@ -250,6 +250,7 @@ impl Election {
             self.observations += 1;
             self.update_ack_cutoff(server);
         }
+        let was_unfit = self.unfit_server().is_some();
         self.local = view;
         if self.record.errant.intersects(&self.local.harmless) {
             // This must also work without a leader, or no node might be eligible.
@@ -266,6 +267,9 @@ impl Election {
         if self.leader.is_some() {
             self.compare_with_leader(out);
             self.recover_from_possible_loss(out);
+        }
+        if was_unfit {
+            self.hasten_election(out);
         }
     }
 }

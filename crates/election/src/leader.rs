@@ -204,6 +204,10 @@ impl Election {
         if std::mem::take(&mut leader.resuming) || suspended {
             out.note(Note::Leading { term, resumed: true });
         }
+        if suspended {
+            // Only a heartbeat that is no probe keeps the followers from campaigning.
+            self.send_heartbeats(out);
+        }
     }
 
     pub(crate) fn on_heartbeat_timer(&mut self, out: &mut Out) {

@@ -35,6 +35,7 @@ impl Clock {
         let at = match delay {
             Delay::Now => now,
             Delay::Heartbeat => now + ms(self.times.heartbeat_ms),
+            Delay::LeaderContact => now + ms(self.times.heartbeat_ms).mul_f64(rng.between(2.0..3.0)),
             Delay::ElectionBase => now + self.election(),
             Delay::ClientsFirst => now + CLIENTS_FIRST_DELAY.min(ms(self.times.heartbeat_ms)),
             Delay::HandOver => now + HANDOVER_TIMEOUT,

@@ -2,11 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
-use xenon_api::{Code, Request};
+use xenon_api::Code;
 use xenon_testkit::{Direction, Fault, FirewallRule, Flavor, Reach};
-use xenon_tests::{
-    HEALS, STATEMENT_TIMEOUT, Story, create_on_hosts, options_of, wait_for_report, wait_for_success,
-};
+use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, create_on_hosts, options_of, wait_for_report};
 
 const DUMP_THREADS: &str = "information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
 /// TCP retransmits after about 13 s, and next after 26 s.
@@ -90,21 +88,6 @@ async fn lose_acknowledgements_of_two_commit_groups(story: &Story, leader: usize
 }
 
 async fn partition_all_nodes(story: &Story, leader: usize) -> Result<()> {
-    // Otherwise a replica may be elected at the heal, if its pre-vote arrives before the leader's heartbeat.
-    let endpoint = story.cluster.node(leader)?.endpoint;
-    for replica in [(leader + 1) % 3, (leader + 2) % 3] {
-        let node = story.cluster.node(replica)?.id();
-        let set = async || {
-            let request = Request::SetPriority { node: node.clone(), priority: Some(0) };
-            story.cluster.caller().demand(&endpoint, request, STATEMENT_TIMEOUT).await
-        };
-        wait_for_success(&story.cluster, HEALS, "the leader accepts a priority", set).await?;
-        story
-            .wait_for_status(replica, "it has priority 0", |status| {
-                status.members.iter().any(|it| it.id == node && it.priority == 0)
-            })
-            .await?;
-    }
     let began = Instant::now();
     let replica = story.strike(Fault::Cut((leader + 1) % 3, Direction::Both, Reach::Nodes)).await?;
     let primary = story.strike(Fault::Cut(leader, Direction::Both, Reach::Nodes)).await?;

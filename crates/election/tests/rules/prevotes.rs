@@ -132,3 +132,25 @@ fn v3_voter_with_leader_refuses_unnominated_candidate() {
     assert_eq!(node.core.record().term, 1);
     node.hear("n3", vote(true)).did("save term 2 vote - config 1.1");
 }
+
+#[test]
+fn v1_a_pre_vote_that_succeeds_after_a_partition_lets_the_leader_resume_first() {
+    let grant = || Message::PreVoteReply { term: 1, asked: 2, refusal: None };
+    let mut node = Node::follower("n2:1");
+    node.fire(Timer::LeaderFresh).fire(Timer::Election).fire(Timer::Election);
+    node.hear("n3", grant()).did("arm Election LeaderContact");
+    assert_eq!(node.core.record().term, 1);
+    // The leader stays silent.
+    node.fire(Timer::Election).hear("n3", grant());
+    assert_eq!(node.core.record().term, 2);
+}
+
+#[test]
+fn v1_a_server_that_returns_campaigns_soon_unless_a_leader_is_heard() {
+    let down = || Event::Observed(Box::new(LocalView { server: None, ..view("n1", "n2:1") }));
+    let mut node = Node::follower("n2:1");
+    node.step(down()).observe("n2:1").did_not("arm Election");
+    node.fire(Timer::LeaderFresh).step(down()).did_not("arm Election");
+    node.observe("n2:1").did("arm Election LeaderContact");
+    node.observe("n2:1").did_not("arm Election");
+}
