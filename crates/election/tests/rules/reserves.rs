@@ -162,3 +162,13 @@ fn v3_inactive_reserve_does_not_veto() {
     node.vote("n3", 3, &three(), "n2:1-4").frozen("n2:1-9,n1:1");
     assert_eq!(node.core.record().vote, None);
 }
+
+#[test]
+fn f2_invalid_idle_node_does_not_follow_when_reserves_are_called() {
+    let mut members = three();
+    members.members.get_mut(&id("n1")).unwrap().standing = Standing::Idle;
+    let mut node = Node::start("n1", record(1, None, Some(members)), "n2:1,n1:1");
+    beat(&mut node, Reserves::All);
+    node.observe("n2:1,n1:1");
+    assert_eq!(*node.core.directive(), Directive::Invalid { errant: gtids("n1:1") });
+}
