@@ -50,10 +50,7 @@ impl Chaos<'_> {
             tokio::time::sleep(*pause).await;
             let fault = kind(target.node(leader, self.cluster.nodes().len()));
             if shrinks_gtids(fault) && !kept_data(&self.cluster.node(fault.node())?).is_empty() {
-                self.say(
-                    "skip",
-                    &format!("{fault}: a second kept data directory would end automatic rebuilds"),
-                );
+                self.say("skip", &format!("{fault}: more kept data would leave no room for a rebuild"));
             } else if fault == Fault::BinlogReset(leader) {
                 struck.push(self.reset_primary(leader).await?);
             } else {
