@@ -17,6 +17,9 @@ const ROUNDS_TO_ANSWER: u64 = 3;
 /// Rounds (five seconds) after which an unacknowledged marker calls on all reserves, whatever voters report.
 const ROUNDS_TO_OPEN: u64 = 25;
 
+/// `ER_SOURCE_FATAL_ERROR_READING_BINLOG`: the source cannot send from the replica's position.
+const POSITION_REJECTED: u32 = 1236;
+
 /// Rounds, one second, between two checkpoints.
 const ROUNDS_PER_CHECKPOINT: u64 = 5;
 
@@ -117,10 +120,11 @@ impl Election {
     }
 }
 
-/// The peer's server answers, or has done so a moment ago.
+/// The peer's server answers, or has done so a moment ago, and its source has not rejected it.
 fn acknowledges(leader: &Leader, peer: &Peer) -> bool {
     let silent = peer.rounds_without_server;
     // Exclude a server that has never answered in this term.
     let answered = silent <= ROUNDS_TO_ANSWER && silent + 1 < leader.round;
-    (peer.report.position.is_some() || answered) && !peer.report.stuck
+    let is_rejected = peer.report.receiver_errno == POSITION_REJECTED;
+    (peer.report.position.is_some() || answered) && !peer.report.stuck && !is_rejected
 }
