@@ -1,8 +1,10 @@
 //! The client port: its overhead compared with HAProxy and MySQL Router, and pauses and errors when the primary
 //! changes.
 
+use crate::Arguments;
 use crate::load::{ANSWER_TIMEOUT, INSERT, LoadResults, TABLE, applied, connect, server};
 use crate::outage::heal;
+use crate::outage_tables::other_build;
 use crate::page::Page;
 use crate::samples::Samples;
 use crate::system::{COMES_UP, Kind, System};
@@ -38,15 +40,18 @@ struct ClientImpact {
     errors: usize,
 }
 
-pub(crate) async fn measure(page: &mut Page, runs: u32, options: &Options) -> Result<()> {
+pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
     let system = System::of(Kind::Agents, &Options { has_client_ports: true, ..options.clone() });
     let (mut switchovers, mut kills) = (ClientImpact::default(), ClientImpact::default());
-    for run in 0..runs {
-        let cluster = system.start().await?;
-        let leader = system.primary(&cluster).await?;
-        cluster.admin(leader).await?.run(&format!("{TABLE}; {FILL}"), ANSWER_TIMEOUT).await?;
+    for run in 0..arguments.runs {
+        let (cluster, leader) = start_filled(&system).await?;
         if run == 0 {
-            routes(page, &cluster, leader).await?;
+            let mut previous = None;
+            if let Some(program) = &arguments.previous {
+                let system = other_build("previous release", program, &system.options)?;
+                previous = Some(start_filled(&system).await?);
+            }
+            routes(page, &cluster, leader, previous.as_ref()).await?;
         }
         for _ in 0..SWITCHOVERS {
             switchovers.insert_during(&cluster, system.primary(&cluster).await?, hand_over).await?;
@@ -67,6 +72,14 @@ pub(crate) async fn measure(page: &mut Page, runs: u32, options: &Options) -> Re
     let rows = [("planned switchover", switchovers), ("`kill -9` of the primary's mysqld", kills)];
     page.table(&["", "times", "errors", "longest wait"], &rows.map(row));
     Ok(())
+}
+
+/// Starts a cluster with the table of the loads, and returns it with its primary.
+async fn start_filled(system: &System) -> Result<(LocalCluster, usize)> {
+    let cluster = system.start().await?;
+    let leader = system.primary(&cluster).await?;
+    cluster.admin(leader).await?.run(&format!("{TABLE}; {FILL}"), ANSWER_TIMEOUT).await?;
+    Ok((cluster, leader))
 }
 
 /// A proxy process, which runs until this value is dropped.
@@ -143,28 +156,51 @@ fn router(dir: &Path, base: &Installation, server: &str) -> Result<Option<Proxy>
     start("MySQL Router", &base.dir.join("bin/mysqlrouter"), &["-c"], &dir.join("router.conf"), &text, port)
 }
 
-async fn routes(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<()> {
+/// An address that leads to the primary of a cluster.
+struct Route<'a> {
+    name: &'static str,
+    address: String,
+    cluster: &'a LocalCluster,
+    leader: usize,
+}
+
+async fn routes(
+    page: &mut Page,
+    cluster: &LocalCluster,
+    leader: usize,
+    previous: Option<&(LocalCluster, usize)>,
+) -> Result<()> {
     let direct = server(cluster, leader)?;
     let peers = [haproxy(cluster.dir(), &direct)?, router(cluster.dir(), cluster.base(), &direct)?];
-    let mut addresses = vec![("direct", direct), (CLIENT_PORT, cluster.node(leader)?.clients())];
+    let route = |name, address| Route { name, address, cluster, leader };
+    let mut routes = vec![route("direct", direct), route(CLIENT_PORT, cluster.node(leader)?.clients())];
+    if let Some((cluster, leader)) = previous {
+        let address = cluster.node(*leader)?.clients();
+        routes.push(Route {
+            name: "previous release's port, on a second cluster",
+            address,
+            cluster,
+            leader: *leader,
+        });
+    }
     for peer in peers.iter().flatten() {
         let ready =
             wait_until(ANSWER_TIMEOUT, "it listens", async || connect(cluster, &peer.address).await.ok())
                 .await;
-        addresses.extend(page.keep(peer.name, ready).map(|_| (peer.name, peer.address.clone())));
+        routes.extend(page.keep(peer.name, ready).map(|_| route(peer.name, peer.address.clone())));
     }
-    let mut served: Vec<_> = addresses.iter().map(|_| LOADS.map(|_| LoadResults::default())).collect();
+    let mut served: Vec<_> = routes.iter().map(|_| LOADS.map(|_| LoadResults::default())).collect();
     for (column, (clients, statement)) in LOADS.into_iter().enumerate() {
         for _ in 0..ROUNDS {
-            for ((name, address), served) in addresses.iter().zip(&mut served) {
+            for (Route { name, address, cluster, leader }, served) in routes.iter().zip(&mut served) {
                 let round = served[column].round(cluster, address, clients, statement).await;
                 page.keep(name, round);
-                applied(cluster, leader).await?;
+                applied(cluster, *leader).await?;
             }
         }
     }
     let mut rows = Vec::new();
-    for ((name, _), [one, many @ ..]) in addresses.iter().zip(&served) {
+    for (Route { name, .. }, [one, many @ ..]) in routes.iter().zip(&served) {
         let [direct, directs @ ..] = &served[0];
         let micros = one.usual_ms.median() * 1e3;
         if *name == CLIENT_PORT {

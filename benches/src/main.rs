@@ -66,6 +66,7 @@ struct Arguments {
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     long_load: u64,
     /// The agent of the previous release, whose outages are the targets of `killed`, `hung` and `host-lost`.
+    /// `client-port` measures its port too.
     #[arg(long)]
     previous: Option<PathBuf>,
     /// The Markdown output file (default: docs/learn/benchmarks.md for a full run, otherwise target/bench.md).
@@ -176,7 +177,7 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
             "mariadb" => outage_tables::on_mariadb(&mut page, arguments, options).await,
             "cost" => commit_cost::measure(&mut page, options).await,
             "growth" => scaling::measure(&mut page, arguments, options).await,
-            "client-port" => client_port::measure(&mut page, arguments.runs, options).await,
+            "client-port" => Box::pin(client_port::measure(&mut page, arguments, options)).await,
             "sysbench" => sysbench::measure(&mut page, arguments.switchovers, options).await,
             "rejoin" => Box::pin(rejoin::measure(&mut page, arguments.only == ["rewind"])).await,
             "archive" => Box::pin(archive::measure(&mut page, arguments, options)).await,

@@ -131,7 +131,7 @@ pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: 
     Ok(())
 }
 
-fn other_build(name: &str, program: &std::path::Path, options: &Options) -> Result<System> {
+pub(crate) fn other_build(name: &str, program: &std::path::Path, options: &Options) -> Result<System> {
     let mut other = System { name: name.to_owned(), ..System::of(Kind::Agents, options) };
     other.options.bins.xenon =
         std::fs::canonicalize(program).with_context(|| format!("the agent of {name}"))?;
