@@ -202,6 +202,13 @@ impl DiskWatch {
         self.last.as_ref()?.free_bytes
     }
 
+    /// Returns whether the last probe found no room even for a small file.
+    pub fn is_exhausted(&self) -> bool {
+        self.last
+            .as_ref()
+            .is_some_and(|last| last.written == WriteResult::NoSpace || last.free_bytes == Some(0))
+    }
+
     /// Milliseconds since the attempt under way began.
     pub fn waited_ms(&self) -> u64 {
         self.since_report.waited_ms()

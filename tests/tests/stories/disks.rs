@@ -49,11 +49,37 @@ fn mariadb_serves_again_after_its_binlog_disk_was_full() -> Result<()> {
         let full = story.strike(Fault::Disk(leader, Volume::Binlog, Damage::Full)).await?;
         story.event(leader, "would damage its binary log", full.at, HEALS).await?;
         story.wait_for_step_down(leader, HEALS).await?;
+        // A server that started now would sleep for a minute.
+        story.event(leader, "stays down until the disk", full.at, HEALS).await?;
         story.heal(full).await?;
         // The server has counted the torn transaction, so its vote is in doubt after the restart (S3).
         story.heal(away).await?;
         story.wait_for_recovery(Instant::now(), HEALS).await?;
         story.cluster.wait_all_following(2, REBUILT).await?;
+        story.end_with_returned(leader).await.map(drop)
+    })
+}
+
+/// The server counts a transaction that it could not write, so its node may be INVALID until crash recovery has run.
+#[test]
+fn full_binlog_disk_costs_mariadb_no_rebuild() -> Result<()> {
+    /// Longer than the grace period of an automatic rebuild.
+    const FAULT_DURATION: Duration = Duration::from_secs(13);
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
+    let change =
+        |options: &mut Options| (options.base, options.disks) = (base, vec![Volume::Data, Volume::Binlog]);
+    on_hosts_with(3, change, async |mut story, leader| {
+        let starts = story.cluster.status(leader).await?.mysqld.starts;
+        let full = story.strike(Fault::Disk(leader, Volume::Binlog, Damage::Full)).await?;
+        story.taken_over(full.at, OUTAGE_TIMEOUT).await?;
+        tokio::time::sleep(FAULT_DURATION).await;
+        let status = story.cluster.status(leader).await?;
+        ensure!(status.mysqld.starts == starts, "mysqld was started on the full disk");
+        story.heal(full).await?;
+        story.cluster.wait_all_following(2, HEALS).await?;
+        story.trusted_again(leader, HEALS).await?;
+        let job = story.cluster.status(leader).await?.job;
+        ensure!(job.is_none(), "the node was rebuilt: {job:?}");
         story.end_with_returned(leader).await.map(drop)
     })
 }

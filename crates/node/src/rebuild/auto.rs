@@ -93,8 +93,10 @@ impl Rebuild {
         let auto = &mut self.auto;
         // Compare only the kind, because the details may change.
         let same = |before: &RebuildReason| std::mem::discriminant(before) == std::mem::discriminant(&need);
-        let since =
-            auto.need.as_ref().filter(|(before, ..)| same(before)).map_or(now, |(_, since, _)| *since);
+        // W5.11: crash recovery may undo the errant transactions, however long it takes.
+        let may_vanish = matches!(need, RebuildReason::Invalid { .. }) && cx.server.is_recovery_pending();
+        let continued = auto.need.as_ref().filter(|(before, ..)| same(before) && !may_vanish);
+        let since = continued.map_or(now, |(_, since, _)| *since);
         auto.need = Some((need.clone(), since, now));
         let only_copy = self.missing_data.unlogged.only_copy(cx);
         if only_copy.is_none() && now - since < Duration::from_secs(need.grace_period_s()) {

@@ -371,7 +371,10 @@ impl Recovery {
         let replication = cx.server.replication();
         let follows = replication.is_some_and(|it| it.receiver == ReceiverState::Running);
         match cx.core.state() {
-            State::Invalid => self.crash.refused.clone(),
+            // Until the server answers, the errant transactions are those that it reported before its crash.
+            State::Invalid if self.crash.keeps_tail || cx.server.observed().is_some() => {
+                self.crash.refused.clone()
+            }
             State::Follower if follows => {
                 self.crash.refused = None;
                 None

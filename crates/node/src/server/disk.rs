@@ -50,6 +50,13 @@ impl Disks {
         self.watched.len() > 1 && self.is_watched(dir)
     }
 
+    /// Returns whether a starting server could not create its binary log. The disk of the data does not count, because a
+    /// start frees the temporary files there.
+    pub(super) fn prevent_start(&self) -> bool {
+        let Some(dir) = self.binlog_dir.as_ref().filter(|dir| **dir != self.data_dir) else { return false };
+        self.watched.iter().any(|disk| disk.target.dir == *dir && disk.watch.is_exhausted())
+    }
+
     /// Returns the free space on the fullest disk.
     pub(super) fn free_bytes(&self) -> Option<u64> {
         self.watched.iter().filter_map(|disk| disk.watch.free_bytes()).min()

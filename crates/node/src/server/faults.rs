@@ -195,9 +195,13 @@ impl Server {
         if watch.disks.is_watched(&dir) {
             watch.space_waiters.on_report(&report);
         }
+        let was_start_prevented = watch.disks.prevent_start();
         watch.disks.on_probe(cx.now, &dir, report, place);
         if let Some(bytes) = binlog_bytes {
             watch.commits.on_binlog(bytes);
+        }
+        if was_start_prevented && !watch.disks.prevent_start() {
+            self.start_now(cx);
         }
     }
 

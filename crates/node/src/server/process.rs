@@ -27,6 +27,9 @@ const FIND_INTERVAL: Duration = Duration::from_secs(60);
 const START_AFTER_ELECTION_DELAY: Duration = Duration::from_millis(300);
 /// The longest restart delay while no primary is writable, because the quorum may need this server.
 const NEEDED_START_DELAY: Duration = Duration::from_secs(5);
+/// The restart delay while there is no room for a binary log. It ends as soon as there is room. A server that starts earlier
+/// sleeps for a minute at a time, and nothing can wake it.
+const NO_ROOM_START_DELAY: Duration = Duration::from_secs(3600);
 /// The server's error log has this text when InnoDB cannot recover its files. The exit code is that of any failed start.
 const INNODB_CORRUPTION: &str = "with error Data structure corruption";
 /// The data counts as corrupt after this many such starts in a row.
@@ -173,6 +176,17 @@ impl Server {
         self.local.mysqld_error = text;
         self.local.hold_until = Some(cx.now + tail::HOLD_WINDOW);
         self.schedule_start(cx, millis(uptime));
+        if self.fault_watch.disks.prevent_start() {
+            out.log(EventKind::Mysqld, "mysqld stays down until the disk of its binary log has free space");
+            self.local.start_at = Some(cx.now + NO_ROOM_START_DELAY);
+            self.local.start_if_needed_at = None;
+        }
+    }
+
+    /// Returns whether mysqld is recovering, or waits for the disk space that its start needs.
+    pub(crate) fn is_recovery_pending(&self) -> bool {
+        let waits_for_room = !self.is_running() && self.fault_watch.disks.prevent_start();
+        waits_for_room || self.local.health.verdict() == Verdict::Starting
     }
 
     /// Returns whether mysqld cannot start because InnoDB finds its files corrupt.

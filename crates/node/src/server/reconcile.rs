@@ -151,8 +151,8 @@ impl Server {
             return no_election_is_possible && !self.local.is_running() && !self.restarts_mysqld(cx);
         }
         if !self.local.is_running() {
-            let will_restart =
-                self.restarts_mysqld(cx) && self.local.start_at.is_some() && self.local.crash_loop.is_none();
+            let is_delayed = self.local.crash_loop.is_some() || self.fault_watch.disks.prevent_start();
+            let will_restart = self.restarts_mysqld(cx) && self.local.start_at.is_some() && !is_delayed;
             return !will_restart || cx.rebuild_holds_mysqld;
         }
         let is_role_undecided = matches!(
