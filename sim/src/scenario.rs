@@ -227,6 +227,11 @@ impl Scenario {
         self.world.nodes[node - 1].mysqld.process == Process::Running
     }
 
+    /// Returns whether the node's server turns applications away.
+    pub fn is_offline(&self, node: usize) -> bool {
+        self.world.nodes[node - 1].mysqld.offline
+    }
+
     /// The mysqld of this node lets clients write.
     pub fn is_open(&self, node: usize) -> bool {
         self.world.nodes[node - 1].mysqld.takes_writes()

@@ -131,7 +131,7 @@ pub(crate) struct ServerContext<'a> {
     pub(crate) replicas_without_agent: usize,
     /// W1: a dead mysqld may be started.
     pub(crate) is_recovered: bool,
-    /// W1: the rewind of the dead mysqld was refused.
+    /// W1.9: the dead mysqld keeps a tail that the cluster may have rejected.
     pub(crate) keeps_tail: bool,
     /// W1: the server's files are being changed and must not be read.
     pub(crate) is_truncating: bool,

@@ -71,6 +71,13 @@ pub struct Waiting {
     pub compared: Option<Compared>,
 }
 
+impl Waiting {
+    /// W1.9: returns whether a start now may commit transactions that an unheard successor lacks.
+    pub fn may_have_rejected_tail(&self) -> bool {
+        self.primary_in.is_some() && !self.leads && !self.needed && self.compared.is_none()
+    }
+}
+
 /// Another voter, as a crashed primary finds it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VoterState {

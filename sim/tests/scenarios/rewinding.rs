@@ -55,7 +55,10 @@ fn the_server_starts_for_an_operator_who_compares_the_survivors() {
         cluster.run_for(5 * SECOND);
         cluster.command(leader, Request::ForceMajority { lost: Vec::new(), dry_run: true });
         cluster.run_until("its server starts", 10 * SECOND, |it| it.runs(leader));
+        cluster.run_for(10 * SECOND);
+        assert!(cluster.is_offline(leader), "applications can read the tail");
         cluster.heal();
-        assert_eq!(cluster.logged(leader, "transactions that the cluster has rejected"), 1);
+        assert_eq!(cluster.logged(leader, "let clients in again"), 1, "only after the rebuild");
+        assert!(!cluster.is_offline(leader));
     });
 }

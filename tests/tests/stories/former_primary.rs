@@ -4,9 +4,9 @@ use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::NodeState;
 use xenon_election::Rejoin;
-use xenon_testkit::{Direction, Fault, FaultTarget, Flavor, Reach};
+use xenon_testkit::{Direction, Fault, FaultTarget, Flavor, Reach, Signal};
 use xenon_tests::client_port::{connect, run, value};
-use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, create_on_hosts, options_of, wait_for_success};
+use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, create_on_hosts, options_of, strike, wait_for_success};
 
 const INIT_CONNECT: &str = "DO 'kept'";
 
@@ -31,7 +31,8 @@ fn run_cases(flavor: Flavor) -> Result<()> {
         story.run_on(leader, "CREATE TABLE app.not_undone (id INT PRIMARY KEY) ENGINE = MyISAM").await?;
         paused_port_reads_current_rows(&story).await?;
         crash_while_cut_off_is_rewound(&story).await?;
-        rejected_tail_admits_no_application(&story).await
+        rejected_tail_admits_no_application(&story).await?;
+        unchecked_tail_admits_no_application(&story).await
     })
 }
 
@@ -129,4 +130,23 @@ async fn rejected_tail_admits_no_application(story: &Story) -> Result<()> {
     ensure!(rebuilt.status.success(), "{rebuilt:?}");
     settled_leader(story).await?;
     wait_for_success(&story.cluster, HEALS, "the rebuilt server admits applications", read).await
+}
+
+/// No rewind is possible after a shutdown, so the server starts while it is still cut off.
+async fn unchecked_tail_admits_no_application(story: &Story) -> Result<()> {
+    let old = settled_leader(story).await?;
+    let before = story.cluster.status(old).await?;
+    let read = async || {
+        run(&mut connect(&story.cluster, &before.mysql.address, false).await?, "SELECT * FROM undone").await
+    };
+    let cut = story.strike(Fault::Cut(old, Direction::Both, Reach::Nodes)).await?;
+    strike(story.cluster.mysqld(old)?, Signal::TERM)?;
+    story
+        .wait_for_status(old, "mysqld has restarted", |it| {
+            it.mysqld.starts > before.mysqld.starts && it.mysql.alive
+        })
+        .await?;
+    ensure!(read().await.is_err(), "an application can read rows that the cluster may have rejected");
+    story.cluster.heal(cut).await?;
+    wait_for_success(&story.cluster, HEALS, "the server admits applications once it follows", read).await
 }

@@ -35,7 +35,7 @@ pub(crate) struct CrashRecovery {
     is_cut_off: bool,
     /// The wait has a time limit whatever the other voters say.
     is_limited: bool,
-    /// The rewind was refused.
+    /// The rewind was refused, or another node may lead whose GTID set is unknown.
     keeps_tail: bool,
     heard: Option<TrackedLeader>,
     compared: Option<(Compared, Box<Comparison>)>,
@@ -201,8 +201,15 @@ impl Recovery {
         };
         match next(&waiting) {
             Next::Start { why } => {
+                self.crash.keeps_tail = waiting.may_have_rejected_tail();
                 let why = waiting.primary_in.is_some().then_some(why);
                 self.clear(out, why);
+                // Waiting longer would not have allowed a rewind.
+                if self.crash.keeps_tail
+                    && let Some(cause) = cx.server.history().known().and_then(|run| run.degraded.as_ref())
+                {
+                    self.crash.refused = Some(format!("the crashed primary is not rewound: {cause}. {HINT}"));
+                }
                 None
             }
             Next::Wait { what } => Some(RecoveryEffect::ShowActivity(what)),

@@ -90,7 +90,7 @@ pub(crate) struct Local {
     pub(super) drain_timed_out: bool,
     /// D4: this agent enabled `offline_mode`. Assumed if the mode is already on when the agent starts.
     pub(super) offline_is_ours: bool,
-    /// W1: mysqld was started after its rewind had been refused.
+    /// W1.9: mysqld was started with a tail that the cluster may have rejected.
     pub(super) started_with_tail: bool,
     /// The number of failed steps since the last role change or promotion.
     pub(super) failed_steps: u32,

@@ -9,7 +9,7 @@ impl Server {
     pub(super) fn has_rejected_tail(&self, cx: &ServerContext) -> bool {
         // T5: a leader with a backlog may still accept the tail, and logs in here before it yields.
         let may_be_accepted = cx.core.followed().is_some_and(|(_, leader)| leader.applying.is_some());
-        // The election core needs a few observations to confirm what the refused rewind has found.
+        // The election core needs a few observations and a leader to find errant transactions.
         let is_rejected = self.local.started_with_tail || !cx.core.record().errant.is_empty();
         let is_member = cx.core.has_member(cx.core.id());
         self.history.may_have_tail() && is_rejected && is_member && !may_be_accepted
