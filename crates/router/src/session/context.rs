@@ -19,8 +19,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// The pause between attempts doubles from the first to the second value. A change of the routes ends it early.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
-/// How long a session may keep using a server that the routes have dropped.
+/// How long a reader may keep using a server that the routes have dropped.
 pub(super) const DROPPED_SERVER_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a command waits for a replaced primary. That server commits nothing more, but a reply may be on its way.
+const REPLACED_PRIMARY_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) struct Context {
     pub(super) shared: Arc<Shared>,
@@ -171,9 +173,13 @@ impl Context {
             Port::Primary => self.port.has_replaced(routes, target),
             Port::Replica => !routes.lists(target),
         };
+        let grace_period = match self.port {
+            Port::Primary => REPLACED_PRIMARY_TIMEOUT,
+            Port::Replica => DROPPED_SERVER_TIMEOUT,
+        };
         loop {
             self.until_routes(is_dropped).await;
-            sleep(DROPPED_SERVER_TIMEOUT).await;
+            sleep(grace_period).await;
             let is_still_dropped = is_dropped(&self.routes.borrow());
             // A long read may finish on a replica that only lags.
             if is_still_dropped && (self.port == Port::Primary || !Box::pin(self.responds(target)).await) {
