@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_api::Code;
 use xenon_testkit::{Direction, Fault, FirewallRule, Flavor, Reach};
+use xenon_tests::client_port::{connect, value};
 use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, create_on_hosts, options_of, wait_for_report};
 
 const DUMP_THREADS: &str = "information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
@@ -21,7 +22,9 @@ fn nightly_mysql_primary_continues_after_network_faults() -> Result<()> {
 }
 
 fn continues_after_network_faults(flavor: Flavor) -> Result<()> {
-    create_on_hosts(options_of(flavor, 3)?, async |cluster| {
+    let mut options = options_of(flavor, 3)?;
+    options.has_client_ports = true;
+    create_on_hosts(options, async |cluster| {
         let (story, leader) = Story::quiet_on(cluster).await?;
         story.insert_ids(leader, 0..1).await?;
         story.cluster.wait_for_replication(leader, HEALS).await?;
@@ -88,6 +91,10 @@ async fn lose_acknowledgements_of_two_commit_groups(story: &Story, leader: usize
 }
 
 async fn partition_all_nodes(story: &Story, leader: usize) -> Result<()> {
+    let mut idle_sessions = Vec::new();
+    for node in story.cluster.nodes() {
+        idle_sessions.push(connect(&story.cluster, &node.clients(), false).await?);
+    }
     let began = Instant::now();
     let replica = story.strike(Fault::Cut((leader + 1) % 3, Direction::Both, Reach::Nodes)).await?;
     let primary = story.strike(Fault::Cut(leader, Direction::Both, Reach::Nodes)).await?;
@@ -97,6 +104,10 @@ async fn partition_all_nodes(story: &Story, leader: usize) -> Result<()> {
     story.cluster.heal(replica).await?;
     story.wait_for_writes().await?;
     println!("writes returned {:.1?} after the heal", healed.elapsed());
+    for session in &mut idle_sessions {
+        let rows = value::<u32>(session, "SELECT COUNT(*) FROM t").await.context("an idle session")?;
+        ensure!(rows == 4, "{rows} rows");
+    }
 
     let report = wait_for_report(&story.cluster, leader, |it| it.head.outage_at_most_ms.is_some()).await?;
     let reported = Duration::from_secs_f64(report.head.outage_at_most_ms.unwrap_or(0.0) / 1e3);

@@ -53,6 +53,9 @@ struct Session {
     is_started: bool,
     /// The session has taken part in a drain, and no primary has been open since.
     awaits_primary: bool,
+    /// The routes have lacked a primary since the connection was last checked. The server may have ended its sessions then,
+    /// and after a partition that news can arrive much later than the new routes.
+    may_be_disconnected: bool,
     idle_since: Instant,
     /// Since when a pinned reader has been on a server that the routes no longer list.
     unlisted_since: Option<Instant>,
@@ -194,6 +197,12 @@ impl Session {
                 }
                 Box::pin(self.await_lease(command, &mut retry)).await?;
                 continue;
+            }
+            if self.may_be_disconnected && self.context.needs_lease(command) {
+                Box::pin(self.check_connection(command)).await?;
+                if !self.is_on_routed_server() || self.lacks_lease_for(command) {
+                    continue;
+                }
             }
             if let Some(answer) = self.admit(command).await? {
                 return self.reject(command, &answer).await;

@@ -32,6 +32,7 @@ impl Session {
         let awaits_primary = self.context.is_held_by(&routes) || self.awaits_primary && !has_open_primary;
         let is_on_routed_server = !awaits_primary && self.server.as_ref().is_some_and(is_right);
         self.awaits_primary = awaits_primary;
+        self.may_be_disconnected |= self.context.port == Port::Primary && routes.primary.is_none();
         if is_on_routed_server {
             self.unlisted_since = None;
         }
@@ -52,6 +53,7 @@ impl Session {
     }
 
     pub(super) fn replace_server(&mut self, server: Option<Server>) -> Option<Server> {
+        self.may_be_disconnected = false;
         self.term = server.as_ref().map_or(self.term, |server| server.target.term);
         self.context
             .registration
@@ -272,7 +274,7 @@ impl Session {
             let account = state.restore(&mut server, &context.shared.variables).await?;
             context.check_account(&account, &server)?;
             context.shared.stored_objects.wait_for_scan().await;
-            if state.leftovers.has_lost(context.shared.stored_objects.used_state()) {
+            if state.lacks_state_for(context.shared.stored_objects.used_state()) {
                 server.quit().await;
                 return Err(Failure::Unsupported(
                     "a stored object uses state that stayed on the previous server",
@@ -283,6 +285,7 @@ impl Session {
         match context.unless_replaced(&target, Box::pin(attempt)).await {
             Ok(Some(server)) => {
                 self.replace_server(Some(server));
+                self.state.on_moved();
                 self.awaits_primary = false;
                 // The session must learn of a lock on the previous primary before it runs a command.
                 self.context.shared.check_locks();
@@ -301,6 +304,22 @@ impl Session {
         Ok(None)
     }
 
+    /// Leaves a server that has closed the connection, so that the command does not get lost there.
+    pub(super) async fn check_connection(&mut self, command: &Command) -> Result<(), End> {
+        self.may_be_disconnected = false;
+        let reads = command.runs().map_or(0, |statement| statement.reads);
+        // A ping would overwrite these values.
+        if (reads | self.context.shared.stored_objects.used_state()) & leftover::DIAGNOSTICS != 0 {
+            return Ok(());
+        }
+        let server = self.server.as_mut().ok_or(End::ServerLeft)?;
+        let target = server.target.clone();
+        match self.context.unless_replaced(&target, self.state.ping(server)).await {
+            Ok(()) => Ok(()),
+            Err(_) => self.drop_server(),
+        }
+    }
+
     /// Handles a server that closes an idle session. If the session ends, the client gets the server's last error.
     pub(super) async fn on_idle_server(&mut self, head: Option<Head>) -> Result<(), End> {
         let mut farewell = None;
@@ -317,8 +336,9 @@ impl Session {
     /// timeout, and then the client's connection ends too.
     pub(super) async fn on_disconnect(&mut self) -> Result<(), End> {
         let target = self.server.take().ok_or(End::ServerLeft)?.target;
+        let was_expected = self.may_be_disconnected;
         let dropped = self.drop_server();
-        if self.still_serves(&target).await? { Err(End::Killed) } else { dropped }
+        if !was_expected && self.still_serves(&target).await? { Err(End::Killed) } else { dropped }
     }
 
     /// Returns whether a server that has closed this session's connection still serves other sessions.

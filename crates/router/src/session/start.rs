@@ -87,6 +87,7 @@ impl Session {
             state: State::default(),
             is_started: false,
             awaits_primary: false,
+            may_be_disconnected: false,
             idle_since: Instant::now(),
             unlisted_since: None,
             term: 0,

@@ -81,6 +81,8 @@ pub(crate) struct State {
     has_unexplained_change: bool,
     /// The [`leftover`] changes that may have gone unreported since the last capture.
     unreported: u16,
+    /// The [`leftover`] changes that no capture on this server has looked for, because no known object makes them.
+    unexamined: u16,
     /// The end of a result set reports changes of state.
     rows_report_changes: bool,
     /// The number of the client's own statements that the server has counted; see [`Statement::is_counted`].
@@ -206,6 +208,16 @@ impl State {
         self.leftovers.lose(std::mem::take(&mut self.unreported));
         self.counted_statements = 0;
         self.lost_unlisted_variables |= std::mem::take(&mut self.has_unlisted_variables);
+    }
+
+    /// Returns whether stored objects may use or have created state that is only on the previous server. `used_by_objects`
+    /// can be newer than at the capture.
+    pub(crate) fn lacks_state_for(&self, used_by_objects: u16) -> bool {
+        self.leftovers.has_lost(used_by_objects) || self.unexamined & used_by_objects != 0
+    }
+
+    pub(crate) fn on_moved(&mut self) {
+        self.unexamined = 0;
     }
 
     /// Attaches the statement to a command that has just been read.

@@ -185,11 +185,17 @@ impl State {
         Ok(Some(sum))
     }
 
+    /// Checks the connection, and reads the status of the transaction.
+    pub(crate) async fn ping(&mut self, server: &mut Server) -> Result<(), Failure> {
+        self.leftovers.lose(ROW_COUNT | WARNINGS);
+        self.on_status(server.call(PING, &[]).await?.status.ok_or(MALFORMED)?);
+        Ok(())
+    }
+
     /// Asks the server about whatever is in doubt and could make a drain wait for the session, or pin it.
     pub(crate) async fn resolve_doubts(&mut self, server: &mut Server) -> Result<(), Failure> {
         if self.is_transaction_in_doubt() {
-            self.leftovers.lose(ROW_COUNT | WARNINGS);
-            self.on_status(server.call(PING, &[]).await?.status.ok_or(MALFORMED)?);
+            self.ping(server).await?;
         }
         if self.may_be_in_transaction() {
             return Ok(());
@@ -237,12 +243,19 @@ impl State {
         if self.uncaptured == Uncaptured::Nothing {
             return Ok(());
         }
-        let may_have_changed = self.unreported & used_by_objects != 0;
+        self.unexamined |= self.unreported;
+        let may_have_changed = self.unexamined & used_by_objects != 0;
         self.has_unexplained_change |= may_have_changed;
+        if self.has_unexplained_change {
+            self.unexamined = 0;
+        }
         self.find_changes(server).await?;
         self.leftovers.lose(DIAGNOSTICS);
         if may_have_changed || used_by_objects & HIDDEN_VARIABLES != 0 {
             (self.has_unlisted_variables, self.has_run_program) = (true, true);
+        }
+        if !self.has_unlisted_variables {
+            self.unexamined |= HIDDEN_VARIABLES;
         }
         match self.capture_variables(server, peers).await {
             Ok(()) => {}

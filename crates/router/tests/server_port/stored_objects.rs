@@ -9,6 +9,7 @@ crate::on_both_families!(
     locks_and_variables,
     unreported_changes,
     ordinary_objects_close_nothing,
+    objects_found_after_the_capture,
     later_objects_are_found
 );
 
@@ -120,6 +121,34 @@ fn ordinary_objects_close_nothing(fixture: &mut Fixture<'_>) {
          {TRIGGER} BEGIN INSERT INTO a.t (v) VALUES (@author); SET NEW.v = ROW_COUNT(); END"
     );
     check(fixture, &objects, INSERT, "INSERT INTO t () VALUES (); SELECT * FROM w", [Some("2"); 2]);
+}
+
+/// A drain captures the sessions while it reads the definitions again.
+fn objects_found_after_the_capture(fixture: &mut Fixture<'_>) {
+    for body in ["SET @a = 3", "SELECT 3 INTO @a"] {
+        let mut fixture = Fixture::new(fixture.server, fixture.base);
+        let mut first = fixture.client();
+        fixture.switch_over();
+        first.query("DO 1");
+        fixture.admin.run(&format!(
+            "CREATE FUNCTION b.act() RETURNS INT BEGIN {body}; RETURN 1; END; \
+             CREATE VIEW b.recent AS SELECT b.act() x, IF(0, LAST_INSERT_ID(), 0) y"
+        ));
+        let mut client = connect(fixture.write_port, Login { capabilities: 0, schema: "b", ..USER }).unwrap();
+        client.run("SELECT * FROM recent");
+        fixture.switch_over();
+        // Once the port knows the view, its LAST_INSERT_ID() makes a crash close every session that has run a statement.
+        wait_until(|| {
+            let mut probe = fixture.client();
+            probe.run("SELECT 1");
+            fixture.fail_over();
+            probe.query("DO 1").error == Some(CLOSED)
+        });
+        if client.query("DO 1").error != Some(CLOSED) {
+            assert_eq!(client.run("SELECT @a"), "3", "{body}");
+        }
+        fixture.admin.run("DROP VIEW b.recent; DROP FUNCTION b.act");
+    }
 }
 
 fn later_objects_are_found(fixture: &mut Fixture<'_>) {
