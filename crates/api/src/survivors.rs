@@ -73,6 +73,9 @@ impl<'a> Survivors<'a> {
     /// Returns whether no member has a transaction of a primary that this position lacks.
     pub fn is_most_recent(&self, candidate: &SurvivorFacts, position: &Position) -> bool {
         self.positions().all(|(_, facts, other)| {
+            if other.marker == position.marker && self.was_only_writer(candidate, facts, other) {
+                return true;
+            }
             // Writes on a replica are errant, even if no leader was left to notice them.
             let mut replicated = other.clone();
             if let Some(own) = facts.replica_uuid {
@@ -86,6 +89,20 @@ impl<'a> Survivors<'a> {
             }
             position.at_least_as_recent_as(&replicated)
         })
+    }
+
+    /// Returns whether `replica` has seen the candidate lead with the marker at `position`, on MariaDB. Only the leader writes
+    /// behind a marker there, so whatever the candidate lacks was written on a replica.
+    fn was_only_writer(
+        &self,
+        candidate: &SurvivorFacts,
+        replica: &SurvivorFacts,
+        position: &Position,
+    ) -> bool {
+        let Some(primary) = &replica.primary else { return false };
+        let is_candidate = self.facts.get(&primary.node).is_some_and(|facts| std::ptr::eq(*facts, candidate));
+        let term = primary.received.as_ref().and_then(xenon_gtid::mariadb::last_term);
+        is_candidate && !candidate.is_in_doubt && term == Some(position.marker)
     }
 
     /// Returns the members that would refuse to vote for this position.

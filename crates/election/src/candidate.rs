@@ -104,7 +104,7 @@ impl Election {
         self.ask_pre_votes(why, is_repeated, out);
     }
 
-    /// V1.9: shortens the election timeout if the server has become fit, because the others may be waiting for it.
+    /// V1.9, V1.10: shortens the election timeout when an obstacle is gone, because the others may be waiting for this node.
     pub(crate) fn hasten_election(&self, out: &mut Out) {
         let is_leaderless = self.role == Role::Follower && !self.leader_fresh && !self.just_started;
         if is_leaderless && self.record.term > 0 && self.unfit().is_none() {
@@ -136,6 +136,10 @@ impl Election {
         refusal: Option<Refusal>,
         out: &mut Out,
     ) {
+        if refusal == Some(Refusal::OldTerm) && self.record.vote.is_none() && self.leader.is_none() {
+            // V1.10: the refusal has brought the newer term.
+            self.hasten_election(out);
+        }
         if asked != self.record.term + 1 || !self.config().is_some_and(|config| config.is_voter(&from)) {
             return;
         }
@@ -420,6 +424,10 @@ impl Election {
                     out.send(&from, Message::TimeoutNow { term, after: None });
                     self.role = Role::Follower;
                     out.arm(Timer::Election, Delay::Election { rank: 1 });
+                }
+                if matches!(&refusal, Refusal::AlreadyVoted { to } if *to == from && self.id < from) {
+                    // V1.11: only one of two rivals retries early, so that they do not split the vote again.
+                    out.arm(Timer::Election, Delay::LeaderContact);
                 }
                 if refusal == Refusal::NotVoter {
                     self.send_config(&from, out);

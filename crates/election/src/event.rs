@@ -242,6 +242,8 @@ pub struct LocalView {
 pub struct ServerView {
     /// The error number of the receiver; 0 when it has none.
     pub receiver_errno: u32,
+    /// The source has purged transactions that this server lacks.
+    pub lacks_purged: bool,
     /// `server_uuid`.
     pub server_uuid: Uuid,
     /// The data directory's ID, where `server_uuid` does not identify it; all zeros if the ID cannot be written.

@@ -3,6 +3,7 @@
 use crate::core::Election;
 use crate::group::GroupConfig;
 use crate::message::Report;
+use crate::record::PossibleLoss;
 use crate::rules::Rule;
 
 impl Election {
@@ -101,6 +102,8 @@ impl Election {
             failing_logins: self.failing_logins(),
             offers_tail: self.offers_tail(),
             sound: self.config().is_some_and(GroupConfig::uses_relay) && self.is_sound(),
+            needs_copy: server.is_some_and(|server| server.lacks_purged)
+                || self.record.possible_loss.as_ref().is_some_and(PossibleLoss::has_shrunk),
         }
     }
 }

@@ -4,6 +4,7 @@ use crate::candidate::Stage;
 use crate::core::{CatchingUp, Election, Out, Role};
 use crate::effect::{Delay, Effect, Note, Refused};
 use crate::event::Timer;
+use crate::group::GroupConfig;
 use crate::ids::{NodeId, Term, Ticket};
 use crate::import::ImportStage;
 use crate::leader::Leader;
@@ -326,30 +327,61 @@ impl Election {
         if wait.only_while_connected || wait.acknowledgements == 0 || !reached {
             return BTreeSet::new();
         }
+        let mut others = self.other_acknowledgers(leader, config, target);
+        // Those that stay must be connected.
+        others.sort_by_key(|id| leader.peers.get(*id).is_none_or(|peer| peer.report.receives_from.is_none()));
+        others.into_iter().skip(self.replicas_to_keep(leader, config)).cloned().collect()
+    }
+
+    /// Returns how many voters besides the target must stay with this primary.
+    fn replicas_to_keep(&self, leader: &Leader, config: &GroupConfig) -> usize {
         // L4: the server lowers its count late, and its commits would stall without enough replicas.
         let server = self.local.server.as_ref();
-        let of_members = wait.acknowledgements.max(server.and_then(|server| server.waits_for).unwrap_or(0));
+        let of_members = self
+            .wait(leader, config)
+            .acknowledgements
+            .max(server.and_then(|server| server.waits_for).unwrap_or(0));
         let extra = server.map_or(0, |server| server.extra_acknowledgements);
-        let stay = of_members.saturating_add(extra) as usize - 1;
+        of_members.saturating_add(extra).saturating_sub(1) as usize
+    }
+
+    fn other_acknowledgers<'a>(
+        &self,
+        leader: &Leader,
+        config: &'a GroupConfig,
+        target: &NodeId,
+    ) -> Vec<&'a NodeId> {
         let follows = |id: &&NodeId| {
             let report = leader.peers.get(*id).map(|peer| &peer.report);
             leader.hears(id) && report.is_some_and(|report| report.acknowledging && !report.stuck)
         };
-        let others = config.data_voters().filter(|id| **id != self.id && *id != target).filter(follows);
-        others.skip(stay).cloned().collect()
+        config.data_voters().filter(|id| **id != self.id && *id != target).filter(follows).collect()
+    }
+
+    /// Returns whether commits wait because a voter that stayed with this primary has failed.
+    fn needs_repointed(&self, leader: &Leader, target: &NodeId, below: &BTreeSet<NodeId>) -> bool {
+        let Some(config) = self.config().filter(|_| !below.is_empty()) else { return false };
+        let staying =
+            self.other_acknowledgers(leader, config, target).into_iter().filter(|id| !below.contains(*id));
+        staying.count() < self.replicas_to_keep(leader, config)
     }
 
     /// Aborts the handover if the target is unreachable or unfit. Runs with every heartbeat, because writes are closed
     /// or depend on the target's acknowledgement.
     pub(crate) fn watch_target(&mut self, out: &mut Out) {
         let Role::Leader(leader) = &self.role else { return };
-        let Some(HandOver { target, stage, .. }) = &leader.handover else { return };
+        let Some(HandOver { target, stage, below }) = &leader.handover else { return };
         let unfit = leader.peers.get(target).and_then(|peer| peer.report.unfit.as_ref());
         let why = match unfit {
             _ if !leader.hears(target) => format!("{target} does not answer any more"),
             // Once it is asked to campaign it refuses by itself, with the reason.
             Some(unfit) if !matches!(stage, HandoverStage::Closed(_)) => {
                 format!("{target} may not lead: {unfit}")
+            }
+            _ if !matches!(stage, HandoverStage::Closed(_))
+                && self.needs_repointed(leader, target, below) =>
+            {
+                "a replica whose acknowledgements the last commits need has failed".to_owned()
             }
             _ => return,
         };

@@ -343,6 +343,9 @@ pub struct Report {
     /// G2, G6: the node has complete data, and applies what it receives. It says so only where a rule needs it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sound: bool,
+    /// S3.19, W6: the node cannot follow a new leader before its rebuild; `false` from an older agent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_copy: bool,
 }
 
 /// The membership settings in a node's config file. The leader copies them into the cluster config.

@@ -407,7 +407,7 @@ impl Election {
         if alone {
             self.change_config(
                 next,
-                &format!("{lost} is unreachable, and loses its vote until it has caught up"),
+                &format!("{lost} cannot acknowledge commits, and loses its vote until it has caught up"),
                 out,
             );
         }
@@ -464,7 +464,8 @@ impl Election {
                 }
                 Standing::Voter if self.must_demote(leader, id) => {
                     next.members.insert(id.clone(), Member { standing: Standing::Joining, ..member.clone() });
-                    let what = format!("{id} is unreachable, and loses its vote until it has caught up");
+                    let what =
+                        format!("{id} cannot acknowledge commits, and loses its vote until it has caught up");
                     return Some(Change::new(next, what));
                 }
                 Standing::Joining

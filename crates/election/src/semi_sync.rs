@@ -165,15 +165,18 @@ impl Election {
         }
     }
 
-    /// C5: beside a witness, a voter with data that is not reached must not keep commits waiting: it becomes a
+    /// C5: beside a witness, a voter with data that cannot acknowledge must not keep commits waiting: it becomes a
     /// learner.
     pub(crate) fn must_demote(&self, leader: &Leader, id: &NodeId) -> bool {
         let Some(config) = self.config().filter(|config| !config.is_moving()) else { return false };
+        // A new cluster waits for the copy on purpose (C9).
+        let is_established = config.voters().any(|id| config.is_witness(id));
         let lost = || {
             let Some(peer) = leader.peers.get(id) else { return leader.round > SILENT_ROUNDS_MAX };
             leader.round > SILENT_ROUNDS_MAX && !leader.hears(id)
                 || peer.report.stuck
                 || peer.rounds_without_server > SILENT_ROUNDS_MAX
+                || is_established && !leader.open && peer.report.needs_copy
         };
         // A witness has no server to wait for; as a learner it would leave the one with data without a majority.
         // The config names a witness only after the first primary has opened, so until then its own report counts.

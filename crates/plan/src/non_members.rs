@@ -63,7 +63,7 @@ pub struct NonMembers {
     /// How many replicas MySQL counted at the last list.
     clients: u32,
     listed_ms: Option<u64>,
-    /// The start of the delay, and the commits that have waited since although the voters have them.
+    /// The start of the delay, and the commits that have waited since.
     blocked: Option<(u64, GtidSet)>,
 }
 
@@ -122,7 +122,7 @@ impl NonMembers {
         if count > self.extra || voters_have_all {
             self.extra = count;
         }
-        if count == 0 || list.under_way.is_empty() || !voters_have_all {
+        if count == 0 || list.under_way.is_empty() {
             self.blocked = None;
             return Vec::new();
         }
@@ -131,7 +131,7 @@ impl NonMembers {
         let (since, waiting) = before
             .filter(|(_, waiting)| !waiting.is_empty())
             .unwrap_or_else(|| (list.now_ms, list.under_way.clone()));
-        if list.now_ms.saturating_sub(since) < NON_MEMBER_TIMEOUT_MS {
+        if list.now_ms.saturating_sub(since) < NON_MEMBER_TIMEOUT_MS || !held.contains_set(&waiting) {
             self.blocked = Some((since, waiting));
             return Vec::new();
         }

@@ -66,7 +66,10 @@ impl World {
                 .iter()
                 .filter(|node| config.is_voter(&node.id) && is_sound(node, &self.history.written_on_replicas))
         };
-        running().any(|node| {
+        // V8: a node of priority 0 does not campaign by itself.
+        let may_lead =
+            |node: &&Node| !node.witness && config.priority(&node.id) > 0 || self.leader() == Some(node.at);
+        running().filter(may_lead).any(|node| {
             let reached = || running().filter(|other| !self.network.agents_cut(node.at, other.at));
             // S3: a vote in doubt counts only if all voters vote.
             let is_certain = |node: &&Node| node.record.as_ref().is_some_and(|it| it.possible_loss.is_none());

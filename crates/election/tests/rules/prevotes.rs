@@ -154,3 +154,21 @@ fn v1_a_server_that_returns_campaigns_soon_unless_a_leader_is_heard() {
     node.observe("n2:1").did("arm Election LeaderContact");
     node.observe("n2:1").did_not("arm Election");
 }
+
+#[test]
+fn v1_a_node_that_learns_the_term_from_a_refusal_asks_again_soon() {
+    let mut node = Node::follower("n2:1");
+    node.fire(Timer::LeaderFresh).fire(Timer::Election);
+    let refusal = Some(Refusal::OldTerm);
+    node.hear("n3", Message::PreVoteReply { term: 5, asked: 2, refusal }).did("arm Election LeaderContact");
+}
+
+#[test]
+fn v1_the_lower_of_two_rivals_retries_soon() {
+    let voted_for = |to| Message::VoteReply { term: 2, refusal: Some(Refusal::AlreadyVoted { to: id(to) }) };
+    let mut node = Node::follower("n2:1");
+    node.fire(Timer::LeaderFresh).fire(Timer::Election);
+    node.hear("n3", Message::PreVoteReply { term: 1, asked: 2, refusal: None }).frozen("n2:1");
+    node.hear("n2", voted_for("n3")).did_not("arm Election");
+    node.hear("n3", voted_for("n3")).did("arm Election LeaderContact");
+}

@@ -193,6 +193,7 @@ impl Node {
         self.departure.on_message(cx, &envelope);
         self.reports.on_message(cx, out, &envelope);
         let Envelope { from, cluster, message, .. } = envelope;
+        self.server.classify_for_voter(&message);
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {
             self.server.record_candidate(&from, position, *server_uuid);
         }

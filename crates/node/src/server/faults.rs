@@ -2,6 +2,7 @@
 
 use super::Server;
 use super::disk::Disks;
+use super::marker_wait::HeldMarker;
 use super::observation::has_waiting_commits;
 use super::observation_errors::ObservationErrors;
 use super::space_waiters::SpaceWaiters;
@@ -23,6 +24,7 @@ pub(crate) struct FaultWatch {
     pub(super) commits: Commits,
     commit_clock: CommitClock,
     commit_groups: CommitGroupWatch,
+    pub(super) marker: Option<HeldMarker>,
     pub(super) applier: ApplierWatch,
     pub(super) overload: Overload,
     pub(super) observation_errors: ObservationErrors,
@@ -104,8 +106,14 @@ impl Server {
     /// Recomputes the faults in every turn. Returns whether the election core needs a new view.
     #[must_use]
     pub(crate) fn gather_faults(&mut self, cx: &ServerContext, out: &mut Out) -> bool {
+        let unreleased_marker = self.watch_marker(cx, out);
         let watch = &mut self.fault_watch;
-        let faults = watch.current_faults(cx.now, cx.now_ms());
+        let mut faults = watch.current_faults(cx.now, cx.now_ms());
+        faults.unreleased = faults.unreleased.or(unreleased_marker);
+        if self.non_members.extra() > 0 {
+            // L4: the commits may wait for a non-voter. Another transaction would wait too, and delay the end of its session.
+            faults.unreleased = None;
+        }
         let previous = std::mem::replace(&mut watch.faults, faults);
         let wakes_threads = watch.space_waiters.may_be_woken(cx.now, &watch.faults.disk);
         let has_disk_recovered = previous.disk.cannot_serve().is_some() && watch.faults.disk.is_responsive();

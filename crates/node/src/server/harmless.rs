@@ -256,6 +256,16 @@ impl Server {
         harmless.retry_at = None;
     }
 
+    /// Queues a scan of the local transactions that a voter lacks which has refused this node. That voter campaigns next.
+    pub(crate) fn classify_for_voter(&mut self, message: &Message) {
+        let Message::VoteReply { refusal: Some(Refusal::Behind { mine: theirs, .. }), .. } = message else {
+            return;
+        };
+        let Some(server) = self.local.server() else { return };
+        let lacked = server.executed.only_uuid(&server.server_uuid).subtract(&theirs.data);
+        self.harmless.queued.union_with(&self.harmless.unclassified(&lacked));
+    }
+
     /// V8: returns why this node does not campaign yet in the cluster's first election.
     pub(super) fn lets_its_source_lead(&self, cx: &ServerContext) -> Option<String> {
         let is_early = cx.now - cx.agent.began < PRIMARY_FIRST_WINDOW && cx.core.has_never_had_a_leader();

@@ -14,7 +14,7 @@
 //! | Saved state | `history` of mysqld's runs, its `position`, the paths of its `logs`, the owner of an `until` condition |
 //! | Divergent data | `harmless`, `binlog_reset`, `rejection`, `repair` |
 //! | Serving other members | `tail` sends transactions to a candidate; `donor` and `clone_deadlock` protect copies |
-//! | Periodic remedies | `connections`, `locks`, `non_members`, `space_waiters`, `startup` |
+//! | Periodic remedies | `connections`, `locks`, `marker_wait`, `non_members`, `space_waiters`, `startup` |
 //! | Warnings | `warnings` collects them; `found_writable`, `stall` and `tmpdir` only warn |
 
 mod backlog;
@@ -34,6 +34,7 @@ pub(crate) mod local;
 pub(crate) mod locks;
 pub(crate) mod logins;
 mod logs;
+mod marker_wait;
 mod non_members;
 mod observation;
 mod observation_errors;

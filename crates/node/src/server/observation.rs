@@ -114,7 +114,8 @@ impl Server {
             self.local.offline_is_ours = false;
         }
         self.local.observe_at = self.needs_fast_polling(cx.now, &state).then(|| cx.now + FAST_POLL_INTERVAL);
-        if self.local.role_is_primary() && self.fault_watch.commits.are_overdue() {
+        let may_await_non_voter = self.non_members.extra() > 0 && has_waiting_commits(&state);
+        if self.local.role_is_primary() && (self.fault_watch.commits.are_overdue() || may_await_non_voter) {
             self.local.observe_at = Some(cx.now + OVERDUE_POLL_INTERVAL);
         }
         self.await_lagging_leader(cx, &state);

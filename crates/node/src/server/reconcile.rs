@@ -1,6 +1,7 @@
 //! Reconciles the server with its desired role: decides which operation to start, and when no work remains.
 
 use super::Server;
+use super::local::OpKind;
 use crate::{Freeze, Op, Out, ServerContext};
 use xenon_api::Warning;
 use xenon_election::Ticket;
@@ -22,6 +23,10 @@ impl Server {
         let op = match freezable(&self.seen(cx)) {
             Ok(()) => {
                 let is_primary = self.local.server().is_some_and(looks_like_primary);
+                // A second restart must not be needed, or alternating candidates would keep the freeze from timing out.
+                let is_restart =
+                    self.local.op.as_ref().is_some_and(|op| op.kind == OpKind::Freeze && op.spare != spare);
+                let spare = spare.filter(|_| !is_restart);
                 Op::Freeze(ticket, Freeze { drain: self.local.drain_left(cx.now), spare, is_primary })
             }
             // V4: no process runs, and where its files are is known.

@@ -192,6 +192,7 @@ impl Server {
                 if let Some(server) = self.local.server_mut() {
                     // Record the marker now, because a writable server without it would be fenced (L2).
                     server.executed.insert(Gtid::untagged(*markers, *term));
+                    server.unacknowledged_marker = None;
                 }
             }
             Step::AcknowledgeCommits { .. } => self.fault_watch.commits.on_acknowledged(),

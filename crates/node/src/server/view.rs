@@ -101,6 +101,8 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
             .filter(|replication| replication.receiver == ReceiverState::Running)
             .and_then(|replication| replication.source_uuid),
         receiver_errno: replication.map_or(0, |replication| replication.receiver_errno),
+        lacks_purged: replication
+            .is_some_and(|replication| xenon_plan::lacks_purged(&replication.receiver_error)),
         series: Series::of(&state.version),
     }
 }
