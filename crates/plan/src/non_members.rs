@@ -10,7 +10,7 @@ use xenon_gtid::mariadb::server_of;
 use xenon_gtid::{GtidSet, Uuid};
 
 /// The time for which non-members may delay commits that the voters have, before their sessions are killed.
-pub const NON_MEMBER_TIMEOUT_MS: u64 = 1_500;
+pub const NON_MEMBER_TIMEOUT_MS: u64 = 1_000;
 /// The replica list is refreshed at this interval, even if the client count is unchanged.
 const LIST_INTERVAL_MS: u64 = 10_000;
 /// An idle source notices a dead replica within two heartbeats of 30 s, milliseconds.
@@ -63,7 +63,7 @@ pub struct NonMembers {
     /// How many replicas MySQL counted at the last list.
     clients: u32,
     listed_ms: Option<u64>,
-    /// The start of the delay, and the commits that have waited since.
+    /// The start of the delay, and the commits that have waited since although the voters have them.
     blocked: Option<(u64, GtidSet)>,
 }
 
@@ -122,7 +122,7 @@ impl NonMembers {
         if count > self.extra || voters_have_all {
             self.extra = count;
         }
-        if count == 0 || list.under_way.is_empty() {
+        if count == 0 || list.under_way.is_empty() || !voters_have_all {
             self.blocked = None;
             return Vec::new();
         }
@@ -131,7 +131,7 @@ impl NonMembers {
         let (since, waiting) = before
             .filter(|(_, waiting)| !waiting.is_empty())
             .unwrap_or_else(|| (list.now_ms, list.under_way.clone()));
-        if list.now_ms.saturating_sub(since) < NON_MEMBER_TIMEOUT_MS || !held.contains_set(&waiting) {
+        if list.now_ms.saturating_sub(since) < NON_MEMBER_TIMEOUT_MS {
             self.blocked = Some((since, waiting));
             return Vec::new();
         }
