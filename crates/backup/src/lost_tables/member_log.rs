@@ -26,6 +26,8 @@ pub(super) struct MemberLog {
     files: VecDeque<(String, u64)>,
     /// The start and the end of the last event that was read from the first of them.
     last_event: (u64, u64),
+    /// The last file that was read to its end, with its last event.
+    finished: Option<(String, (u64, u64))>,
 }
 
 impl MemberLog {
@@ -36,12 +38,17 @@ impl MemberLog {
         WHAT.clone_into(&mut connection.what);
         // If this host hangs in the middle of a page, the server must not keep its log locked.
         connection.run("SET net_write_timeout = 1").await?;
-        let mut files = VecDeque::new();
-        for row in connection.rows("SHOW BINARY LOGS").await? {
-            let [name, bytes] = strings(&row);
-            files.push_back((name, parse(&bytes)?));
-        }
-        Ok(Self { connection, files, last_event: (0, 0) })
+        let files = list_files(&mut connection).await?;
+        Ok(Self { connection, files, last_event: (0, 0), finished: None })
+    }
+
+    /// At the end of the log, adds the events that were written during the search.
+    pub(super) async fn extend(&mut self) -> Result<(), SqlError> {
+        let Some((finished, last_event)) = self.finished.take() else { return Ok(()) };
+        let files = list_files(&mut self.connection).await?;
+        self.files = files.into_iter().skip_while(|(name, _)| *name != finished).collect();
+        self.last_event = last_event;
+        Ok(())
     }
 
     /// Skips to the file with the last of these transactions, if the log has it. Returns what precedes the next event.
@@ -91,11 +98,20 @@ impl MemberLog {
         };
         self.connection.scan(sql, visit).await?;
         if count < PAGE_EVENTS || last_event.0.max(last_event.1) >= *file_bytes {
-            self.files.pop_front();
-            self.last_event = (0, 0);
+            let last_event = std::mem::take(&mut self.last_event);
+            self.finished = self.files.pop_front().map(|(name, _)| (name, last_event));
         }
         Ok(Some(changes))
     }
+}
+
+async fn list_files(connection: &mut Connection) -> Result<VecDeque<(String, u64)>, SqlError> {
+    let mut files = VecDeque::new();
+    for row in connection.rows("SHOW BINARY LOGS").await? {
+        let [name, bytes] = strings(&row);
+        files.push_back((name, parse(&bytes)?));
+    }
+    Ok(files)
 }
 
 fn event(row: &Row) -> Result<ListedEvent, SqlError> {

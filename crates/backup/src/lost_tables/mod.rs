@@ -83,12 +83,20 @@ async fn search(
 ) -> Result<(), CopyError> {
     let mut log = MemberLog::open(member).await?;
     let mut later = LaterChanges::new(shared, log.seek_last_of(shared).await?);
-    while missing.current_names().next().is_some()
-        && let Some(changes) = log.next_page(&mut later).await?
-    {
+    let mut has_looked_up = false;
+    while missing.current_names().next().is_some() {
+        let Some(changes) = log.next_page(&mut later).await? else {
+            if !std::mem::take(&mut has_looked_up) {
+                break;
+            }
+            // The new server replicates meanwhile, so it may have renamed or dropped the table again before the look-up.
+            log.extend().await?;
+            continue;
+        };
         for change in changes {
             if let Some(renamed) = missing.apply(change) {
                 look_up(own, &renamed, missing).await?;
+                has_looked_up = true;
             }
         }
     }
