@@ -1,0 +1,64 @@
+//! W4: the search for the tables of old data, while the application continues to change them.
+#![allow(clippy::unwrap_used)]
+
+use crate::support::{ADMIN, LONG, PASSWORD, Server, eventually};
+use mysql_async::prelude::Queryable;
+use std::fs;
+use xenon_backup::{Donor, Layout, OldData, Swap, lost_tables};
+use xenon_gtid::GtidSet;
+use xenon_mysql::PeerTls;
+
+/// Keeps these files of a server, as a rebuild would keep its whole data directory.
+async fn old_data_of(server: &Server, files: &[&str]) -> OldData {
+    let copy = server.dir.path().join("copy");
+    fs::create_dir(&copy).unwrap();
+    let swap = Swap::plan(Layout::of(&server.options).unwrap(), &copy, "1").unwrap();
+    for file in files {
+        let kept = swap.old().join(file);
+        fs::create_dir_all(kept.parent().unwrap()).unwrap();
+        fs::copy(server.data_dir().join(file), kept).unwrap();
+    }
+    OldData {
+        mysqld: server.options.clone(),
+        swap,
+        meta_dir: server.dir.path().to_owned(),
+        errant: GtidSet::new(),
+        known: server.mysql_client.facts(LONG).await.unwrap().executed,
+        node: "n1".to_owned(),
+        reason: "rebuild".to_owned(),
+        why: "a test".to_owned(),
+    }
+}
+
+#[tokio::test]
+async fn a_table_that_is_renamed_during_the_search_is_not_lost() {
+    let server = Server::start(97).await;
+    server.mysql_client.control(LONG).await.unwrap().open_for_writes(LONG).await.unwrap();
+    server.sql("CREATE DATABASE d; CREATE TABLE d.a (id INT)").await;
+    let mut application = server.client().await;
+    let logs: Vec<mysql_async::Row> = application.query("SHOW BINARY LOGS").await.unwrap();
+    let log: String = logs.last().unwrap().get(0).unwrap();
+    let old = old_data_of(&server, &["d/a.ibd", &log]).await;
+    let members = [Donor {
+        host: server.host.clone(),
+        port: server.port,
+        user: ADMIN.to_owned(),
+        password: PASSWORD.into(),
+        tls: PeerTls::Unverified,
+    }];
+
+    // The lock stops the search after it has read the end of the log.
+    application.query_drop("RENAME TABLE d.a TO d.b").await.unwrap();
+    application.query_drop("LOCK TABLES d.b WRITE").await.unwrap();
+    let rename_again = async {
+        let waiting = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%metadata lock'";
+        let is_waiting =
+            || async { server.client().await.query_first::<u8, _>(waiting).await.unwrap().is_some() };
+        eventually("the search waits for the table", is_waiting).await;
+        application.query_drop("ALTER TABLE d.b RENAME d.c").await.unwrap();
+        application.query_drop("UNLOCK TABLES").await.unwrap();
+    };
+    let search = Box::pin(lost_tables(&old, None, &server.mysql_client, &members));
+    let (lost, ()) = tokio::join!(search, rename_again);
+    assert_eq!(lost.unwrap(), []);
+}
