@@ -28,8 +28,13 @@ impl Disk {
         self.0.path().join("image")
     }
 
+    /// Uses a new loop device. `mount -o loop` would reuse the last one with its failed file system, which stays mounted
+    /// in any mount namespace that another process has created meanwhile.
     fn mount(&self) {
-        run(Command::new("mount").args(["-o", "loop"]).arg(self.image()).arg(self.top()));
+        let device = run(Command::new("losetup").args(["--find", "--show"]).arg(self.image()));
+        run(Command::new("mount").arg(&device).arg(self.top()));
+        // The kernel detaches the device after its last unmount.
+        run(Command::new("losetup").args(["--detach", &device]));
     }
 
     /// Issues EXT4_IOC_SHUTDOWN without flushing the journal, which discards all pending and later writes.
@@ -48,9 +53,10 @@ impl Drop for Disk {
     }
 }
 
-fn run(command: &mut Command) {
+fn run(command: &mut Command) -> String {
     let done = command.output().expect("it runs");
     assert!(done.status.success(), "{command:?}: {}", String::from_utf8_lossy(&done.stderr));
+    String::from_utf8_lossy(&done.stdout).trim().to_owned()
 }
 
 /// Everything in it is on disk, as the copy is before a swap is planned.
