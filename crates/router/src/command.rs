@@ -84,6 +84,10 @@ impl Command {
         self.statement.as_deref().filter(|_| self.code != PREPARE)
     }
 
+    pub(crate) fn runs_or_prepares(&self) -> Option<&Statement> {
+        self.statement.as_deref()
+    }
+
     pub(crate) fn kind(&self) -> Option<Kind> {
         self.runs().map(|statement| statement.kind)
     }

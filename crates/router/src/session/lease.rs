@@ -4,7 +4,7 @@
 
 use super::context::{Context, Retry};
 use super::{End, Session};
-use crate::command::Command;
+use crate::command::{Command, FIELD_LIST, INIT_DB};
 use crate::routes::{Port, Routes, Target};
 use crate::sql::{Kind, leftover};
 use std::sync::Arc;
@@ -13,12 +13,20 @@ use tokio::time::timeout;
 impl Context {
     /// Returns whether the command's result can depend on the data, and must be current.
     pub(super) fn needs_lease(&self, command: &Command) -> bool {
-        let Some(statement) = command.runs() else { return false };
+        if self.port != Port::Primary {
+            return false;
+        }
+        // A replaced primary would deny that a new schema, table or column exists.
+        if matches!(command.code, INIT_DB | FIELD_LIST) {
+            return true;
+        }
+        let Some(statement) = command.runs_or_prepares() else { return false };
         let reads_only_diagnostics = statement.reads & leftover::DIAGNOSTICS != 0
             && statement.kind != Kind::Compound
             && !statement.uses_tables
+            && !statement.may_read_tables
             && !statement.runs_program();
-        self.port == Port::Primary && statement.kind != Kind::Rollback && !reads_only_diagnostics
+        statement.kind != Kind::Rollback && !reads_only_diagnostics
     }
 
     pub(super) fn has_lease(&self, target: &Target) -> bool {

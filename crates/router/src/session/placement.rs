@@ -307,7 +307,7 @@ impl Session {
     /// Leaves a server that has closed the connection, so that the command does not get lost there.
     pub(super) async fn check_connection(&mut self, command: &Command) -> Result<(), End> {
         self.may_be_disconnected = false;
-        let reads = command.runs().map_or(0, |statement| statement.reads);
+        let reads = command.runs_or_prepares().map_or(0, |statement| statement.reads);
         // A ping would overwrite these values.
         if (reads | self.context.shared.stored_objects.used_state()) & leftover::DIAGNOSTICS != 0 {
             return Ok(());

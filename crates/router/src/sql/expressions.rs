@@ -14,7 +14,7 @@ impl Statement {
     pub(super) fn scan(&mut self, first: Token<'_>, lexer: &mut Lexer<'_>) {
         let is_call = first.is("call");
         // In these statements `@` introduces the host of an account, and functions are not called.
-        let is_definition = self.kind == Kind::Other
+        let mut is_definition = self.kind == Kind::Other
             && first.is_any(&["create", "alter", "drop", "grant", "revoke", "rename", "show"])
             && !lexer.peek().is_any(&["table", "temporary"]);
         let mut expects_columns = first.is_any(&["insert", "replace", "create", "alter"]);
@@ -23,6 +23,7 @@ impl Statement {
         let mut follows_parameter = false;
         let mut checks_lock = false;
         let mut before_previous = Token::End;
+        self.may_read_tables |= first.is_any(&["table", "handler"]);
         loop {
             let token = lexer.next_token();
             match token {
@@ -34,6 +35,8 @@ impl Statement {
                 {
                     self.add(Effect::Pin(PinReason::ConnectionId));
                 }
+                // The condition of SHOW can call functions.
+                Token::Word(_) if first.is("show") && token.is("where") => is_definition = false,
                 _ if is_definition => {}
                 Token::Symbol(b'(') if previous.is("connection_id") => {
                     // `IS_USED_LOCK(name) = CONNECTION_ID()` does not show the id.
@@ -41,7 +44,7 @@ impl Statement {
                         self.add(Effect::Pin(PinReason::ConnectionId));
                     }
                 }
-                Token::Symbol(b'(') if !expects_columns => {
+                Token::Symbol(b'(') if !expects_columns && !names_result_columns(*lexer) => {
                     // With its schema, a stored function can have the name of a built-in one.
                     self.may_call_function |= before_previous == Token::Symbol(b'.');
                     checks_lock |= previous.is("is_used_lock");
@@ -73,6 +76,7 @@ impl Statement {
                     in_targets = token.is("into") || first.is_any(&["get", "load"]);
                     expects_columns = expects_columns && !token.is_any(&["values", "value", "select", "set"]);
                     uses_tables |= previous.is("from") && !token.is("dual");
+                    self.may_read_tables |= token.is("table") || token.is("from") && !lexer.peek().is("dual");
                     self.locks_rows |= previous.is("for") && token.is_any(&["update", "share"])
                         || previous.is("share") && token.is("mode");
                     self.calculates_found_rows |= token.is("sql_calc_found_rows");
@@ -115,4 +119,16 @@ impl Statement {
             _ => self.may_call_function = self.may_call_function || !functions::is_built_in(text),
         }
     }
+}
+
+/// Returns whether an opening parenthesis begins the column list of `WITH name (a, b) AS (…)`.
+fn names_result_columns(mut lexer: Lexer<'_>) -> bool {
+    while matches!(lexer.next_token(), Token::Word(_) | Token::Quoted(_)) {
+        match lexer.next_token() {
+            Token::Symbol(b',') => {}
+            Token::Symbol(b')') => return lexer.accept(&["as"]) && lexer.peek() == Token::Symbol(b'('),
+            _ => return false,
+        }
+    }
+    false
 }

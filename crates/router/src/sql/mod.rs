@@ -136,6 +136,8 @@ pub(crate) struct Statement {
     pub(crate) returns_lock_result: bool,
     /// The last statement names a table.
     pub(crate) uses_tables: bool,
+    /// The text has a keyword after which a table can follow, in any form.
+    pub(crate) may_read_tables: bool,
     /// The text accounts for a state change that the server reports.
     pub(crate) explains_change: bool,
     /// Every statement is a SET or a USE.

@@ -95,6 +95,12 @@ fn strings_end_where_the_server_ends_them() {
 fn tells_stored_functions_from_column_lists() {
     assert!(!parse("INSERT INTO t (a) VALUES (NOW())").may_call_function);
     assert!(parse("INSERT INTO t (a) VALUES (f())").may_call_function);
+    assert!(
+        !parse("WITH c(n) AS (SELECT 1), d(a, `b`) AS (SELECT 1, 2) SELECT * FROM c, d").may_call_function
+    );
+    assert!(parse("WITH c(n) AS (SELECT f(a) AS b FROM t) SELECT * FROM c").may_call_function);
+    assert!(!parse("SHOW VARIABLES WHERE Variable_name IN ('a') OR (Value = 1 AND 1)").may_call_function);
+    assert!(parse("SHOW TABLES WHERE f()").may_call_function);
 }
 
 #[test]

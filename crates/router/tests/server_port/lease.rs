@@ -23,7 +23,7 @@ fn with_short_wait<'a>(fixture: &Fixture<'a>) -> Fixture<'a> {
 
 pub(crate) fn nothing_is_forwarded_without_a_lease(fixture: &mut Fixture<'_>) {
     let mut fixture = with_short_wait(fixture);
-    let [mut reader, mut writer, mut busy] = [(); 3].map(|()| fixture.client());
+    let [mut reader, mut writer, mut busy, mut diagnostic] = [(); 4].map(|()| fixture.client());
     let mut on_read_port = connect(fixture.read_port, USER).unwrap();
     busy.run("BEGIN");
     busy.run("INSERT INTO t (v) VALUES ('debit')");
@@ -32,6 +32,12 @@ pub(crate) fn nothing_is_forwarded_without_a_lease(fixture: &mut Fixture<'_>) {
     assert_eq!(writer.query("INSERT INTO t (v) VALUES ('held')").error, Some(3168));
     assert_eq!(busy.query("INSERT INTO t (v) VALUES ('credit')").error, Some(CLOSED));
     assert_eq!(on_read_port.run("SELECT COUNT(*) FROM t"), "0");
+    assert_eq!(diagnostic.query("SELECT @@warning_count FROM DUAL").error, None);
+    assert_eq!(diagnostic.query("SELECT @@warning_count, v FROM (t)").error, Some(CLOSED));
+    // COM_STMT_PREPARE, COM_INIT_DB and COM_FIELD_LIST read definitions.
+    for command in [&b"\x16SELECT * FROM t"[..], b"\x02a", b"\x04t\0"] {
+        assert_eq!(writer.command(command).error, Some(3168));
+    }
     renew(&fixture);
     writer.run("INSERT INTO t (v) VALUES ('later')");
     assert_eq!(fixture.stored(), "later");
