@@ -62,3 +62,18 @@ fn loss_of_a_new_primary_before_its_first_heartbeat_is_a_failover() {
     });
     assert!(returns.get() > 0, "the old primary was never elected again");
 }
+
+#[test]
+fn a_crash_in_a_pause_is_reported() {
+    for nodes in ["nodes 3", "nodes 3 mariadb 1"] {
+        in_each(nodes, |cluster, leader| {
+            ask(cluster, leader, Request::Pause);
+            cluster.run_for(3 * SECOND);
+            cluster.fault(&format!("server-kill n{leader}"));
+            let waited = longest_gap(cluster, 15 * SECOND);
+            let reported_ms = cluster.last_promotion().and_then(|head| head.outage_at_most_ms);
+            let reported = Duration::from_secs_f64(reported_ms.unwrap_or(0.0) / 1e3);
+            assert!(reported.abs_diff(waited) < SECOND / 2, "{nodes}: {reported:?} for {waited:?}");
+        });
+    }
+}

@@ -161,6 +161,9 @@ impl Node {
             }
             Some(StepEffect::Opened { term }) => {
                 self.address.take_early(&context!(self), &mut self.out);
+                if self.server.promoted() == Some(term) {
+                    self.reports.report_restart(&context!(self), &mut self.out, term);
+                }
                 self.on_promoted(term);
             }
             Some(StepEffect::CannotServe(event)) => self.step(*event),

@@ -363,6 +363,13 @@ impl Reports {
         }
     }
 
+    /// T4: reports the outage of a primary whose server has failed and opened again in the same term.
+    pub(crate) fn report_restart(&mut self, cx: &Context, out: &mut Out, term: u64) {
+        if out.active_trace().is_some_and(|trace| trace.trigger.code == CauseCode::Mysqld) {
+            self.report_promotion(cx, out, term);
+        }
+    }
+
     /// Reports a trace that ended without a promotion, if this node campaigned or aborted a handover.
     pub(super) fn report_aborted(
         &mut self,
