@@ -97,6 +97,13 @@ impl Repairs {
                 "{} has kept old data that no reset or rollback explains; its log says why: {kept:?}",
                 node.name
             );
+            // A node whose data directory was deleted can keep only its logs.
+            let logs = node.binlog().map(|dir| kept_in(&dir)).unwrap_or_default();
+            ensure!(
+                logs.is_empty() || self.keepers.contains(&index),
+                "{} has kept old logs that no reset or rollback explains; its log says why: {logs:?}",
+                node.name
+            );
         }
         Ok(())
     }
@@ -116,9 +123,13 @@ impl Repairs {
 
 /// Returns the old data directories that a node's rebuilds have kept.
 pub(crate) fn kept_data(node: &Node) -> Vec<PathBuf> {
+    kept_in(&Volume::Data.mount_point(&node.dir))
+}
+
+fn kept_in(dir: &Path) -> Vec<PathBuf> {
     let is_old =
         |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().contains(".xenon-old-");
-    entries(&Volume::Data.mount_point(&node.dir)).filter(is_old).collect()
+    entries(dir).filter(is_old).collect()
 }
 
 fn read_journal(node: &Node) -> Result<Option<Journal>> {

@@ -230,6 +230,7 @@ impl Chaos<'_> {
         self.clear_priorities().await?;
         self.whole().await?;
         self.check().await?;
+        self.repairs.check_kept_data(self.cluster)?;
         self.resume().await
     }
 
