@@ -201,7 +201,8 @@ impl Election {
         self.followed()?.1.applying
     }
 
-    fn is_source_of_backlog(&self) -> bool {
+    /// Returns whether the leader is still applying relay logs that came from this node's server.
+    pub fn is_source_of_backlog(&self) -> bool {
         self.leader_applying().is_some_and(|applying| applying.from_recipient)
     }
 

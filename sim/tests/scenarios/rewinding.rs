@@ -57,8 +57,55 @@ fn the_server_starts_for_an_operator_who_compares_the_survivors() {
         cluster.run_until("its server starts", 10 * SECOND, |it| it.runs(leader));
         cluster.run_for(10 * SECOND);
         assert!(cluster.is_offline(leader), "applications can read the tail");
+        for restart in [format!("agent-kill n{leader} 500"), format!("server-kill n{leader}")] {
+            cluster.fault(&restart);
+            cluster.run_for(10 * SECOND);
+            assert!(cluster.runs(leader) && cluster.is_offline(leader), "{restart}");
+        }
         cluster.heal();
         assert_eq!(cluster.logged(leader, "let clients in again"), 1, "only after the rebuild");
         assert!(!cluster.is_offline(leader));
+    });
+}
+
+/// Starts the crashed primary by hand while it is cut off, and waits until the cluster has rejected its tail.
+fn reject_tail(cluster: &mut Scenario, leader: usize) {
+    crash_while_cut_off(cluster, leader, 15_000);
+    cluster.run_for(5 * SECOND);
+    cluster.command(leader, Request::MysqlStart);
+    cluster.run_until("its server starts", 5 * SECOND, |it| it.runs(leader));
+    cluster.run_for(2 * SECOND);
+    assert!(cluster.is_offline(leader), "applications can read the tail");
+    cluster.run_until("it is INVALID", 20 * SECOND, |it| !status(it, leader).errant.is_empty());
+}
+
+#[test]
+fn a_rejected_tail_stays_hidden_while_a_later_leader_applies_its_backlog() {
+    on_both_families(|cluster, first| {
+        reject_tail(cluster, first);
+        let second = cluster.leader();
+        let third = 6 - first - second;
+        cluster.set_applier_busy(third, true);
+        cluster.run_for(SECOND);
+        cluster.fault(&format!("power-loss n{second} 30000"));
+        cluster.run_until("a leader that applies", 5 * SECOND, |it| status(it, third).promotion.is_some());
+        cluster.run_for(3 * SECOND);
+        assert!(cluster.is_offline(first), "applications can read the tail");
+        cluster.set_applier_busy(third, false);
+        cluster.heal();
+    });
+}
+
+#[test]
+fn a_start_by_hand_rewinds_if_the_leader_is_known() {
+    on_both_families(|cluster, leader| {
+        cluster.command(leader, Request::Monitor { on: false });
+        crash_while_cut_off(cluster, leader, 5_000);
+        cluster.run_for(10 * SECOND);
+        cluster.command(leader, Request::MysqlStart);
+        cluster.run_until("its server starts", 10 * SECOND, |it| it.runs(leader));
+        cluster.heal();
+        assert_eq!(cluster.logged(leader, "rewound: "), 1);
+        assert_eq!(cluster.logged(leader, "INVALID"), 0);
     });
 }

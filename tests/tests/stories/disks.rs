@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
-use xenon_testkit::{Damage, Fault, FaultTarget, Flavor, Options, Volume};
+use xenon_testkit::{Damage, Direction, Fault, FaultTarget, Flavor, Options, Reach, Volume};
 use xenon_tests::{HEALS, OUTAGE_TIMEOUT, REBUILT, STATEMENT_TIMEOUT, Story, on_hosts_with};
 
 fn on_disks(
@@ -80,6 +80,22 @@ fn full_binlog_disk_costs_mariadb_no_rebuild() -> Result<()> {
         story.trusted_again(leader, HEALS).await?;
         let job = story.cluster.status(leader).await?.job;
         ensure!(job.is_none(), "the node was rebuilt: {job:?}");
+        story.end_with_returned(leader).await.map(drop)
+    })
+}
+
+#[test]
+fn nightly_binlog_disk_fills_while_a_crashed_primary_waits() -> Result<()> {
+    on_disks(&[Volume::Data, Volume::Binlog], async |mut story, leader| {
+        let cut = story.strike(Fault::Cut(leader, Direction::Both, Reach::Nodes)).await?;
+        let killed = story.strike(Fault::Kill(leader, FaultTarget::Mysqld)).await?;
+        story.taken_over(killed.at, OUTAGE_TIMEOUT).await?;
+        story.warning(leader, "stays down until this node reaches the cluster", killed.at, HEALS).await?;
+        let full = story.strike(Fault::Disk(leader, Volume::Binlog, Damage::Full)).await?;
+        story.event(leader, "stays down until the disk", full.at, HEALS).await?;
+        story.heal(full).await?;
+        story.heal(cut).await?;
+        story.cluster.wait_all_following(2, HEALS).await?;
         story.end_with_returned(leader).await.map(drop)
     })
 }

@@ -208,8 +208,10 @@ impl Server {
         if let Some(bytes) = binlog_bytes {
             watch.commits.on_binlog(bytes);
         }
-        if was_start_prevented && !watch.disks.prevent_start() {
-            self.start_now(cx);
+        match (was_start_prevented, watch.disks.prevent_start()) {
+            (false, true) => self.postpone_start_without_room(cx, out),
+            (true, false) => self.start_now(cx),
+            _ => {}
         }
     }
 

@@ -51,6 +51,9 @@ struct SavedHistory {
     /// W1: the server has been a primary, in this run or an earlier one, and no leader has accepted its data since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     may_have_tail: bool,
+    /// W1.9: a start of mysqld has committed a tail that the cluster may have rejected.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    started_with_tail: bool,
 }
 
 /// Data that was applied with filters, or with errors skipped.
@@ -118,6 +121,15 @@ impl HistoryFile {
 
     pub(super) fn on_data_accepted(&mut self) {
         self.current.may_have_tail = false;
+        self.current.started_with_tail = false;
+    }
+
+    pub(super) fn started_with_tail(&self) -> bool {
+        self.current.started_with_tail
+    }
+
+    pub(super) fn set_started_with_tail(&mut self, started_with_tail: bool) {
+        self.current.started_with_tail = started_with_tail;
     }
 
     /// Returns the agent's change to `max_connections`, if there is one.
@@ -157,6 +169,7 @@ impl HistoryFile {
             holes: self.current.holes.take(),
             is_new: self.current.is_new,
             may_have_tail: self.current.may_have_tail,
+            started_with_tail: self.current.started_with_tail,
             promoted_in: self.current.promoted_in,
             first_followed: self.current.first_followed,
             ..SavedHistory::default()

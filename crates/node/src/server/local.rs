@@ -90,8 +90,6 @@ pub(crate) struct Local {
     pub(super) drain_timed_out: bool,
     /// D4: this agent enabled `offline_mode`. Assumed if the mode is already on when the agent starts.
     pub(super) offline_is_ours: bool,
-    /// W1.9: mysqld was started with a tail that the cluster may have rejected.
-    pub(super) started_with_tail: bool,
     /// The number of failed steps since the last role change or promotion.
     pub(super) failed_steps: u32,
     /// D1: the time of the first attempt to make the server read-only.
@@ -251,7 +249,6 @@ impl Local {
             observe_at: None,
             drain_timed_out: false,
             offline_is_ours: true,
-            started_with_tail: false,
             failed_steps: 0,
             killed_while_stopping: false,
             failed_at: VecDeque::new(),

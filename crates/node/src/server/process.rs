@@ -43,7 +43,12 @@ impl Server {
         self.local.start_at = None;
         self.local.killed_while_stopping = false;
         out.log(EventKind::Mysqld, "starting mysqld, read-only");
-        self.local.started_with_tail = cx.keeps_tail;
+        // An operator can start a crashed primary before its recovery has decided.
+        if cx.keeps_tail || self.has_undecided_tail(cx) {
+            // A restarted agent would otherwise admit applications to the tail.
+            self.history.set_started_with_tail(true);
+            self.save_history(out);
+        }
         let offline = self.has_rejected_tail(cx);
         self.local.offline_is_ours |= offline;
         out.act(Action::StartMysqld { data_dir: self.data_dir(), agent_purges: cx.agent_purges, offline });
@@ -176,7 +181,13 @@ impl Server {
         self.local.mysqld_error = text;
         self.local.hold_until = Some(cx.now + tail::HOLD_WINDOW);
         self.schedule_start(cx, millis(uptime));
-        if self.fault_watch.disks.prevent_start() {
+        self.postpone_start_without_room(cx, out);
+    }
+
+    /// Postpones a scheduled start while the server could not create its binary log.
+    pub(super) fn postpone_start_without_room(&mut self, cx: &ServerContext, out: &mut Out) {
+        let is_scheduled = !self.is_running() && !self.is_in_transit() && self.local.start_at.is_some();
+        if is_scheduled && self.fault_watch.disks.prevent_start() {
             out.log(EventKind::Mysqld, "mysqld stays down until the disk of its binary log has free space");
             self.local.start_at = Some(cx.now + NO_ROOM_START_DELAY);
             self.local.start_if_needed_at = None;

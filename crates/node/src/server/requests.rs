@@ -31,6 +31,16 @@ impl Server {
         self.local.restarts.reset();
         self.local.monitor = true;
         if !self.local.is_in_transit() && !self.local.is_running() {
+            if self.has_undecided_tail(cx)
+                && cx.core.followed().is_some()
+                && cx.core.state() != State::Stopped
+            {
+                // W1: a start now would commit the tail, and cost a rebuild.
+                self.local.start_at = Some(cx.now);
+                return Reply::done(
+                    "mysqld is being started, once its binary log is compared with the leader's; the monitor is on",
+                );
+            }
             // Start directly, because a disabled node (`raft disable`) makes no plans.
             self.start_mysqld(cx, out);
         }
