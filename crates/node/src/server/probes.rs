@@ -48,8 +48,9 @@ impl Server {
         let probe = if previous == Verdict::Starting { probe } else { self.weigh_overload(cx, probe) };
         self.local.health.on_probe(probe);
         self.local.has_answered |= probe == Probe::Answered;
-        // A primary that is read-only for a handover is not serving.
-        let is_open = self.local.server().is_none_or(|server| self.takes_writes(server));
+        // A primary that is read-only for a handover is not serving, and neither is one that has just been restarted.
+        let was_observed = self.history.has_answered();
+        let is_open = self.local.server().map_or(was_observed, |server| self.takes_writes(server));
         if probe == Probe::Answered && self.local.promoted.is_some() && is_open {
             self.local.served_at = Some(began);
         }
