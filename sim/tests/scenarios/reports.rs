@@ -65,15 +65,20 @@ fn loss_of_a_new_primary_before_its_first_heartbeat_is_a_failover() {
 
 #[test]
 fn a_crash_in_a_pause_is_reported() {
+    const LAST_PROBE_AGE: Duration = Duration::from_secs(2);
     for nodes in ["nodes 3", "nodes 3 mariadb 1"] {
         in_each(nodes, |cluster, leader| {
             ask(cluster, leader, Request::Pause);
             cluster.run_for(3 * SECOND);
+            // The simulator omits the probes of a healthy server, from which the agent knows when it last served.
+            cluster.fault(&format!("server-hang n{leader} 300"));
+            cluster.run_for(LAST_PROBE_AGE);
             cluster.fault(&format!("server-kill n{leader}"));
             let waited = longest_gap(cluster, 15 * SECOND);
             let reported_ms = cluster.last_promotion().and_then(|head| head.outage_at_most_ms);
             let reported = Duration::from_secs_f64(reported_ms.unwrap_or(0.0) / 1e3);
-            assert!(reported.abs_diff(waited) < SECOND / 2, "{nodes}: {reported:?} for {waited:?}");
+            let expected = waited..waited + LAST_PROBE_AGE + SECOND / 2;
+            assert!(expected.contains(&reported), "{nodes}: {reported:?} for {waited:?}");
         });
     }
 }
