@@ -84,6 +84,27 @@ fn full_binlog_disk_costs_mariadb_no_rebuild() -> Result<()> {
     })
 }
 
+/// The server sleeps for a minute and answers nothing, which must not count as an overload.
+#[test]
+fn nightly_mariadb_is_replaced_after_its_binlog_disk_was_full_for_a_moment() -> Result<()> {
+    let base = xenon_testkit::require_server(Flavor::MariaDb)?;
+    let change =
+        |options: &mut Options| (options.base, options.disks) = (base, vec![Volume::Data, Volume::Binlog]);
+    on_hosts_with(3, change, async |mut story, leader| {
+        let log = story.cluster.node(leader)?.server_log();
+        let sleeps =
+            async || std::fs::read_to_string(&log).ok()?.contains("Disk is full writing").then_some(());
+        let full = story.strike(Fault::Disk(leader, Volume::Binlog, Damage::Full)).await?;
+        let began = full.at;
+        story.cluster.wait_until(HEALS, "a commit waits for disk space", sleeps).await?;
+        story.heal(full).await?;
+        story.taken_over(began, OUTAGE_TIMEOUT).await?;
+        story.event(leader, "sleeps for a minute", began, HEALS).await?;
+        story.cluster.wait_all_following(2, REBUILT).await?;
+        story.end_with_returned(leader).await.map(drop)
+    })
+}
+
 #[test]
 fn nightly_binlog_disk_fills_while_a_crashed_primary_waits() -> Result<()> {
     on_disks(&[Volume::Data, Volume::Binlog], async |mut story, leader| {

@@ -113,14 +113,26 @@ async fn probe(
 ) {
     let began = Instant::now();
     let result = mysql_client.probe(deadline).await;
-    let detail = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
+    let mut detail = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
     let Some(mut probe) = classify_probe(&result, deadline) else {
         return tracing::warn!(detail, "mysqld could not be probed");
     };
     if matches!(result, Err(SqlError::Timeout { .. })) {
-        probe = explain_timeout(pid, deadline).await;
+        if sleeps_for_disk_space(pid, deadline).await {
+            probe = Probe::TimedOut;
+            "its disk was full, and it sleeps for a minute before it writes again".clone_into(&mut detail);
+        } else {
+            probe = explain_timeout(pid, deadline).await;
+        }
     }
     let _ = inputs.send(Input::Probed { began, probe, detail }).await;
+}
+
+/// Asks the error log for a second sign. Such a server is not overloaded, so a failover ends the wait.
+async fn sleeps_for_disk_space(pid: Option<i32>, deadline: Duration) -> bool {
+    let Some(pid) = pid else { return false };
+    let search = tokio::task::spawn_blocking(move || xenon_mysqld::sleeps_for_disk_space(pid));
+    matches!(tokio::time::timeout(deadline / 4, search).await, Ok(Ok(true)))
 }
 
 /// Asks the kernel for a second sign, which clients cannot delay.

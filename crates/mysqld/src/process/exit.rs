@@ -94,7 +94,7 @@ fn shuts_down(message_text: &str, written: impl Fn(&str) -> String) -> bool {
 }
 
 /// The end of a file, nothing before `from`; empty when it cannot be read.
-fn end_of(path: &Path, from: u64, bytes_max: u64) -> String {
+pub(super) fn end_of(path: &Path, from: u64, bytes_max: u64) -> String {
     let read = || -> std::io::Result<Vec<u8>> {
         let mut file = File::open(path)?;
         let length = file.metadata()?.len();

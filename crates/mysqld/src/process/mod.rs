@@ -16,6 +16,7 @@ pub(crate) mod own_directories;
 pub(crate) mod program;
 mod record;
 mod socket_lock;
+pub(crate) mod space_wait;
 pub(crate) mod start;
 mod thread;
 pub(crate) mod watch;
