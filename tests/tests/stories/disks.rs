@@ -84,13 +84,19 @@ fn full_binlog_disk_costs_mariadb_no_rebuild() -> Result<()> {
     })
 }
 
-/// The server sleeps for a minute and answers nothing, which must not count as an overload.
+/// A commit sleeps for a minute and blocks the thread pool, which must not count as an overload.
 #[test]
 fn nightly_mariadb_is_replaced_after_its_binlog_disk_was_full_for_a_moment() -> Result<()> {
     let base = xenon_testkit::require_server(Flavor::MariaDb)?;
-    let change =
-        |options: &mut Options| (options.base, options.disks) = (base, vec![Volume::Data, Volume::Binlog]);
+    let change = |options: &mut Options| {
+        options.base = base;
+        options.disks = vec![Volume::Data, Volume::Binlog];
+        options
+            .server_lines
+            .extend(["thread-handling=pool-of-threads", "thread-pool-size=1"].map(str::to_owned));
+    };
     on_hosts_with(3, change, async |mut story, leader| {
+        story.run_on(leader, "SET GLOBAL thread_pool_stall_limit = 600000").await?;
         let log = story.cluster.node(leader)?.server_log();
         let sleeps =
             async || std::fs::read_to_string(&log).ok()?.contains("Disk is full writing").then_some(());

@@ -1,7 +1,7 @@
 //! L6: finds out from the error log whether a server sleeps because a write found its disk full.
 //!
-//! The thread sleeps for a minute even if space is freed at once. If it holds the lock of the binary log, the server soon
-//! answers no query (seen on MariaDB 10.11), and a disk probe can miss such a short fault.
+//! The thread sleeps for a minute even if space is freed at once. With a thread pool, the server then answers no query (seen
+//! on MariaDB 10.11), and a disk probe can miss such a short fault.
 
 use std::path::Path;
 
