@@ -23,7 +23,7 @@ pub enum Effort {
 /// Returns the searches for this effort.
 pub fn runs(effort: Effort) -> Vec<Run> {
     let (limit, runs) = match effort {
-        Effort::Test => (80, test()),
+        Effort::Test => (200, test()),
         Effort::Usual => (200, usual()),
         Effort::Deep => (1800, deep()),
     };
