@@ -3,7 +3,7 @@
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output;
-use crate::session::{REQUEST_TIMEOUT, Session, unexpected_response};
+use crate::session::{REQUEST_TIMEOUT, Session};
 use tokio::task::JoinSet;
 use xenon_api::{Event, EventQuery, Request, Response, merged_events};
 
@@ -75,7 +75,7 @@ async fn node_events(session: &Session, node: &str, mut query: EventQuery) -> Ou
         let Response::Events(page) =
             session.ask(node, Request::FindEvents(query.clone()), REQUEST_TIMEOUT).await?
         else {
-            return Err(unexpected_response(node));
+            return Err(Failure::unexpected_response(node));
         };
         let last = page.events.last().map(|event| event.seq);
         let full = page.events.len() >= query.limit as usize;

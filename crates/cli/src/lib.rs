@@ -67,18 +67,18 @@ pub fn main() -> impl Termination {
     match outcome {
         Ok(exit) => exit,
         Err(failure) => {
-            output::note(&failure.to_string());
+            output::note(&failure::text(&failure));
             if output == Output::Json {
                 print_json_failure(&failure);
             }
-            failure.exit()
+            failure::exit(&failure)
         }
     }
 }
 
 /// Prints a failure as JSON: a program reads standard output alone.
 fn print_json_failure(failure: &Failure) {
-    if let Some(json) = failure.json() {
+    if let Some(json) = failure::json(failure) {
         // Standard output may be closed; the exit code is left.
         let _ = output::json(&json);
     }

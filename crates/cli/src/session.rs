@@ -7,8 +7,9 @@ mod resolve;
 pub(crate) use agents::Named;
 pub(crate) use open::configuration;
 pub(crate) use resolve::endpoints;
+pub(crate) use xenon_operations::{ANSWER_TIMEOUT, Answer, REQUEST_TIMEOUT};
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::{self, Failure, Outcome};
 use crate::output::{self, Output};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -20,18 +21,14 @@ use xenon_api::{
 };
 use xenon_channel::{ChannelError, Client};
 use xenon_config::Endpoint;
+use xenon_diagnosis::Silence;
 use xenon_election::NodeId;
+use xenon_operations::Kind;
 
-/// The timeout of read-only requests, after which a node counts as down.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(900);
 /// Total time for the local agent's status and then the other members' statuses.
 const ANSWERS_TIMEOUT: Duration = Duration::from_millis(950);
 /// The minimum timeout for other members, even if the local agent was slow.
 const ANSWER_TIMEOUT_MIN: Duration = Duration::from_millis(50);
-/// Timeout of requests that change state or read stored data.
-pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Delay before retrying a temporarily refused request.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const MEMBERS_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// One command's access to the agents.
@@ -53,19 +50,6 @@ enum Source {
     Host { config: PathBuf, members: PathBuf },
     /// A context and its saved endpoints.
     Context { name: String, nodes: Vec<String> },
-}
-
-/// A node with its status, or why there is none.
-#[derive(Debug, Clone)]
-pub(crate) struct Answer {
-    pub(crate) id: String,
-    pub(crate) status: Result<Box<NodeStatus>, Failure>,
-}
-
-impl Answer {
-    pub(crate) fn status(&self) -> Option<&NodeStatus> {
-        self.status.as_deref().ok()
-    }
 }
 
 impl Session {
@@ -110,69 +94,37 @@ impl Session {
                 };
                 Failure::new(format!("the agent of this host does not answer at {node}: {reason}"))
                     .hint(hint)
-                    .caused_by(xenon_diagnosis::Silence::Unreachable(reason.clone()))
+                    .of_kind(Kind::NoReply(Silence::Unreachable(reason.clone())))
             }
-            other => Failure::call(other),
+            other => failure::of_call(other),
         }
     }
 
     /// Sends a request to a node; a refusal is a failure.
     pub(crate) async fn ask(&self, node: &str, request: Request, deadline: Duration) -> Outcome<Response> {
-        match self.call(node, request, deadline).await {
-            Ok(Reply::Ok(response)) => Ok(response),
-            Ok(Reply::Refused(refusal)) => Err(Failure::refused(node, &refusal)),
-            Err(error) => Err(self.failure(node, &error)),
-        }
+        xenon_operations::ask(self, node, request, deadline).await
     }
 
-    /// Sends a change request, follows redirects, and retries temporary refusals until `until`. Returns the node that
-    /// made the change, and its message.
+    /// Sends a change request, follows redirects, and retries temporary refusals for up to `patience`. Returns the node
+    /// that made the change, and its message.
     pub(crate) async fn execute(
         &self,
         node: &str,
         request: Request,
-        until: Instant,
+        patience: Duration,
     ) -> Outcome<(String, String)> {
-        let mut node = node.to_owned();
-        // Limit the redirects, because the leader may keep changing.
-        let mut hops = 3;
-        while hops > 0 {
-            match self.call(&node, request.clone(), REQUEST_TIMEOUT).await {
-                Ok(Reply::Ok(Response::Done { message, .. })) => return Ok((node, message)),
-                Ok(Reply::Ok(_)) => return Err(unexpected_response(&node)),
-                Ok(Reply::Refused(refusal)) => match &refusal.ask {
-                    Some(other) if other.as_str() != node => {
-                        hops -= 1;
-                        other.as_str().clone_into(&mut node);
-                    }
-                    _ if refusal.is_transient() && Instant::now() < until => {
-                        tokio::time::sleep(RETRY_INTERVAL).await;
-                    }
-                    _ => return Err(Failure::refused(&node, &refusal)),
-                },
-                Err(error) => return Err(self.failure(&node, &error)),
-            }
-        }
-        Err(Failure::new("the leader is changing: the nodes keep redirecting the request")
-            .hint("see xenoncli status, then repeat the command"))
+        xenon_operations::execute(self, node, request, patience).await
     }
 
     /// Sends a request that changes something to this host's agent, and prints its message.
     pub(crate) async fn execute_local(&self, request: Request, output: Output) -> Outcome {
-        let (by, message) = self.execute(&self.local, request, Instant::now()).await?;
+        let (by, message) = self.execute(&self.local, request, Duration::ZERO).await?;
         output::done(output, &by, &message)
     }
 
     /// A node's status.
     pub(crate) async fn status(&self, node: &str) -> Outcome<Box<NodeStatus>> {
-        self.status_within(node, ANSWER_TIMEOUT).await
-    }
-
-    async fn status_within(&self, node: &str, deadline: Duration) -> Outcome<Box<NodeStatus>> {
-        match self.ask(node, Request::Status, deadline).await? {
-            Response::Status(status) => Ok(status),
-            _ => Err(unexpected_response(node)),
-        }
+        xenon_operations::status(self, node).await
     }
 
     /// Returns the local agent's status. If that agent is down, falls back to another member and reports this on
@@ -217,17 +169,7 @@ impl Session {
 
     /// Fetches the nodes' statuses concurrently, and preserves their order.
     pub(crate) async fn ask_each(&self, nodes: &[String], deadline: Duration) -> Vec<Answer> {
-        let mut asked = JoinSet::new();
-        for (place, id) in nodes.iter().cloned().enumerate() {
-            let session = self.clone();
-            asked.spawn(async move {
-                let status = session.status_within(&id, deadline).await;
-                (place, Answer { id, status })
-            });
-        }
-        let mut answers = asked.join_all().await;
-        answers.sort_by_key(|(place, _)| *place);
-        answers.into_iter().map(|(_, answer)| answer).collect()
+        xenon_operations::ask_each(self, nodes, deadline).await
     }
 
     /// Resolves each node to the endpoint in its own configuration, which is its only valid member ID. The operator may
@@ -283,12 +225,6 @@ impl Session {
         correct_observation_skew(answers.iter_mut().filter_map(|answer| answer.status.as_deref_mut().ok()));
         answers
     }
-}
-
-/// The failure for an answer that does not fit the request.
-pub(crate) fn unexpected_response(node: &str) -> Failure {
-    Failure::new(format!("unexpected answer from {node}"))
-        .hint("install the same version of xenon and xenoncli on all hosts")
 }
 
 /// `user@host`, for the agents' event logs.

@@ -1,22 +1,12 @@
 //! The lines below the tables of `cluster …`, and the conversion of answers for the diagnosis.
 
-use crate::failure::Failure;
 use crate::session::Answer;
 use crate::status_text;
-use xenon_diagnosis::{Cluster, Node, Silence, Symptom, symptoms};
+use xenon_diagnosis::{Cluster, Symptom, symptoms};
 
 /// Returns the cluster as this host's node `local` sees it.
 pub(crate) fn cluster<'a>(local: &'a str, answers: &'a [Answer]) -> Cluster<'a> {
-    let nodes = answers.iter().map(|answer| {
-        let status = answer.status.as_deref().map_err(|failure| {
-            failure.cause().cloned().unwrap_or_else(|| {
-                let hint = failure.hint_text().map(|hint| format!("; {hint}")).unwrap_or_default();
-                Silence::Other(format!("{}{hint}", silence(answer, failure)))
-            })
-        });
-        Node { id: &answer.id, status }
-    });
-    Cluster::new(local, nodes.collect()).in_containers(xenon_host::in_container())
+    xenon_operations::diagnose(local, answers).in_containers(xenon_host::in_container())
 }
 
 /// Returns why no server takes writes; `None` if one does, or if that is unknown.
@@ -42,7 +32,7 @@ pub(crate) fn lines(local: &str, answers: &[Answer]) -> Vec<String> {
                 }
                 symptoms(status).iter().filter_map(line).for_each(&mut add_line);
             }
-            Err(failure) => match cluster.agent_down(&answer.id) {
+            Err(_) => match cluster.agent_down(&answer.id) {
                 _ if let Some(it) = cluster.maintenance(&answer.id) => {
                     add_line(status_text::maintenance(it, 0))
                 }
@@ -52,18 +42,12 @@ pub(crate) fn lines(local: &str, answers: &[Answer]) -> Vec<String> {
                 Some(down) => {
                     add_line(format!("{}; restart that agent: systemctl restart xenon", down.words()))
                 }
-                None if answer.id != local => add_line(silence(answer, failure).to_owned()),
+                None if answer.id != local => add_line(answer.error().unwrap_or_default().to_owned()),
                 None => {}
             },
         }
     }
     lines
-}
-
-/// Returns a node's error without the leading endpoint.
-pub(crate) fn silence<'a>(answer: &Answer, failure: &'a Failure) -> &'a str {
-    let what = failure.what();
-    what.strip_prefix(answer.id.as_str()).unwrap_or(what).trim_start()
 }
 
 /// Formats a symptom, or returns `None` if it has no details to show.

@@ -12,6 +12,8 @@ pub enum Silence {
     Unreachable(String),
     /// No answer came within this time.
     Timeout(std::time::Duration),
+    /// An agent runs there, and does not share the caller's cluster secret.
+    WrongSecret,
     /// Any other failure, as a message with its hint.
     Other(String),
 }
@@ -60,7 +62,7 @@ impl<'a> Cluster<'a> {
 
     /// Returns the leader with the highest term.
     pub fn leader(&self) -> Option<&'a NodeStatus> {
-        self.statuses().filter(|status| status.leads()).max_by_key(|status| status.view_id)
+        leader(self.statuses())
     }
 
     /// Returns the leader if its server takes writes.
@@ -93,6 +95,11 @@ impl<'a> Cluster<'a> {
         let cluster = self.own().and_then(|own| own.cluster);
         cluster.is_some() && status.cluster.is_some() && status.cluster != cluster
     }
+}
+
+/// Returns the leader with the highest term. A deposed leader claims the role until it hears of its successor.
+pub fn leader<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
+    statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.view_id)
 }
 
 /// Returns the voters in a node's member list.

@@ -85,6 +85,9 @@ impl Cluster<'_> {
                 "no answer within {} ms: its agent hangs, or its host is overloaded or cut off",
                 after.as_millis()
             )),
+            Silence::WrongSecret => Code::NodeDown.warning(
+                "its agent runs, but does not share this cluster's secret; compare server.secret on both hosts",
+            ),
             Silence::Other(message) => Code::NodeDown.warning(message),
         };
         Finding::of_node(State::NodeDown, node, warning)

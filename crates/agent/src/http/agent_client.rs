@@ -75,6 +75,7 @@ impl AgentClient {
                 }
                 ChannelError::Unreachable { reason, .. } => Some(Silence::Unreachable(reason.clone())),
                 ChannelError::Timeout { after, .. } => Some(Silence::Timeout(*after)),
+                ChannelError::WrongSecret { .. } => Some(Silence::WrongSecret),
                 _ => None,
             };
             Problem { silence: silence.map(Box::new), ..Problem::bad_gateway(error.to_string()) }

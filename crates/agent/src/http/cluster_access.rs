@@ -6,8 +6,9 @@ use super::guard::Who;
 use super::problem::Problem;
 use std::time::Duration;
 use xenon_api::{NodeStatus, Refusal, Reply, Request, Response as AgentResponse, correct_observation_skew};
+use xenon_diagnosis::Silence;
 use xenon_election::NodeId;
-use xenon_rolling::{Agents, Answer, Failed, Kind, Outcome};
+use xenon_operations::{Agents, Answer, Failure, Kind, Outcome};
 
 /// Calls agents on behalf of an HTTP caller, and passes progress messages to `on_progress`.
 pub(super) struct ClusterAccess<'a> {
@@ -17,19 +18,20 @@ pub(super) struct ClusterAccess<'a> {
 }
 
 impl Agents for ClusterAccess<'_> {
+    fn local(&self) -> &str {
+        self.app.inner.agent_client.me().as_str()
+    }
+
     async fn call(&self, node: &str, request: Request, deadline: Duration) -> Outcome<Reply> {
         let agent_client = &self.app.inner.agent_client;
-        agent_client.reply(&NodeId::new(node), request, &self.who.0, deadline).await.map_err(failed)
+        agent_client.reply(&NodeId::new(node), request, &self.who.0, deadline).await.map_err(failure)
     }
 
     async fn cluster(&self) -> Vec<Answer> {
         let answers = self.app.all_statuses(&self.who.0).await.unwrap_or_default();
-        let answers = answers.into_iter().map(|(id, status)| Answer {
-            status: status.map(Box::new).map_err(|Problem { detail: why, .. }| {
-                why.strip_prefix(id.as_str()).map_or(why.clone(), |rest| rest.trim_start().to_owned())
-            }),
-            id: id.to_string(),
-        });
+        let answers = answers
+            .into_iter()
+            .map(|(id, status)| Answer { id: id.to_string(), status: status.map(Box::new).map_err(failure) });
         answers.collect()
     }
 
@@ -64,15 +66,17 @@ impl App {
 }
 
 /// Converts the error of a call that got no reply.
-fn failed(problem: Problem) -> Failed {
-    Failed::new(problem.detail).hint(problem.hint).of_kind(Kind::Silence)
+fn failure(problem: Problem) -> Failure {
+    let silence = problem.silence.map_or_else(|| Silence::Other(problem.detail.clone()), |silence| *silence);
+    Failure::new(problem.detail).hint(problem.hint).of_kind(Kind::NoReply(silence))
 }
 
-pub(super) fn problem(Failed { what, hint, kind }: Failed) -> Problem {
-    let hint = if hint.is_empty() { "see GET /api/v1/cluster".to_owned() } else { hint };
-    match kind {
+pub(super) fn problem(failure: Failure) -> Problem {
+    let what = failure.what().to_owned();
+    let hint = failure.hint_text().unwrap_or("see GET /api/v1/cluster").to_owned();
+    match failure.kind() {
         Kind::Usage => Problem::bad_request(what, hint),
-        Kind::Silence => Problem { hint, ..Problem::bad_gateway(what) },
+        Kind::NoReply(_) => Problem { hint, ..Problem::bad_gateway(what) },
         Kind::NoPrimary | Kind::Other => Problem::refused(Refusal::new(what, hint)),
     }
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use xenon_api::{LeftOrLost, MajorityPlan, Refusal, Reply, Request, Response as AgentResponse};
 use xenon_election::NodeId;
-use xenon_rolling::{plan_switchover, switch_over};
+use xenon_operations::{plan_switchover, switch_over};
 
 /// Covers the agent's poll of the other nodes (at most two seconds) and the save of its record.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use xenon_api::{Refusal, parse_setting};
-use xenon_rolling::{DryRun, Ended, Plan, Work};
+use xenon_operations::rolling::{DryRun, Ended, Plan, Work};
 
 /// The default timeout per server.
 const WAIT_S: u64 = 600;

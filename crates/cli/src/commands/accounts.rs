@@ -4,14 +4,13 @@ use crate::arguments::{GrantArguments, NewAccountArguments, PasswordArguments, Y
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use crate::password::PasswordSource;
-use crate::session::{self, REQUEST_TIMEOUT, Session};
+use crate::session::{REQUEST_TIMEOUT, Session};
 use crate::table::Table;
 use crate::views::Object;
 use serde::Serialize;
 use serde_json::json;
 use std::io::IsTerminal;
 use std::path::PathBuf;
-use tokio::time::Instant;
 use xenon_api::{Account, NewAccount, Password, Request, Response, Rights, check_privileges};
 
 const OPTION: &str = "--passwd";
@@ -36,7 +35,7 @@ impl<'a> From<&'a Account> for LegacyAccount<'a> {
 pub(crate) async fn list(session: &Session, wanted: Option<Output>) -> Outcome {
     let node = session.local();
     let Response::Accounts { accounts } = session.ask(node, Request::Accounts, REQUEST_TIMEOUT).await? else {
-        return Err(session::unexpected_response(node));
+        return Err(Failure::unexpected_response(node));
     };
     if wanted.is_none() && !std::io::stdout().is_terminal() {
         let old: Vec<LegacyAccount> = accounts.iter().map(LegacyAccount::from).collect();
@@ -120,7 +119,7 @@ pub(crate) async fn change_password(
 /// Sends a change to the leader through the local agent, or through another member if that agent is down.
 pub(crate) async fn execute(session: &Session, request: Request, output: Output) -> Outcome {
     let entry = session.entry().await?;
-    let (by, message) = session.execute(entry.id.as_str(), request, Instant::now() + REQUEST_TIMEOUT).await?;
+    let (by, message) = session.execute(entry.id.as_str(), request, REQUEST_TIMEOUT).await?;
     output::done(output, &by, &message)
 }
 

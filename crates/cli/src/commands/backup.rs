@@ -6,7 +6,7 @@ use crate::commands::rebuild::watch;
 use crate::commands::store;
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
-use crate::session::{self, Session};
+use crate::session::Session;
 use std::time::Duration;
 use xenon_api::{BackupOptions, JobKind, Request, Response, RestoreOptions};
 
@@ -70,7 +70,7 @@ pub(super) async fn begin(
     let node = session.local();
     let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
         Response::Done { message, .. } => message,
-        _ => return Err(session::unexpected_response(node)),
+        _ => return Err(Failure::unexpected_response(node)),
     };
     if detach {
         return output::done(output, node, &message);

@@ -9,7 +9,6 @@ use crate::output::{self, Output};
 use crate::session::{Answer, REQUEST_TIMEOUT, Session};
 use crate::views::{self, View};
 use crate::warnings;
-use tokio::time::Instant;
 use xenon_api::Request;
 
 pub(crate) async fn run(command: ClusterCommand, access: &Access, output: Output) -> Outcome {
@@ -73,7 +72,7 @@ pub(super) async fn execute(request: Request, session: &Session, output: Output)
         // Without a leader, only the addressed node resumes.
         session.must_name_node().await?;
     }
-    let (by, message) = session.execute(entry.id.as_str(), request, Instant::now() + REQUEST_TIMEOUT).await?;
+    let (by, message) = session.execute(entry.id.as_str(), request, REQUEST_TIMEOUT).await?;
     output::done(output, &by, &session.names_of([&*entry]).substitute(&message))
 }
 
@@ -92,7 +91,7 @@ async fn show(view: &View, format: FormatArguments, session: &Session, output: O
     match own.map(|answer| answer.status) {
         // The others have answered, so this is a warning about one node.
         Some(Err(failure)) if others => {
-            output::note(&failure.to_string());
+            output::note(&crate::failure::text(&failure));
             Ok(())
         }
         Some(Err(failure)) => Err(failure.shown()),

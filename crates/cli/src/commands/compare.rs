@@ -5,7 +5,7 @@ use crate::access::Access;
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output, printable};
-use crate::session::{ANSWER_TIMEOUT, Answer, Session, unexpected_response};
+use crate::session::{ANSWER_TIMEOUT, Answer, Session};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -110,7 +110,7 @@ impl Selection {
 async fn list(session: &Session, node: &str, selection: &Selection) -> Outcome<Tables> {
     let request = Request::Tables { database: selection.database.clone() };
     let Response::Tables { mut tables } = session.ask(node, request, LIST_TIMEOUT).await? else {
-        return Err(unexpected_response(node));
+        return Err(Failure::unexpected_response(node));
     };
     tables.retain(|table| selection.tables.is_empty() || selection.tables.contains(&table.name));
     Ok(tables.into_iter().map(|table| ((table.database.clone(), table.name.clone()), table)).collect())
@@ -165,7 +165,7 @@ async fn compare_batch(session: &Session, node: &str, tables: Vec<(String, Strin
     loop {
         let request = Request::CompareTables { id, tables: tables.clone() };
         let Response::Comparison { state } = session.ask(node, request, ANSWER_TIMEOUT).await? else {
-            return Err(unexpected_response(node));
+            return Err(Failure::unexpected_response(node));
         };
         match state {
             ComparisonState::Done(comparison) => return Ok(comparison),

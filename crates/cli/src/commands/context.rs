@@ -198,7 +198,7 @@ fn list(output: Output) -> Outcome {
         }
     }
     for failure in rows.iter().filter_map(|(_, context)| context.as_ref().err()) {
-        note(&failure.to_string());
+        note(&crate::failure::text(failure));
     }
     Ok(())
 }

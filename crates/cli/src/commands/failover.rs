@@ -6,7 +6,7 @@ use crate::gather;
 use crate::local_time;
 use crate::names::Names;
 use crate::output::{self, Output};
-use crate::session::{REQUEST_TIMEOUT, Session, unexpected_response};
+use crate::session::{REQUEST_TIMEOUT, Session};
 use crate::table::{Table, wrap_text};
 use clap::Subcommand;
 use serde_json::json;
@@ -70,7 +70,7 @@ pub(crate) async fn run(command: FailoverCommand, access: &Access, output: Outpu
             let (node, id) = select_report(&heads, &id)?;
             let request = Request::Report { id };
             let Response::Report(report) = session.ask(&node, request, REQUEST_TIMEOUT).await? else {
-                return Err(unexpected_response(&node));
+                return Err(Failure::unexpected_response(&node));
             };
             let parts: Vec<_> =
                 heads.iter().map(|(_, head)| head).filter(|head| is_part(head, &report)).collect();
@@ -100,7 +100,7 @@ async fn all_heads(session: &Session, nodes: &[String]) -> Vec<(String, ReportHe
             }
             Ok(_) => output::note(&format!(
                 "cannot get the reports of {node}: {}",
-                unexpected_response(&node).what()
+                Failure::unexpected_response(&node).what()
             )),
             Err(failure) => output::note(&format!("cannot get the reports of {node}: {}", failure.what())),
         }

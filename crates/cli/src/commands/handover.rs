@@ -3,9 +3,9 @@
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use crate::session::{REQUEST_TIMEOUT, Session};
-use tokio::time::Instant;
+use std::time::{Duration, Instant};
 use xenon_api::{NodeState, Request};
-use xenon_rolling::{WRITABLE_TIMEOUT, last_event, serves, wait_for_primary};
+use xenon_operations::{WRITABLE_TIMEOUT, last_event, serves, wait_for_primary};
 
 pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Outcome {
     let local = session.local();
@@ -39,9 +39,9 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
     // The leader's handover events after this one are about this handover.
     let seen = if no_wait { 0 } else { last_event(session, &leader).await? };
     let begun = Instant::now();
-    let retry_until = if no_wait { begun } else { begun + REQUEST_TIMEOUT };
+    let patience = if no_wait { Duration::ZERO } else { REQUEST_TIMEOUT };
     let request = Request::HandOver { target: Some(own.id.clone()) };
-    let (by, message) = session.execute(&leader, request, retry_until).await?;
+    let (by, message) = session.execute(&leader, request, patience).await?;
     if no_wait {
         return output::done(output, &by, &message);
     }
@@ -55,7 +55,7 @@ pub(crate) async fn run(session: &Session, no_wait: bool, output: Output) -> Out
 /// Makes this INVALID node the leader, when there is none that could hand over.
 pub(crate) async fn with_errant(session: &Session, no_wait: bool, output: Output) -> Outcome {
     let local = session.local();
-    let (by, message) = session.execute(local, Request::LeadWithErrant, Instant::now()).await?;
+    let (by, message) = session.execute(local, Request::LeadWithErrant, Duration::ZERO).await?;
     if no_wait {
         return output::done(output, &by, &message);
     }

@@ -7,9 +7,8 @@ use crate::failure::Outcome;
 use crate::output::{self, Output};
 use crate::session::{REQUEST_TIMEOUT, Session};
 use std::time::Duration;
-use tokio::time::Instant;
 use xenon_api::Request;
-use xenon_rolling::{plan_switchover, switch_over};
+use xenon_operations::{plan_switchover, switch_over};
 
 pub(crate) async fn run(
     options: Confirmed<MaintenanceArguments>,
@@ -37,8 +36,7 @@ pub(crate) async fn run(
             switch_over(&session, &node, status.view_id, None, Duration::from_secs(wait)).await?;
         }
     }
-    let (by, message) = session
-        .execute(&node, Request::Maintenance { until_unix_ms }, Instant::now() + REQUEST_TIMEOUT)
-        .await?;
+    let (by, message) =
+        session.execute(&node, Request::Maintenance { until_unix_ms }, REQUEST_TIMEOUT).await?;
     output::done(output, &by, &message)
 }

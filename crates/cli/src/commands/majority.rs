@@ -6,21 +6,17 @@ use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output};
 use crate::prompt::Prompter;
-use crate::session::{Session, unexpected_response};
+use crate::session::Session;
 use crate::table::wrap_text;
 use crate::views::Object;
 use serde_json::json;
 use std::fmt::Write;
-use std::time::{Duration, Instant};
-use xenon_api::{MajorityPlan, Reply, Request, Response};
+use std::time::Instant;
+use xenon_api::MajorityPlan;
 use xenon_election::NodeId;
-use xenon_rolling::{Kind, wait_for_primary};
+use xenon_operations::majority::{self, force};
+pub(super) use xenon_operations::members::list as names;
 
-/// The agent polls its peers for up to two seconds, and then saves its record.
-const FORCE_TIMEOUT: Duration = Duration::from_secs(8);
-/// Allows for killing and restarting an old primary whose commits still wait for the lost nodes.
-const PROMOTION_TIMEOUT: Duration = Duration::from_secs(120);
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const WIDTH: usize = 100;
 
 pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output) -> Outcome {
@@ -40,12 +36,7 @@ pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output
 
 /// Returns the best surviving node, and what would be lost.
 pub(super) async fn plan(session: &Session) -> Outcome<MajorityPlan> {
-    let node = session.entry().await?.id.to_string();
-    let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
-    match ask_for_plan(session, &node, &request).await? {
-        Response::Majority(plan) => Ok(plan),
-        _ => Err(unexpected_response(&node)),
-    }
+    majority::plan(session, session.entry().await?.id.as_str()).await
 }
 
 /// Makes the confirmed node the primary. Without one, shows the plan and asks for the node.
@@ -70,44 +61,6 @@ pub(super) async fn carry_out(
         if lost.is_empty() { "none".to_owned() } else { names(&lost) }
     );
     output::done(output, node.as_str(), &known.substitute(&message))
-}
-
-/// Makes the node the primary without the `lost` members.
-pub(super) async fn force(session: &Session, node: &str, lost: Vec<NodeId>) -> Outcome {
-    match session.ask(node, Request::ForceMajority { lost, dry_run: false }, FORCE_TIMEOUT).await? {
-        Response::Done { .. } => wait_until_writable(session, node).await,
-        _ => Err(unexpected_response(node)),
-    }
-}
-
-/// Waits until the node is the primary. Retries if the agent does not answer: crash recovery may overload its host.
-async fn wait_until_writable(session: &Session, node: &str) -> Outcome {
-    let until = Instant::now() + PROMOTION_TIMEOUT;
-    loop {
-        let left = until.saturating_duration_since(Instant::now());
-        match wait_for_primary(session, node, None, left).await {
-            Err(failed) if failed.kind == Kind::Silence && !left.is_zero() => {
-                tokio::time::sleep(RETRY_INTERVAL).await
-            }
-            outcome => return Ok(outcome?),
-        }
-    }
-}
-
-/// Fetches the plan, following redirects to an agent with a newer member list.
-pub(super) async fn ask_for_plan(session: &Session, node: &str, request: &Request) -> Outcome<Response> {
-    let mut node = node.to_owned();
-    for _ in 0..3 {
-        match session.call(&node, request.clone(), FORCE_TIMEOUT).await {
-            Ok(Reply::Ok(response)) => return Ok(response),
-            Ok(Reply::Refused(refusal)) => match &refusal.ask {
-                Some(other) => node = other.to_string(),
-                None => return Err(Failure::refused(&node, &refusal)),
-            },
-            Err(error) => return Err(Failure::call(&error)),
-        }
-    }
-    Err(Failure::new("the nodes keep redirecting the request to each other").hint("see xenoncli status"))
 }
 
 /// Shows the consequences and asks the operator to type the surviving node's name.
@@ -173,8 +126,4 @@ pub(super) fn json_fields(plan: &MajorityPlan) -> Vec<(&'static str, serde_json:
         ("nodes", json!(plan.nodes)),
         ("losses", json!(plan.losses)),
     ]
-}
-
-pub(super) fn names(nodes: &[NodeId]) -> String {
-    nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }

@@ -36,4 +36,4 @@ pub(crate) mod top;
 pub(crate) mod version;
 pub(crate) mod xenon;
 
-pub(crate) use change::form;
+pub(crate) use xenon_operations::members::form;

@@ -2,9 +2,9 @@
 
 use crate::access::Access;
 use crate::arguments::PerfCommand;
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
-use crate::session::{self, Session};
+use crate::session::Session;
 use crate::views::Object;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub(crate) async fn run(command: PerfCommand, access: &Access, output: Output) -
     let node = session.local();
     let request = Request::Stacks { tool: tool.into(), may_stop: stop };
     let Response::Stacks(stacks) = session.ask(node, request, ANSWER_TIMEOUT).await? else {
-        return Err(session::unexpected_response(node));
+        return Err(Failure::unexpected_response(node));
     };
     if !stacks.note.is_empty() {
         note(&format!("xenoncli: note: {}", stacks.note));

@@ -6,22 +6,17 @@ use crate::arguments::{Confirmed, MethodArgument, RebuildArguments, RebuildNodeA
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output, note};
-use crate::session::{self, ANSWER_TIMEOUT, Session};
+use crate::session::Session;
 use crate::status_text;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
-use xenon_api::{
-    CopyMethod, JobKind, JobPhase, JobState, JobStatus, RebuildOptions, Reply, Request, Response,
-};
+use xenon_api::{CopyMethod, JobKind, JobPhase, JobState, JobStatus, RebuildOptions, Request, Response};
 
 /// Time for the agent to query all members, and for the donor to measure its data.
 const PRECHECK_TIMEOUT: Duration = Duration::from_secs(29);
-const OBSERVE_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval between progress lines without a terminal.
 const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(5);
-/// Time to wait for an unreachable agent. Its supervisor restarts it, and the job continues.
-const AGENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Output) -> Outcome {
     let from = match &options.from {
@@ -44,7 +39,7 @@ pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Ou
     let node = session.local();
     let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
         Response::Done { message, .. } => message,
-        _ => return Err(session::unexpected_response(node)),
+        _ => return Err(Failure::unexpected_response(node)),
     };
     if options.dry_run || options.detach {
         let message = match output {
@@ -87,51 +82,19 @@ pub(crate) async fn run_confirmed(
 
 /// Shows the progress of a job until it ends.
 pub(crate) async fn watch(session: &Session, output: Output, kind: JobKind) -> Outcome {
-    let word = kind.word();
-    let mut show = JobDisplay::new(session.names().await);
-    let mut heard = Instant::now();
-    loop {
-        match session.call(session.local(), Request::Status, ANSWER_TIMEOUT).await {
-            Ok(Reply::Ok(Response::Status(status))) => {
-                heard = Instant::now();
-                let Some(job) = status.job.filter(|job| job.kind == kind) else {
-                    return Err(Failure::new(format!("the agent has no record of this {word} any more"))
-                        .hint("check the agent's log: journalctl -u xenon, or the log of its container"));
-                };
-                let message = job.lines.last().cloned().unwrap_or_default();
-                // The last line is printed below, as the command's result.
-                show.job(&job, (job.state == JobState::Done && output == Output::Table).then_some(&message));
-                match job.state {
-                    JobState::Running | JobState::Waiting => {}
-                    JobState::Done => {
-                        show.end();
-                        let message = match output {
-                            Output::Table => show.names.substitute(&message),
-                            Output::Json => message,
-                        };
-                        return output::done(output, session.local(), &message);
-                    }
-                    JobState::Failed | JobState::Cancelled => {
-                        show.end();
-                        let what = match job.state {
-                            JobState::Cancelled => format!("the {word} was cancelled"),
-                            _ => format!("the {word} failed: {}", job.last_error),
-                        };
-                        return Err(Failure::new(what).hint("once the cause is removed, repeat this command"));
-                    }
-                }
-            }
-            _ if heard.elapsed() > AGENT_TIMEOUT => {
-                show.end();
-                return Err(Failure::new("the agent does not answer any more").hint(match kind {
-                    JobKind::Backup => "start the agent: it removes the incomplete backup",
-                    _ => "start the agent: it continues or starts over, and keeps the old data until then",
-                }));
-            }
-            _ => {}
-        }
-        tokio::time::sleep(OBSERVE_INTERVAL).await;
-    }
+    let mut display = JobDisplay::new(session.names().await);
+    let show = |job: &JobStatus| {
+        // The last line is printed below, as the command's result.
+        let is_last = job.state == JobState::Done && output == Output::Table;
+        display.job(job, if is_last { job.lines.last() } else { None });
+    };
+    let outcome = xenon_operations::job::watch(session, kind, show).await;
+    display.end();
+    let message = match output {
+        Output::Table => display.names.substitute(&outcome?),
+        Output::Json => outcome?,
+    };
+    output::done(output, session.local(), &message)
 }
 
 /// The job's messages, and a progress bar for the copy.

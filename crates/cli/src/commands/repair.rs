@@ -17,7 +17,6 @@ use crate::views::Object;
 use crate::warnings;
 use clap::{Args, ValueHint};
 use serde_json::json;
-use tokio::time::Instant;
 use xenon_api::{Command, MajorityPlan, Request};
 use xenon_diagnosis::{Remedy, Repair, RepairStep};
 
@@ -313,6 +312,6 @@ async fn open_on(node: &str, access: &Access) -> Outcome<Session> {
 }
 
 async fn send(session: &Session, node: &str, request: Request, output: Output) -> Outcome {
-    let (by, message) = session.execute(node, request, Instant::now() + REQUEST_TIMEOUT).await?;
+    let (by, message) = session.execute(node, request, REQUEST_TIMEOUT).await?;
     output::done(output, &by, &session.names().await.substitute(&message))
 }

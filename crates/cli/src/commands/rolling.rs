@@ -6,10 +6,9 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use crate::session::{Named, Session};
 use crate::views::Object;
-use crate::warnings;
 use serde_json::json;
 use std::time::Duration;
-use xenon_rolling::{DryRun, Ended, Kind, Plan, Work};
+use xenon_operations::rolling::{DryRun, Ended, Plan, Work, wait_for_interrupted_step};
 
 pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
@@ -29,15 +28,9 @@ pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output
     };
     let RollingOptions { dry_run, wait } = pace;
     if matches!(work, Work::Upgrade) && !dry_run {
-        xenon_rolling::wait_for_interrupted_step(&session, Duration::from_secs(wait)).await;
+        wait_for_interrupted_step(&session, Duration::from_secs(wait)).await;
     }
-    let plan = match Plan::of(&session, work).await {
-        Err(failed) if failed.kind == Kind::NoPrimary => {
-            let why = warnings::no_primary(session.local(), &session.cluster().await);
-            return Err(Failure::new(why.unwrap_or(failed.what)).hint(failed.hint));
-        }
-        plan => plan?,
-    };
+    let plan = Plan::of(&session, work).await?;
     let names = session.names_of([plan.leader()]);
     let agents = Named { session: &session, names: &names };
     if dry_run {

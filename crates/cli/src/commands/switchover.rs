@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use xenon_api::{ClosedSessions, NodeStatus, Request, Response, SessionQuestion, SwitchoverPlan};
 use xenon_election::NodeId;
-use xenon_rolling::{SwitchedOver, plan_switchover, serves, switch_over};
+use xenon_operations::{SwitchedOver, plan_switchover, serves, switch_over};
 
 /// A port takes up to half a second to count its closed sessions.
 const CLOSED_TIMEOUT: Duration = Duration::from_secs(1);

@@ -2,9 +2,9 @@
 
 use crate::access::Access;
 use crate::arguments::XenonCommand;
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
-use crate::session::{ANSWER_TIMEOUT, Session, unexpected_response};
+use crate::session::{ANSWER_TIMEOUT, Session};
 use xenon_api::{Request, Response};
 
 pub(crate) async fn run(command: XenonCommand, access: &Access, output: Output) -> Outcome {
@@ -12,6 +12,6 @@ pub(crate) async fn run(command: XenonCommand, access: &Access, output: Output) 
     let session = Session::open_node(access).await?;
     match session.ask(session.local(), Request::Ping, ANSWER_TIMEOUT).await? {
         Response::Pong { id } => output::done(output, session.local(), &format!("pong from {id}")),
-        _ => Err(unexpected_response(session.local())),
+        _ => Err(Failure::unexpected_response(session.local())),
     }
 }

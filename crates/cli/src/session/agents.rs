@@ -1,31 +1,31 @@
-//! Implements `Agents` for a session, for switchovers and rolling operations.
+//! Implements `Agents` for a session, so that the operations can use it.
 
 use super::Session;
-use crate::failure::Failure;
 use crate::names::Names;
 use crate::output;
-use crate::warnings;
 use std::time::Duration;
 use xenon_api::{Reply, Request};
-use xenon_rolling::{Agents, Answer, Failed, Kind, Outcome};
+use xenon_operations::{Agents, Answer, Outcome};
 
 impl Agents for Session {
+    fn local(&self) -> &str {
+        &self.local
+    }
+
     async fn call(&self, node: &str, request: Request, deadline: Duration) -> Outcome<Reply> {
-        Session::call(self, node, request, deadline).await.map_err(|error| self.failure(node, &error).into())
+        Session::call(self, node, request, deadline).await.map_err(|error| self.failure(node, &error))
     }
 
     async fn cluster(&self) -> Vec<Answer> {
-        let answers = Session::cluster(self).await;
-        let answers = answers.into_iter().map(|answer| {
-            let why =
-                answer.status.as_ref().err().map(|failure| warnings::silence(&answer, failure).to_owned());
-            Answer { status: answer.status.map_err(|_| why.unwrap_or_default()), id: answer.id }
-        });
-        answers.collect()
+        Session::cluster(self).await
     }
 
     fn note(&self, text: &str) {
         output::note(text);
+    }
+
+    fn advise(&self, text: &str) {
+        output::advise(text);
     }
 }
 
@@ -36,6 +36,10 @@ pub(crate) struct Named<'a> {
 }
 
 impl Agents for Named<'_> {
+    fn local(&self) -> &str {
+        &self.session.local
+    }
+
     async fn call(&self, node: &str, request: Request, deadline: Duration) -> Outcome<Reply> {
         Agents::call(self.session, node, request, deadline).await
     }
@@ -46,24 +50,5 @@ impl Agents for Named<'_> {
 
     fn note(&self, text: &str) {
         output::note(&self.names.substitute(text));
-    }
-}
-
-impl From<Failure> for Failed {
-    fn from(failure: Failure) -> Self {
-        let kind = if failure.is_unreachable() { Kind::Silence } else { Kind::Other };
-        Failed::new(failure.what()).hint(failure.hint_text().unwrap_or_default()).of_kind(kind)
-    }
-}
-
-impl From<Failed> for Failure {
-    fn from(Failed { what, hint, kind }: Failed) -> Self {
-        let failure = Failure::new(what);
-        let failure = if hint.is_empty() { failure } else { failure.hint(hint) };
-        match kind {
-            Kind::Usage => failure.usage(),
-            Kind::Silence => failure.silence(),
-            Kind::NoPrimary | Kind::Other => failure,
-        }
     }
 }

@@ -9,7 +9,7 @@ use crate::arguments::DoctorArguments;
 use crate::failure::{Failure, Outcome};
 use crate::local_time;
 use crate::output::Output;
-use crate::session::{self, Session};
+use crate::session::Session;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use xenon_api::{Answered, Finding, Level, Request, Response, compare_nodes};
@@ -89,7 +89,7 @@ async fn ask_all(session: &Session, nodes: &[NodeId]) -> Vec<(NodeId, Outcome<An
                 Ok(Response::CheckUp(check_up)) => {
                     Ok(Answered { check_up: *check_up, here_unix_ms: local_time::now_ms() })
                 }
-                Ok(_) => Err(session::unexpected_response(node.as_str())),
+                Ok(_) => Err(Failure::unexpected_response(node.as_str())),
                 Err(failure) => Err(failure),
             };
             (node, answer)

@@ -8,19 +8,17 @@ use crate::arguments::Confirmed;
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output, note};
-use crate::session::{Session, unexpected_response};
+use crate::session::Session;
 use crate::views::Object;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-use xenon_api::{ImportCheck, ImportRequest, Reply, Request, Response, SourceLogin};
+use xenon_api::{ImportCheck, ImportRequest, Request, Response, SourceLogin};
 use xenon_election::NodeId;
+use xenon_operations::import::{STEP_TIMEOUT, demand};
 use xenon_plan::import::Obstacle;
 
-/// The longest step checks the source on every node, or removes an incomplete copy there.
-const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const LOGIN_BYTES_MAX: u64 = 64 << 10;
 
 #[derive(Debug, Subcommand)]
@@ -142,7 +140,7 @@ pub(super) fn refusal_for(obstacles: &[Obstacle], names: &Names) -> Failure {
 async fn ask_for_check(session: &Session, source: SourceLogin, nodes: Vec<NodeId>) -> Outcome<ImportCheck> {
     let request = Request::Import(ImportRequest::Check { source, nodes });
     let Response::ImportCheck(check) = session.ask(session.local(), request, STEP_TIMEOUT).await? else {
-        return Err(unexpected_response(session.local()));
+        return Err(Failure::unexpected_response(session.local()));
     };
     if !check.obstacles.is_empty() {
         return Err(refusal_for(&check.obstacles, &session.names().await));
@@ -198,25 +196,4 @@ async fn start(
     }
     note(&message);
     progress::await_copies(session, output).await
-}
-
-/// Sends a step, and returns the agent's message or its refusal.
-async fn send(
-    session: &Session,
-    node: &str,
-    step: ImportRequest,
-) -> Outcome<Result<String, xenon_api::Refusal>> {
-    match session.call(node, Request::Import(step), STEP_TIMEOUT).await {
-        Ok(Reply::Ok(Response::Done { message, .. })) => Ok(Ok(message)),
-        Ok(Reply::Ok(_)) => Err(unexpected_response(node)),
-        Ok(Reply::Refused(refusal)) => Ok(Err(refusal)),
-        Err(error) => {
-            Err(Failure::new(format!("{node} does not answer, so the outcome is not known: {error}"))
-                .hint("start its agent if it is down, and see xenoncli import status"))
-        }
-    }
-}
-
-async fn demand(session: &Session, node: &str, step: ImportRequest) -> Outcome<String> {
-    send(session, node, step).await?.map_err(|refusal| Failure::refused(node, &refusal))
 }

@@ -1,67 +1,30 @@
 //! Shows an import on all nodes, and waits for their copies and comparisons.
 
-use super::demand;
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output, note};
-use crate::session::{Answer, REQUEST_TIMEOUT, Session};
+use crate::session::{Answer, Session};
 use crate::views::Object;
 use serde_json::json;
-use std::time::{Duration, Instant};
 use xenon_api::{ImportPhase, ImportRequest, ImportStatus, Verification};
+use xenon_operations::import::{Progress, Survey, demand, import_of, wait_for_nodes};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// A restart of an agent or a server passes within this, and the import then goes on by itself.
-const PROBLEM_TOLERATED: Duration = Duration::from_secs(30);
-
-/// The state of all nodes of an import.
-pub(super) struct Survey {
-    pub(super) own: ImportStatus,
-    pub(super) answers: Vec<Answer>,
+pub(super) async fn survey(session: &Session) -> Outcome<Survey> {
+    Survey::take(session, *session.entry().await?).await
 }
 
-impl Survey {
-    pub(super) async fn take(session: &Session) -> Outcome<Survey> {
-        let status = session.entry().await?;
-        let Some(own) = status.import else {
-            return Err(
-                Failure::new("this node has no import, or it is finished").hint("see xenoncli import --help")
-            );
-        };
-        let members = status.members.iter().filter(|member| !member.witness).map(|member| &member.id);
-        let ids: Vec<_> =
-            if status.members.is_empty() { own.nodes.iter().collect() } else { members.collect() };
-        let mut nodes: Vec<String> = ids.into_iter().map(ToString::to_string).collect();
-        nodes.sort();
-        Ok(Survey { answers: session.ask_each(&nodes, REQUEST_TIMEOUT).await, own: *own })
-    }
-
-    pub(super) fn names(&self, session: &Session) -> Names {
-        session.names_of(self.answers.iter().filter_map(Answer::status))
-    }
-
-    fn all(&self, holds: impl Fn(&ImportStatus) -> bool) -> bool {
-        self.answers.iter().all(|answer| import_of(answer).is_some_and(&holds))
-    }
-
-    fn has_problem(&self) -> bool {
-        !self.all(|import| import.problem.is_none())
-    }
-
-    fn text(&self, session: &Session) -> String {
-        let mut lines = vec![format!("import from {}", self.own.source)];
-        for answer in &self.answers {
-            lines.push(format!("{}: {}", answer.id, state_of(answer)));
-            lines.extend(import_of(answer).into_iter().flat_map(details).map(|line| format!("  {line}")));
-        }
-        lines.extend(self.own.notes.iter().map(|note| format!("Note: {note}")));
-        output::printable(&self.names(session).substitute(&lines.join("\n")))
-    }
+pub(super) fn names(session: &Session, survey: &Survey) -> Names {
+    session.names_of(survey.answers.iter().filter_map(Answer::status))
 }
 
-fn import_of(answer: &Answer) -> Option<&ImportStatus> {
-    answer.status()?.import.as_deref()
+fn text(session: &Session, survey: &Survey) -> String {
+    let mut lines = vec![format!("import from {}", survey.own.source)];
+    for answer in &survey.answers {
+        lines.push(format!("{}: {}", answer.id, state_of(answer)));
+        lines.extend(import_of(answer).into_iter().flat_map(details).map(|line| format!("  {line}")));
+    }
+    lines.extend(survey.own.notes.iter().map(|note| format!("Note: {note}")));
+    output::printable(&names(session, survey).substitute(&lines.join("\n")))
 }
 
 fn state_of(answer: &Answer) -> String {
@@ -111,9 +74,9 @@ fn details(import: &ImportStatus) -> Vec<String> {
 }
 
 pub(super) async fn show(session: &Session, output: Output) -> Outcome {
-    let survey = Survey::take(session).await?;
+    let survey = survey(session).await?;
     if output == Output::Table {
-        return output::print(&survey.text(session));
+        return output::print(&text(session, &survey));
     }
     let nodes = survey.answers.iter().map(|answer| json!({"node": answer.id, "import": import_of(answer)}));
     output::json(&Object::new(vec![("source", json!(survey.own.source)), ("nodes", nodes.collect())]))
@@ -121,29 +84,16 @@ pub(super) async fn show(session: &Session, output: Output) -> Outcome {
 
 /// Reports the progress until every node's import satisfies `is_done`. Fails on a problem that lasts.
 async fn wait(session: &Session, is_done: impl Fn(&ImportStatus) -> bool) -> Outcome<Survey> {
-    let mut reported = Instant::now();
-    let mut untroubled = Instant::now();
-    loop {
-        let survey = Survey::take(session).await?;
-        if survey.all(&is_done) {
-            return Ok(survey);
+    let report = |survey: &Survey| {
+        let states: Vec<_> = survey.answers.iter().map(|it| format!("{}: {}", it.id, state_of(it))).collect();
+        note(&names(session, survey).substitute(&states.join("; ")));
+    };
+    match wait_for_nodes(async || survey(session).await, is_done, report).await? {
+        Progress::Done(survey) => Ok(survey),
+        Progress::Stuck(survey) => {
+            Err(Failure::new(format!("the import makes no progress:\n{}", text(session, &survey)))
+                .hint("the agents keep trying; see xenoncli import status"))
         }
-        if survey.all(|import| import.phase == ImportPhase::CutOver) {
-            return Err(Failure::new("the cutover is over").hint("see xenoncli status"));
-        }
-        if !survey.has_problem() {
-            untroubled = Instant::now();
-        } else if untroubled.elapsed() > PROBLEM_TOLERATED {
-            return Err(Failure::new(format!("the import makes no progress:\n{}", survey.text(session)))
-                .hint("the agents keep trying; see xenoncli import status"));
-        }
-        if reported.elapsed() >= REPORT_INTERVAL {
-            reported = Instant::now();
-            let states: Vec<_> =
-                survey.answers.iter().map(|it| format!("{}: {}", it.id, state_of(it))).collect();
-            note(&survey.names(session).substitute(&states.join("; ")));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -158,7 +108,7 @@ pub(super) async fn await_copies(session: &Session, output: Output) -> Outcome {
 }
 
 pub(super) async fn verify(session: &Session, output: Output) -> Outcome {
-    for answer in Survey::take(session).await?.answers {
+    for answer in survey(session).await?.answers {
         demand(session, &answer.id, ImportRequest::Verify).await?;
     }
     let survey = wait(session, |import| import.phase == ImportPhase::Following).await?;
@@ -169,7 +119,7 @@ pub(super) async fn verify(session: &Session, output: Output) -> Outcome {
                 format!("all {tables} table(s) are equal on {} and on every node", survey.own.source);
             output::done(output, session.local(), &message)
         }
-        _ => Err(Failure::new(format!("the tables are not known to be equal:\n{}", survey.text(session)))
+        _ => Err(Failure::new(format!("the tables are not known to be equal:\n{}", text(session, &survey)))
             .hint("remove the cause, and repeat the command")),
     }
 }

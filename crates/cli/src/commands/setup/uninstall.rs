@@ -9,22 +9,19 @@ use super::system::{self, Unit};
 use super::{STATE_DIR, data_dir, require_root, require_this_host};
 use crate::access::Access;
 use crate::arguments::Confirmed;
-use crate::commands::resize::resize;
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
 use crate::prompt;
 use crate::session::{self, Session};
 use anyhow::Context;
 use std::path::Path;
-use std::time::{Duration, Instant};
-use xenon_api::NodeStatus;
+use std::time::Duration;
 use xenon_config::{Config, Credential, DEFAULT_PATH, Keyring};
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
 use xenon_mysqld::{MysqldOptions, find_mysqld, program_dialect};
-use xenon_rolling::Resize;
+use xenon_operations::leaving::{self, Left};
 
 const FORMER_CONFIG: &str = "/etc/xenon/xenon.json.uninstalled";
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const FORCE_HINT: &str =
     "see xenoncli status, and repeat the command. If the cluster cannot be repaired, add --force";
@@ -130,48 +127,13 @@ async fn hand_back(config: &Config, arguments: &UninstallArguments) -> Outcome {
     Ok(())
 }
 
-/// Removes this node from its cluster, after a switchover if it is the primary. The last member stays one.
+/// Takes this node out of its cluster, and returns the mode in which its server goes on.
 async fn leave(wait: Duration) -> Outcome<Mode> {
     system::start_agent().await?;
     let session = Session::from_config(DEFAULT_PATH.into())?;
-    let own =
-        wait_for(&session, wait, "this host's server does not answer", |status| status.mysql.alive).await?;
-    if own.cluster.is_none() {
-        // A member that has lost its record has outdated data.
-        return Ok(if own.mysql.executed.is_empty() { Mode::Writable } else { Mode::ReadOnly });
-    }
-    let is_member = |status: &NodeStatus| status.members.iter().any(|member| member.id == status.id);
-    let others: Vec<_> =
-        own.members.iter().map(|member| member.id.clone()).filter(|id| *id != own.id).collect();
-    if is_member(&own) && others.is_empty() {
-        wait_for(&session, wait, "the last member does not take writes", NodeStatus::takes_writes).await?;
-        return Ok(Mode::Writable);
-    }
-    if is_member(&own) {
-        let goal = Resize { members: others, remove_only: true };
-        resize(&session, &goal, wait).await.map_err(|failure| failure.hint(FORCE_HINT))?;
-        let has_left = |status: &NodeStatus| !is_member(status) && !status.mysql.writable;
-        wait_for(&session, wait, "this node has not heard of its removal", has_left).await?;
-    }
-    note("this node has left the cluster");
-    Ok(Mode::ReadOnly)
-}
-
-async fn wait_for(
-    session: &Session,
-    wait: Duration,
-    otherwise: &str,
-    is_reached: impl Fn(&NodeStatus) -> bool,
-) -> Outcome<Box<NodeStatus>> {
-    let deadline = Instant::now() + wait;
-    loop {
-        match session.status(session.local()).await {
-            Ok(status) if is_reached(&status) => return Ok(status),
-            _ if Instant::now() >= deadline => {
-                return Err(Failure::new(format!("{otherwise} after {} s", wait.as_secs())).hint(FORCE_HINT));
-            }
-            _ => tokio::time::sleep(POLL_INTERVAL).await,
-        }
+    match leaving::leave(&session, wait).await.map_err(|failure| failure.hint(FORCE_HINT))? {
+        Left::WithCurrentData => Ok(Mode::Writable),
+        Left::WithOutdatedData => Ok(Mode::ReadOnly),
     }
 }
 

@@ -6,17 +6,11 @@ mod switchover;
 pub(super) use switchover::switch_over;
 
 use crate::access::Access;
-use crate::commands::majority::names;
-use crate::failure::{Failure, Outcome};
+use crate::failure::Outcome;
 use crate::output::{self, Output};
-use crate::session::{ANSWER_TIMEOUT, Answer, Session};
+use crate::session::Session;
 use clap::{Args, Subcommand};
-use std::time::Duration;
-use tokio::time::Instant;
-use xenon_api::{NodeStatus, Request};
-
-/// The time that the leader gets to accept a change of members.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+use xenon_operations::sites;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SiteCommand {
@@ -71,49 +65,7 @@ pub(super) async fn promote(
     promote::run(session, &PromoteArguments { site, dry_run, confirm, without_replica: false }, output).await
 }
 
-/// Returns the leader of the highest term among the answers.
-fn leader(answers: &[Answer]) -> Option<&NodeStatus> {
-    answers
-        .iter()
-        .filter_map(Answer::status)
-        .filter(|status| status.leads())
-        .max_by_key(|status| status.view_id)
-}
-
 pub(super) async fn rejoin(session: &Session, site: &str, output: Output) -> Outcome {
-    let answers = session.cluster().await;
-    // A node of the lost site may still lead, or be the one that is asked.
-    let leader = leader(&answers).ok_or_else(|| {
-        Failure::new("no leader answers, and only a leader can add members").hint("see xenoncli status")
-    })?;
-    let known = session.names_of([leader]);
-    let Some(lost) = leader.sites.as_ref().and_then(|sites| sites.lost.get(site)) else {
-        if leader.members.iter().any(|member| member.site.as_deref() == Some(site)) {
-            return output::done(output, leader.id.as_str(), &format!("no member of site {site} is missing"));
-        }
-        return Err(Failure::new(format!("no member of a site {site} was declared lost")).hint(
-            "see the sites in xenoncli status; to add new nodes: xenoncli cluster add HOST:PORT,HOST:PORT",
-        ));
-    };
-    let endpoints: Vec<String> = lost.iter().map(ToString::to_string).collect();
-    let returned = session.ask_each(&endpoints, ANSWER_TIMEOUT).await;
-    let answers =
-        |id: &xenon_election::NodeId| returned.iter().filter_map(Answer::status).any(|it| it.id == *id);
-    let (back, silent): (Vec<_>, Vec<_>) = lost.iter().cloned().partition(answers);
-    if back.is_empty() {
-        return Err(Failure::new(format!("no node of site {site} answers: {}", names(&silent)))
-            .hint("start their agents, or repair the link, and repeat the command"));
-    }
-    let request = Request::ClusterAdd { nodes: back.clone(), idle: false };
-    let (by, _) = session.execute(leader.id.as_str(), request, Instant::now() + CHANGE_TIMEOUT).await?;
-    let mut message = format!(
-        "rejoined: {}. A server with commits that the cluster lacks puts them into its quarantine and is rebuilt; \
-         for the progress: xenoncli status",
-        names(&back)
-    );
-    if !silent.is_empty() {
-        message +=
-            &format!("\nNot added, because they do not answer: {}. Repeat the command later", names(&silent));
-    }
-    output::done(output, &by, &known.substitute(&message))
+    let (by, message) = sites::rejoin::rejoin(session, site).await?;
+    output::done(output, &by, &session.names().await.substitute(&message))
 }

@@ -1,22 +1,21 @@
 //! `site promote`: makes a standby site active after a disaster (G4), or lets a restarted site go on alone (G5).
 
-use super::{PromoteArguments, leader};
-use crate::commands::majority::{ask_for_plan, force, format_plan, json_fields, names};
+use super::PromoteArguments;
+use crate::commands::majority::{format_plan, json_fields, names};
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use crate::prompt::Prompter;
-use crate::session::{Answer, REQUEST_TIMEOUT, Session, unexpected_response};
+use crate::session::Session;
 use crate::table::wrap_text;
 use crate::views::Object;
 use serde_json::json;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
-use xenon_api::{Code, NodeStatus, PromotionPlan, Request, Response};
-use xenon_election::Standing;
+use std::time::Instant;
+use xenon_api::{NodeStatus, PromotionPlan};
+use xenon_operations::leader;
+use xenon_operations::majority::force;
+use xenon_operations::sites::promotion::{self, waiting_voter};
 
-/// The time for an election and a promotion. The servers may be starting after a power failure.
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const WIDTH: usize = 100;
 
 pub(super) async fn run(session: &Session, options: &PromoteArguments, output: Output) -> Outcome {
@@ -46,27 +45,10 @@ pub(super) async fn run(session: &Session, options: &PromoteArguments, output: O
     }
 }
 
-/// Returns a voter of the site that waits for the standby site, if a majority of the voters answers.
-fn waiting_voter<'a>(answers: &'a [Answer], site: &str) -> Option<&'a NodeStatus> {
-    let statuses = || answers.iter().filter_map(Answer::status);
-    let waits = |status: &&NodeStatus| status.unfit_code == Some(Code::SiteUnconfirmed);
-    let voter =
-        statuses().filter(waits).find(|status| status.site.as_deref().is_none_or(|own| own == site))?;
-    let voters = || voter.members.iter().filter(|member| member.standing == Standing::Voter);
-    let answering = voters().filter(|member| statuses().any(|status| status.id == member.id));
-    (answering.count() > voters().count() / 2).then_some(voter)
-}
-
 async fn promote(session: &Session, options: &PromoteArguments, output: Output) -> Outcome {
     let site = options.site.as_str();
     let entry = session.entry().await?;
-    let node = entry.id.to_string();
-    let request = Request::PlanPromotion { site: site.to_owned() };
-    let Response::Promotion(PromotionPlan { plan, replicas }) =
-        ask_for_plan(session, &node, &request).await?
-    else {
-        return Err(unexpected_response(&node));
-    };
+    let PromotionPlan { plan, replicas } = promotion::plan(session, entry.id.as_str(), site).await?;
     let known = session.names().await;
     let acknowledgers = match replicas.is_empty() {
         true => "No other server can vote yet, so commits wait for no replica. That needs --without-replica."
@@ -128,25 +110,9 @@ async fn confirm_site(
         return show_dry_run(&preview, vec![("ok", json!(true)), ("losses", json!([warning]))], output);
     }
     ask_for_name(options, &preview)?;
-    let until = Instant::now() + ELECTION_TIMEOUT;
-    session.ask(voter.id.as_str(), Request::ConfirmSite, REQUEST_TIMEOUT).await?;
-    while Instant::now() < until {
-        let answers = session.cluster().await;
-        if let Some(primary) = leader(&answers).filter(|leader| leader.takes_writes()) {
-            let message = format!("site {site} goes on, and {} is the primary", primary.id);
-            return output::done(
-                output,
-                primary.id.as_str(),
-                &session.names_of([primary]).substitute(&message),
-            );
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    Err(Failure::new(format!(
-        "the voters no longer wait, but there is no primary after {} s",
-        ELECTION_TIMEOUT.as_secs()
-    ))
-    .hint("see xenoncli status"))
+    let primary = promotion::confirm(session, voter.id.as_str()).await?;
+    let message = format!("site {site} goes on, and {} is the primary", primary.id);
+    output::done(output, primary.id.as_str(), &session.names_of([&primary]).substitute(&message))
 }
 
 fn show_dry_run(preview: &str, fields: Vec<(&'static str, serde_json::Value)>, output: Output) -> Outcome {

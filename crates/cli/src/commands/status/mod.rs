@@ -16,6 +16,7 @@ use overview::Overview;
 use serde_json::json;
 use std::time::Duration;
 use xenon_diagnosis::State;
+use xenon_operations::Kind;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Line width when standard output is not a terminal.
@@ -81,8 +82,8 @@ pub(crate) async fn primary(access: &Access, output: Output) -> Outcome {
         let overview = overview(&session, &answers);
         return Err(match overview.state() {
             State::NoAnswer => silence(&session, answers),
-            State::NoPrimary => Failure::new(overview.text()).with_exit(Exit::NoPrimary),
-            _ => Failure::new(format!("no primary: {}", overview.text())).with_exit(Exit::NoPrimary),
+            State::NoPrimary => Failure::new(overview.text()).of_kind(Kind::NoPrimary),
+            _ => Failure::new(format!("no primary: {}", overview.text())).of_kind(Kind::NoPrimary),
         });
     };
     match output {

@@ -59,15 +59,3 @@ fn done(output: Output, message: &str, details: Vec<(&'static str, Value)>) -> O
         )),
     }
 }
-
-impl From<xenon_restore::RestoreError> for Failure {
-    fn from(error: xenon_restore::RestoreError) -> Self {
-        Self::new(error.to_string())
-    }
-}
-
-impl From<xenon_archive::ArchiveError> for Failure {
-    fn from(error: xenon_archive::ArchiveError) -> Self {
-        Self::new(error.to_string())
-    }
-}

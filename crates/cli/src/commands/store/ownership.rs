@@ -7,11 +7,11 @@ use crate::failure::{Failure, Outcome};
 use crate::output::Output;
 use crate::session::Session;
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use xenon_archive::{Claim, silence_ms};
 use xenon_gtid::Uuid;
+use xenon_operations::{Attempt, wait_until};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The wait for the leader's next round, on top of the archive's interval.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -61,21 +61,21 @@ pub(super) async fn take_over(access: &Access, output: Output) -> Outcome {
         require_refusal_and_silence(&source, cluster, interval_ms).await?;
         source.archive.put_claim(cluster, Claim::Granted).await?;
     }
-    let deadline = Instant::now() + ROUND_TIMEOUT + Duration::from_millis(interval_ms);
-    loop {
-        if let Some(history) = own_history(&source, cluster).await? {
-            let message = format!("this cluster archives to the store, in history {history}");
-            return super::done(output, &message, vec![("history", json!(history))]);
-        }
-        if Instant::now() > deadline {
+    let has_history = async || {
+        let late =
+            || Failure::new("the leader has begun no history").hint("xenoncli status shows the reason");
+        Ok(Attempt::from(own_history(&source, cluster).await?.ok_or_else(late)))
+    };
+    let history = match wait_until(ROUND_TIMEOUT + Duration::from_millis(interval_ms), has_history).await {
+        Ok(history) => history,
+        Err(failure) => {
             // A permission that stayed could take effect months later.
             source.archive.put_claim(cluster, Claim::Refused).await?;
-            return Err(
-                Failure::new("the leader has begun no history").hint("xenoncli status shows the reason")
-            );
+            return Err(failure);
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    };
+    let message = format!("this cluster archives to the store, in history {history}");
+    super::done(output, &message, vec![("history", json!(history))])
 }
 
 async fn own_history(source: &Source, cluster: Uuid) -> Outcome<Option<String>> {

@@ -1,12 +1,9 @@
 //! Chooses the next step towards a given membership, from the nodes' statuses. Does no IO.
 
+use crate::members::has_member;
 use xenon_api::{MemberStatus, NodeState, NodeStatus};
-use xenon_diagnosis::text;
-use xenon_dialect::Dialect;
+use xenon_diagnosis::{NotReady, not_ready};
 use xenon_election::{NodeId, Standing};
-
-/// Maximum number of data-bearing voters in a MariaDB cluster.
-const MARIADB_VOTERS_MAX: usize = 3;
 
 /// The membership that a cluster should have.
 #[derive(Debug, Clone)]
@@ -148,9 +145,8 @@ impl Resize {
         if remaining().all(|member| member.witness || member.standing == Standing::Idle) {
             return Err(ResizeObstacle::NoSuccessor);
         }
-        let has_free_vote = leader.members.iter().filter(|member| votes(member)).count() < voters_max(leader);
         for member in remaining() {
-            if let Some(problem) = health_problem(member, status_of(member), has_free_vote) {
+            if let Some(problem) = health_problem(member, status_of(member), leader) {
                 return Err(ResizeObstacle::Unhealthy { member: member.id.clone(), problem });
             }
         }
@@ -170,14 +166,6 @@ impl Resize {
     }
 }
 
-/// Returns how many members may vote. MariaDB waits for one acknowledgement only, which limits their number (L4).
-pub fn voters_max(leader: &NodeStatus) -> usize {
-    match Dialect::parse(&leader.mysql.version) {
-        Some(dialect) if !dialect.has_semi_sync_wait_count() => MARIADB_VOTERS_MAX,
-        _ => usize::MAX,
-    }
-}
-
 /// Returns whether the node is the primary, or confirms its commits.
 fn acknowledges(status: &NodeStatus) -> bool {
     let receives = status.mysql.replication.as_ref().is_some_and(|replication| replication.io_running);
@@ -193,27 +181,17 @@ pub fn shows_a_primary<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus
     })
 }
 
-fn has_member(status: &NodeStatus, node: &NodeId) -> bool {
-    status.members.iter().any(|member| member.id == *node)
-}
-
 /// Returns why a smaller cluster could not rely on this member, as a phrase that follows its name.
-fn health_problem(member: &MemberStatus, status: Option<&NodeStatus>, has_free_vote: bool) -> Option<String> {
+fn health_problem(member: &MemberStatus, status: Option<&NodeStatus>, leader: &NodeStatus) -> Option<String> {
     let Some(status) = status else { return Some("does not answer".to_owned()) };
-    let replicates = status.mysql.replication.as_ref().is_some_and(|it| it.io_running && it.sql_running);
-    let problem = match status.state {
-        NodeState::Stopped => "takes no part in the cluster",
-        NodeState::Invalid => "has errant transactions",
-        _ if member.witness => return None,
-        _ if status.repair.is_some() => "is repairing its data",
-        _ if !status.mysql.alive => "has a mysqld that does not answer",
-        NodeState::Leader if status.takes_writes() => return None,
-        NodeState::Leader => "leads, but does not accept writes",
-        _ if !replicates => "does not replicate",
-        _ if status.possible_loss.is_some() => "may have lost transactions",
-        _ if member.standing == Standing::Joining && has_free_vote => "has not caught up yet",
-        _ if member.standing == Standing::Idle => return None,
-        _ => return text::lag(status),
+    let is_tolerated = |reason: &NotReady| match reason {
+        NotReady::Maintenance(_)
+        | NotReady::Busy(_)
+        | NotReady::ServingCopy
+        | NotReady::NotAcknowledging
+        | NotReady::Unfit(_) => true,
+        NotReady::Lag(_) => member.standing == Standing::Idle,
+        _ => false,
     };
-    Some(problem.to_owned())
+    not_ready(status, leader).iter().find(|reason| !is_tolerated(reason)).map(ToString::to_string)
 }

@@ -1,8 +1,7 @@
 //! Waits for a node to become the primary.
 
-use super::{Agents, CHANGE_TIMEOUT, Failed, Outcome, ask, status};
+use crate::{Agents, Failure, Outcome, REQUEST_TIMEOUT, Wait, ask, status};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
 use xenon_api::{Event, EventCode, NodeStatus, Request, Response};
 
 /// The time that the target of a handover gets to become writable.
@@ -27,43 +26,43 @@ pub async fn wait_for_primary(
     old_leader: Option<(&str, u64)>,
     bound: Duration,
 ) -> Outcome {
-    let until = Instant::now() + bound;
-    let mut next_page = Instant::now() + EVENTS_POLL_INTERVAL;
+    let wait = Wait::new(bound).every(STATUS_POLL_INTERVAL);
+    let mut next_page = Wait::new(EVENTS_POLL_INTERVAL);
     let mut seen = old_leader.map_or(0, |(_, seen)| seen);
     loop {
         let status = status(agents, node).await?;
         if serves(&status) {
             return Ok(());
         }
-        let now = Instant::now();
-        if let Some((leader, _)) = old_leader.filter(|_| now >= next_page) {
-            next_page = now + EVENTS_POLL_INTERVAL;
+        if let Some((leader, _)) = old_leader
+            && next_page.is_over()
+        {
+            next_page.renew();
             // If the old leader is gone, only this node's own state counts.
             let events = events(agents, leader, seen).await.unwrap_or_default();
             seen = events.last().map_or(seen, |event| event.seq);
             // A waiting switchover may have aborted earlier handovers.
             let last = events.iter().rev().find_map(|event| Some((event.handover_code()?, &event.text)));
             if let Some((EventCode::HandoverAborted, text)) = last {
-                return Err(Failed::new(format!("{leader}: {text}")).hint(
+                return Err(Failure::new(format!("{leader}: {text}")).hint(
                     "correct the cause above, and repeat the switchover; xenoncli status shows every node",
                 ));
             }
         }
-        if now >= until {
-            let seconds = bound.as_secs();
-            let leader = status.leader.as_ref().map_or("unknown".to_owned(), ToString::to_string);
-            let doing = match status.doing.first() {
-                Some(doing) => format!("; current step: {doing}"),
-                None => String::new(),
-            };
-            let what = format!(
-                "{node} does not take writes after {seconds} s: state {}, leader {leader}{doing}",
-                status.state
-            );
-            return Err(Failed::new(what).hint("see xenoncli status, and the agents' logs"));
-        }
-        sleep(STATUS_POLL_INTERVAL).await;
+        wait.next(|| not_writable(&status, bound)).await?;
     }
+}
+
+fn not_writable(status: &NodeStatus, waited: Duration) -> Failure {
+    let leader = status.leader.as_ref().map_or("unknown".to_owned(), ToString::to_string);
+    let doing = status.doing.first().map(|doing| format!("; current step: {doing}")).unwrap_or_default();
+    let what = format!(
+        "{} does not take writes after {} s: state {}, leader {leader}{doing}",
+        status.id,
+        waited.as_secs(),
+        status.state
+    );
+    Failure::new(what).hint("see xenoncli status, and the agents' logs")
 }
 
 /// The sequence number of a node's last event.
@@ -74,8 +73,8 @@ pub async fn last_event(agents: &impl Agents, node: &str) -> Outcome<u64> {
     let mut last = 0;
     loop {
         let request = Request::Events { after: last, wait_ms: 0 };
-        let Response::Events(page) = ask(agents, node, request, CHANGE_TIMEOUT).await? else {
-            return Err(Failed::unexpected_response(node));
+        let Response::Events(page) = ask(agents, node, request, REQUEST_TIMEOUT).await? else {
+            return Err(Failure::unexpected_response(node));
         };
         match page.events.last() {
             // Sequence numbers only rise; an agent that answers otherwise must not keep this loop going.
@@ -89,7 +88,7 @@ pub async fn last_event(agents: &impl Agents, node: &str) -> Outcome<u64> {
 async fn events(agents: &impl Agents, node: &str, after: u64) -> Outcome<Vec<Event>> {
     let request = Request::Events { after, wait_ms: 0 };
     let Response::Events(page) = ask(agents, node, request, EVENTS_POLL_INTERVAL).await? else {
-        return Err(Failed::unexpected_response(node));
+        return Err(Failure::unexpected_response(node));
     };
     Ok(page.events)
 }

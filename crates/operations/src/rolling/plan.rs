@@ -4,7 +4,8 @@ use super::blocker::{self, Settling, Unfit};
 use super::executor::Executor;
 use super::order::{self, Step};
 use super::upgrade::{self, Server};
-use super::{Agents, CHANGE_TIMEOUT, Failed, Kind, Outcome, ask, leader, plan_switchover, versions};
+use super::versions;
+use crate::{Agents, Failure, Outcome, REQUEST_TIMEOUT, ask, diagnose, leader, plan_switchover};
 use std::time::Duration;
 use xenon_api::{Assignment, CheckedGlobal, NodeStatus, Request, Response};
 use xenon_election::NodeId;
@@ -81,8 +82,9 @@ impl Plan {
             answers = upgrade::without_outdated(answers);
         }
         let Some(leader) = leader(&answers).cloned() else {
-            let failed = Failed::new("no primary is seen from here").hint("see xenoncli status");
-            return Err(failed.of_kind(Kind::NoPrimary));
+            let why = diagnose(agents.local(), &answers).no_primary().map(|why| why.text);
+            let why = why.unwrap_or_else(|| "no primary is seen from here".to_owned());
+            return Err(Failure::new(why).hint("see xenoncli status"));
         };
         let unfit = blocker::unfit(&answers);
         let blocker =
@@ -127,7 +129,7 @@ impl Plan {
     /// Returns the first blocker.
     pub fn check(&self) -> Outcome {
         let Some(blocker) = &self.blocker else { return Ok(()) };
-        Err(Failed::new(format!("not begun: {blocker}"))
+        Err(Failure::new(format!("not begun: {blocker}"))
             .hint("see xenoncli status, and repeat the command when that is resolved"))
     }
 
@@ -164,7 +166,7 @@ impl Plan {
                     notes.extend(plan.notes);
                     blockers.extend(plan.blockers);
                 }
-                Err(failed) => blockers.push(failed.what),
+                Err(failure) => blockers.push(failure.what().to_owned()),
             }
         } else if !self.steps.is_empty() {
             notes.extend(order::notes(&self.leader, None));
@@ -184,22 +186,22 @@ impl Plan {
         let mut work = Executor::new(agents, wait, self.leader.id.as_str(), self.unfit.clone());
         let ended = tokio::select! {
             ended = self.all_steps(agents, &mut work) => ended,
-            () = stop => Err(Failed::new("interrupted; the agents finish the step in progress")),
+            () = stop => Err(Failure::new("interrupted; the agents finish the step in progress")),
         };
         // If this fails, the maintenance expires by itself.
-        let _ = work.end_maintenance().await;
+        let _ = work.restarter.end_maintenance().await;
         let done = work.done;
         let left: Vec<String> = self.nodes.iter().filter(|node| !done.contains(node)).cloned().collect();
-        let failed = match ended {
+        let failure = match ended {
             Ok(message) => return Ended { ok: true, message, hint: String::new(), done, left },
-            Err(failed) => failed,
+            Err(failure) => failure,
         };
         let list = |nodes: &[String]| if nodes.is_empty() { "none".to_owned() } else { nodes.join(", ") };
-        let message = format!("{}. Done: {}. Not done: {}", failed.what, list(&done), list(&left));
+        let message = format!("{}. Done: {}. Not done: {}", failure.what(), list(&done), list(&left));
         let resume_hint = self.resume_hint(&left);
-        let hint = match failed.hint.as_str() {
-            "" => format!("resolve this fault (xenoncli status), then {resume_hint}"),
-            hint => format!("{hint}; then {resume_hint}"),
+        let hint = match failure.hint_text() {
+            None => format!("resolve this fault (xenoncli status), then {resume_hint}"),
+            Some(hint) => format!("{hint}; then {resume_hint}"),
         };
         Ended { ok: false, message, hint, done, left }
     }
@@ -281,11 +283,11 @@ async fn check(
     let mut found: Vec<(&String, Vec<CheckedGlobal>)> = Vec::new();
     for node in nodes {
         let request = Request::CheckGlobals { assignments: settings.clone() };
-        match ask(agents, node, request, CHANGE_TIMEOUT).await? {
+        match ask(agents, node, request, REQUEST_TIMEOUT).await? {
             Response::Globals { variables } if variables.len() == settings.len() => {
                 found.push((node, variables));
             }
-            _ => return Err(Failed::unexpected_response(node)),
+            _ => return Err(Failure::unexpected_response(node)),
         }
     }
     let planned = settings.into_iter().enumerate().map(|(place, assignment)| {

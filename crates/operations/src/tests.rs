@@ -1,9 +1,11 @@
 //! Tests of the step order and the blockers of rolling operations.
 
-use super::Answer;
-use super::blocker::{self, Blocker, Settling, Unfit};
-use super::order::{self, Step};
-use super::resize::{Resize, ResizeStep};
+use crate::resize::{Resize, ResizeStep};
+use crate::restart::commits_would_stall;
+use crate::rolling::blocker::{self, Blocker, Settling, Unfit};
+use crate::rolling::order::{self, Step};
+use crate::rolling::versions;
+use crate::{Answer, Failure};
 use xenon_api::{JobKind, JobStatus, Maintenance, NodeState, NodeStatus, ReplicationStatus};
 use xenon_election::{NodeId, Standing};
 
@@ -150,7 +152,7 @@ fn detects_blockers() {
     }
 
     let mut silent = cluster(0, |_| {});
-    silent[2].status = Err("cannot be reached: connection refused".to_owned());
+    silent[2].status = Err(Failure::new("cannot be reached: connection refused"));
     let found = blocker::first(&silent, FIRST, Settling::Everybody, &none);
     assert!(found.is_some_and(
         |blocker| !blocker.transient && blocker.text.contains("does not answer: cannot be reached")
@@ -162,7 +164,7 @@ fn detects_blockers() {
 
 #[test]
 fn restart_must_not_stall_commits() {
-    let of = |answers: &[Answer]| blocker::commits_would_stall(answers, FIRST, THIRD);
+    let of = |answers: &[Answer]| commits_would_stall(answers, THIRD);
     assert_eq!(of(&cluster(0, |_| {})), None);
     let no_other = cluster(1, |status| status.mysql.semi_sync_replica = Some(false));
     assert!(of(&no_other).is_some_and(|why| why.contains("0 other replica(s) acknowledge them, 1 must")));
@@ -178,9 +180,9 @@ fn refuses_only_agents_of_the_first_release() {
         there(NodeStatus { version: "0.1.0".to_owned(), settings: settings.to_owned(), ..replica(id) })
     };
     let answers = [released(SECOND, ""), released(THIRD, "LogLevel:[INFO]")];
-    assert_eq!(super::versions::check(&answers, &[THIRD.to_owned()]), Ok(()));
-    let failed = super::versions::check(&answers, &[SECOND, THIRD].map(str::to_owned)).expect_err("too old");
-    assert!(failed.what.contains(SECOND) && !failed.what.contains(THIRD), "{failed:?}");
+    assert_eq!(versions::check(&answers, &[THIRD.to_owned()]), Ok(()));
+    let failure = versions::check(&answers, &[SECOND, THIRD].map(str::to_owned)).expect_err("too old");
+    assert!(failure.what().contains(SECOND) && !failure.what().contains(THIRD), "{failure:?}");
 }
 
 fn resize_step(answers: &[Answer], members: &[&str], remove_only: bool) -> Result<ResizeStep, String> {
@@ -205,7 +207,7 @@ fn resize_waits_for_the_remaining_members() {
     for (answers, obstacle) in [
         (cluster(1, |it| it.mysql.alive = false), "mysqld that does not answer"),
         (cluster(1, |it| it.mysql.replication = None), "does not replicate"),
-        (cluster(1, |it| it.state = NodeState::Invalid), "errant"),
+        (cluster(1, |it| it.state = NodeState::Invalid), "INVALID"),
         (cluster(0, |it| it.members[1].standing = Standing::Joining), "not caught up"),
         (cluster(0, |it| it.members[2].standing = Standing::Leaving), "still leaving"),
         (cluster(0, |it| it.members.truncate(2)), "does not know the new membership"),

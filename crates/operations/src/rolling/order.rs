@@ -1,6 +1,6 @@
 //! Orders and describes the steps of a rolling operation. Does no IO.
 
-use super::{Failed, Kind, Outcome};
+use crate::{Failure, Outcome};
 use std::fmt;
 use xenon_api::{NodeStatus, Value};
 use xenon_election::{NodeId, Standing};
@@ -10,7 +10,7 @@ const STRICTNESS_VARIABLES: [&str; 2] = ["innodb_strict_mode", "sql_require_prim
 
 /// One step of a rolling restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
+pub(crate) enum Step {
     /// Restarts this node's server.
     Restart(String),
     /// Switches over from this node to another.
@@ -35,11 +35,11 @@ impl fmt::Display for Step {
 
 /// Orders replicas first, so that a restarted replica can take over from the primary. `only` selects the nodes; empty
 /// means all.
-pub(super) fn restarts(leader: &NodeStatus, only: &[NodeId]) -> Outcome<Vec<Step>> {
+pub(crate) fn restarts(leader: &NodeStatus, only: &[NodeId]) -> Outcome<Vec<Step>> {
     let has_data = |id: &NodeId| leader.members.iter().any(|member| member.id == *id && !member.witness);
     if let Some(unknown) = only.iter().find(|id| !has_data(id)) {
         let what = format!("{unknown} is not a member with a server");
-        return Err(Failed::new(what).hint("list the members: xenoncli raft nodes").of_kind(Kind::Usage));
+        return Err(Failure::new(what).hint("list the members: xenoncli raft nodes").usage());
     }
     let is_meant = |id: &NodeId| has_data(id) && (only.is_empty() || only.contains(id));
     let replicas = leader.members.iter().map(|member| &member.id).filter(|id| **id != leader.id);
@@ -50,7 +50,7 @@ pub(super) fn restarts(leader: &NodeStatus, only: &[NodeId]) -> Outcome<Vec<Step
         let others = leader.members.iter().filter(|member| votes(member.standing) && !member.witness);
         if others.filter(|member| member.id != leader.id).count() == 0 {
             let what = format!("{} has no replica that could take over while its server restarts", leader.id);
-            return Err(Failed::new(what).hint("add one: xenoncli cluster add NODE"));
+            return Err(Failure::new(what).hint("add one: xenoncli cluster add NODE"));
         }
         steps.extend([Step::SwitchOver(leader.id.to_string()), Step::Restart(leader.id.to_string())]);
     }
@@ -58,7 +58,7 @@ pub(super) fn restarts(leader: &NodeStatus, only: &[NodeId]) -> Outcome<Vec<Step
 }
 
 /// Returns advance notes for the operator. `target` is the node that would take over from the primary.
-pub(super) fn notes(leader: &NodeStatus, target: Option<&NodeId>) -> Vec<String> {
+pub(crate) fn notes(leader: &NodeStatus, target: Option<&NodeId>) -> Vec<String> {
     let voters =
         || leader.members.iter().filter(|member| member.standing == Standing::Voter && !member.witness);
     let priority = |id: &NodeId| voters().find(|member| member.id == *id).map(|member| member.priority);
@@ -75,7 +75,7 @@ pub(super) fn notes(leader: &NodeStatus, target: Option<&NodeId>) -> Vec<String>
 
 /// Whether the primary gets a value before its replicas. Replicas must accept everything that the primary writes, so
 /// their limits are raised first and lowered last.
-pub(super) fn is_primary_first(name: &str, now: &str, to: &Value) -> bool {
+pub(crate) fn is_primary_first(name: &str, now: &str, to: &Value) -> bool {
     let number = |text: &str| text.parse::<f64>().ok();
     match to {
         Value::Number(to) if STRICTNESS_VARIABLES.contains(&name) => to != "0",

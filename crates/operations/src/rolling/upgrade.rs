@@ -1,6 +1,6 @@
 //! Checks that the servers can move to their installed versions.
 
-use super::{Agents, Answer, Failed, Kind, Outcome, ask, leader};
+use crate::{Agents, Answer, Failure, Outcome, ask, leader};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use xenon_api::{Request, Response, SystemTables, UpgradeFacts};
@@ -21,10 +21,15 @@ impl Server {
     pub(super) async fn of(agents: &impl Agents, node: &str) -> Outcome<Server> {
         match ask(agents, node, Request::UpgradeFacts, FACTS_TIMEOUT).await {
             Ok(Response::Upgrade(facts)) => Ok(Server { node: node.to_owned(), facts: *facts }),
-            Ok(_) => Err(Failed::unexpected_response(node)),
-            Err(failed) if failed.kind == Kind::Silence => Err(failed),
-            Err(failed) => Err(Failed::new(format!("cannot check the server of {node}: {}", failed.what))
-                .hint("see xenoncli status. That server must run, and its agent must be as new as this xenoncli")),
+            Ok(_) => Err(Failure::unexpected_response(node)),
+            Err(failure) if failure.is_unreachable() => Err(failure),
+            Err(failure) => Err(Failure::new(format!(
+                "cannot check the server of {node}: {}",
+                failure.what()
+            ))
+            .hint(
+                "see xenoncli status. That server must run, and its agent must be as new as this xenoncli",
+            )),
         }
     }
 
@@ -48,21 +53,21 @@ impl Server {
         let Server { node, facts } = self;
         let (Some(from), Some(to)) = (Dialect::parse(&facts.running), Dialect::parse(&facts.installed))
         else {
-            return Err(Failed::unexpected_response(node));
+            return Err(Failure::unexpected_response(node));
         };
         let change = self.change();
         if from.flavor != to.flavor || to.version < from.version {
-            return Err(Failed::new(format!("{change}, which is no upgrade"))
+            return Err(Failure::new(format!("{change}, which is no upgrade"))
                 .hint("install the running version again before mysqld restarts there"));
         }
         let series = Series::of(&facts.running).zip(Series::of(&facts.installed));
         if let Some(skipped) = series.and_then(|(from, to)| from.skipped_before(to)) {
-            return Err(Failed::new(format!("{change}, but an upgrade cannot skip a series"))
+            return Err(Failure::new(format!("{change}, but an upgrade cannot skip a series"))
                 .hint(format!("install {skipped} on every host first")));
         }
         let name = server_name(&facts.installed);
         if let Some(complaint) = &facts.rejected_option {
-            return Err(Failed::new(format!("{name} would not start on {node}: {complaint}"))
+            return Err(Failure::new(format!("{name} would not start on {node}: {complaint}"))
                 .hint("correct the option file on every host, and repeat the command"));
         }
         if facts.locked_out.is_empty() {
@@ -78,7 +83,7 @@ impl Server {
         if to.has_native_password() {
             hint += "; or add loose_mysql_native_password = ON to the option file on every host";
         }
-        Err(Failed::new(format!(
+        Err(Failure::new(format!(
             "{name} would lock out these accounts, which use mysql_native_password: {accounts}"
         ))
         .hint(hint))
@@ -103,7 +108,7 @@ fn check(servers: &[Server]) -> Outcome {
         let each = servers.iter().map(|it| format!("{} on {}", server_name(&it.facts.installed), it.node));
         let what =
             format!("the hosts have different series installed: {}", each.collect::<Vec<_>>().join(", "));
-        return Err(Failed::new(what).hint("install the new series on every host first"));
+        return Err(Failure::new(what).hint("install the new series on every host first"));
     }
     servers.iter().try_for_each(Server::check)
 }
@@ -113,7 +118,7 @@ pub(super) fn conclusion(servers: &[Server]) -> Outcome<String> {
     let is_unfinished =
         |server: &&Server| server.needs_restart() || server.facts.system_tables != SystemTables::Current;
     if let Some(server) = servers.iter().find(is_unfinished) {
-        return Err(Failed::new(format!("the upgrade is not complete on {}", server.change())));
+        return Err(Failure::new(format!("the upgrade is not complete on {}", server.change())));
     }
     let versions: BTreeSet<String> =
         servers.iter().map(|server| server_name(&server.facts.running)).collect();
@@ -154,10 +159,10 @@ mod tests {
             ([("8.0.33", "8.0.33"), ("8.0.33", "8.0.20")], Some("no upgrade")),
             ([("8.0.33", "10.11.19-MariaDB"); 2], Some("no upgrade")),
         ] {
-            let failed = check(&versions.map(|(running, installed)| server(running, installed))).err();
-            assert_eq!(failed.is_some(), refusal.is_some(), "{versions:?}: {failed:?}");
+            let failure = check(&versions.map(|(running, installed)| server(running, installed))).err();
+            assert_eq!(failure.is_some(), refusal.is_some(), "{versions:?}: {failure:?}");
             assert!(
-                failed.zip(refusal).is_none_or(|(failed, text)| failed.what.contains(text)),
+                failure.zip(refusal).is_none_or(|(failure, text)| failure.what().contains(text)),
                 "{versions:?}"
             );
         }
@@ -168,9 +173,9 @@ mod tests {
         for (running, installed, is_offered) in [("8.0.33", "8.4.2", true), ("8.4.2", "9.7.4", false)] {
             let mut server = server(running, installed);
             server.facts.locked_out.push("'app'@'%'".to_owned());
-            let failed = server.check().unwrap_err();
-            assert!(failed.what.ends_with("'app'@'%'"), "{failed:?}");
-            assert_eq!(failed.hint.contains("loose_mysql_native_password"), is_offered);
+            let failure = server.check().unwrap_err();
+            assert!(failure.what().ends_with("'app'@'%'"), "{failure:?}");
+            assert_eq!(failure.hint_text().unwrap().contains("loose_mysql_native_password"), is_offered);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Requests a switchover, and waits for its blockers to clear.
 
-use super::{Agents, CHANGE_TIMEOUT, Failed, Outcome, ask, handover, status};
+use crate::{Agents, Failure, Outcome, REQUEST_TIMEOUT, ask, handover, status};
 use std::time::Duration;
 use tokio::time::Instant;
 use xenon_api::{NodeState, Reply, Request, Response, SWITCHOVER_CATCH_UP, SwitchoverPlan};
@@ -32,9 +32,9 @@ pub async fn plan_switchover(
     target: Option<NodeId>,
 ) -> Outcome<SwitchoverPlan> {
     let request = Request::Switchover { target, dry_run: true, wait_ms: 0 };
-    match ask(agents, leader, request, CHANGE_TIMEOUT).await? {
+    match ask(agents, leader, request, REQUEST_TIMEOUT).await? {
         Response::Switchover(plan) => Ok(plan),
-        _ => Err(Failed::unexpected_response(leader)),
+        _ => Err(Failure::unexpected_response(leader)),
     }
 }
 
@@ -61,25 +61,25 @@ pub async fn switch_over(
         let wait = until.saturating_duration_since(asked).min(slice);
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let request = Request::Switchover { target: target.clone(), dry_run: false, wait_ms };
-        match agents.call(leader, request, CHANGE_TIMEOUT + wait.max(SWITCHOVER_CATCH_UP)).await? {
+        match agents.call(leader, request, REQUEST_TIMEOUT + wait.max(SWITCHOVER_CATCH_UP)).await? {
             Reply::Ok(done @ Response::Done { .. }) => {
                 let target = target
                     .or_else(|| done.switchover_target())
-                    .ok_or_else(|| Failed::unexpected_response(leader))?;
+                    .ok_or_else(|| Failure::unexpected_response(leader))?;
                 let bound = handover::WRITABLE_TIMEOUT;
                 handover::wait_for_primary(agents, target.as_str(), Some((leader, seen)), bound).await?;
                 return Ok(SwitchedOver { target, took: begun.elapsed() });
             }
-            Reply::Ok(_) => return Err(Failed::unexpected_response(leader)),
+            Reply::Ok(_) => return Err(Failure::unexpected_response(leader)),
             Reply::Refused(refusal) => {
                 let rest = until.saturating_duration_since(Instant::now());
                 // The leader refuses at once if waiting cannot help.
                 if asked.elapsed() + CHECK_INTERVAL < wait || rest < CHECK_INTERVAL {
-                    return Err(Failed::refused(leader, &refusal));
+                    return Err(Failure::refused(leader, &refusal));
                 }
                 let now = status(agents, leader).await?;
                 if (now.state, now.view_id) != (NodeState::Leader, term) {
-                    return Err(Failed::new("an election took place while this waited for blockers").hint(
+                    return Err(Failure::new("an election took place while this waited for blockers").hint(
                         "see who leads now (xenoncli status), and repeat the switchover if still needed",
                     ));
                 }

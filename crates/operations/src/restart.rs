@@ -1,0 +1,151 @@
+//! Restarts one server. A member is in maintenance meanwhile, so that it is not chosen as the primary and raises no alert.
+
+use crate::agents::{request_change, status_of, statuses};
+use crate::{Agents, Answer, Failure, Outcome, Wait, leader, status};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::Instant;
+use xenon_api::{Code, NodeStatus, Request};
+use xenon_election::Standing;
+
+/// The length of a node's maintenance, which the operation renews. That of a killed command ends by itself.
+pub(crate) const MAINTENANCE: Duration = Duration::from_secs(20);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(8);
+const OBSERVE_INTERVAL: Duration = Duration::from_millis(300);
+/// An agent that misses this many polls is down. A single miss may only mean that it is busy.
+const POLL_ATTEMPTS_MAX: u32 = 4;
+/// The number of failed starts after which the operation aborts.
+const STARTS_MAX: u64 = 3;
+
+/// Restarts servers, one at a time.
+pub(crate) struct Restarter<'a, A> {
+    agents: &'a A,
+    /// The timeout of each wait.
+    limit: Duration,
+    /// The node that is in maintenance for its restart, and the time of the last renewal.
+    maintained: Option<(String, Instant)>,
+}
+
+impl<'a, A: Agents> Restarter<'a, A> {
+    pub(crate) fn new(agents: &'a A, limit: Duration) -> Self {
+        Self { agents, limit, maintained: None }
+    }
+
+    /// Returns when the new process answers. A member stays in maintenance until `end_maintenance`.
+    pub(crate) async fn restart(&mut self, node: &str) -> Outcome {
+        let before = status(self.agents, node).await?;
+        if before.cluster.is_some() {
+            if let Some(why) = commits_would_stall(&self.poll_cluster().await, node) {
+                return Err(Failure::new(why));
+            }
+            self.begin_maintenance(node).await?;
+        }
+        let before = before.mysqld;
+        request_change(self.agents, node, Request::MysqlRestart).await?;
+        let wait = self.wait();
+        let mut obstacle = String::new();
+        loop {
+            self.next(&wait, &obstacle).await?;
+            // The agent normally keeps running. If it restarts now, wait for it too.
+            let Ok(status) = status(self.agents, node).await else {
+                obstacle = format!("{node} does not answer");
+                continue;
+            };
+            if status.mysql.alive && status.mysqld.pid.is_some() && status.mysqld.pid != before.pid {
+                return Ok(());
+            }
+            let error = &status.mysqld.last_error;
+            if status.mysqld.starts >= before.starts + STARTS_MAX && !status.mysql.alive {
+                return Err(Failure::new(format!("mysqld of {node} does not come up: {error}")));
+            }
+            obstacle = format!("mysqld of {node} does not answer yet: {error}");
+        }
+    }
+
+    /// Begins a wait for `next`.
+    pub(crate) fn wait(&self) -> Wait {
+        Wait::new(self.limit).every(OBSERVE_INTERVAL)
+    }
+
+    /// Waits for the next observation, and renews the maintenance.
+    pub(crate) async fn next(&mut self, wait: &Wait, obstacle: &str) -> Outcome {
+        let seconds = wait.limit().as_secs();
+        wait.next(|| Failure::new(format!("{obstacle}; timed out after {seconds} s (--wait)"))).await?;
+        if let Some((node, renewed)) = self.maintained.clone()
+            && renewed.elapsed() >= RENEWAL_INTERVAL
+        {
+            // The next observation shows an agent that does not answer.
+            let _ = self.begin_maintenance(&node).await;
+        }
+        Ok(())
+    }
+
+    /// Fetches all statuses, and hides the maintenance that this operation has begun.
+    pub(crate) async fn poll_cluster(&self) -> Vec<Answer> {
+        let wait = self.wait();
+        let mut answers = self.agents.cluster().await;
+        for _ in 1..POLL_ATTEMPTS_MAX {
+            if answers.iter().all(|answer| answer.status.is_ok()) {
+                break;
+            }
+            wait.pause().await;
+            answers = self.agents.cluster().await;
+        }
+        let node = self.maintained.as_ref().map(|(node, _)| node);
+        let maintained = answers.iter_mut().filter(|answer| node == Some(&answer.id));
+        for status in maintained.filter_map(|answer| answer.status.as_deref_mut().ok()) {
+            if status.unfit_cause() == Some(Code::Maintenance) {
+                status.unfit = None;
+            }
+            status.maintenance.clear();
+        }
+        answers
+    }
+
+    /// Keeps the node from being chosen as the primary, and silences its warnings.
+    pub(crate) async fn begin_maintenance(&mut self, node: &str) -> Outcome {
+        let until_unix_ms = Some(maintenance_end_ms());
+        self.maintained = Some((node.to_owned(), Instant::now()));
+        request_change(self.agents, node, Request::Maintenance { until_unix_ms }).await
+    }
+
+    /// Ends the maintenance of the restarted node. Also called after an abort.
+    pub(crate) async fn end_maintenance(&mut self) -> Outcome {
+        let Some((node, _)) = self.maintained.take() else { return Ok(()) };
+        match request_change(self.agents, &node, Request::Maintenance { until_unix_ms: None }).await {
+            Err(failure) if !failure.is_unreachable() => {
+                Err(failure.hint("if another rolling operation runs, let it finish"))
+            }
+            outcome => outcome,
+        }
+    }
+}
+
+/// Returns the end of a maintenance that begins now.
+pub(crate) fn maintenance_end_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from((since + MAINTENANCE).as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Returns the reason if commits would stall while this replica is down. With only two data nodes, the primary
+/// continues alone (DEGRADED).
+pub(crate) fn commits_would_stall(answers: &[Answer], node: &str) -> Option<String> {
+    let primary = leader(answers)?;
+    status_of(answers, node)?;
+    let votes = |id: &str| {
+        let member = primary.members.iter().find(|member| member.id.as_str() == id);
+        member.is_some_and(|member| member.standing == Standing::Voter && !member.witness)
+    };
+    let (_, wanted, _) = primary.mysql.semi_sync_source.filter(|(on, ..)| *on)?;
+    if !votes(node) || primary.members.iter().filter(|member| votes(member.id.as_str())).count() <= 2 {
+        return None;
+    }
+    let acknowledges = |status: &&NodeStatus| {
+        let id = status.id.as_str();
+        let follows = status.mysql.replication.as_ref().is_some_and(|replication| replication.io_running);
+        !status.leads() && id != node && votes(id) && follows && status.mysql.semi_sync_replica != Some(false)
+    };
+    let others = statuses(answers).filter(acknowledges).count();
+    (others < wanted as usize).then(|| {
+        format!("commits would wait while {node} is down: {others} other replica(s) acknowledge them, {wanted} must")
+    })
+}

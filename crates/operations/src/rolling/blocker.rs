@@ -1,0 +1,98 @@
+//! Finds the conditions in the nodes' statuses that block a rolling operation. Does no IO.
+
+use crate::{Answer, leader};
+use std::collections::BTreeMap;
+use xenon_api::{Code, NodeStatus};
+use xenon_diagnosis::{NotReady, not_ready, text};
+
+/// The servers that are still recovering from the last step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Settling<'a> {
+    /// No step is in progress.
+    Nobody,
+    /// This node's server was restarted or reconfigured.
+    Node(&'a str),
+    /// All servers, after a switchover.
+    Everybody,
+}
+
+impl Settling<'_> {
+    fn includes(self, node: &str) -> bool {
+        match self {
+            Settling::Nobody => false,
+            Settling::Node(settling) => settling == node,
+            Settling::Everybody => true,
+        }
+    }
+}
+
+/// A reason not to start the next step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Blocker {
+    pub(crate) text: String,
+    /// The blocker may clear by itself, because a step is still taking effect.
+    pub(crate) transient: bool,
+}
+
+/// The reason why each node could not lead at the start. These reasons count as intended and do not block.
+pub(crate) type Unfit = BTreeMap<String, String>;
+
+/// Why each node may not lead.
+pub(crate) fn unfit(answers: &[Answer]) -> Unfit {
+    let known =
+        answers.iter().filter_map(|answer| Some((answer.id.clone(), answer.status()?.unfit.clone()?)));
+    known.collect()
+}
+
+/// Returns the first blocker. `wanted` is the expected leader.
+pub(crate) fn first(answers: &[Answer], wanted: &str, settling: Settling, unfit: &Unfit) -> Option<Blocker> {
+    let fatal = |text: String| Some(Blocker { text, transient: false });
+    for answer in answers {
+        if let Some(why) = answer.error() {
+            return fatal(format!("{} does not answer: {why}", answer.id));
+        }
+    }
+    let statuses = || answers.iter().filter_map(Answer::status);
+    let Some(primary) = statuses().find(|status| status.id.as_str() == wanted) else {
+        return fatal(format!("{wanted} is no longer a member"));
+    };
+    if !primary.leads() {
+        let now = leader(answers).map_or("nobody", |status| status.id.as_str());
+        return fatal(format!("{now} leads now, and not {wanted}: there was an election"));
+    }
+    let is_under_way = settling != Settling::Nobody;
+    if !primary.takes_writes() {
+        let text = format!("{wanted} {}", NotReady::Closed);
+        return Some(Blocker { text, transient: is_under_way });
+    }
+    if let Some(planned) = text::planned(primary) {
+        return fatal(planned);
+    }
+    if let Some(pause) = statuses().find_map(|status| status.warning(Code::Paused)) {
+        return fatal(pause.message);
+    }
+    if let Some(degraded) = statuses().find_map(|status| status.warning(Code::Degraded)) {
+        return Some(Blocker { text: degraded.message, transient: is_under_way });
+    }
+    statuses().find_map(|status| node_blocker(status, primary, settling.includes(status.id.as_str()), unfit))
+}
+
+fn node_blocker(status: &NodeStatus, primary: &NodeStatus, settles: bool, unfit: &Unfit) -> Option<Blocker> {
+    let id = status.id.as_str();
+    not_ready(status, primary).into_iter().find_map(|reason| {
+        let may_pass = match reason {
+            // A node that may have lost transactions is unfit too.
+            NotReady::PossibleLoss => return None,
+            NotReady::Unfit(why) if unfit.get(id).is_some_and(|intended| intended == why) => return None,
+            NotReady::Removed
+            | NotReady::Maintenance(_)
+            | NotReady::Repairing(_)
+            | NotReady::Busy(_)
+            | NotReady::ServingCopy
+            | NotReady::Errant
+            | NotReady::Disabled => false,
+            _ => true,
+        };
+        Some(Blocker { text: format!("{id} {reason}"), transient: may_pass && settles })
+    })
+}

@@ -1,0 +1,201 @@
+//! Executes the steps of a rolling operation. Each step starts only when the cluster is healthy.
+
+use super::blocker::{self, Settling, Unfit};
+use super::order::Step;
+use super::upgrade::{self, Server};
+use crate::agents::{request_change, status_of, statuses};
+use crate::restart::{MAINTENANCE, Restarter, maintenance_end_ms};
+use crate::{Agents, Answer, Failure, Outcome, SwitchedOver, Wait, leader, status, switch_over};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use xenon_api::{Assignment, NodeStatus, Request, SystemTables};
+use xenon_gtid::GtidSet;
+
+/// The maximum age of the server observation in an agent's status.
+const STATUS_AGE_MAX: Duration = Duration::from_millis(1_200);
+/// A replica has caught up if it reaches a sampled position of the primary within this time.
+const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(3);
+/// The wait for a primary while a switchover of an interrupted operation completes.
+const SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The progress of a rolling operation.
+pub(super) struct Executor<'a, A> {
+    agents: &'a A,
+    pub(super) restarter: Restarter<'a, A>,
+    /// The timeout per server.
+    wait: Duration,
+    leader: String,
+    unfit: Unfit,
+    /// Nodes that are done.
+    pub(super) done: Vec<String>,
+    is_upgrade: bool,
+}
+
+impl<'a, A: Agents> Executor<'a, A> {
+    pub(super) fn new(agents: &'a A, wait: Duration, leader: &str, unfit: Unfit) -> Self {
+        Self {
+            agents,
+            restarter: Restarter::new(agents, wait),
+            wait,
+            leader: leader.to_owned(),
+            unfit,
+            done: Vec::new(),
+            is_upgrade: false,
+        }
+    }
+
+    pub(super) async fn restart_all(&mut self, steps: &[Step]) -> Outcome {
+        for step in steps {
+            match step {
+                Step::Restart(node) => self.restart(node).await?,
+                Step::SwitchOver(from) => self.switch_over(from).await?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Restarts the servers, and returns the closing message. The checks run again before each step, because clients may
+    /// create accounts meanwhile.
+    pub(super) async fn upgrade_all(&mut self, nodes: &[String], steps: &[Step]) -> Outcome<String> {
+        self.is_upgrade = true;
+        for node in nodes {
+            self.wait_for_system_tables(node).await?;
+        }
+        for step in steps {
+            upgrade::survey(self.agents, nodes).await?;
+            self.restart_all(std::slice::from_ref(step)).await?;
+        }
+        upgrade::conclusion(&upgrade::survey(self.agents, nodes).await?)
+    }
+
+    /// Returns the state in which the agent's upgrade has left the system tables.
+    async fn wait_for_system_tables(&mut self, node: &str) -> Outcome<SystemTables> {
+        let mut wait = self.restarter.wait();
+        let obstacle = format!("{node} is still upgrading its system tables");
+        loop {
+            let tables = Server::of(self.agents, node).await?.facts.system_tables;
+            if tables != SystemTables::Upgrading {
+                return Ok(tables);
+            }
+            if wait.is_news(&obstacle, Duration::ZERO) {
+                self.agents.note(&format!("{node}: its system tables are being upgraded"));
+            }
+            self.restarter.next(&wait, &obstacle).await?;
+        }
+    }
+
+    async fn restart(&mut self, node: &str) -> Outcome {
+        self.agents.note(&format!("{node}: mysqld restarts"));
+        let begun = Instant::now();
+        self.restarter.restart(node).await?;
+        if self.is_upgrade
+            && let SystemTables::Failed(error) = self.wait_for_system_tables(node).await?
+        {
+            return Err(Failure::new(format!("mariadb-upgrade has failed on {node}: {error}")));
+        }
+        self.settle(Settling::Node(node)).await?;
+        self.restarter.end_maintenance().await?;
+        self.agents.note(&format!("{node}: back, and has caught up, after {} s", begun.elapsed().as_secs()));
+        self.done.push(node.to_owned());
+        Ok(())
+    }
+
+    async fn switch_over(&mut self, from: &str) -> Outcome {
+        let term = status(self.agents, from).await?.view_id;
+        let SwitchedOver { target, took } = switch_over(self.agents, from, term, None, self.wait).await?;
+        self.agents.note(&format!("{target}: the primary in place of {from}, after {} ms", took.as_millis()));
+        self.leader = target.to_string();
+        // Otherwise the old primary's priority could make it leader again before its restart.
+        self.restarter.begin_maintenance(from).await?;
+        self.settle(Settling::Everybody).await
+    }
+
+    /// Sets variables on these nodes, one after the other. Each must go on replicating before the next is touched.
+    pub(super) async fn set(&mut self, nodes: &[String], assignments: &[Assignment]) -> Outcome {
+        self.done.clear();
+        for node in nodes {
+            request_change(self.agents, node, Request::SetGlobals { assignments: assignments.to_vec() })
+                .await?;
+            if assignments.iter().any(|assignment| !assignment.at_start) {
+                sleep(STATUS_AGE_MAX).await;
+                self.settle(Settling::Node(node)).await?;
+            }
+            self.done.push(node.clone());
+        }
+        Ok(())
+    }
+
+    /// Waits until no blocker remains and the replicas have caught up.
+    async fn settle(&mut self, settling: Settling<'_>) -> Outcome {
+        let wait = self.restarter.wait();
+        // The primary's executed GTID set, and when it was sampled.
+        let mut goal: Option<(Instant, GtidSet)> = None;
+        loop {
+            let mut answers = self.restarter.poll_cluster().await;
+            if self.is_upgrade {
+                answers = upgrade::without_outdated(answers);
+            }
+            if let Some(blocker) = blocker::first(&answers, &self.leader, settling, &self.unfit) {
+                if !blocker.transient {
+                    return Err(Failure::new(blocker.text));
+                }
+                goal = None;
+                self.restarter.next(&wait, &blocker.text).await?;
+                continue;
+            }
+            let is_reached = |set: &GtidSet| statuses(&answers).all(|status| has_executed(status, set));
+            match &goal {
+                Some((_, set)) if !is_reached(set) => {}
+                Some((since, _)) if since.elapsed() < CAUGHT_UP_WITHIN => return Ok(()),
+                _ => {
+                    let primary = status_of(&answers, &self.leader);
+                    let executed = primary.map(|status| status.mysql.executed.clone()).unwrap_or_default();
+                    goal = Some((Instant::now(), executed));
+                }
+            }
+            self.restarter.next(&wait, "a replica does not catch up").await?;
+        }
+    }
+}
+
+/// Gives the last step of an interrupted upgrade up to `limit` to finish. The plan reports whatever still blocks afterwards.
+pub async fn wait_for_interrupted_step(agents: &impl Agents, limit: Duration) {
+    let mut wait = Wait::new(limit);
+    // A server that has restarted needs more time to catch up.
+    let mut has_seen_restart = false;
+    while !wait.is_over() {
+        let answers = upgrade::without_outdated(agents.cluster().await);
+        has_seen_restart |= statuses(&answers).any(is_restarting);
+        let Some(what) = unfinished_step(&answers, wait.elapsed(), has_seen_restart) else { return };
+        if wait.is_news(&what, Duration::ZERO) {
+            agents.note(&format!("waiting: {what}"));
+        }
+        wait.pause().await;
+    }
+}
+
+fn is_restarting(status: &NodeStatus) -> bool {
+    let is_rolled =
+        status.own_maintenance().is_some_and(|window| window.until_unix_ms <= maintenance_end_ms());
+    is_rolled || status.mysqld.running && !status.mysql.alive
+}
+
+fn unfinished_step(answers: &[Answer], waited: Duration, has_seen_restart: bool) -> Option<String> {
+    let Some(primary) = leader(answers) else {
+        let has_answers = answers.iter().any(|answer| answer.status.is_ok());
+        return (has_answers && waited < SWITCHOVER_TIMEOUT).then(|| "there is no primary".to_owned());
+    };
+    let mut windows = answers.iter().filter_map(|answer| answer.status()?.own_maintenance());
+    if let Some(window) = windows.find(|window| window.until_unix_ms <= maintenance_end_ms()) {
+        return Some(format!("{} is in the maintenance of another rolling operation", window.node));
+    }
+    let is_patient = waited < MAINTENANCE || has_seen_restart;
+    let blocker =
+        blocker::first(answers, primary.id.as_str(), Settling::Everybody, &blocker::unfit(answers))?;
+    (blocker.transient && is_patient).then_some(blocker.text)
+}
+
+/// Whether the node has executed `set`. A node without a server, such as a witness, always passes.
+fn has_executed(status: &NodeStatus, set: &GtidSet) -> bool {
+    !status.mysql.alive || status.mysql.executed.contains_set(set)
+}

@@ -1,0 +1,11 @@
+//! Rolling restarts, upgrades and settings: work on one node at a time, with a switchover in the right place.
+
+pub(crate) mod blocker;
+mod executor;
+pub(crate) mod order;
+mod plan;
+mod upgrade;
+pub(crate) mod versions;
+
+pub use executor::wait_for_interrupted_step;
+pub use plan::{DryRun, Ended, Plan, Work};
