@@ -21,11 +21,11 @@ use xenon_sim::{
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "\
-sim [--seeds N] [--from SEED] [--nodes N] [--server mysql|mariadb] [--sites|--import] [--threads N] [--mutant NAME] [--keep-going]
+sim [--seeds N] [--from SEED] [--nodes N] [--server mysql|mariadb] [--sites|--import] [--disaster] [--threads N] [--mutant NAME] [--keep-going]
     runs many seeds; --seeds 0: until stopped. Ends at the first failure unless told to keep going. Without --server
     some clusters have MySQL servers, others MariaDB's. With --sites every cluster has two sites,
-    and with --import it begins with an import.
-sim --seed SEED | --schedule FILE  [--nodes N] [--server mysql|mariadb] [--sites|--import] [--log] [--messages] [--shrink] [--mutant NAME]
+    with --import it begins with an import, and with --disaster any number of hosts is lost for good.
+sim --seed SEED | --schedule FILE  [--nodes N] [--server mysql|mariadb] [--sites|--import] [--disaster] [--log] [--messages] [--shrink] [--mutant NAME]
     runs one of them; --log prints every event, --shrink the shortest schedule that still fails.
 sim --soak MINUTES [--from SEED] [--server mysql|mariadb] [--threads N] [--mutant NAME]
     puts each fault where its kind has been least; ends at the first failure, and shortens its schedule.
@@ -200,6 +200,7 @@ fn arguments() -> Result<Arguments, String> {
             "--nodes" => arguments.wanted.nodes = usize::try_from(number(value()?)?).ok(),
             "--server" => arguments.wanted.mariadb = Some(is_mariadb(&value()?)?),
             "--import" => arguments.wanted.import = true,
+            "--disaster" => arguments.wanted.disaster = true,
             "--sites" => arguments.wanted.sites = true,
             "--threads" => arguments.threads = usize::try_from(number(value()?)?).unwrap_or(0),
             "--mutant" => arguments.subject = mutant(&value()?)?,

@@ -59,13 +59,17 @@ pub(crate) enum Mutant {
     ReopenAfterFounding,
     /// M6: the source opens without the primary's last transactions.
     RevertBeforeFinalSet,
+    /// C6: a member that answers with another secret counts as lost.
+    OtherSecretCountsAsLost,
+    /// G4: `repair` recommends the first standby site that answers, without the checks of a promotion.
+    AdviseFirstStandby,
     /// L4, MariaDB: a fourth and a fifth node with data vote, though commits wait for one of them only.
     FourthVoter,
 }
 
 impl Mutant {
     /// All mutants except [`Mutant::FourthVoter`], which also disables an election rule.
-    pub(crate) const ALL: [Mutant; 27] = [
+    pub(crate) const ALL: [Mutant; 29] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::OpenBeforeTheMarker,
         Mutant::DropRelayLogs,
@@ -93,6 +97,8 @@ impl Mutant {
         Mutant::FoundBeforeFinalSet,
         Mutant::ReopenAfterFounding,
         Mutant::RevertBeforeFinalSet,
+        Mutant::OtherSecretCountsAsLost,
+        Mutant::AdviseFirstStandby,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -124,6 +130,8 @@ impl Mutant {
             Mutant::FoundBeforeFinalSet => "found-before-final-set",
             Mutant::ReopenAfterFounding => "reopen-after-founding",
             Mutant::RevertBeforeFinalSet => "revert-before-final-set",
+            Mutant::OtherSecretCountsAsLost => "other-secret-counts-as-lost",
+            Mutant::AdviseFirstStandby => "advise-first-standby",
             Mutant::FourthVoter => "fourth-voter",
         }
     }

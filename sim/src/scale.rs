@@ -87,6 +87,7 @@ fn one(seed: u64, nodes: usize, clients: usize) -> (Scale, World) {
         mariadb: false,
         containers: false,
         listed: false,
+        disaster: false,
         length_ms: END_MS,
         entries,
     };

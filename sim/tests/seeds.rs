@@ -35,6 +35,14 @@ fn the_invariants_hold_in_imports() {
 }
 
 #[test]
+fn the_advice_works_after_disasters() {
+    let wanted = Constraints { disaster: true, ..Constraints::default() };
+    let summary = Batch { wanted, ..batch(1, SEEDS / 10, Subject::real()) }.run(&|line| println!("{line}"));
+    assert_eq!(summary.failures, []);
+    assert!(summary.elections > SEEDS / 10, "{summary:?}");
+}
+
+#[test]
 fn runs_are_deterministic() {
     for seed in [3, 7, 53] {
         let schedule = schedule_of(seed, Constraints::default());
@@ -146,6 +154,19 @@ const LOST_SITE: &str = "seed 1 nodes 6 standby 3 length 45000
     15000 power-loss n3 12000
     19000 promote n4";
 
+/// The secret changes while the lost site is down. That site then restarts, and the link works.
+const ROTATED_WITHOUT_A_SITE: &str = "seed 1 nodes 4 standby 2 length 30000
+    15000 power-loss n1 12000
+    15000 power-loss n2 12000
+    19000 promote n3
+    25000 change-secret";
+
+/// The standby site lags when the active one loses its majority.
+const LAGGING_STANDBY: &str = "seed 1 nodes 5 standby 2 disaster 1 length 18000
+    15000 split n1+n2+n3 servers 2500
+    17000 host-lost n1
+    17000 host-lost n2";
+
 /// The primary crashes just after the agent of n5 was paused with a read lease, and hands over at once.
 const LEASE_OUT_OF_REACH: &str = "seed 1 nodes 5 length 12000
     8000 agent-hang n5 3000
@@ -222,6 +243,8 @@ fn fixed_schedules_catch_rare_mutants() {
         ("revert-before-final-set", IMPORT, "I14"),
         ("promoted-site-votes", LOST_SITE, "G4"),
         ("confirm-site-after-restart", LOST_SITE, "I3"),
+        ("other-secret-counts-as-lost", ROTATED_WITHOUT_A_SITE, "I17"),
+        ("advise-first-standby", LAGGING_STANDBY, "I17"),
         ("pass-over-own", CUT_OFF, "I6"),
         ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),
         (

@@ -73,6 +73,8 @@ pub enum Request {
     },
     /// G5: let the restarted voters elect a leader, because no other site was promoted.
     ConfirmSite,
+    /// C6: end this replica's delay and keep its relay logs, while no node leads. Refused as transient until that is done.
+    EndDelay,
     /// G2: move the votes and the leadership to a site, after a check for blockers (leader only).
     SwitchSite {
         /// The site's name.
@@ -367,6 +369,7 @@ impl Request {
             Request::ForceMajority { dry_run: false, .. } => "repair",
             Request::PlanPromotion { .. } => "site promote --dry-run",
             Request::ConfirmSite => "site promote",
+            Request::EndDelay => "end the replication delay",
             Request::SwitchSite { dry_run: true, .. } => "switchover --dry-run",
             Request::SwitchSite { dry_run: false, .. } => "switchover",
             Request::SurvivorFacts => "survivor facts",

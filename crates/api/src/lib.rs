@@ -15,6 +15,7 @@ mod doctor;
 mod event;
 mod fencing;
 mod flow;
+mod forced;
 mod formation;
 mod history;
 mod import;
@@ -55,6 +56,7 @@ pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compar
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};
 pub use fencing::{Leadership, Leaderships};
 pub use flow::{FlowStatus, PACING_LIST_MAX, PacedAccount, Pacing, PortLoad, SWITCHOVER_CATCH_UP};
+pub use forced::{Choice, MemberReplies, Obstacle, SINGLE_ACK_VOTERS_MAX, SurvivorAnswer, span};
 pub use formation::{DataSummary, FormationFacts, FoundingFacts, ServerData};
 pub use history::History;
 pub use import::{ImportCheck, ImportPhase, ImportPlan, ImportRequest, ImportStatus, Verification};

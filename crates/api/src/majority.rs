@@ -46,10 +46,40 @@ pub struct SurvivorFacts {
     /// The effect on the node's data of the repair that would make it fit; `None` if no repair is needed or possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<String>,
+    /// The replication delay in seconds, if ending it would make the server fit, or fit for its `repair`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay_s: Option<u64>,
+    /// The reason in `unfit` is a setting or a failed applier, so waiting does not end it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_lasting_fault: bool,
+    /// The time, as text, up to which the node is known to have received every commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_until: Option<String>,
     /// The last known primary.
     pub primary: Option<LastPrimary>,
     /// The milliseconds since each member was last heard. Omits members not heard since the agent started.
     pub heard_ms_ago: BTreeMap<NodeId, u64>,
+}
+
+impl SurvivorFacts {
+    /// Returns why the server cannot be the primary even if an operator chooses it, which repairs it and ends its delay.
+    pub fn fault(&self) -> Option<&str> {
+        if self.repair.is_some() || self.delay_s.is_some() {
+            return None;
+        }
+        self.unfit.as_deref()
+    }
+
+    /// Returns whether the server is fit, or would be without its delay.
+    pub(crate) fn is_fit_without_delay(&self) -> bool {
+        self.unfit.is_none() || self.delay_s.is_some() && self.repair.is_none()
+    }
+
+    /// Returns whether the server has complete data without errant transactions, and has no fault but a delay.
+    pub(crate) fn is_sound(&self) -> bool {
+        let is_clean = self.position.as_ref().is_some_and(|position| position.errant.is_empty());
+        is_clean && self.cluster.is_some() && self.is_fit_without_delay() && self.incomplete.is_none()
+    }
 }
 
 /// The last primary, as a replica knows it.

@@ -372,6 +372,9 @@ pub struct ReplicationStatus {
     /// skew. 0 if there is none, and `None` while the receiver or applier is stopped.
     #[serde(default)]
     pub lag_us: Option<u64>,
+    /// `SOURCE_DELAY` in seconds, if the replica is delayed on purpose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay_s: Option<u64>,
     /// Replication filters and skipped errors that omit application data. A node with any is never a primary or donor.
     #[serde(default)]
     pub left_out: String,

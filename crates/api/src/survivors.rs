@@ -1,5 +1,4 @@
-//! Predicts an election among the members that answer. `status` and `cluster force-majority` share this prediction, so
-//! the command accepts the node that the status proposes.
+//! Predicts an election among the members that answer.
 
 use crate::SurvivorFacts;
 use std::cmp::Reverse;
@@ -26,6 +25,14 @@ impl<'a> Survivors<'a> {
         // V8: a node of priority 0 campaigns only when another candidate asks it to.
         candidates().any(|(id, _)| self.voters.get(id) != Some(&0))
             && candidates().any(|(id, _)| self.would_win(id))
+    }
+
+    /// Returns the delayed replica that would be elected if its delay ended.
+    pub fn elected_without_delay(&self) -> Option<&'a NodeId> {
+        let delayed =
+            self.answering_voters().filter(|(_, facts)| facts.delay_s.is_some() && facts.is_sound());
+        let winners = delayed.filter(|(id, _)| self.voters.get(id) != Some(&0) && self.would_win(id));
+        winners.map(|(id, _)| id).min_by_key(|id| Reverse(self.voters.get(id)))
     }
 
     /// Returns whether this node would get enough votes if it campaigned (V3, V6, S3).
@@ -57,11 +64,12 @@ impl<'a> Survivors<'a> {
         let has_diverged = most_recent().any(|(.., position)| self.diverged_from(position).next().is_some());
         let best = most_recent().max_by_key(|(id, facts, position)| {
             // A replica whose own writes have stopped its applier does not recover, so it is better to remove it.
-            let is_stuck = has_diverged && facts.unfit.is_some();
+            let is_stuck = has_diverged && !facts.is_fit_without_delay();
             let cost = (is_stuck, self.diverged_from(position).count());
             let soundness = (
                 facts.incomplete.is_none(),
                 facts.unfit.is_none(),
+                facts.is_fit_without_delay(),
                 facts.repair.is_some(),
                 position.errant.is_empty(),
             );
@@ -72,23 +80,30 @@ impl<'a> Survivors<'a> {
 
     /// Returns whether no member has a transaction of a primary that this position lacks.
     pub fn is_most_recent(&self, candidate: &SurvivorFacts, position: &Position) -> bool {
-        self.positions().all(|(_, facts, other)| {
-            if other.marker == position.marker && self.was_only_writer(candidate, facts, other) {
-                return true;
-            }
-            // Writes on a replica are errant, even if no leader was left to notice them.
-            let mut replicated = other.clone();
-            if let Some(own) = facts.replica_uuid {
-                replicated.data = other.data.without_uuid(&own);
-            }
-            // S3: the marker of a node with holes proves nothing, so only the transactions are compared.
-            if candidate.has_holes && position.marker > other.marker
-                || facts.has_holes && position.marker < other.marker
-            {
-                return position.lacks(&replicated).is_empty();
-            }
-            position.at_least_as_recent_as(&replicated)
-        })
+        self.positions().all(|(_, facts, other)| self.covers((candidate, position), (facts, other)))
+    }
+
+    /// Returns whether the first member has every transaction that the second one has received from a primary.
+    pub(crate) fn covers(
+        &self,
+        (candidate, position): (&SurvivorFacts, &Position),
+        (facts, other): (&SurvivorFacts, &Position),
+    ) -> bool {
+        if other.marker == position.marker && self.was_only_writer(candidate, facts, other) {
+            return true;
+        }
+        // Writes on a replica are errant, even if no leader was left to notice them.
+        let mut replicated = other.clone();
+        if let Some(own) = facts.replica_uuid {
+            replicated.data = other.data.without_uuid(&own);
+        }
+        // S3: the marker of a node with holes proves nothing, so only the transactions are compared.
+        if candidate.has_holes && position.marker > other.marker
+            || facts.has_holes && position.marker < other.marker
+        {
+            return position.lacks(&replicated).is_empty();
+        }
+        position.at_least_as_recent_as(&replicated)
     }
 
     /// Returns whether `replica` has seen the candidate lead with the marker at `position`, on MariaDB. Only the leader writes
@@ -125,15 +140,12 @@ impl<'a> Survivors<'a> {
         with_record.filter_map(|id| Some((*id, *self.facts.get(id)?)))
     }
 
-    fn positions(&self) -> impl Iterator<Item = (&'a NodeId, &'a SurvivorFacts, &'a Position)> {
+    pub(crate) fn positions(&self) -> impl Iterator<Item = (&'a NodeId, &'a SurvivorFacts, &'a Position)> {
         // While a majority answers, a member that neither votes nor can lead, such as an idle node, must not block the choice.
         let answering = self.voters.keys().filter(|id| self.facts.contains_key(*id));
         let has_majority = answering.count() > self.voters.len() / 2;
         let with_data = self.facts.iter().filter(move |(id, facts)| {
-            let is_bystander = has_majority
-                && facts.unfit.is_some()
-                && facts.repair.is_none()
-                && !self.voters.contains_key(*id);
+            let is_bystander = has_majority && facts.fault().is_some() && !self.voters.contains_key(*id);
             !facts.is_witness && !is_bystander
         });
         with_data.filter_map(|(id, facts)| Some((*id, *facts, facts.position.as_ref()?)))

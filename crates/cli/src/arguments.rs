@@ -114,7 +114,8 @@ pub(crate) enum Command {
         or site, typed or given with --confirm. Any other step needs a yes, typed or given with --yes.\n\n\
         JSON of --dry-run: {\"ok\":true,\"problem\":\u{2026},\"manual\":[{node, command, run}],\"step\":{node, \
         command, run} or null,\"risk\":\u{2026},\"confirm\":name or null}. A step that forces a primary adds keep, \
-        lost, nodes and losses.")]
+        lost, nodes and losses. These describe the first entry of choices: [{step, risk, confirm, without_replica, \
+        site, keep, replicas, lost, nodes, losses}].")]
     Repair(RepairArguments),
     /// Promote a standby site after a disaster, or let a lost site rejoin.
     Site {

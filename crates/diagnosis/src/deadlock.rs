@@ -1,8 +1,9 @@
 //! Elections that cannot succeed although a majority answers, and the command that resolves each (I8).
 
-use crate::cluster::{received, voters};
+use crate::cluster::received;
+use crate::no_primary::advice_on;
 use crate::{Cluster, NoPrimary, Remedy};
-use xenon_api::{Code, Command, NodeStatus, Outage, Survivors};
+use xenon_api::{Code, Command, MemberReplies, NodeStatus, Obstacle, Outage, Survivors};
 
 /// No risky command is proposed for a shorter outage: positions still change, and an election may be under way.
 const DECISION_AFTER_MS: u64 = 5_000;
@@ -10,25 +11,15 @@ const DECISION_AFTER_MS: u64 = 5_000;
 impl Cluster<'_> {
     /// Returns why no leader can be elected; `None` while an election may still succeed.
     pub(crate) fn deadlock(&self) -> Option<NoPrimary> {
-        let survivors = self.survivors();
+        // An agent that is too old to report its election state, or that still hears a leader, has no facts.
+        let all_report = self.statuses().all(|status| status.election.is_some() || self.is_foreign(status));
+        let replies = if all_report { self.member_replies().ok() } else { None };
+        let survivors = replies.as_ref().map(MemberReplies::survivors);
         let decision = || match &survivors {
             Some(survivors) => self.decision(survivors),
             None => self.decision_for_older_agents(),
         };
         self.paused_election(survivors.as_ref()).or_else(decision).or_else(|| self.unfit_servers())
-    }
-
-    /// Returns `None` if an agent is too old to report its election state, or still hears a leader.
-    fn survivors(&self) -> Option<Survivors<'_>> {
-        let statuses = || self.statuses().filter(|status| !self.is_foreign(status));
-        let newest = statuses().max_by_key(|status| status.election.as_ref().map(|facts| facts.config))?;
-        let members = statuses().filter(|status| newest.members.iter().any(|member| member.id == status.id));
-        Some(Survivors {
-            voters: voters(newest).map(|voter| (&voter.id, voter.priority)).collect(),
-            facts: members
-                .map(|status| Some((&status.id, status.election.as_deref()?)))
-                .collect::<Option<_>>()?,
-        })
     }
 
     /// Without a leader, `resume` lets only one node campaign (T4), so it has to run on a node that can win.
@@ -53,22 +44,17 @@ impl Cluster<'_> {
         {
             return None;
         }
-        let Some(node) = survivors.best(None) else {
-            return Some(NoPrimary::because(
-                "no primary: the data of the nodes has diverged; for the choices: xenoncli repair --dry-run",
-            ));
+        let choice = match self.choices().map(|choices| choices.into_iter().next()) {
+            Ok(Some(choice)) if !choice.is_last_resort => choice,
+            Ok(_) => return Some(self.last_resort(survivors)),
+            Err(obstacle) => return self.blocked(&obstacle),
         };
+        let node = &choice.plan.keep;
         let (facts, status) = (survivors.facts.get(node)?, self.status(node.as_str())?);
-        if let Some(why) = facts.unfit.as_ref().filter(|_| facts.repair.is_none()) {
-            return self.unfit_servers().or_else(|| {
-                Some(NoPrimary::because(format!(
-                    "no primary: {node} has the most recent data, and may not lead: {why}"
-                )))
-            });
-        }
         if !status.errant.is_empty()
             && facts.incomplete.is_none()
             && facts.repair.is_none()
+            && facts.delay_s.is_none()
             && survivors.would_win(node)
         {
             return Some(lead_with_errant(status));
@@ -105,6 +91,39 @@ impl Cluster<'_> {
             "no primary: {cause}. {advice}: {command} (--dry-run in place of --confirm shows what may be lost)"
         );
         Some(NoPrimary { text, remedy: Some(Remedy::new(node, command)) })
+    }
+
+    /// Every choice gives up data that a survivor has, so the status recommends none of them.
+    fn last_resort(&self, survivors: &Survivors) -> NoPrimary {
+        let best = survivors.best(None).and_then(|node| Some((node, survivors.facts.get(node)?.fault()?)));
+        let cause = match best {
+            Some((node, why)) => format!("{node} has the most recent data, and may not lead: {why}"),
+            None => "the data of the nodes has diverged".to_owned(),
+        };
+        NoPrimary::because(format!("no primary: {cause}; for the choices: xenoncli repair --dry-run"))
+    }
+
+    /// Explains why no primary can be forced, if the nodes' findings do not.
+    fn blocked(&self, obstacle: &Obstacle) -> Option<NoPrimary> {
+        match obstacle {
+            Obstacle::OnlyDelayed(node) => Some(NoPrimary {
+                text: format!("no primary: {}", advice_on(obstacle)),
+                remedy: Some(Remedy::new(node, Command::EndDelay)),
+            }),
+            Obstacle::CannotLead { node, why } => self.unfit_servers().or_else(|| {
+                let text = format!("no primary: {node} has the most recent data, and may not lead: {why}");
+                Some(NoPrimary::because(text))
+            }),
+            Obstacle::WrongSecret(_) => {
+                Some(NoPrimary::because(format!("no primary: {}", advice_on(obstacle))))
+            }
+            Obstacle::Diverged(_) => self.unfit_servers().or_else(|| {
+                Some(NoPrimary::because(
+                    "no primary: the data of the nodes has diverged, and no node with recent data may lead",
+                ))
+            }),
+            _ => None,
+        }
     }
 
     fn decision_for_older_agents(&self) -> Option<NoPrimary> {

@@ -3,7 +3,7 @@
 use crate::State;
 use serde::Serialize;
 use std::fmt;
-use xenon_api::{Code, Command, Level, Severity, Warning};
+use xenon_api::{Choice, Code, Command, Level, Severity, Warning};
 use xenon_election::NodeId;
 
 /// One command that an operator has to run, and where.
@@ -23,6 +23,22 @@ impl Remedy {
     /// Creates the remedy of running `command` on `node`.
     pub fn new(node: &NodeId, command: Command) -> Self {
         Self { node: node.clone(), run: command.to_string(), command }
+    }
+
+    /// Creates the remedy that takes a choice. Its command line has every option that the choice needs.
+    pub fn of_choice(choice: &Choice) -> Self {
+        let keep = &choice.plan.keep;
+        let Some(site) = &choice.site else {
+            return Self::new(keep, Command::ForceMajority { node: keep.to_string() });
+        };
+        let mut remedy = Self::new(keep, Command::PromoteSite { site: site.clone() });
+        if choice.is_last_resort {
+            // `site promote` never gives up surviving transactions, and a site may have several histories.
+            remedy.run = Command::ForceMajority { node: keep.to_string() }.to_string();
+        } else if choice.replicas.is_empty() {
+            remedy.run += " --without-replica";
+        }
+        remedy
     }
 }
 

@@ -49,11 +49,14 @@ impl Cluster<'_> {
     /// Diagnoses the cluster.
     pub fn health(&self) -> Health {
         let no_primary = self.no_primary();
+        // A primary cannot commit while too few servers run.
+        let outage =
+            no_primary.is_some() || self.primary().is_some_and(|it| self.servers_missing(it).is_some());
         let mut findings = Vec::new();
         for node in &self.nodes {
             match &node.status {
-                Ok(status) => findings.extend(self.answering_node(status, no_primary.is_some())),
-                Err(silence) => findings.push(self.silent_node(node.id, silence, no_primary.is_some())),
+                Ok(status) => findings.extend(self.answering_node(status, outage)),
+                Err(silence) => findings.push(self.silent_node(node.id, silence, outage)),
             }
         }
         findings.extend(self.pause());

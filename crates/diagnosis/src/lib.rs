@@ -3,6 +3,7 @@
 //! [`Cluster::health`] is the only place that decides the verdict. `xenoncli`, the HTTP API, the dashboard, the metrics
 //! and the simulator show or act on its result. [`doctor`] judges the settings and the host of one node.
 
+mod choices;
 mod cluster;
 mod deadlock;
 pub mod doctor;

@@ -2,7 +2,7 @@
 
 use crate::cluster::voters;
 use crate::{Cluster, Remedy};
-use xenon_api::{Code, Command, NodeStatus};
+use xenon_api::{Code, Command, NodeStatus, Obstacle};
 use xenon_election::NodeId;
 
 /// A leader's warnings that explain why it is closed, and name the way out.
@@ -41,13 +41,18 @@ impl Cluster<'_> {
             let all = voters(own).count();
             let heard = self.answering_voters(own);
             let needed = all / 2 + 1;
-            let advice = match own.warns_of(&[Code::EndpointChanged]) {
-                true => "this node's endpoint has changed, see below",
-                false => "start the missing agents, or repair the network",
+            let advice = if own.warns_of(&[Code::EndpointChanged]) {
+                "this node's endpoint has changed, see below".to_owned()
+            } else if let Err(obstacle) = self.ensure_one_secret() {
+                advice_on(&obstacle)
+            } else {
+                format!(
+                    "start the missing agents, or repair the network{}",
+                    self.promotion_advice().unwrap_or_default()
+                )
             };
             return Some(NoPrimary::because(format!(
-                "no primary is seen from here: {heard} of {all} voters answer, {needed} are needed; {advice}{}",
-                self.promotion_advice().unwrap_or_default()
+                "no primary is seen from here: {heard} of {all} voters answer, {needed} are needed; {advice}"
             )));
         }
         if let Some(leader) = self.leader() {
@@ -77,13 +82,14 @@ impl Cluster<'_> {
             )));
         }
 
-        if let Some((status, wait)) =
-            self.statuses().find_map(|it| Some((it, it.warning(Code::SiteUnconfirmed)?)))
-        {
-            let text =
-                "no primary: the voters have restarted, and another site may have been promoted; see below";
-            let remedy = wait.command.map(|command| Remedy::new(&status.id, command));
-            return Some(NoPrimary { text: text.to_owned(), remedy });
+        if self.statuses().any(|status| status.warns_of(&[Code::SiteUnconfirmed])) {
+            let cause = "no primary: the voters have restarted, and another site may have been promoted";
+            if let Err(obstacle) = self.ensure_one_secret() {
+                return Some(NoPrimary::because(format!("{cause}; {}", advice_on(&obstacle))));
+            }
+            if let Some(remedy) = self.statuses().find_map(|status| self.site_confirmation(status)) {
+                return Some(NoPrimary { text: format!("{cause}; see below"), remedy: Some(remedy) });
+            }
         }
         let undecided = "no primary: no leader is elected; if it stays so, xenoncli explain says why";
         Some(self.deadlock().unwrap_or_else(|| NoPrimary::because(undecided)))
@@ -100,7 +106,7 @@ impl Cluster<'_> {
 
     /// Describes how many servers must run for commits to be acknowledged (L4), or returns `None` if enough do. In a
     /// two-node cluster one is enough (C5).
-    fn servers_missing(&self, own: &NodeStatus) -> Option<String> {
+    pub(crate) fn servers_missing(&self, own: &NodeStatus) -> Option<String> {
         let servers: Vec<&str> = voters(own).filter(|it| !it.witness).map(|it| it.id.as_str()).collect();
         let runs = |id: &&&str| match self.status(id) {
             Some(status) => status.mysql.alive,
@@ -112,4 +118,8 @@ impl Cluster<'_> {
             format!(" before another one runs: {run} of {} do, {needed} are needed; see below", servers.len())
         })
     }
+}
+
+pub(crate) fn advice_on(obstacle: &Obstacle) -> String {
+    format!("{obstacle}; {}", obstacle.hint())
 }

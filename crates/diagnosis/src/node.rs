@@ -104,6 +104,7 @@ impl Cluster<'_> {
         if status.leads() || status.own_maintenance().is_none() {
             found.extend(self.unlogged_gap(status).map(|it| finding(State::Weakened, it)));
             found.extend(self.receiver_lag(status).map(|it| finding(State::Attention, it)));
+            found.extend(delay_note(status).map(|it| finding(State::Healthy, it)));
             found.extend(misplaced_addresses(status).map(|it| finding(State::Attention, it)));
             if status.leads() && status.archive.is_none() && self.statuses().any(|it| it.archive.is_some()) {
                 let text = "archives nothing, although other members have a backup store; set backup.to there, and \
@@ -178,6 +179,13 @@ impl Cluster<'_> {
             // The receiver of the copy reports the progress.
             Symptom::Donor(_) if self.statuses().any(gets_copy) => return None,
             Symptom::Donor(text) => (State::Healthy, Code::ServingCopy.warning(text)),
+            // The agent's own text names a command that would be refused.
+            Symptom::Warning(Warning { code: Code::SiteUnconfirmed, .. })
+                if self.site_confirmation(status).is_none() =>
+            {
+                let text = "has restarted, and does not vote until the other sites confirm that none of them was promoted";
+                agent_warning(status, Code::SiteUnconfirmed.warning(text), condition)?
+            }
             Symptom::Warning(warning) => agent_warning(status, warning, condition)?,
             Symptom::Down(_) | Symptom::NoAnswer(_) if self.is_witness(status) => return None,
             Symptom::Down(_) if !status.mysqld.monitor && !status.warns_of(&[Code::DataDirectoryLost]) => {
@@ -327,6 +335,17 @@ fn unfit(status: &NodeStatus, why: &str) -> Option<Warning> {
         Code::NeverLeads | Code::PossibleLoss | Code::SiteUnconfirmed => None,
         _ => (status.mysql.alive && !status.warns_of(FITNESS_FAULTS)).then_some(warning),
     }
+}
+
+/// A delayed voter has a finding already, because it may not lead.
+fn delay_note(status: &NodeStatus) -> Option<Warning> {
+    let delay_s = status.mysql.replication.as_ref()?.delay_s?;
+    let text = format!(
+        "is delayed by {} (SOURCE_DELAY). If it has to become the primary, xenoncli repair or site promote ends the \
+         delay, and applies its relay logs first",
+        text::span(delay_s)
+    );
+    (status.unfit_cause() != Some(Code::CannotLead)).then(|| Code::ReplicationDelayed.warning(text))
 }
 
 /// I5: a service address is on the primary and nowhere else. The agent reports a failed move itself.

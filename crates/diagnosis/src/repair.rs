@@ -1,7 +1,7 @@
 //! Chooses the next step of `xenoncli repair`. A step that loses nothing comes before one that can.
 
 use crate::{Cluster, Health, Remedy, State};
-use xenon_api::Command;
+use xenon_api::{Choice, Command, Obstacle};
 
 /// The most serious problem that has a remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +12,8 @@ pub struct Repair {
     pub manual: Vec<Remedy>,
     /// The step that the agents can take.
     pub step: Option<RepairStep>,
+    /// The reason why there is no step, if the cluster has no leader.
+    pub obstacle: Option<Obstacle>,
 }
 
 /// A step that the agents can take.
@@ -19,7 +21,9 @@ pub struct Repair {
 pub enum RepairStep {
     /// The command that the status recommends.
     Run(Remedy),
-    /// C6: forces a primary. The agents choose the node, or refuse if an election can succeed.
+    /// C6, G4: forces a primary. The operator takes one of these choices, of which the first is the cheapest.
+    Choose(Vec<Choice>),
+    /// C6: forces a primary beside an agent whose status has no position. The agents choose the node, or refuse.
     ForcePrimary,
 }
 
@@ -32,12 +36,17 @@ impl Cluster<'_> {
         }
         let manual = health.remedies().filter(|remedy| is_manual(remedy)).cloned().collect();
         if health.state == State::NoPrimary {
-            return Some(Repair { step: self.step_without_primary(&health), problem: health.text, manual });
+            let (step, obstacle) = match self.step_without_primary(&health) {
+                Ok(step) => (step, None),
+                Err(obstacle) => (None, Some(obstacle)),
+            };
+            return Some(Repair { problem: health.text, manual, step, obstacle });
         }
         let problems = || health.findings.iter().filter(|finding| !finding.state.is_ok());
         for finding in problems() {
             if let Some(remedy) = finding.remedies.iter().find(|remedy| !is_manual(remedy)) {
-                return Some(Repair { problem: finding.to_string(), manual, step: Some(step_of(remedy)) });
+                let step = Some(RepairStep::Run(remedy.clone()));
+                return Some(Repair { problem: finding.to_string(), manual, step, obstacle: None });
             }
         }
         let is_headline = matches!(health.state, State::TwoWritable | State::NoCluster | State::NoAnswer);
@@ -45,45 +54,43 @@ impl Cluster<'_> {
             Some(finding) if !is_headline => finding.to_string(),
             _ => health.text.clone(),
         };
-        Some(Repair { problem, manual, step: None })
+        Some(Repair { problem, manual, step: None, obstacle: None })
     }
 
-    fn step_without_primary(&self, health: &Health) -> Option<RepairStep> {
-        if let Some(remedy) = &health.remedy {
-            return Some(step_of(remedy));
-        }
-        let own = self.own()?;
-        if !self.has_quorum(own) {
-            // The survivors cannot be compared while one of their servers is down.
-            if let Some(start) = health.remedies().find(|remedy| remedy.command == Command::StartServer) {
-                return Some(step_of(start));
-            }
-            return Some(match self.promotable_site() {
-                Some(site) => {
-                    RepairStep::Run(Remedy::new(&own.id, Command::PromoteSite { site: site.clone() }))
-                }
-                None => RepairStep::ForcePrimary,
-            });
-        }
+    fn step_without_primary(&self, health: &Health) -> Result<Option<RepairStep>, Obstacle> {
         // The other remedies, such as a rebuild, need a primary.
-        let adds_a_voter = |remedy: &&Remedy| {
+        let adds_a_server = |remedy: &&Remedy| {
             matches!(remedy.command, Command::StartServer | Command::Enable | Command::EndMaintenance { .. })
         };
-        match health.remedies().find(adds_a_voter) {
-            Some(remedy) => Some(step_of(remedy)),
-            None if self.leader().is_none() => Some(RepairStep::ForcePrimary),
-            None => None,
+        let has_quorum = self.own().is_some_and(|own| self.has_quorum(own));
+        match health.remedy.as_ref().or_else(|| health.remedies().find(adds_a_server)) {
+            Some(Remedy { command: Command::ForceMajority { .. }, .. }) => {}
+            Some(remedy) => return Ok(Some(RepairStep::Run(remedy.clone()))),
+            None if has_quorum && self.leader().is_some() => return Ok(None),
+            None => {}
+        }
+        self.step_to_force().map(Some)
+    }
+
+    /// Returns the choices, or the step that removes the obstacle to them.
+    fn step_to_force(&self) -> Result<RepairStep, Obstacle> {
+        let run = |node, command| Ok(RepairStep::Run(Remedy::new(node, command)));
+        let obstacle = match self.choices() {
+            Ok(choices) => return Ok(RepairStep::Choose(choices)),
+            Err(obstacle) => obstacle,
+        };
+        match &obstacle {
+            Obstacle::OlderAgent(_) => self.ensure_one_secret().map(|()| RepairStep::ForcePrimary),
+            Obstacle::Disabled(node) => run(node, Command::Enable),
+            Obstacle::OnlyDelayed(node) => run(node, Command::EndDelay),
+            Obstacle::CannotLead { node, .. } if self.maintenance(node.as_str()).is_some() => {
+                run(node, Command::EndMaintenance { node: node.to_string() })
+            }
+            _ => Err(obstacle),
         }
     }
 }
 
 fn is_manual(remedy: &Remedy) -> bool {
     matches!(remedy.command, Command::StartAgent | Command::RestartAgent | Command::Unknown)
-}
-
-fn step_of(remedy: &Remedy) -> RepairStep {
-    match remedy.command {
-        Command::ForceMajority { .. } => RepairStep::ForcePrimary,
-        _ => RepairStep::Run(remedy.clone()),
-    }
 }

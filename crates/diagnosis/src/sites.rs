@@ -49,7 +49,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Returns the sites, the active one first.
-    pub(crate) fn sites(&self) -> Vec<Site> {
+    pub fn sites(&self) -> Vec<Site> {
         let Some((newest, known)) = self.with_sites() else { return Vec::new() };
         let mut members = by_site(newest);
         for site in known.lost.keys() {
@@ -79,27 +79,39 @@ impl<'a> Cluster<'a> {
         if answering < nodes {
             text += &format!(", {} not answering", nodes - answering);
         }
+        let delay_s = self.site_delay_s(members);
+        if let Some(delay_s) = delay_s {
+            text += &format!("; delayed by {}, which a promotion must end first", text::span(delay_s));
+        }
+        let has = if delay_s.is_some() { "its relay logs reach" } else { "has everything" };
         match lag_ms {
-            Some(ms @ ..10_000) => text += &format!("; has everything up to {:.1} s ago", ms as f64 / 1e3),
-            Some(ms) => text += &format!("; has everything up to {} ago", text::span(ms / 1000)),
+            Some(ms @ ..10_000) => text += &format!("; {has} up to {:.1} s ago", ms as f64 / 1e3),
+            Some(ms) => text += &format!("; {has} up to {} ago", text::span(ms / 1000)),
             None if role == SiteRole::Standby => text += "; its lag is not known",
             None => {}
         }
         Site { name: name.to_owned(), role, nodes, answering, voters, lag_ms, text }
     }
 
-    /// Returns a site that answers, and could take over from an active site without a majority.
-    pub(crate) fn promotable_site(&self) -> Option<&'a String> {
-        let (newest, known) = self.with_sites()?;
-        let answers = |member: &&MemberStatus| self.status(member.id.as_str()).is_some();
-        let could_take_over = |member: &&MemberStatus| member.standby || known.from.is_some();
-        newest.members.iter().filter(answers).filter(could_take_over).find_map(|it| it.site.as_ref())
+    /// Returns the shortest delay of a standby site, if all of its servers that answer are delayed.
+    fn site_delay_s(&self, members: &[&MemberStatus]) -> Option<u64> {
+        let servers = members.iter().filter(|member| member.standby && !member.witness);
+        let statuses = servers.filter_map(|member| self.status(member.id.as_str()));
+        statuses.filter_map(|status| Some(status.mysql.replication.as_ref()?.delay_s)).min()?
     }
 
-    /// Returns the advice for an active site without a majority, if a standby site answers.
+    /// Returns the advice for a cluster with sites that has no majority, if a primary can be forced.
     pub(crate) fn promotion_advice(&self) -> Option<String> {
-        let site = self.promotable_site()?;
-        Some(format!(". Only if the other site is lost: xenoncli site promote {site} --dry-run"))
+        let (newest, _) = self.with_sites()?;
+        let choices = self.choices().ok()?;
+        let first = choices.first()?;
+        let mut answering = newest.members.iter().filter(|member| self.status(member.id.as_str()).is_some());
+        Some(match &first.site {
+            Some(site) if !first.is_last_resort && answering.all(|member| member.site == first.site) => {
+                format!(". Only if the other site is lost: xenoncli site promote {site} --dry-run")
+            }
+            _ => ". Only if those nodes are lost for good: xenoncli repair --dry-run".to_owned(),
+        })
     }
 
     pub(crate) fn site_findings(&self) -> Vec<Finding> {

@@ -5,11 +5,12 @@ use xenon_api::{Maintenance, NodeStatus};
 /// The replication lag that triggers a finding, in seconds.
 const LAG_WARNING_S: u64 = 10;
 
-/// Describes a replica's lag if it is at least ten seconds.
+/// Describes a replica's lag if it is at least ten seconds more than its intended delay.
 pub fn lag(status: &NodeStatus) -> Option<String> {
     let mysql = &status.mysql;
     let replication = mysql.replication.as_ref().filter(|_| mysql.alive && !mysql.writable)?;
-    let seconds = replication.seconds_behind.filter(|seconds| *seconds >= LAG_WARNING_S)?;
+    let limit_s = LAG_WARNING_S.saturating_add(replication.delay_s.unwrap_or(0));
+    let seconds = replication.seconds_behind.filter(|seconds| *seconds >= limit_s)?;
     let unapplied = replication.retrieved.subtract(&mysql.executed).count();
     Some(format!("lags by {seconds} s: {unapplied} received transaction(s) not applied yet"))
 }

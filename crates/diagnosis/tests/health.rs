@@ -3,10 +3,10 @@
 
 use serde_json::json;
 use xenon_api::{
-    BackupStatus, Code, Command, Counters, JobStatus, MysqlStatus, MysqldStatus, NodeStatus,
+    BackupStatus, Code, Command, Counters, JobStatus, MysqlStatus, MysqldStatus, NodeStatus, Obstacle,
     ReplicationStatus, SitesStatus,
 };
-use xenon_diagnosis::{Cluster, Failover, Health, Node, RepairStep, Silence, State};
+use xenon_diagnosis::{Cluster, Failover, Health, Node, Remedy, RepairStep, Silence, State};
 
 const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
 
@@ -299,13 +299,108 @@ fn a_site_setting_without_effect_is_reported() {
     }
 }
 
+/// Takes the leader away. Each node has received this many transactions.
+fn without_leader(statuses: &mut [NodeStatus], received: &[u64]) {
+    for (status, last) in statuses.iter_mut().zip(received) {
+        let position = json!({"marker": 1, "data": format!("01010101-0101-0101-0101-010101010101:1-{last}")});
+        status.leader = None;
+        status.state = xenon_api::NodeState::Follower;
+        status.mysql.writable = false;
+        status.election = Some(Box::new(xenon_api::SurvivorFacts {
+            cluster: status.cluster,
+            config: xenon_election::ConfigId { term: 1, version: 1 },
+            position: serde_json::from_value(position).unwrap(),
+            ..Default::default()
+        }));
+    }
+}
+
+/// Returns the cluster as the first of these nodes sees it. The other members are silent in the given way.
+fn seen_from<'a>(answering: &'a [NodeStatus], silence: &Silence) -> Cluster<'a> {
+    let nodes = answering[0].members.iter().map(|member| Node {
+        id: member.id.as_str(),
+        status: answering.iter().find(|status| status.id == member.id).ok_or(silence.clone()),
+    });
+    Cluster::new(answering[0].id.as_str(), nodes.collect())
+}
+
+fn lost_host() -> Silence {
+    Silence::HostUnreachable("timed out".to_owned())
+}
+
 #[test]
-fn without_a_quorum_the_repair_prefers_a_standby_site_to_a_lone_voter() {
+fn without_a_quorum_the_repair_offers_what_the_agents_accept() {
+    const EAST: &str = "xenoncli repair --confirm n2:1";
+    const WEST: &str = "xenoncli site promote west --confirm west";
+    const SINGLE: &str = "xenoncli site promote west --confirm west --without-replica";
+    let table: [(std::ops::Range<usize>, u64, &[&str], &str); 4] = [
+        (2..6, 7, &[WEST, EAST], "xenoncli repair --dry-run"),
+        (2..6, 27, &[EAST], "xenoncli repair --dry-run"),
+        (3..6, 27, &[WEST], "Only if the other site is lost: xenoncli site promote west --dry-run"),
+        (3..4, 27, &[SINGLE], "xenoncli site promote west --dry-run"),
+    ];
+    for (answering, east, commands, advice) in table {
+        let mut statuses = two_sites();
+        without_leader(&mut statuses, &[east, east, east, 7, 7, 7]);
+        let repair = seen_from(&statuses[answering], &lost_host()).repair().unwrap();
+        assert!(repair.problem.ends_with(advice), "{repair:?}");
+        let Some(RepairStep::Choose(choices)) = repair.step else { panic!("{repair:?}") };
+        let offered: Vec<_> = choices.iter().map(|it| json!(Remedy::of_choice(it))["run"].clone()).collect();
+        assert_eq!(offered, commands);
+    }
+}
+
+#[test]
+fn no_advice_gives_up_a_site_that_answers_with_another_secret() {
+    let promote = Command::PromoteSite { site: "east".to_owned() };
     let mut statuses = two_sites();
-    statuses.iter_mut().for_each(|status| status.leader = None);
-    let Some(RepairStep::Run(remedy)) = repair_step(&statuses[2..]) else { panic!("no site is promoted") };
-    assert_eq!(remedy.command, Command::PromoteSite { site: "west".to_owned() });
-    assert_eq!(repair_step(&statuses[2..3]), Some(RepairStep::ForcePrimary));
+    without_leader(&mut statuses, &[7; 6]);
+    for status in &mut statuses {
+        status.findings =
+            vec![Code::SiteUnconfirmed.warning(promote.to_string()).with_command(promote.clone())];
+    }
+    for answering in [&statuses[..3], &statuses[..1]] {
+        let cluster = seen_from(answering, &Silence::WrongSecret);
+        let health = cluster.health();
+        assert!(health.text.contains("xenoncli rotate --secret-file FILE"), "{health:?}");
+        assert!(!format!("{health:?}").contains("site promote"), "{health:?}");
+        let repair = cluster.repair().unwrap();
+        assert!(
+            matches!((&repair.step, &repair.obstacle), (None, Some(Obstacle::WrongSecret(_)))),
+            "{repair:?}"
+        );
+        assert!(seen_from(answering, &lost_host()).repair().unwrap().step.is_some());
+    }
+}
+
+#[test]
+fn a_delayed_site_is_described_as_such() {
+    let mut statuses = two_sites();
+    for replication in statuses[3..].iter_mut().flat_map(|status| &mut status.mysql.replication) {
+        replication.delay_s = Some(3_600);
+        replication.seconds_behind = Some(3_600);
+    }
+    let delayed = health(&statuses);
+    let text = "standby, 3 nodes; delayed by 60 min, which a promotion must end first; its relay logs reach up to 0.3 s ago";
+    assert_eq!(delayed.sites[1].text, text);
+    assert_eq!((delayed.state, codes(&delayed)), (State::Healthy, vec![Code::ReplicationDelayed]));
+    statuses[3].mysql.replication.as_mut().unwrap().delay_s = None;
+    let partly = health(&statuses);
+    assert!(
+        partly.sites[1].text.contains("has everything") && codes(&partly).contains(&Code::ReplicationLag)
+    );
+}
+
+#[test]
+fn the_repair_ends_a_delay_that_alone_prevents_an_election() {
+    let mut statuses = cluster(3);
+    without_leader(&mut statuses, &[7, 5, 7]);
+    for facts in statuses.iter_mut().flat_map(|status| &mut status.election) {
+        facts.unfit = Some("it is a delayed replica".to_owned());
+        facts.delay_s = Some(60);
+    }
+    let step = seen_from(&statuses[1..], &lost_host()).repair().unwrap().step;
+    assert_eq!(step, Some(RepairStep::Run(Remedy::new(&statuses[2].id, Command::EndDelay))));
 }
 
 #[test]

@@ -107,6 +107,8 @@ pub(crate) use context;
 /// The context for the server component, which cannot use `Context` because it is part of it.
 pub(crate) struct ServerContext<'a> {
     pub(crate) now: Instant,
+    /// The wall clock, in milliseconds since 1970.
+    pub(crate) unix_ms: u64,
     pub(crate) agent: &'a Agent,
     pub(crate) config: &'a Config,
     pub(crate) core: &'a Election,
@@ -152,6 +154,7 @@ macro_rules! server_context {
     ($node:expr) => {
         $crate::context::ServerContext {
             now: $node.now,
+            unix_ms: $node.unix_ms,
             agent: &$node.agent,
             config: &$node.config,
             core: &$node.core,

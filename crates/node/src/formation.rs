@@ -13,6 +13,7 @@ pub(crate) mod survey;
 use crate::rng::Rng;
 use crate::{Action, Caller, Context, CoreRequest, JoinMode, KnownCluster, Newcomers, Out, ReplyTo};
 use std::time::{Duration, Instant};
+pub use xenon_api::SINGLE_ACK_VOTERS_MAX;
 use xenon_api::{EventKind, Reply, Response};
 use xenon_election::{Message, NodeId, Request as Ask};
 
@@ -21,9 +22,6 @@ const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
 const STAGGER_DELAY: Duration = Duration::from_secs(4);
 /// The interval between inspections of a cluster without a leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The largest number of voters for which the primary and one acknowledgement make a quorum.
-pub const SINGLE_ACK_VOTERS_MAX: usize = 3;
 
 /// Tracks a cluster that has never elected a leader.
 #[derive(Default)]

@@ -1,13 +1,15 @@
 //! Forces a primary (C6) when the nodes that answer cannot elect one.
 
 use crate::agents::REDIRECTS_MAX;
-use crate::{Agents, Attempt, Failure, Outcome, Wait, ask, wait_for_primary, wait_until};
+use crate::{Agents, Attempt, Failure, Outcome, Wait, wait_for_primary, wait_until};
 use std::time::Duration;
 use xenon_api::{MajorityPlan, Reply, Request, Response};
 use xenon_election::NodeId;
 
 /// The agent polls its peers for up to two seconds, and then saves its record.
 const FORCE_TIMEOUT: Duration = Duration::from_secs(8);
+/// The time for ending the delays of the chosen replicas. MariaDB's relay logs must be read for that.
+pub const END_DELAY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Allows for killing and restarting an old primary whose commits still wait for the lost nodes.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -28,10 +30,17 @@ pub async fn plan(agents: &impl Agents, node: &str) -> Outcome<MajorityPlan> {
 /// # Errors
 /// The node refuses, or does not become writable.
 pub async fn force(agents: &impl Agents, node: &str, lost: Vec<NodeId>) -> Outcome {
-    match ask(agents, node, Request::ForceMajority { lost, dry_run: false }, FORCE_TIMEOUT).await? {
-        Response::Done { .. } => wait_until_writable(agents, node).await,
-        _ => Err(Failure::unexpected_response(node)),
-    }
+    let request = Request::ForceMajority { lost, dry_run: false };
+    let is_accepted = async || match agents.call(node, request.clone(), FORCE_TIMEOUT).await? {
+        Reply::Ok(Response::Done { .. }) => Ok(Attempt::Done(())),
+        Reply::Ok(_) => Err(Failure::unexpected_response(node)),
+        Reply::Refused(refusal) if refusal.is_transient() => {
+            Ok(Attempt::NotYet(Failure::refused(node, &refusal)))
+        }
+        Reply::Refused(refusal) => Err(Failure::refused(node, &refusal)),
+    };
+    wait_until(END_DELAY_TIMEOUT, is_accepted).await?;
+    wait_until_writable(agents, node).await
 }
 
 /// Waits until the node is the primary. Retries if the agent does not answer: crash recovery may overload its host.

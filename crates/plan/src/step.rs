@@ -108,6 +108,8 @@ pub enum Step {
     },
     /// C6: commit undecided XA branches, and apply the relay log over conflicting local rows.
     RepairData,
+    /// C6: stop both threads and set the replication delay to zero. The relay logs are kept.
+    EndDelay,
     /// `read_only=0`.
     Open,
     /// Set the role's variables; failures are shown and stop nothing.
@@ -162,6 +164,7 @@ impl Step {
             Step::WriteEmpties { .. } => "write-empties",
             Step::ForgetOwn { .. } => "forget-own",
             Step::RepairData => "repair-data",
+            Step::EndDelay => "end-delay",
             Step::Open => "open",
             Step::SetVariables { .. } => "set-variables",
         }
@@ -215,6 +218,7 @@ impl fmt::Display for Step {
             Step::WriteEmpties { gtids } => write!(f, "write empty transactions: {}", brief(gtids)),
             Step::ForgetOwn { gtids } => write!(f, "forget {}", named(gtids)),
             Step::RepairData => write!(f, "resolve conflicts in favour of the logged transactions"),
+            Step::EndDelay => write!(f, "end the replication delay, keeping the relay logs"),
             Step::Open => write!(f, "open for writes (read_only=0)"),
             Step::SetVariables { role: Variables::Primary } => write!(f, "set the primary's variables"),
             Step::SetVariables { role: Variables::Replica } => write!(f, "set the replica's variables"),

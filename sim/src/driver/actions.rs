@@ -110,6 +110,7 @@ impl World {
                     let agent = to.and_then(|to| self.nodes[to].agent.as_ref());
                     let answer = match agent {
                         Some(agent) => SurvivorAnswer::Facts(Box::new(agent.node.survivor_facts())),
+                        None if self.refuses_secret(at, &id) => SurvivorAnswer::WrongSecret,
                         None => SurvivorAnswer::Unreachable("does not answer".to_owned()),
                     };
                     (id, answer)

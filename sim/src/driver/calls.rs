@@ -1,5 +1,6 @@
 //! Simulates requests from other agents and from operators.
 
+use crate::mutants::Mutant;
 use crate::schedule::text::node_of;
 use crate::world::World;
 use crate::world::queue::{Event, MS, SECOND, Us};
@@ -14,9 +15,12 @@ const TIMEOUT: Us = 3 * SECOND;
 pub(crate) enum ReplyTo {
     Nobody,
     Operator,
-    /// C6: an operator confirms the plan at this node.
-    MajorityPlan {
+    /// G4: an operator confirms the plan.
+    PromotionPlan,
+    /// I17: an operator has sent this request to a node on the advice of `repair`.
+    Repair {
         at: usize,
+        request: Box<Request>,
     },
     /// A procedure of this node waits for a reply or a timer.
     Procedure {
@@ -48,10 +52,15 @@ impl World {
 
     /// Sends a xenoncli request to the local agent.
     pub(crate) fn command(&mut self, at: usize, request: Request) {
+        self.command_for(at, request, MS, ReplyTo::Operator);
+    }
+
+    /// Sends such a request after a delay.
+    pub(crate) fn command_for(&mut self, at: usize, request: Request, delay: Us, waits: ReplyTo) {
         self.log_event(at, "asked", || format!("{request:?}"));
-        let caller = self.next_caller(ReplyTo::Operator);
+        let caller = self.next_caller(waits);
         let call = Call { version: PROTOCOL_VERSION, who: "operator".to_owned(), request };
-        self.send_input(at, MS, Input::Call(Box::new(call), caller));
+        self.send_input(at, delay, Input::Call(Box::new(call), caller));
     }
 
     pub(super) fn next_caller(&mut self, waits: ReplyTo) -> Caller {
@@ -68,8 +77,18 @@ impl World {
         here.host_up && there.host_up && open && there.agent.as_ref().is_some_and(|agent| !agent.hung)
     }
 
+    /// Returns whether an agent accepts a connection from this host, and fails the handshake.
+    pub(crate) fn refuses_secret(&self, from: usize, id: &NodeId) -> bool {
+        let Some(to) = node_of(id.as_str()) else { return false };
+        let is_open = !self.network.is_link_cut(from, to) && !self.network.is_link_cut(to, from);
+        self.setup.mutant != Some(Mutant::OtherSecretCountsAsLost)
+            && is_open
+            && self.network.secrets_differ(from, to)
+            && self.nodes[to].agent.as_ref().is_some_and(|agent| !agent.hung)
+    }
+
     /// Returns an agent's status, if it is reachable from this host.
-    pub(super) fn status_of(&self, from: usize, id: &NodeId) -> Result<Box<NodeStatus>, String> {
+    pub(crate) fn status_of(&self, from: usize, id: &NodeId) -> Result<Box<NodeStatus>, String> {
         let to = node_of(id.as_str()).filter(|to| self.reaches(from, *to));
         let agent = to.and_then(|to| self.nodes[to].agent.as_ref());
         agent.map(|agent| Box::new(agent.node.status())).ok_or_else(|| "it does not answer".to_owned())
@@ -78,13 +97,11 @@ impl World {
     /// Delivers a reply. `None` stands for a timeout.
     pub(crate) fn on_answer(&mut self, caller: Caller, reply: Option<Reply>) {
         match (self.callers.remove(&caller), reply) {
-            (Some(ReplyTo::MajorityPlan { at }), Some(Reply::Ok(Response::Majority(plan)))) => {
-                self.confirm_majority(at, &plan)
-            }
-            (Some(ReplyTo::MajorityPlan { .. }), Some(Reply::Ok(Response::Promotion(plan)))) => {
+            (Some(ReplyTo::Repair { at, request }), Some(reply)) => self.on_repair_reply(at, *request, reply),
+            (Some(ReplyTo::PromotionPlan), Some(Reply::Ok(Response::Promotion(plan)))) => {
                 self.confirm_promotion(&plan)
             }
-            (Some(ReplyTo::Operator | ReplyTo::MajorityPlan { .. }), Some(reply)) => {
+            (Some(ReplyTo::Operator | ReplyTo::PromotionPlan), Some(reply)) => {
                 self.log.write(self.now, "-", "answer", || match &reply {
                     Reply::Ok(response) => format!("{response:?}"),
                     Reply::Refused(refused) => format!("refused: {refused}"),
@@ -99,7 +116,11 @@ impl World {
             (Some(ReplyTo::Tail { at, op }), _) => {
                 self.on_tail(at, op, Err("it does not answer".to_owned()));
             }
-            (Some(ReplyTo::Nobody | ReplyTo::Operator | ReplyTo::MajorityPlan { .. }) | None, _) => {}
+            (
+                Some(ReplyTo::Nobody | ReplyTo::Operator | ReplyTo::PromotionPlan | ReplyTo::Repair { .. })
+                | None,
+                _,
+            ) => {}
         }
     }
 }

@@ -53,6 +53,14 @@ impl World {
                 let set = self.server_state(at).received();
                 return self.statement(at, &Step::WaitApplied { set }, late);
             }
+            Step::EndDelay => {
+                server.applier = false;
+                if let Some(channel) = &mut server.channel {
+                    channel.is_delayed = false;
+                    channel.configured = false;
+                }
+                self.stop_receiver(at);
+            }
             Step::StopReceiver => self.stop_receiver(at),
             Step::StartReceiver => self.start_receiver(at),
             Step::StopReplication => {
@@ -265,7 +273,8 @@ impl World {
         self.check_relay_logs(at);
         let server = &mut self.nodes[at].mysqld;
         server.delete_relay_logs();
-        server.channel = Some(Channel { source: source.clone(), configured: true });
+        server.channel =
+            Some(Channel { source: source.clone(), configured: true, is_delayed: server.is_delayed() });
     }
 
     fn repoint(&mut self, at: usize, source: &SourceAddress, unchecked: bool) -> StatementState {

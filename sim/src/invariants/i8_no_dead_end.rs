@@ -7,20 +7,27 @@ use crate::world::{Node, World};
 use xenon_election::GroupConfig;
 
 impl World {
-    /// Checks the invariant, and brings the lost hosts back once it is met or does not apply.
+    /// Checks the invariant, or I17 after a disaster, and brings the lost hosts back once it is met or does not apply.
     pub(super) fn check_no_dead_end(&mut self, healed: Us) {
         let acknowledged = self.history.acknowledged_count();
         let has_progress =
             self.awaits_primary.replace(acknowledged).is_some_and(|before| acknowledged > before);
         let is_open = self.leader().is_some_and(|at| self.nodes[at].mysqld.takes_writes());
-        if has_progress && is_open || self.is_reverted() || !self.survivors_suffice() {
+        let (invariant, applies) = match self.schedule.disaster {
+            true => ("I17", self.some_data_could_serve()),
+            false => ("I8", self.survivors_suffice()),
+        };
+        if self.schedule.disaster && !applies {
+            // Only a backup brings this cluster back.
+            self.settled = Some(self.now);
+        } else if has_progress && is_open || self.is_reverted() || !applies {
             self.awaits_primary = None;
             self.return_lost_hosts();
         } else if self.now > healed + RECOVERY_TIMEOUT {
             let status = self.read_status().map(|health| health.text).unwrap_or_default();
             let message =
                 format!("no write succeeds for {} s; the status says: {status}", RECOVERY_TIMEOUT / SECOND);
-            self.history.violate("I8", message);
+            self.history.violate(invariant, message);
         }
     }
 
@@ -48,6 +55,6 @@ impl World {
     }
 }
 
-fn newest_config<'a>(nodes: impl Iterator<Item = &'a Node>) -> Option<&'a GroupConfig> {
+pub(super) fn newest_config<'a>(nodes: impl Iterator<Item = &'a Node>) -> Option<&'a GroupConfig> {
     nodes.filter_map(|node| node.record.as_ref()?.config.as_ref()).max_by_key(|config| config.id)
 }

@@ -7,6 +7,7 @@ mod i13_restorable;
 mod i14_import;
 mod i15_current_reads;
 mod i16_recovery_bound;
+mod i17_advice_works;
 mod i1_one_leader;
 mod i2_i3_acknowledged;
 mod i4_identity;
@@ -36,7 +37,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I16, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I17, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,

@@ -82,6 +82,8 @@ pub(crate) struct Channel {
     pub(crate) source: SourceAddress,
     /// All settings other than host and port have the agent's values.
     pub(crate) configured: bool,
+    /// `SOURCE_DELAY` is longer than a run.
+    pub(crate) is_delayed: bool,
 }
 
 /// A pending `SET super_read_only`, which waits for commits and blocks new writes.
@@ -393,6 +395,10 @@ impl Mysqld {
     pub(crate) fn forget_source(&mut self) {
         self.channel = None;
         self.delete_relay_logs();
+    }
+
+    pub(crate) fn is_delayed(&self) -> bool {
+        self.channel.as_ref().is_some_and(|channel| channel.is_delayed)
     }
 
     /// Returns whether the server's threads make progress.

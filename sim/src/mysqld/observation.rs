@@ -92,6 +92,7 @@ impl Mysqld {
             applier_error: self.applier_error.to_owned(),
             // T1: this lag is high enough to block a handover.
             lag_us: runs.then_some(if self.applier_slow && !self.relay.is_empty() { 2_000_000 } else { 0 }),
+            delay_s: if channel.is_delayed { 3_600 } else { 0 },
             read_source_log_pos: self.received_bytes % BINLOG_FILE_BYTES,
             ..Replication::default()
         })

@@ -178,9 +178,18 @@ impl World {
         server.delete_relay_logs();
     }
 
+    /// An administrator sets or removes the delay of a replica.
+    pub(crate) fn set_delay(&mut self, at: usize, is_delayed: bool) {
+        let follows = self.nodes[at].agent.as_ref().is_some_and(|agent| agent.core().followed().is_some());
+        if let Some(channel) = &mut self.nodes[at].mysqld.channel {
+            channel.is_delayed = is_delayed && follows;
+        }
+        self.schedule_apply(at);
+    }
+
     pub(crate) fn schedule_apply(&mut self, at: usize) {
         let server = &mut self.nodes[at].mysqld;
-        if !server.applier || server.applying || server.relay.is_empty() {
+        if !server.applier || server.applying || server.relay.is_empty() || server.is_delayed() {
             return;
         }
         server.applying = true;
@@ -196,7 +205,7 @@ impl World {
         if server.number != process || !server.applying {
             return;
         }
-        if !server.applier || server.relay.is_empty() {
+        if !server.applier || server.relay.is_empty() || server.is_delayed() {
             server.applying = false;
             return;
         }

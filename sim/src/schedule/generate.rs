@@ -84,6 +84,9 @@ pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     if wanted.import {
         return Schedule { mariadb, ..super::import::schedule(seed, &mut rng) };
     }
+    if wanted.disaster {
+        return Schedule { mariadb, ..super::disaster::schedule(seed, wanted.sites, &mut rng) };
+    }
     if wanted.sites {
         return Schedule { mariadb, ..super::sites::schedule(seed, &mut rng) };
     }
@@ -134,6 +137,7 @@ pub(super) fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
         mariadb: false,
         containers: false,
         listed: false,
+        disaster: false,
         length_ms,
         entries,
     }

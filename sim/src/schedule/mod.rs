@@ -1,6 +1,7 @@
 //! Fault schedules, which can be generated from a seed, stored as text and shrunk.
 
 mod correlated;
+mod disaster;
 pub(crate) mod generate;
 mod half_working;
 mod import;
@@ -32,6 +33,8 @@ pub struct Schedule {
     pub(crate) containers: bool,
     /// The nodes form the cluster from `raft.members` (C7). The spares have a longer list, and join by themselves (C8).
     pub(crate) listed: bool,
+    /// Lost hosts never return, and the operator has to get a primary from whatever is left (I17).
+    pub(crate) disaster: bool,
     /// The virtual time at which all faults end.
     pub(crate) length_ms: u64,
     pub(crate) entries: Vec<Entry>,
@@ -48,6 +51,8 @@ pub struct Constraints {
     pub sites: bool,
     /// The cluster begins with an import.
     pub import: bool,
+    /// Any number of hosts is lost for good.
+    pub disaster: bool,
 }
 
 /// A fault and its start time.
@@ -106,6 +111,10 @@ pub(crate) enum Fault {
     RelaxSync { node: usize },
     /// Somebody sets `replica_exec_mode=IDEMPOTENT` on a replica, and takes it back.
     SkipErrors { node: usize, for_ms: u64 },
+    /// An administrator delays this replica by an hour, until there is a primary after the other faults.
+    DelayReplica { node: usize },
+    /// The hosts that are up get a new cluster secret. The others keep theirs until an operator rotates it there.
+    ChangeSecret,
     /// An administrator writes a row on a replica.
     ErrantWrite { node: usize },
     /// The network drops traffic in one direction.
@@ -201,6 +210,7 @@ impl Fault {
             | F::RelaxSync { node }
             | F::SkipErrors { node, .. }
             | F::ErrantWrite { node }
+            | F::DelayReplica { node }
             | F::ApplierSlow { node, .. }
             | F::ApplierBroken { node, .. }
             | F::PowerLoss { node, .. }
@@ -230,6 +240,7 @@ impl Fault {
             | F::Disable { node, .. } => Some(node),
             F::HandOver { target } | F::Switchover { target, .. } => target,
             F::LeaderLost
+            | F::ChangeSecret
             | F::CutOver
             | F::Revert
             | F::Split { .. }
@@ -252,6 +263,8 @@ impl Fault {
             | F::HostLost { .. }
             | F::RelaxSync { .. }
             | F::ErrantWrite { .. }
+            | F::DelayReplica { .. }
+            | F::ChangeSecret
             | F::DropRelayLogs { .. }
             | F::ResetBinlog { .. }
             | F::LeaderLost

@@ -8,6 +8,8 @@ use crate::rng::Rng;
 const FORMATION_MS: u64 = 12_000;
 /// The share of runs in which the active site is lost.
 const DISASTER_PERCENT: u64 = 30;
+/// The share of disasters in which the secret changes while the active site is down.
+const ROTATION_PERCENT: u64 = 40;
 /// The earlier faults last for up to 12 s, and their repairs take some more.
 const CALM_MS: u64 = 45_000;
 
@@ -64,5 +66,8 @@ fn add_disaster(schedule: &mut Schedule, east: usize, rng: &mut Rng) {
     schedule.entries.push(Entry { at_ms: at_ms + 4_000, fault: Fault::Promote { node: east } });
     let fault = Fault::ServerKill { node: east + rng.index(schedule.standby) };
     schedule.entries.push(Entry { at_ms: at_ms + rng.between(8_000, 12_000), fault });
+    if rng.percent(ROTATION_PERCENT) {
+        schedule.entries.push(Entry { at_ms: at_ms + 14_000, fault: Fault::ChangeSecret });
+    }
     schedule.length_ms = at_ms + length_ms;
 }

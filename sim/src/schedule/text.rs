@@ -21,6 +21,7 @@ pub(super) fn write(schedule: &Schedule, f: &mut fmt::Formatter<'_>) -> fmt::Res
         mariadb,
         containers,
         listed,
+        disaster,
         length_ms,
         entries,
     } = schedule;
@@ -28,11 +29,12 @@ pub(super) fn write(schedule: &Schedule, f: &mut fmt::Formatter<'_>) -> fmt::Res
     let witness = if *witness { " witness 1" } else { "" };
     let idle = if *idle { " idle 1" } else { "" };
     let listed = if *listed { " listed 1" } else { "" };
+    let disaster = if *disaster { " disaster 1" } else { "" };
     let containers = if *containers { " containers 1" } else { "" };
     let mariadb = if *mariadb { " mariadb 1" } else { "" };
     writeln!(
         f,
-        "seed {seed} nodes {nodes} spares {spares}{standby}{witness}{idle}{mariadb}{containers}{listed} length {length_ms}"
+        "seed {seed} nodes {nodes} spares {spares}{standby}{witness}{idle}{mariadb}{containers}{listed}{disaster} length {length_ms}"
     )?;
     entries.iter().try_for_each(|Entry { at_ms, fault }| writeln!(f, "{at_ms} {fault}"))
 }
@@ -106,6 +108,8 @@ impl fmt::Display for Fault {
             F::LongStatement { node, for_ms } => write!(f, "long-statement {} {for_ms}", name(node)),
             F::HugeStatement { node, for_ms } => write!(f, "huge-statement {} {for_ms}", name(node)),
             F::DropRelayLogs { node } => write!(f, "drop-relay-logs {}", name(node)),
+            F::DelayReplica { node } => write!(f, "delay-replica {}", name(node)),
+            F::ChangeSecret => write!(f, "change-secret"),
             F::CutOver => write!(f, "cutover"),
             F::Revert => write!(f, "revert"),
             F::LeaderLost => write!(f, "leader-lost"),
@@ -184,6 +188,7 @@ impl std::str::FromStr for Schedule {
             mariadb: false,
             containers: false,
             listed: false,
+            disaster: false,
             length_ms: 0,
             entries: Vec::new(),
         };
@@ -200,6 +205,7 @@ impl std::str::FromStr for Schedule {
                 "mariadb" => schedule.mariadb = value > 0,
                 "containers" => schedule.containers = value > 0,
                 "listed" => schedule.listed = value > 0,
+                "disaster" => schedule.disaster = value > 0,
                 "length" => schedule.length_ms = value,
                 _ => return Err(format!("{word:?} in {:?} is not understood", head.line)),
             }
@@ -273,6 +279,8 @@ fn fault_of(tokens: &mut Tokens<'_>) -> Result<Fault, String> {
         "long-statement" => F::LongStatement { node: tokens.node()?, for_ms: tokens.number()? },
         "huge-statement" => F::HugeStatement { node: tokens.node()?, for_ms: tokens.number()? },
         "drop-relay-logs" => F::DropRelayLogs { node: tokens.node()? },
+        "delay-replica" => F::DelayReplica { node: tokens.node()? },
+        "change-secret" => F::ChangeSecret,
         "cutover" => F::CutOver,
         "revert" => F::Revert,
         "leader-lost" => F::LeaderLost,
@@ -309,7 +317,12 @@ mod tests {
         for seed in 0..300 {
             let schedule = generate::schedule(
                 seed,
-                Constraints { sites: seed % 4 == 0, import: seed % 4 == 1, ..Constraints::default() },
+                Constraints {
+                    sites: seed % 4 == 0,
+                    import: seed % 4 == 1,
+                    disaster: seed % 3 == 0,
+                    ..Constraints::default()
+                },
             );
             assert_eq!(schedule.to_string().parse::<Schedule>(), Ok(schedule));
         }

@@ -109,6 +109,8 @@ impl World {
             F::RelaxSync { node } => (self.nodes[node].relaxed, self.nodes[node].synced) = (true, false),
             F::SkipErrors { node, .. } => self.nodes[node].skips_errors = self.leader() != Some(node),
             F::ErrantWrite { node } => self.write_on_replica(node),
+            F::DelayReplica { node } => self.set_delay(node, true),
+            F::ChangeSecret => self.change_secret(),
             F::Pause { .. } => self.ask_pause(true),
             // Maintenance expires by itself.
             F::Maintenance { node, for_ms } => self.ask_maintenance(node, for_ms),
@@ -225,12 +227,22 @@ impl World {
         self.cut_power(at);
     }
 
+    fn change_secret(&mut self) {
+        let absent = self.nodes.iter().filter(|node| !node.host_up);
+        self.network.old_secret.extend(absent.map(|node| node.at));
+    }
+
     /// Ends the last faults. The bound of I6 counts from here.
     pub(crate) fn return_lost_hosts(&mut self) {
         for at in 0..self.nodes.len() {
-            if std::mem::take(&mut self.nodes[at].is_lost)
-                | std::mem::take(&mut self.nodes[at].mysqld.has_stray_row)
-            {
+            let was_delayed = self.nodes[at].mysqld.is_delayed();
+            if was_delayed {
+                self.set_delay(at, false);
+            }
+            let node = &mut self.nodes[at];
+            let returns = !self.schedule.disaster && std::mem::take(&mut node.is_lost);
+            let had_stray_row = std::mem::take(&mut node.mysqld.has_stray_row);
+            if returns || had_stray_row || was_delayed {
                 self.healed = Some(self.now);
                 self.restore_power(at);
             }

@@ -8,6 +8,7 @@ pub(crate) mod network;
 pub(crate) mod operator;
 pub(crate) mod queue;
 mod remedies;
+mod repair;
 mod sites;
 mod volumes;
 pub(crate) mod writers;

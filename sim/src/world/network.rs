@@ -18,6 +18,8 @@ pub(crate) struct Network {
     /// The number of active faults that block each direction, by sender and receiver.
     agents: BTreeMap<(usize, usize), u32>,
     servers: BTreeMap<(usize, usize), u32>,
+    /// The nodes that have missed a change of the cluster secret. Their agents reach only each other.
+    pub(crate) old_secret: BTreeSet<usize>,
     pub(crate) loss_percent: u64,
     pub(crate) repeat_percent: u64,
     pub(crate) lost_acks_percent: u64,
@@ -57,11 +59,20 @@ impl Network {
     }
 
     pub(crate) fn heal(&mut self) {
-        *self = Network { west: self.west.clone(), ..Network::default() };
+        let old_secret = std::mem::take(&mut self.old_secret);
+        *self = Network { west: self.west.clone(), old_secret, ..Network::default() };
     }
 
     pub(crate) fn agents_cut(&self, from: usize, to: usize) -> bool {
+        self.is_link_cut(from, to) || self.secrets_differ(from, to)
+    }
+
+    pub(crate) fn is_link_cut(&self, from: usize, to: usize) -> bool {
         !self.agents.is_empty() && self.agents.contains_key(&(from, to))
+    }
+
+    pub(crate) fn secrets_differ(&self, from: usize, to: usize) -> bool {
+        self.old_secret.contains(&from) != self.old_secret.contains(&to)
     }
 
     pub(crate) fn servers_cut(&self, from: usize, to: usize) -> bool {

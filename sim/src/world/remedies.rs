@@ -1,13 +1,12 @@
-//! The operator after the faults have ended: reads `xenoncli status`, runs the commands that it prints, and knows
-//! nothing else.
+//! The operator after the faults have ended: runs the commands that `xenoncli status` prints, or the step of
+//! `xenoncli repair` while there is no primary, and knows nothing else.
 
 use super::World;
 use super::queue::{SECOND, Us};
-use crate::driver::ReplyTo;
 use crate::schedule::text::node_of;
 use std::time::Duration;
-use xenon_api::{BlockCause, Command, MajorityPlan, NodeStatus, Request};
-use xenon_diagnosis::{Cluster, Health, Node, Remedy, Silence};
+use xenon_api::{BlockCause, Command, NodeStatus, Request};
+use xenon_diagnosis::{Cluster, Health, Node, Remedy, Silence, State};
 use xenon_election::NodeId;
 
 /// The operator waits this long before the first look at the status, and between two looks.
@@ -20,10 +19,12 @@ impl World {
             return;
         }
         self.status_read = self.now;
-        let Some(health) = self.read_status() else { return };
-        self.log.write(self.now, "-", "status", || format!("{health:?}"));
-        for remedy in health.remedies() {
-            self.run_remedy(remedy);
+        // A host that has missed a rotation shows another status, and its operator does not know that.
+        let hosts = [true, false].map(|has_old_secret| {
+            self.newest_member(|at| self.network.old_secret.contains(&at) == has_old_secret)
+        });
+        for at in hosts.into_iter().flatten() {
+            self.follow_status_at(at);
         }
         self.rejoin_sites();
         self.give_up_only_copies();
@@ -39,56 +40,78 @@ impl World {
         }
     }
 
-    /// Returns the status as the member with the newest member list shows it.
-    pub(crate) fn read_status(&self) -> Option<Health> {
-        let agents = self.nodes.iter().filter_map(|node| node.agent.as_ref());
-        let statuses: Vec<NodeStatus> =
-            agents.filter(|agent| !agent.hung).map(|agent| agent.node.status()).collect();
-        let members =
-            statuses.iter().filter(|status| status.members.iter().any(|member| member.id == status.id));
-        let local = members.max_by_key(|status| (status.view_id, status.epoch_id))?;
-        let nodes = local.members.iter().map(|member| Node {
-            id: member.id.as_str(),
-            status: statuses
-                .iter()
-                .find(|status| status.id == member.id)
-                .ok_or(Silence::Timeout(Duration::from_secs(1))),
-        });
-        Some(Cluster::new(local.id.as_str(), nodes.collect()).health())
+    fn follow_status_at(&mut self, at: usize) {
+        let (health, repair) = self.diagnose(at, |cluster| (cluster.health(), cluster.repair()));
+        self.log_event(at, "status", || format!("{health:?}"));
+        if health.state == State::NoPrimary
+            && let Some(repair) = repair
+            && self.follow_repair(at, repair)
+        {
+            return;
+        }
+        for remedy in health.remedies() {
+            self.run_remedy(remedy);
+        }
+        // The finding about a member with another secret asks for a rotation too.
+        if self.nodes.iter().any(|node| self.refuses_secret(at, &node.id)) && health.state != State::NoPrimary
+        {
+            self.rotate_missed_hosts();
+        }
     }
 
-    fn run_remedy(&mut self, remedy: &Remedy) {
+    /// Returns the status as the member with the newest member list shows it.
+    pub(crate) fn read_status(&self) -> Option<Health> {
+        let at = self.newest_member(|_| true)?;
+        Some(self.diagnose(at, |cluster| cluster.health()))
+    }
+
+    /// Returns the member with the newest member list among these hosts.
+    fn newest_member(&self, is_among: impl Fn(usize) -> bool) -> Option<usize> {
+        let members = self.nodes.iter().filter(|node| is_among(node.at)).filter_map(|node| {
+            let record = node.agent.as_ref().filter(|agent| !agent.hung)?.core().record();
+            let config = record.config.as_ref().filter(|config| config.members.contains_key(&node.id))?;
+            Some(((record.term, config.id.version), node.at))
+        });
+        members.max().map(|(_, at)| at)
+    }
+
+    /// Runs the diagnosis on the statuses that xenoncli gets on this host.
+    pub(super) fn diagnose<T>(&self, at: usize, judge: impl FnOnce(&Cluster) -> T) -> T {
+        let config = self.nodes[at].agent.as_ref().and_then(|agent| agent.core().config());
+        let answers: Vec<(&NodeId, Result<NodeStatus, Silence>)> = config
+            .iter()
+            .flat_map(|config| config.members.keys())
+            .map(|id| (id, self.answer_of(at, id)))
+            .collect();
+        let nodes = answers
+            .iter()
+            .map(|(id, status)| Node { id: id.as_str(), status: status.as_ref().map_err(Clone::clone) });
+        judge(&Cluster::new(self.nodes[at].id.as_str(), nodes.collect()))
+    }
+
+    /// No partition hides a member from the operator.
+    fn answer_of(&self, at: usize, id: &NodeId) -> Result<NodeStatus, Silence> {
+        if self.refuses_secret(at, id) {
+            return Err(Silence::WrongSecret);
+        }
+        let other = node_of(id.as_str()).filter(|other| !self.network.secrets_differ(at, *other));
+        let agent = other.and_then(|other| self.nodes[other].agent.as_ref()).filter(|agent| !agent.hung);
+        agent.map(|agent| agent.node.status()).ok_or(Silence::Timeout(Duration::from_secs(1)))
+    }
+
+    pub(super) fn run_remedy(&mut self, remedy: &Remedy) {
         let Some(at) = node_of(remedy.node.as_str()) else { return };
         match &remedy.command {
             Command::StartServer => self.command(at, Request::MysqlStart),
             Command::Enable => self.command(at, Request::RaftEnable),
-            Command::SkipFencing => self.command(at, Request::SkipFencing),
             Command::Resume => self.command(at, Request::Resume),
+            Command::EndMaintenance { .. } => self.command(at, Request::Maintenance { until_unix_ms: None }),
             Command::RebuildMe | Command::Rebuild { .. } => self.ask_rebuild(at),
-            Command::LeadWithErrant => {
-                self.note_decision();
-                self.command(at, Request::LeadWithErrant);
-            }
-            Command::ForceMajority { .. } => {
-                self.note_decision();
-                let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
-                self.call(at, &remedy.node, request, ReplyTo::MajorityPlan { at });
-            }
             Command::RemoveMembers { nodes } => {
                 self.command(at, Request::ClusterRemove { nodes: nodes.iter().map(NodeId::new).collect() });
             }
-            // Agents cannot be started on a lost host, and the other commands bring no primary.
+            // Agents cannot be started on a lost host, and `repair` takes the steps that bring a primary.
             _ => {}
         }
-    }
-
-    /// Sends the second request of `xenoncli cluster force-majority --confirm`.
-    pub(crate) fn confirm_majority(&mut self, at: usize, plan: &MajorityPlan) {
-        // The stories run the statement that the status prints for this. Here the operator knows it beforehand.
-        if self.nodes[at].mysqld.was_reset() {
-            self.nodes[at].mysqld.undo_reset();
-        }
-        self.accept_lost_volumes(at);
-        self.command(at, Request::ForceMajority { lost: plan.lost(), dry_run: false });
     }
 }

@@ -21,7 +21,7 @@ impl World {
     pub(crate) fn ask_promotion(&mut self, at: usize) {
         let Some(site) = self.site_of(at) else { return };
         let id = self.nodes[at].id.clone();
-        self.call(at, &id, Request::PlanPromotion { site: site.to_owned() }, ReplyTo::MajorityPlan { at });
+        self.call(at, &id, Request::PlanPromotion { site: site.to_owned() }, ReplyTo::PromotionPlan);
     }
 
     /// Confirms the plan, and with it the loss of what the new primary lacks.
@@ -42,6 +42,12 @@ impl World {
 
     pub(crate) fn lost_site_members(&self) -> Vec<xenon_election::NodeId> {
         let config = self.leader().and_then(|at| self.nodes[at].record.as_ref()?.config.as_ref());
-        config.iter().flat_map(|config| &config.sites).flat_map(|sites| sites.lost.keys()).cloned().collect()
+        let lost = config.iter().flat_map(|config| &config.sites).flat_map(|sites| sites.lost.keys());
+        lost.filter(|id| !self.is_gone(id)).cloned().collect()
+    }
+
+    /// Returns whether a node's host never returns.
+    pub(crate) fn is_gone(&self, id: &xenon_election::NodeId) -> bool {
+        self.schedule.disaster && node_of(id.as_str()).is_some_and(|at| self.nodes[at].is_lost)
     }
 }

@@ -117,6 +117,7 @@ mod separate_binlogs;
 mod series_upgrade;
 mod service;
 mod service_address;
+mod site_advice;
 mod sites;
 mod skipped_xa;
 mod socket_deleted;

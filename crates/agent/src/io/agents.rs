@@ -133,7 +133,7 @@ pub(super) async fn ask_sources(context: Arc<Context>, own: Uuid, servers: Vec<(
     context.report(Input::Sources { own, servers: answers.into_iter().flatten().collect() }).await;
 }
 
-/// C6: asks the other members for their state. A peer that fails to authenticate cannot vote, so it counts as silent.
+/// C6: asks the other members for their state.
 pub(super) async fn ask_survivors(
     context: Arc<Context>,
     others: Vec<NodeId>,
@@ -150,6 +150,7 @@ pub(super) async fn ask_survivors(
             Err(ChannelError::Timeout { after, .. }) => {
                 SurvivorAnswer::Unreachable(format!("did not answer within {} ms", after.as_millis()))
             }
+            Err(ChannelError::WrongSecret { .. }) => SurvivorAnswer::WrongSecret,
             Err(error) => SurvivorAnswer::Unreachable(error.to_string()),
         };
         (id, answer)

@@ -255,6 +255,7 @@ async fn run_step(
             }
         }
         Step::ForgetOwn { gtids } => control.forget_own(gtids, STATEMENT_TIMEOUT).await?,
+        Step::EndDelay => control.end_delay(STATEMENT_TIMEOUT).await?,
         Step::RepairData => match control.repair_data(APPLY_SLICE_TIMEOUT).await? {
             RepairProgress::Done => {}
             RepairProgress::Running => return Ok(StepOutcome::NotYet),

@@ -9,10 +9,11 @@ use crate::prompt::Prompter;
 use crate::session::Session;
 use crate::table::wrap_text;
 use crate::views::Object;
+use crate::warnings;
 use serde_json::json;
 use std::fmt::Write;
 use std::time::Instant;
-use xenon_api::MajorityPlan;
+use xenon_api::{MajorityPlan, Obstacle};
 use xenon_election::NodeId;
 use xenon_operations::majority::{self, force};
 pub(super) use xenon_operations::members::list as names;
@@ -21,6 +22,10 @@ const WIDTH: usize = 100;
 
 pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
+    let answers = session.cluster().await;
+    warnings::cluster(session.local(), &answers)
+        .ensure_one_secret()
+        .map_err(|obstacle| refused(&obstacle))?;
     let plan = plan(&session).await?;
     if options.dry_run {
         let known = session.names().await;
@@ -32,6 +37,10 @@ pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output
         };
     }
     carry_out(&session, &plan, options.confirm.as_deref(), output).await
+}
+
+pub(super) fn refused(obstacle: &Obstacle) -> Failure {
+    Failure::new(obstacle.to_string()).hint(obstacle.hint())
 }
 
 /// Returns the best surviving node, and what would be lost.

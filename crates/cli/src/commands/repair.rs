@@ -3,6 +3,8 @@
 //! The state can change between a dry run and the next run. `--yes` therefore never confirms a step that can lose
 //! commits, and `--confirm` never confirms any other.
 
+mod choices;
+
 use super::change::{self, Change};
 use super::{handover, majority, rebuild, site};
 use crate::access::Access;
@@ -17,8 +19,9 @@ use crate::views::Object;
 use crate::warnings;
 use clap::{Args, ValueHint};
 use serde_json::json;
-use xenon_api::{Command, MajorityPlan, Request};
+use xenon_api::{Command, MajorityPlan, Obstacle, Request};
 use xenon_diagnosis::{Remedy, Repair, RepairStep};
+use xenon_operations::majority::END_DELAY_TIMEOUT;
 
 const WIDTH: usize = 100;
 
@@ -33,6 +36,9 @@ pub(crate) struct RepairArguments {
     /// Confirm a step that can lose commits, with the name of the node that becomes the primary, or of its site.
     #[arg(long, value_name = "NODE|SITE", value_hint = ValueHint::Other, conflicts_with_all = ["dry_run", "yes"])]
     confirm: Option<String>,
+    /// Accept a site with a single server, whose commits wait for no replica.
+    #[arg(long)]
+    without_replica: bool,
 }
 
 /// A step, and the plan if it forces a primary.
@@ -42,17 +48,31 @@ struct Proposal {
 }
 
 pub(crate) async fn run(options: RepairArguments, access: &Access, output: Output) -> Outcome {
-    let session = Session::open(access).await?;
-    let answers = session.cluster().await;
+    let mut session = Session::open(access).await?;
+    let mut answers = session.cluster().await;
+    if let Err(Obstacle::NewerMembers(node)) = warnings::cluster(session.local(), &answers).choices() {
+        // Some members were not asked, and would count as lost.
+        session = open_on(node.as_str(), access).await?;
+        answers = session.cluster().await;
+    }
     if answers.iter().all(|answer| answer.status().is_none()) {
         return Err(super::status::silence(&session, answers));
     }
     let names = session.names_of(answers.iter().filter_map(Answer::status));
-    let Some(repair) = warnings::cluster(session.local(), &answers).repair() else {
+    let cluster = warnings::cluster(session.local(), &answers);
+    let Some(repair) = cluster.repair() else {
         return nothing_to_repair(&options, &session, output);
     };
+    if let Some(obstacle) = &repair.obstacle {
+        output::note(&describe(&repair, None, &names));
+        return Err(blocked(obstacle, &session).await.reworded(|text| names.substitute(text)));
+    }
     let proposal = match &repair.step {
         None => None,
+        Some(RepairStep::Choose(choices)) => {
+            let offer = choices::Offer { cluster: &cluster, repair: &repair, choices, names: &names };
+            return offer.run(&options, &session, output).await;
+        }
         Some(RepairStep::Run(remedy)) => Some(Proposal { remedy: remedy.clone(), plan: None }),
         Some(RepairStep::ForcePrimary) => {
             let plan = majority::plan(&session).await;
@@ -72,6 +92,14 @@ pub(crate) async fn run(options: RepairArguments, access: &Access, output: Outpu
             .hint("follow the advice above; xenoncli status shows all problems"));
     };
     take(proposal, options, &session, &names, access, output).await
+}
+
+async fn blocked(obstacle: &Obstacle, session: &Session) -> Failure {
+    if let Obstacle::UnknownPosition { node, .. } = obstacle {
+        // W1: a crashed primary that is cut off starts its server once it is asked. The answer itself is of no use.
+        drop(session.ask(node.as_str(), Request::SurvivorFacts, REQUEST_TIMEOUT).await);
+    }
+    majority::refused(obstacle)
 }
 
 fn nothing_to_repair(options: &RepairArguments, session: &Session, output: Output) -> Outcome {
@@ -108,6 +136,10 @@ fn explain(remedy: &Remedy) -> (String, &'static str) {
         Command::EndMaintenance { node } => (
             format!("end the maintenance of {node}"),
             "its agent starts mysqld, although somebody may be working on it",
+        ),
+        Command::EndDelay => (
+            format!("end the replication delay of {node}, so that it can be elected"),
+            "it applies everything in its relay logs, including any mistake that the delay has held back",
         ),
         Command::CancelSwitchover => ("dismiss the scheduled switchover".to_owned(), NO_RISK),
         Command::RebuildMe | Command::Rebuild { .. } => (
@@ -171,12 +203,16 @@ fn describe(repair: &Repair, proposal: Option<&Proposal>, names: &Names) -> Stri
         let (step, risk) = explain(&proposal.remedy);
         lines.extend([("Step:", step), ("Risk:", risk.to_owned())]);
     }
+    let title = names.title().map(|title| title + "\n").unwrap_or_default();
+    title + &labelled(lines, names)
+}
+
+fn labelled(lines: Vec<(&str, String)>, names: &Names) -> String {
     let line = |(label, text): (&str, String)| {
         let text = wrap_text(&output::printable(&names.substitute(&text)), WIDTH - 9);
         format!("{label:<9}{}\n", text.replace('\n', "\n         "))
     };
-    let title = names.title().map(|title| title + "\n").unwrap_or_default();
-    title + &lines.into_iter().map(line).collect::<String>()
+    lines.into_iter().map(line).collect()
 }
 
 fn json_fields(
@@ -286,6 +322,10 @@ async fn take_lossless(remedy: &Remedy, session: &Session, access: &Access, outp
         Command::Enable => send(session, node, Request::RaftEnable, output).await,
         Command::Resume => send(session, node, Request::Resume, output).await,
         Command::CancelSwitchover => send(session, node, Request::CancelSwitchover, output).await,
+        Command::EndDelay => {
+            let (by, message) = session.execute(node, Request::EndDelay, END_DELAY_TIMEOUT).await?;
+            output::done(output, &by, &session.names().await.substitute(&message))
+        }
         Command::EndMaintenance { node } => {
             send(session, node, Request::Maintenance { until_unix_ms: None }, output).await
         }

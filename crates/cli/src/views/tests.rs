@@ -105,6 +105,7 @@ fn replica() -> NodeStatus {
         read_source_log_pos: 1234,
         seconds_behind: None,
         lag_us: None,
+        delay_s: None,
         left_out: String::new(),
         last_error: "Duplicate entry '1'\tfor key".to_owned(),
     });

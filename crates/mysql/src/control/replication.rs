@@ -378,6 +378,37 @@ impl Control {
         link.run(what, sql, until).await
     }
 
+    /// Stops replication, and sets its delay to zero without losing the relay logs.
+    ///
+    /// With both threads stopped, a change of any option deletes them unless it also names a position in them. That needs
+    /// auto-positioning off. The agent configures the channel again when the node follows a leader.
+    pub async fn end_delay(&mut self, deadline: Duration) -> Result<(), SqlError> {
+        let what = "ending the replication delay";
+        if self.dialect()?.is_mariadb() {
+            return self.mariadb_end_delay(what, until(deadline)).await;
+        }
+        self.replica_statement(what, "STOP", " FOR CHANNEL ''", deadline).await?;
+        let until = until(deadline);
+        let link = self.link()?;
+        let keywords = link.dialect().keywords();
+        let status =
+            link.query(what, format!("SHOW {} STATUS FOR CHANNEL ''", keywords.replica), until).await?;
+        let position = status.iter().flatten().find_map(|row| {
+            Some((named(row, &["Relay_Log_File"])?, named(row, &["Relay_Log_Pos"])?.parse::<u64>().ok()?))
+        });
+        let Some((file, offset)) = position.filter(|(file, _)| !file.is_empty()) else {
+            return Err(SqlError::unsupported(what, "the server shows no position in its relay logs"));
+        };
+        let prefix = keywords.source_option;
+        let sql = format!(
+            "{} {prefix}DELAY = 0, {prefix}AUTO_POSITION = 0, RELAY_LOG_FILE = {}, RELAY_LOG_POS = {offset} \
+             FOR CHANNEL ''",
+            keywords.change_source,
+            quoted(&file)
+        );
+        link.run(what, sql, until).await
+    }
+
     /// Points replication at another source.
     ///
     /// | `full` | sets | wants | relay logs |

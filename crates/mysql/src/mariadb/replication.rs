@@ -220,6 +220,23 @@ impl Control {
         self.link()?.run(what, start, until).await
     }
 
+    /// Stops replication, and ends its delay. The server refuses that while a thread runs (error 1198, seen on 10.11).
+    pub(crate) async fn mariadb_end_delay(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
+        self.finish_crash_recovery(what, until).await?;
+        let link = self.link()?;
+        end_receiver(link, what, until).await?;
+        link.run(what, "STOP SLAVE FOR CHANNEL ''", until).await?;
+        let Position { data_dir, relay_index, from_source, .. } =
+            advance_to_binlog(link, what, until).await?;
+        let position =
+            match backlog(link, &data_dir, &relay_index, &from_source, ScanFor::Replay, until).await? {
+                Backlog::Empty => String::new(),
+                Backlog::Unapplied(rest) => format!(", {}", replay_options(&rest.file, rest.offset)),
+                Backlog::Gap(_) | Backlog::Unreadable => return Err(SqlError::unsupported(what, LEFT)),
+            };
+        link.run(what, format!("CHANGE MASTER TO MASTER_DELAY = 0{position}"), until).await
+    }
+
     /// Starts the receiver, unless that would lose what it has received.
     pub(crate) async fn mariadb_start_receiver(&mut self, deadline: Duration) -> Result<(), SqlError> {
         let what = "starting the receiver";

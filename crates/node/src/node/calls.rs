@@ -3,11 +3,11 @@
 use super::Node;
 use crate::context::{context, server_context};
 use crate::formation::{importing_refusal, inspect_newcomers, self_forming};
-use crate::members::majority::force_majority;
+use crate::members::majority::ask_survivors;
 use crate::switchover::SwitchoverRequest;
 use crate::switchover::pause::refuse_pause_end;
 use crate::switchover::site::SiteTarget;
-use crate::{Action, Caller, Context, FollowUp, ForceMajorityRequest, Newcomers, ReplyTo};
+use crate::{Action, Caller, Context, FollowUp, ForceMajorityRequest, Newcomers, ReplyTo, SurvivorsPurpose};
 use std::time::Duration;
 use xenon_api::{Call, PlannedSwitchover, Reply, Request, Response};
 use xenon_election::{Member, NodeId, Request as Ask, Standing, State};
@@ -82,23 +82,18 @@ impl Node {
             },
             Request::ForceMajority { lost, dry_run } => {
                 self.recovery.on_survivors_compared();
-                return force_majority(
-                    cx,
-                    out,
-                    ForceMajorityRequest { lost, dry_run, site: None, by, caller: reply },
-                );
+                let purpose = if dry_run { SurvivorsPurpose::Plan } else { SurvivorsPurpose::Force(lost) };
+                return ask_survivors(cx, out, ForceMajorityRequest { purpose, by, caller: reply });
             }
             Request::PlanPromotion { site } => {
-                let request = ForceMajorityRequest {
-                    lost: Vec::new(),
-                    dry_run: true,
-                    site: Some(site),
-                    by,
-                    caller: reply,
-                };
-                return force_majority(cx, out, request);
+                let purpose = SurvivorsPurpose::PlanPromotion(site);
+                return ask_survivors(cx, out, ForceMajorityRequest { purpose, by, caller: reply });
             }
-            Request::ConfirmSite => return self.ask_core(Ask::ConfirmSite, ReplyTo::Caller(reply)),
+            Request::ConfirmSite => {
+                let purpose = SurvivorsPurpose::ConfirmSite;
+                return ask_survivors(cx, out, ForceMajorityRequest { purpose, by, caller: reply });
+            }
+            Request::EndDelay => self.server.end_delay(server_cx, out),
             Request::SwitchSite { site, dry_run, without_replica } => {
                 let wanted =
                     SwitchoverRequest::for_site(cx, SiteTarget { site, without_replica }, dry_run, reply);

@@ -3,14 +3,14 @@
 use super::Node;
 use crate::context::{context, server_context};
 use crate::maintenance::Change;
-use crate::members::majority::on_survivors;
+use crate::members::majority::{SurvivorsEffect, on_survivors};
 use crate::rebuild::RebuildEffect;
 use crate::recovery::RecoveryEffect;
 use crate::switchover::stop::StopAction;
-use crate::{ForceMajorityRequest, GtidReuseOutcome, Op, SurvivorAnswer};
+use crate::{ForceMajorityRequest, GtidReuseOutcome, Op, ReplyTo, SurvivorAnswer};
 use std::collections::BTreeMap;
 use xenon_api::Reply;
-use xenon_election::{Event, Message, NodeId, State};
+use xenon_election::{Event, Message, NodeId, Request as Ask, State};
 
 impl Node {
     pub(super) fn check_maintenance(&mut self) {
@@ -54,11 +54,18 @@ impl Node {
             self.step(Event::Message { from, cluster: config.cluster, message: Message::Offer { config } });
         }
         let own = self.survivor_facts();
-        if let Some((decision, (ask, reply_to))) =
-            on_survivors(&context!(self), &mut self.out, own, question, answers)
-        {
-            self.reports.report_decision(&context!(self), &mut self.out, &decision);
-            self.ask_core(ask, reply_to);
+        let caller = question.caller;
+        match on_survivors(&context!(self), &mut self.out, own, question, answers) {
+            SurvivorsEffect::Answer(reply) => self.out.answer(caller, *reply),
+            SurvivorsEffect::ConfirmSite => self.ask_core(Ask::ConfirmSite, ReplyTo::Caller(caller)),
+            SurvivorsEffect::EndOwnDelay => {
+                let reply = self.server.end_delay(&server_context!(self), &mut self.out);
+                self.out.answer(caller, reply);
+            }
+            SurvivorsEffect::Force(decision, ask) => {
+                self.reports.report_decision(&context!(self), &mut self.out, &decision);
+                self.ask_core(*ask, ReplyTo::Caller(caller));
+            }
         }
     }
 

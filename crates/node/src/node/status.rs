@@ -4,6 +4,7 @@ use super::Node;
 use crate::clock::millis;
 use crate::context::{context, server_context};
 use crate::members::single_voter;
+use crate::server::Remedies;
 use std::fmt::Display;
 use std::path::Path;
 use xenon_api::{
@@ -302,11 +303,11 @@ impl Node {
     pub fn survivor_facts(&self) -> SurvivorFacts {
         // The saved tasks survive an agent restart, but provide only the primary's name.
         let primary = self.reports.primary().or_else(|| self.tasks.primary());
-        let repair = self
-            .server
-            .needed_repair(&server_context!(self))
-            .filter(|_| self.rebuild.missing_data.need().is_none());
-        self.members.survivor_facts(&context!(self), primary, repair)
+        let remedies = match self.rebuild.missing_data.need() {
+            None => self.server.remedies(&server_context!(self)),
+            Some(_) => Remedies::default(),
+        };
+        self.members.survivor_facts(&context!(self), primary, remedies)
     }
 }
 
@@ -338,6 +339,7 @@ fn replication_status(replication: &Replication) -> ReplicationStatus {
         read_source_log_pos: replication.read_source_log_pos,
         seconds_behind: replication.seconds_behind,
         lag_us: replication.lag_us,
+        delay_s: (replication.delay_s > 0).then_some(replication.delay_s),
         left_out: replication.left_out.clone(),
         last_error,
     }

@@ -4,7 +4,8 @@ use crate::Caller;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use xenon_api::{FoundingFacts, PinnedSession, Refusal, SurvivorFacts};
+pub use xenon_api::SurvivorAnswer;
+use xenon_api::{FoundingFacts, PinnedSession, Refusal};
 use xenon_election::{NodeId, Term};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::primary_tasks::{PrimaryTasks, ServerActivity};
@@ -84,29 +85,26 @@ pub enum SurveyOutcome {
     },
 }
 
-/// An operator's `force-majority` request.
+/// An operator's request that depends on the state of all members.
 #[derive(Debug, Clone)]
 pub struct ForceMajorityRequest {
-    /// The members to remove.
-    pub(crate) lost: Vec<NodeId>,
-    /// Return the plan without executing it.
-    pub(crate) dry_run: bool,
-    /// G4: the site from which a dry run chooses the primary.
-    pub(crate) site: Option<String>,
+    pub(crate) purpose: SurvivorsPurpose,
     /// The operator's name.
     pub(crate) by: String,
     pub(crate) caller: Caller,
 }
 
-/// The result of querying a member after a loss of quorum.
+/// The reason for comparing the survivors.
 #[derive(Debug, Clone)]
-pub enum SurvivorAnswer {
-    /// The member has survived, and reports these facts.
-    Facts(Box<SurvivorFacts>),
-    /// The agent is unreachable, with this error.
-    Unreachable(String),
-    /// The agent is too old to understand the request.
-    Unsupported,
+pub(crate) enum SurvivorsPurpose {
+    /// C6: return the plan with the best survivor.
+    Plan,
+    /// G4: return the plan with the best survivor of this site.
+    PlanPromotion(String),
+    /// C6: make this node the primary without these members.
+    Force(Vec<NodeId>),
+    /// G5: let the restarted voters elect a leader.
+    ConfirmSite,
 }
 
 /// A member's database server, as passed to external commands.

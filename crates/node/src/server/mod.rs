@@ -59,6 +59,8 @@ mod until;
 pub(crate) mod view;
 mod warnings;
 
+pub(crate) use repair::Remedies;
+
 use crate::report::warnings::ActiveWarnings;
 use crate::{Mysqld, Out, SavedState, ServerContext};
 use connections::ConnectionWatch;

@@ -34,6 +34,16 @@ struct SavedPosition {
     /// S3.26: the part of `executed` that the server has never applied.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     skipped: GtidSet,
+    /// The time at which a primary had nothing that `received` lacks, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    complete_until_unix_ms: Option<u64>,
+}
+
+/// The transactions that a primary had at some time.
+struct PrimarySample {
+    term: u64,
+    unix_ms: u64,
+    received: GtidSet,
 }
 
 /// The position in the last observation, by this agent or an earlier one.
@@ -48,6 +58,8 @@ pub(super) struct PositionFile {
     pub(super) is_agent_resetting: bool,
     /// The next settled set, and the time at which it was observed.
     settling: Option<(Instant, GtidSet)>,
+    /// The heartbeat whose transactions this server has yet to receive.
+    awaited: Option<PrimarySample>,
 }
 
 impl PositionFile {
@@ -86,12 +98,30 @@ impl PositionFile {
             shrunk_in,
             settled: self.settle(cx.now, settled, state),
             skipped: self.find_skipped(local, state),
+            complete_until_unix_ms: self.complete_until(cx, state),
         };
         if local.op.is_none() {
             self.is_agent_resetting = false;
         }
         self.is_observed = true;
         self.record(cx.now, out, position);
+    }
+
+    /// Dates the server's data, so that the dry run of a promotion can tell its age after a restart.
+    fn complete_until(&mut self, cx: &ServerContext, state: &ServerState) -> Option<u64> {
+        let received = state.received();
+        let term = cx.core.record().term;
+        self.awaited.take_if(|sample| sample.term != term);
+        if self.awaited.is_none()
+            && let Some((_, leader)) = cx.core.followed().filter(|(_, leader)| leader.open)
+        {
+            self.awaited =
+                Some(PrimarySample { term, unix_ms: cx.unix_ms, received: leader.received.clone() });
+        }
+        if let Some(sample) = self.awaited.take_if(|sample| state.reaches(&received, &sample.received)) {
+            return Some(sample.unix_ms);
+        }
+        self.last_of(state).filter(|last| state.reaches(&received, &last.received))?.complete_until_unix_ms
     }
 
     /// Returns the recorded position if it belongs to the observed data.
@@ -116,6 +146,12 @@ impl PositionFile {
 
     /// Keeps the position in memory, and saves it if it has changed and a save is due.
     fn record(&mut self, now: Instant, out: &mut Out, position: SavedPosition) {
+        // A later time alone causes no save, or an idle cluster would write to its disks all day.
+        if let Some(last) = &mut self.last {
+            self.is_unsaved |=
+                last.complete_until_unix_ms.is_none() && position.complete_until_unix_ms.is_some();
+            last.complete_until_unix_ms = position.complete_until_unix_ms;
+        }
         self.is_unsaved |= self.last.as_ref() != Some(&position);
         let is_due = self.saved_at.is_none_or(|at| now - at >= SAVE_INTERVAL_MIN);
         if self.is_unsaved
@@ -201,6 +237,11 @@ impl PositionFile {
 }
 
 impl Server {
+    /// Returns the time up to which the server is known to have received every commit.
+    pub(crate) fn complete_until_unix_ms(&self) -> Option<u64> {
+        self.position.last.as_ref()?.complete_until_unix_ms
+    }
+
     /// Returns the recorded `server_uuid` and received set.
     pub(crate) fn recorded_position(&self) -> Option<(Uuid, GtidSet)> {
         self.position.last.as_ref().map(|last| (last.server_uuid, last.received.clone()))

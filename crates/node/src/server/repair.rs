@@ -1,13 +1,16 @@
-//! C6: conflicts and losses in the local data that keep this node from leading until an operator allows a repair.
+//! C6: conflicts, losses and delays that keep this node from leading until an operator allows a repair.
 
 use super::Server;
 use super::view::configured_unfit;
-use crate::ServerContext;
+use crate::{Out, ServerContext};
+use std::sync::Arc;
+use xenon_api::Reply;
 use xenon_election::PossibleLoss;
 use xenon_gtid::{GtidSet, NUMBER_MAX, mariadb};
+use xenon_plan::health::Verdict;
 use xenon_plan::observation::ServerState;
 use xenon_plan::xa::list_xids;
-use xenon_plan::{Seen, lacks_rows, unfit};
+use xenon_plan::{Planned, Seen, Step, lacks_rows, unfit};
 
 /// Every repair permits these changes, because the rest of the relay log may have a conflict that is not known yet.
 const CONFLICT_RULES: &str = "Local changes that conflict with the relay log are overwritten, and all other local changes stay. \
@@ -15,9 +18,64 @@ const CONFLICT_RULES: &str = "Local changes that conflict with the relay log are
      rows of its transaction (encrypted, compressed, too large, partial row images or JSON updates, unknown column types, or \
      mixed with statements). The events then name the transaction and the saved relay logs";
 
+/// What an operator's choice of this node can do about the server's faults. See the same fields of `SurvivorFacts`.
+#[derive(Default)]
+pub(crate) struct Remedies {
+    pub(crate) repair: Option<String>,
+    pub(crate) delay_s: Option<u64>,
+    pub(crate) has_lasting_fault: bool,
+}
+
 impl Server {
+    pub(crate) fn remedies(&self, cx: &ServerContext) -> Remedies {
+        let repair = self.needed_repair(cx);
+        let may_repair_data = repair.is_some() || cx.core.may_repair_data();
+        let fault = self.remaining_fault(cx, may_repair_data);
+        let seen = self.seen(cx);
+        let works = seen.server.is_some()
+            && seen.health == Verdict::Serving
+            && seen.faults.locked_out.is_none()
+            && seen.faults.cannot_serve().is_none();
+        Remedies {
+            repair,
+            delay_s: if fault.is_none() && !cx.in_maintenance { self.delay_s() } else { None },
+            has_lasting_fault: works && fault.is_some(),
+        }
+    }
+
+    /// Returns why the server could not be the primary even without its delay.
+    fn remaining_fault(&self, cx: &ServerContext, may_repair_data: bool) -> Option<String> {
+        let mut seen = Seen { may_repair_data, ..self.seen(cx) };
+        if self.delay_s().is_some()
+            && let Some(server) = &mut seen.server
+            && let Some(replication) = &mut Arc::make_mut(server).replication
+        {
+            replication.delay_s = 0;
+        }
+        configured_unfit(cx.config).or_else(|| self.local.duplicate_uuid.unfit()).or_else(|| unfit(&seen))
+    }
+
+    fn delay_s(&self) -> Option<u64> {
+        self.replication().map(|replication| replication.delay_s).filter(|delay_s| *delay_s > 0)
+    }
+
+    /// Makes one attempt to end the replication delay. The caller repeats its request until the server shows none.
+    pub(crate) fn end_delay(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
+        if self.local.server().is_some() && self.delay_s().is_none() {
+            return Reply::done(format!("the replication delay of {} has ended", cx.core.id()));
+        }
+        if let Some(leader) = cx.core.leader() {
+            return Reply::refused(format!("{leader} leads, so the delay can stay"), "see xenoncli status");
+        }
+        if self.delay_s().is_some() && self.may_plan_now(cx) {
+            let why = "an operator needs this server for a new primary".to_owned();
+            self.start_steps(cx, out, vec![Planned { step: Step::EndDelay, why }]);
+        }
+        Reply::retry_later(format!("the delay of {} is being ended", cx.core.id()))
+    }
+
     /// Describes the effect of a repair. Returns `None` if none is needed, or if the server would remain unfit.
-    pub(crate) fn needed_repair(&self, cx: &ServerContext) -> Option<String> {
+    pub(super) fn needed_repair(&self, cx: &ServerContext) -> Option<String> {
         if cx.core.may_repair_data() {
             return None;
         }
@@ -39,9 +97,7 @@ impl Server {
         } else {
             return None;
         };
-        let other_cause = configured_unfit(cx.config)
-            .or_else(|| self.local.duplicate_uuid.unfit())
-            .or_else(|| unfit(&Seen { may_repair_data: true, ..self.seen(cx) }));
+        let other_cause = self.remaining_fault(cx, true);
         (other_cause.is_none() && lacks_rows(server).is_none()).then(|| format!("{effect}. {CONFLICT_RULES}"))
     }
 

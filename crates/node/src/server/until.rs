@@ -26,9 +26,9 @@ impl Until {
     pub(super) fn on_operation(&mut self, op: &Op) {
         let stops_replication = match op {
             Op::RefetchRelayLogs => true,
-            Op::Steps(steps, _) => steps
-                .iter()
-                .any(|planned| matches!(planned.step, Step::StopReplication | Step::ForgetOwn { .. })),
+            Op::Steps(steps, _) => steps.iter().any(|planned| {
+                matches!(planned.step, Step::StopReplication | Step::ForgetOwn { .. } | Step::EndDelay)
+            }),
             _ => false,
         };
         if stops_replication {

@@ -1,25 +1,12 @@
 //! Makes a standby site active after a disaster (G4), or lets a restarted site go on alone (G5).
 
-use crate::agents::statuses;
 use crate::majority::ask_for_plan;
-use crate::{Agents, Answer, Attempt, Failure, Outcome, REQUEST_TIMEOUT, ask, leader, wait_until};
+use crate::{Agents, Attempt, Failure, Outcome, REQUEST_TIMEOUT, ask, diagnose, leader, wait_until};
 use std::time::Duration;
-use xenon_api::{Code, NodeStatus, PromotionPlan, Request, Response};
-use xenon_election::Standing;
+use xenon_api::{Command, NodeStatus, PromotionPlan, Request, Response};
 
 /// The time for an election and a promotion. The servers may be starting after a power failure.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// Returns a voter of the site that waits for the standby site, if a majority of the voters answers.
-pub fn waiting_voter<'a>(answers: &'a [Answer], site: &str) -> Option<&'a NodeStatus> {
-    let waits = |status: &&NodeStatus| status.unfit_code == Some(Code::SiteUnconfirmed);
-    let voter = statuses(answers)
-        .filter(waits)
-        .find(|status| status.site.as_deref().is_none_or(|own| own == site))?;
-    let voters = || voter.members.iter().filter(|member| member.standing == Standing::Voter);
-    let answering = voters().filter(|member| statuses(answers).any(|status| status.id == member.id));
-    (answering.count() > voters().count() / 2).then_some(voter)
-}
 
 /// Asks a node what the promotion of a site would keep and lose. `majority::force` carries the plan out.
 ///
@@ -40,6 +27,12 @@ pub async fn confirm(agents: &impl Agents, voter: &str) -> Outcome<NodeStatus> {
     ask(agents, voter, Request::ConfirmSite, REQUEST_TIMEOUT).await?;
     let has_primary = async || {
         let answers = agents.cluster().await;
+        if let Some(outage) = diagnose(agents.local(), &answers).no_primary()
+            && outage.remedy.is_some_and(|next| !matches!(next.command, Command::PromoteSite { .. }))
+        {
+            let what = format!("the voters no longer wait, but there is still {}", outage.text);
+            return Err(Failure::new(what).hint("take the next step: xenoncli repair"));
+        }
         let primary = leader(&answers).filter(|leader| leader.takes_writes()).cloned();
         Ok(Attempt::from(primary.ok_or_else(|| {
             let seconds = ELECTION_TIMEOUT.as_secs();

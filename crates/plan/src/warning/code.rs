@@ -137,6 +137,8 @@ codes! {
     ReplicationStalled "replication-stalled" Critical;
     /// The replication account is missing or lacks privileges.
     ReplicationAccount "replication-account" Warning;
+    /// A replica applies transactions late on purpose.
+    ReplicationDelayed "replication-delayed" Note;
     /// A replica applies transactions late.
     ReplicationLag "replication-lag" Warning;
     /// Flow control cannot keep a replica's backlog within its target.

@@ -56,6 +56,8 @@ pub enum Command {
         /// The endpoint of the node that becomes the primary.
         node: String,
     },
+    /// Ends the delay of a replica, so that it can be elected.
+    EndDelay,
     /// Cancels a scheduled switchover, or dismisses its failure.
     CancelSwitchover,
     /// Makes a site active without the others, and accepts a possible loss.
@@ -86,6 +88,7 @@ impl Command {
                 | Self::ForceMajority { .. }
                 | Self::EndMaintenance { .. }
                 | Self::SkipFencing
+                | Self::EndDelay
                 | Self::CancelSwitchover
                 | Self::PromoteSite { .. }
                 | Self::RejoinSite { .. }
@@ -109,7 +112,7 @@ impl fmt::Display for Command {
             Self::GiveVotes { nodes } => write!(f, "xenoncli cluster add {}", nodes.join(",")),
             Self::RemoveMembers { nodes } => write!(f, "xenoncli cluster remove {}", nodes.join(",")),
             Self::EndMaintenance { node } => write!(f, "xenoncli maintenance {node} --end"),
-            Self::LeadWithErrant => f.write_str("xenoncli repair"),
+            Self::LeadWithErrant | Self::EndDelay => f.write_str("xenoncli repair"),
             Self::ForceMajority { node } => write!(f, "xenoncli repair --confirm {node}"),
             Self::CancelSwitchover => f.write_str("xenoncli switchover --cancel"),
             Self::PromoteSite { site } => write!(f, "xenoncli site promote {site} --confirm {site}"),

@@ -1,8 +1,9 @@
 //! `repair`, and the current names of older commands.
 
-use crate::fixture::{Stage, done};
+use crate::fixture::{Stage, done, lead};
 use crate::majority::last_of_three;
-use xenon_api::{JobKind, Request};
+use xenon_api::{JobKind, Request, SitesStatus, SurvivorFacts};
+use xenon_election::{ConfigId, Position, Standing};
 
 /// The mysqld of the last of three nodes was shut down by an operator.
 fn with_stopped_server() -> Stage {
@@ -66,6 +67,62 @@ fn a_step_that_can_lose_commits_needs_the_nodes_name() {
     let outcome = stage.run(2, &format!("repair --confirm {}", ids[2]));
     assert_eq!(outcome.code, 0, "{outcome:?}");
     assert_eq!(stage.agents[2].told(), [Request::ForceMajority { lost: ids[..2].to_vec(), dry_run: false }]);
+}
+
+/// Of the three voters in site east only the last one runs. Site west has one server with the same data.
+fn one_server_in_each_site() -> Stage {
+    let mut stage = Stage::cluster(4);
+    (0..2).for_each(|place| stage.stop(place));
+    for agent in &stage.agents[2..] {
+        agent.set(|status| {
+            status.leader = None;
+            status.sites = Some(Box::new(SitesStatus { active: "east".to_owned(), ..Default::default() }));
+            status.members.iter_mut().for_each(|member| member.site = Some("east".to_owned()));
+            status.members[3].site = Some("west".to_owned());
+            status.members[3].standing = Standing::Idle;
+            status.members[3].standby = true;
+            status.election = Some(Box::new(SurvivorFacts {
+                cluster: status.cluster,
+                config: ConfigId { term: 1, version: 1 },
+                position: Some(Position::default()),
+                ..Default::default()
+            }));
+        });
+        agent.script(|request, status| {
+            matches!(request, Request::ForceMajority { dry_run: false, .. }).then(|| {
+                lead(status);
+                done("2 member(s) go on")
+            })
+        });
+    }
+    stage
+}
+
+#[test]
+fn every_choice_is_listed_with_a_command_that_takes_it() {
+    for (choice, place) in [(0, 2), (1, 3)] {
+        let stage = one_server_in_each_site();
+        let json = stage.run(2, "repair --dry-run -o json").json();
+        assert_eq!(json["confirm"], json["choices"][0]["confirm"]);
+        assert_eq!(json["choices"][choice]["keep"], stage.ids()[place].as_str());
+        let preview = stage.run(2, "repair --dry-run").out;
+        let mut commands = preview.lines().filter_map(|line| line.strip_prefix("Command: xenoncli "));
+        let outcome = stage.run(2, commands.nth(choice).unwrap());
+        assert_eq!(outcome.code, 0, "{outcome:?}");
+        let mut lost = stage.ids()[..2].to_vec();
+        lost.sort();
+        assert_eq!(stage.agents[place].told(), [Request::ForceMajority { lost, dry_run: false }]);
+    }
+}
+
+#[test]
+fn a_site_with_a_single_server_needs_consent() {
+    let stage = one_server_in_each_site();
+    for line in ["repair --confirm west", "repair --yes", "repair"] {
+        let outcome = stage.run(3, line);
+        assert!(outcome.code == 1 && outcome.err.contains("--confirm west --without-replica"), "{outcome:?}");
+    }
+    assert_eq!(stage.agents[3].told(), []);
 }
 
 #[test]

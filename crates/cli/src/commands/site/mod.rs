@@ -1,6 +1,6 @@
 //! `switchover --site`, `site promote` and `site rejoin`.
 
-mod promote;
+pub(super) mod promote;
 mod switchover;
 
 pub(super) use switchover::switch_over;
@@ -54,7 +54,7 @@ pub(crate) async fn run(command: SiteCommand, access: &Access, output: Output) -
     }
 }
 
-/// Promotes a site for `xenoncli repair`.
+/// G5: confirms the active site for `xenoncli repair`.
 pub(super) async fn promote(
     session: &Session,
     site: String,

@@ -1,20 +1,23 @@
 //! `site promote`: makes a standby site active after a disaster (G4), or lets a restarted site go on alone (G5).
 
 use super::PromoteArguments;
-use crate::commands::majority::{format_plan, json_fields, names};
+use crate::commands::majority::{format_plan, json_fields, names, refused};
 use crate::failure::{Failure, Outcome};
+use crate::names::Names;
 use crate::output::{self, Output};
 use crate::prompt::Prompter;
 use crate::session::Session;
 use crate::table::wrap_text;
 use crate::views::Object;
+use crate::warnings;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Instant;
-use xenon_api::{NodeStatus, PromotionPlan};
+use xenon_api::{MajorityPlan, NodeStatus, PromotionPlan};
+use xenon_election::NodeId;
 use xenon_operations::leader;
 use xenon_operations::majority::force;
-use xenon_operations::sites::promotion::{self, waiting_voter};
+use xenon_operations::sites::promotion;
 
 const WIDTH: usize = 100;
 
@@ -39,7 +42,9 @@ pub(super) async fn run(session: &Session, options: &PromoteArguments, output: O
         ))
         .hint(format!("switch without loss: xenoncli switchover --site {site}")));
     }
-    match waiting_voter(&answers, site) {
+    let cluster = warnings::cluster(session.local(), &answers);
+    cluster.ensure_one_secret().map_err(|obstacle| refused(&obstacle))?;
+    match cluster.unconfirmed_voter(site) {
         Some(voter) => confirm_site(session, voter, options, output).await,
         None => promote(session, options, output).await,
     }
@@ -50,35 +55,53 @@ async fn promote(session: &Session, options: &PromoteArguments, output: Output) 
     let entry = session.entry().await?;
     let PromotionPlan { plan, replicas } = promotion::plan(session, entry.id.as_str(), site).await?;
     let known = session.names().await;
-    let acknowledgers = match replicas.is_empty() {
-        true => "No other server can vote yet, so commits wait for no replica. That needs --without-replica."
-            .to_owned(),
-        false => {
-            format!("Clients can write as soon as a replica acknowledges commits: {}.", names(&replicas))
-        }
-    };
-    let fencing = "The lost site stays closed if its hosts restart. If it still runs behind a broken link, its clients \
-                   go on writing there until you stop them or the link returns.";
-    let preview = format!(
-        "{}\n\n{}",
-        format_plan(&known.substitute_all(plan.clone())),
-        wrap_text(&known.substitute(&format!("{acknowledgers} {fencing}")), WIDTH)
-    );
+    let preview = preview(&plan, &replicas, &known);
     if options.dry_run {
         let mut fields = json_fields(&plan);
         fields.push(("replicas", json!(replicas)));
         return show_dry_run(&preview, fields, output);
     }
     if replicas.is_empty() && !options.without_replica {
-        return Err(Failure::new(format!(
-            "only {} could vote, so commits would wait for no replica",
-            plan.keep
-        ))
-        .hint(format!(
-            "bring back another server of site {site}, or accept that: xenoncli site promote {site} --without-replica"
-        )));
+        return Err(needs_replica(&plan.keep, site, &format!("xenoncli site promote {site}")));
     }
     ask_for_name(options, &preview)?;
+    carry_out(session, site, &plan, output).await
+}
+
+/// The failure of `command` for a site with a single usable server.
+pub(in crate::commands) fn needs_replica(keep: &NodeId, site: &str, command: &str) -> Failure {
+    Failure::new(format!("only {keep} could vote, so commits would wait for no replica")).hint(format!(
+        "bring back another server of site {site}, or accept that: {command} --without-replica"
+    ))
+}
+
+/// Describes a promotion and its risks.
+pub(in crate::commands) fn preview(plan: &MajorityPlan, replicas: &[NodeId], known: &Names) -> String {
+    let acknowledgers = match replicas.is_empty() {
+        true => "No other server can vote yet, so commits wait for no replica. That needs --without-replica."
+            .to_owned(),
+        false => {
+            format!("Clients can write as soon as a replica acknowledges commits: {}.", names(replicas))
+        }
+    };
+    let fencing = "The lost site stays closed if its hosts restart. If it still runs behind a broken link, its clients \
+                   go on writing there until you stop them or the link returns.";
+    format!(
+        "{}\n\n{}",
+        format_plan(&known.substitute_all(plan.clone())),
+        wrap_text(&known.substitute(&format!("{acknowledgers} {fencing}")), WIDTH)
+    )
+}
+
+/// Carries out a confirmed promotion.
+pub(in crate::commands) async fn carry_out(
+    session: &Session,
+    site: &str,
+    plan: &MajorityPlan,
+    output: Output,
+) -> Outcome {
+    let entry = session.entry().await?;
+    let known = session.names().await;
     let begun = Instant::now();
     force(session, plan.keep.as_str(), plan.lost()).await?;
     let lost = entry.members.iter().filter(|member| plan.lost().contains(&member.id));

@@ -3,20 +3,19 @@
 //! The node collects the survivors' positions for the operator. After the operator confirms, the election core
 //! continues without the lost members.
 
-mod plan;
+mod request;
 mod term;
+
+pub(crate) use request::{Decision, SurvivorsEffect, ask_survivors, on_survivors};
 
 use crate::clock::millis;
 use crate::members::Members;
-use crate::{Action, Context, CoreRequest, ForceMajorityRequest, Out, ReplyTo, SurvivorAnswer};
-use plan::MemberReplies;
+use crate::server::Remedies;
+use crate::{Context, Out};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use xenon_api::{
-    Code, Command, Envelope, LastPrimary, MajorityPlan, PromotionPlan, Refusal, Reply, Response,
-    SurvivorFacts, Warning,
-};
-use xenon_election::{GroupConfig, Message, NodeId, Request as Ask};
+use xenon_api::{Code, Command, Envelope, LastPrimary, SurvivorFacts, Warning, span};
+use xenon_election::{GroupConfig, Message, NodeId};
 use xenon_gtid::GtidSet;
 
 /// The status suggests `force-majority` after this long without a quorum.
@@ -24,14 +23,6 @@ const MISSING_TIMEOUT: Duration = Duration::from_secs(300);
 /// A forcibly removed node counts as running if it was heard within this time. It sends a message every second or two
 /// until it learns of its removal.
 const RETURNED_WINDOW: Duration = Duration::from_secs(60);
-
-/// A confirmed `force-majority` request, for the failover report.
-pub(crate) struct Decision {
-    pub(crate) plan: MajorityPlan,
-    /// The comma-separated names of the removed members.
-    pub(crate) lost: String,
-    pub(crate) by: String,
-}
 
 /// Tracks the facts that a recovery from quorum loss needs.
 #[derive(Default)]
@@ -71,7 +62,7 @@ impl Members {
         &self,
         cx: &Context,
         primary: Option<&NodeId>,
-        repair: Option<String>,
+        remedies: Remedies,
     ) -> SurvivorFacts {
         let record = cx.core.record();
         let config = record.config.as_ref();
@@ -99,7 +90,10 @@ impl Members {
                 (cx.server.own_write_blocks_relay_log() && !cx.core.may_repair_data())
                     .then(|| "a write on this replica blocks its relay log".to_owned())
             }),
-            repair,
+            repair: remedies.repair,
+            delay_s: remedies.delay_s,
+            has_lasting_fault: remedies.has_lasting_fault,
+            complete_until: cx.server.complete_until_unix_ms().map(cx.agent.calendar),
             primary: primary.map(|node| self.last_primary(cx, node.clone())),
             heard_ms_ago: cx.peers.heard().iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
         }
@@ -161,77 +155,9 @@ impl Members {
              agents, or repair the network. Only if they are gone for good: xenoncli repair",
             config.majority(),
             names(&missing),
-            plan::span(since)
+            span(since)
         ))
     }
-}
-
-/// Starts `force-majority` by querying the other members. The caller is answered in [`on_survivors`].
-pub(crate) fn force_majority(cx: &Context, out: &mut Out, question: ForceMajorityRequest) {
-    let config = cx.core.config();
-    let Some(config) = config.filter(|config| config.members.contains_key(cx.core.id())) else {
-        let what = "this node belongs to no cluster";
-        return out.answer(question.caller, Reply::refused(what, "run the command on a surviving member"));
-    };
-    if let Some(site) = question.site.as_deref().filter(|site| !config.site_names().contains(site)) {
-        return out.answer(question.caller, Reply::Refused(config.unknown_site(site).into()));
-    }
-    let others = config.members.keys().filter(|id| *id != cx.core.id()).cloned().collect();
-    out.act(Action::AskSurvivors { others, question });
-}
-
-/// Answers a dry run or refusal, or returns the request for the election core. `own` has this node's facts.
-#[must_use]
-pub(crate) fn on_survivors(
-    cx: &Context,
-    out: &mut Out,
-    own: SurvivorFacts,
-    question: ForceMajorityRequest,
-    answers: BTreeMap<NodeId, SurvivorAnswer>,
-) -> Option<(Decision, CoreRequest)> {
-    let ForceMajorityRequest { mut lost, dry_run, site, by, caller } = question;
-    let config = cx.core.record().config.clone()?;
-    let repair = own.repair.is_some();
-    let left = MemberReplies::of(&config, cx.core.id(), own, answers);
-    let planned = match &site {
-        Some(site) => left.plan_in_site(site),
-        None => left.plan((!dry_run).then_some(cx.core.id())),
-    };
-    let term = term::forced_term(left.last_term(), left.term_limit(), !lost.is_empty());
-    let (plan, term) = match (planned, term) {
-        (Ok(plan), Ok(term)) => (plan, term),
-        (Err(refusal), _) | (_, Err(refusal)) => {
-            out.answer(caller, Reply::Refused(refusal));
-            return None;
-        }
-    };
-    let waits_for_one = cx.server.observed().is_none_or(|server| server.waits_for_one);
-    let site_voters = left.site_voters(&plan, waits_for_one);
-    if dry_run {
-        let response = match site {
-            Some(_) => Response::Promotion(PromotionPlan { plan, replicas: site_voters }),
-            None => Response::Majority(plan),
-        };
-        out.answer(caller, Reply::Ok(response));
-        return None;
-    }
-    lost.sort();
-    if lost != plan.lost() {
-        let what =
-            format!("the set of reachable members has changed; now unreachable: {}", names(&plan.lost()));
-        out.answer(
-            caller,
-            Reply::Refused(Refusal::new(what, "review the new plan: xenoncli repair --dry-run")),
-        );
-        return None;
-    }
-    Some((
-        Decision { lost: names(&lost), plan, by },
-        (
-            Ask::ForceMajority { lost, blank: left.survivors().blank_voters(), site_voters, term, repair },
-            ReplyTo::Caller(caller),
-        ),
-    ))
 }
 
 /// Returns the command that adds a lost member again. The members of a site return together.
