@@ -345,6 +345,18 @@ pub enum Request {
         /// Read the credentials from the configuration again. The answer does not wait for that.
         reload: bool,
     },
+    /// Claims this node for a running command, or renews that claim. The answer names the holder.
+    Claim {
+        /// Identifies the run of the command.
+        id: u32,
+        /// The command's operation.
+        operation: crate::Operation,
+    },
+    /// Ends the claim, if this run holds it.
+    ReleaseClaim {
+        /// Identifies the run of the command.
+        id: u32,
+    },
     /// Checks of this node, and of its connections to the others.
     Doctor {
         /// Nodes to connect to in addition to the members.
@@ -434,6 +446,8 @@ impl Request {
             Request::UpgradeFacts => "upgrade facts",
             Request::Stacks { .. } => "perf quickstack",
             Request::Rotation { .. } => "rotate",
+            Request::Claim { .. } => "claim",
+            Request::ReleaseClaim { .. } => "release claim",
             Request::Doctor { .. } => "doctor",
         }
     }
@@ -535,6 +549,8 @@ impl Request {
                 | Request::InMaintenance(_)
                 | Request::DrainClients { .. }
                 | Request::ReleaseClients { .. }
+                | Request::Claim { .. }
+                | Request::ReleaseClaim { .. }
                 | Request::PinnedSessions
                 | Request::Session { .. }
                 | Request::UnloggedWrite { .. }

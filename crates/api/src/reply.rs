@@ -93,6 +93,11 @@ pub enum Response {
         /// The reason why the node's own change is not complete.
         pending: Option<String>,
     },
+    /// To [`Request::Claim`].
+    Claimed {
+        /// The claim that the node has now. It is another command's if that came first.
+        holder: crate::Claim,
+    },
     /// To [`Request::Stacks`].
     Stacks(Box<Stacks>),
     /// To [`Request::Doctor`].

@@ -79,6 +79,9 @@ pub struct NodeStatus {
     /// The scheduled switchover that this node keeps as the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned_switchover: Option<PlannedSwitchover>,
+    /// The claim of a command that is working on the whole cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim: Option<Box<crate::Claim>>,
     /// The members that are known to be in maintenance, including this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub maintenance: Vec<Maintenance>,

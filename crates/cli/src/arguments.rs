@@ -19,13 +19,13 @@ pub(crate) use backup::{
 pub(crate) use cluster::{
     AddArguments, ChangeArguments, ClusterCommand, ForceArguments, ResizeArguments, SwitchoverArguments,
 };
-pub(crate) use daily::{Confirmed, StatusArguments};
+pub(crate) use daily::{Confirmed, NoArguments, StatusArguments};
 pub(crate) use mysql::{
     BackupArguments, MethodArgument, MysqlCommand, RebuildArguments, RebuildNodeArguments, RestoreArguments,
 };
 pub(crate) use rolling::{
     EndArguments, MaintenanceArguments, RollingCommand, RollingOptions, RollingRestartArguments,
-    RollingSetArguments,
+    RollingSetArguments, RollingUpgradeArguments,
 };
 
 use crate::access::Access;

@@ -16,8 +16,10 @@ mod readiness;
 mod repair;
 mod sites;
 mod state;
+mod stop;
 mod symptom;
 pub mod text;
+mod work;
 mod zones;
 
 pub use cluster::{Cluster, Node, Silence, leader};
@@ -29,4 +31,6 @@ pub use readiness::{NotReady, not_ready, server_reason, voters_max};
 pub use repair::{Repair, RepairStep};
 pub use sites::{Site, SiteRole};
 pub use state::State;
+pub use stop::StopHazard;
 pub use symptom::{Symptom, symptoms};
+pub use work::{Overlap, Work, overlap, work_in_progress};

@@ -10,6 +10,7 @@
 mod address;
 mod archive;
 mod backup_hold;
+mod claim;
 mod clock;
 mod context;
 mod core_request;

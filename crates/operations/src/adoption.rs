@@ -3,13 +3,15 @@
 //! All checks precede the first change. The steps follow from the servers' state, so the operation can be repeated.
 
 use crate::agents::statuses;
+use crate::claim::Claimant;
+use crate::overlap::admit;
 use crate::restart::Restarter;
 use crate::{
     ANSWER_TIMEOUT, Agents, Attempt, Failure, Outcome, REQUEST_TIMEOUT, ask, ask_each, execute, leader,
     status, switch_over, wait_until,
 };
 use std::time::Duration;
-use xenon_api::{AdoptRequest, NodeStatus, Request, Response};
+use xenon_api::{AdoptRequest, NodeStatus, Operation, Request, Response};
 use xenon_diagnosis::{NotReady, not_ready};
 use xenon_election::NodeId;
 use xenon_plan::adoption::{self, Adoption, ServerFacts, Step};
@@ -33,6 +35,7 @@ pub struct Survey {
 /// # Errors
 /// A node does not answer, or only some nodes belong to a cluster.
 pub async fn survey(agents: &impl Agents, mut named: Vec<NodeId>) -> Outcome<Survey> {
+    admit(agents, Operation::Adoption).await?;
     let own = status(agents, agents.local()).await?;
     named.extend(own.members.iter().map(|member| member.id.clone()).chain([own.id.clone()]));
     named.sort();
@@ -60,7 +63,17 @@ pub async fn carry_out(
     statuses: &[NodeStatus],
     limit: Duration,
 ) -> Outcome<String> {
-    let nodes = statuses.iter().map(|status| status.id.to_string()).collect();
+    let nodes: Vec<String> = statuses.iter().map(|status| status.id.to_string()).collect();
+    let claimant = Claimant::new(agents, nodes.clone(), Operation::Adoption);
+    claimant.during(Box::pin(take_steps(agents, adoption, nodes, limit))).await
+}
+
+async fn take_steps(
+    agents: &impl Agents,
+    adoption: &Adoption,
+    nodes: Vec<String>,
+    limit: Duration,
+) -> Outcome<String> {
     let mut run =
         Run { agents, restarter: Restarter::new(agents, limit), nodes, primary: &adoption.primary, limit };
     for step in &adoption.steps {

@@ -7,6 +7,7 @@
 
 pub mod adoption;
 mod agents;
+mod claim;
 mod failure;
 mod handover;
 pub mod import;
@@ -15,11 +16,13 @@ pub mod joining;
 pub mod leaving;
 pub mod majority;
 pub mod members;
+pub mod overlap;
 pub mod resize;
 mod restart;
 pub mod rolling;
 pub mod rotation;
 pub mod sites;
+pub mod stop;
 mod switchover;
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,10 @@
 //! Adds or removes members: asks the leader for the change, then waits until every node knows it.
 
 use crate::agents::{status_of, statuses};
+use crate::overlap::admit;
 use crate::{ANSWER_TIMEOUT, Agents, Answer, Failure, Outcome, Wait, ask_each, execute, leader};
 use std::time::Duration;
-use xenon_api::{Code, NodeState, NodeStatus, Request};
+use xenon_api::{Code, NodeState, NodeStatus, Operation, Request};
 use xenon_diagnosis::voters_max;
 use xenon_election::{NodeId, Standing};
 
@@ -79,6 +80,7 @@ impl MemberChange {
     /// The change is refused, or has not reached all nodes in time.
     pub async fn carry_out(self, agents: &impl Agents, own: &NodeStatus) -> Outcome<(String, String)> {
         let MemberChange { change, nodes, keep, waits } = self;
+        admit(agents, Operation::MemberChange).await?;
         let propagation = Wait::new(PROPAGATION_TIMEOUT).every(POLL_INTERVAL);
         let Some(plan) = plan(agents, change, nodes, own).await? else {
             return Ok((

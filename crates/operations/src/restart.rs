@@ -1,11 +1,11 @@
 //! Restarts one server. A member is in maintenance meanwhile, so that it is not chosen as the primary and raises no alert.
 
-use crate::agents::{request_change, status_of, statuses};
-use crate::{Agents, Answer, Failure, Outcome, Wait, leader, status};
+use crate::agents::request_change;
+use crate::{Agents, Answer, Failure, Outcome, Wait, diagnose, status};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 use xenon_api::{Code, NodeStatus, Request};
-use xenon_election::Standing;
+use xenon_diagnosis::StopHazard;
 
 /// The length of a node's maintenance, which the operation renews. That of a killed command ends by itself.
 pub(crate) const MAINTENANCE: Duration = Duration::from_secs(20);
@@ -111,41 +111,28 @@ impl<'a, A: Agents> Restarter<'a, A> {
     /// Ends the maintenance of the restarted node. Also called after an abort.
     pub(crate) async fn end_maintenance(&mut self) -> Outcome {
         let Some((node, _)) = self.maintained.take() else { return Ok(()) };
-        match request_change(self.agents, &node, Request::Maintenance { until_unix_ms: None }).await {
-            Err(failure) if !failure.is_unreachable() => {
-                Err(failure.hint("if another rolling operation runs, let it finish"))
-            }
-            outcome => outcome,
-        }
+        request_change(self.agents, &node, Request::Maintenance { until_unix_ms: None }).await
     }
 }
 
 /// Returns the end of a maintenance that begins now.
-pub(crate) fn maintenance_end_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from((since + MAINTENANCE).as_millis()).unwrap_or(u64::MAX)
+fn maintenance_end_ms() -> u64 {
+    unix_ms_after(MAINTENANCE)
 }
 
-/// Returns the reason if commits would stall while this replica is down. With only two data nodes, the primary
-/// continues alone (DEGRADED).
+fn unix_ms_after(delay: Duration) -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from((since + delay).as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Returns whether a node is in the short maintenance of a restart.
+pub(crate) fn is_in_restart_window(status: &NodeStatus) -> bool {
+    let soon = unix_ms_after(Duration::ZERO)..=maintenance_end_ms();
+    status.own_maintenance().is_some_and(|window| soon.contains(&window.until_unix_ms))
+}
+
+/// Returns the reason if commits would stall while this replica is down.
 pub(crate) fn commits_would_stall(answers: &[Answer], node: &str) -> Option<String> {
-    let primary = leader(answers)?;
-    status_of(answers, node)?;
-    let votes = |id: &str| {
-        let member = primary.members.iter().find(|member| member.id.as_str() == id);
-        member.is_some_and(|member| member.standing == Standing::Voter && !member.witness)
-    };
-    let (_, wanted, _) = primary.mysql.semi_sync_source.filter(|(on, ..)| *on)?;
-    if !votes(node) || primary.members.iter().filter(|member| votes(member.id.as_str())).count() <= 2 {
-        return None;
-    }
-    let acknowledges = |status: &&NodeStatus| {
-        let id = status.id.as_str();
-        let follows = status.mysql.replication.as_ref().is_some_and(|replication| replication.io_running);
-        !status.leads() && id != node && votes(id) && follows && status.mysql.semi_sync_replica != Some(false)
-    };
-    let others = statuses(answers).filter(acknowledges).count();
-    (others < wanted as usize).then(|| {
-        format!("commits would wait while {node} is down: {others} other replica(s) acknowledge them, {wanted} must")
-    })
+    let hazard = diagnose(node, answers).stop_hazard(node)?;
+    matches!(hazard, StopHazard::Stalls { .. }).then(|| hazard.to_string())
 }

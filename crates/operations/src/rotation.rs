@@ -16,6 +16,7 @@ struct Progress {
 /// # Errors
 /// A member cannot take part, so that the change would wait for it.
 pub async fn members(agents: &impl Agents) -> Outcome<Vec<String>> {
+    crate::overlap::admit(agents, xenon_api::Operation::Rotation).await?;
     let status = status(agents, agents.local()).await?;
     if status.members.iter().all(|member| member.id != status.id) {
         return Err(Failure::new("this node is not a member of a cluster")

@@ -9,6 +9,8 @@ use crate::{Answer, Failure};
 use xenon_api::{JobKind, JobStatus, Maintenance, NodeState, NodeStatus, ReplicationStatus};
 use xenon_election::{NodeId, Standing};
 
+mod overlaps;
+
 const FIRST: &str = "10.0.0.1:8801";
 const SECOND: &str = "10.0.0.2:8801";
 const THIRD: &str = "10.0.0.3:8801";

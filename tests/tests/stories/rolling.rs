@@ -169,3 +169,24 @@ async fn mysqld_stays_down_during_maintenance() -> Result<()> {
     story.end(2, Vec::new()).await?;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_of_two_simultaneous_rolling_restarts_one_is_refused() -> Result<()> {
+    let (story, leader) = Story::begin_on_any_family(3).await?;
+    let [one, other] = [(leader + 1) % 3, (leader + 2) % 3];
+    let restart = async |node: usize| {
+        let endpoint = story.cluster.node(node)?.endpoint;
+        story.xenoncli(node, &["rolling", "restart", &endpoint]).await
+    };
+    let before = [story.cluster.mysqld(one)?, story.cluster.mysqld(other)?];
+    let (first, second) = tokio::try_join!(restart(one), restart(other))?;
+    let (refused, node, mysqld) =
+        if first.status.success() { (second, other, &before[1]) } else { (first, one, &before[0]) };
+    let error = String::from_utf8_lossy(&refused.stderr);
+    ensure!(error.contains("not begun: the rolling operation of"), "{error}");
+    ensure!(story.cluster.mysqld(node)? == *mysqld, "the refused command has restarted its server");
+    let repeated = restart(node).await?;
+    ensure!(repeated.status.success(), "{repeated:?}");
+    story.end(2, Vec::new()).await?;
+    Ok(())
+}

@@ -1,11 +1,14 @@
-//! Upgrades the servers to the next release series by hand, to test a cluster of two series. `make test-hosts` tests
-//! `rolling upgrade`.
+//! Upgrades the servers to the next release series, to test a cluster of two series. `make test-hosts` tests
+//! `rolling upgrade` with packages.
 
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 use xenon_election::Series;
 use xenon_testkit::{Executables, Flavor, Installation, Options, wait_until};
-use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, Story, configure, xenoncli};
+use xenon_tests::sites::{TwoSites, nodes_of, with_sites};
+use xenon_tests::{
+    COMES_UP, HEALS, OUTAGE_TIMEOUT, Story, configure, create_on_hosts, wait_for_success, xenoncli,
+};
 
 /// The old primary follows within this, if it can.
 const SHORT: Duration = Duration::from_secs(10);
@@ -120,6 +123,46 @@ async fn nightly_mariadb_from_one_series_to_the_next() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_mysql_from_8_0_over_8_4_to_9() -> Result<()> {
     upgrade_through(&["mysql-8.0", "mysql-8.4", "mysql"]).await
+}
+
+#[test]
+fn nightly_mariadb_upgrades_the_standby_site_alone() -> Result<()> {
+    let Some(bases) = bases(&["mariadb", "newer-mariadb"])? else { return Ok(()) };
+    let options = with_sites(Options::new(0, bases[0].clone(), Executables::find()?));
+    create_on_hosts(options, async |cluster| {
+        // The standby hosts find their server through a link, whose change installs the next series.
+        let installed = cluster.dir().join("installed");
+        std::os::unix::fs::symlink(&bases[0].dir, &installed)?;
+        let basedir = |node| if nodes_of(1).contains(&node) { &installed } else { &bases[0].dir };
+        configure(&cluster, "mysql.basedir", |node, _| basedir(node).display().to_string().into())?;
+        for node in nodes_of(1) {
+            cluster.set_server_option(node, "basedir", Some(&installed.display().to_string()))?;
+        }
+        let sites = TwoSites::begin(cluster).await?;
+        let cluster = &sites.cluster;
+        std::fs::remove_file(&installed)?;
+        std::os::unix::fs::symlink(&bases[1].dir, &installed)?;
+
+        let advice = "xenoncli rolling upgrade --site west";
+        let is_advised = async || {
+            let status = xenoncli(cluster, 0, &["status"])?.split_whitespace().collect::<Vec<_>>().join(" ");
+            ensure!(status.contains(advice), "{status}");
+            Ok(())
+        };
+        wait_for_success(cluster, UPGRADED, "the status advises the upgrade", is_advised).await?;
+        let refusal =
+            xenoncli(cluster, 0, &["rolling", "upgrade"]).err().context("two series are installed")?;
+        ensure!(refusal.to_string().contains(advice), "{refusal}");
+        xenoncli(cluster, 0, &["rolling", "upgrade", "--site", "west"])?;
+        for (site, base) in bases.iter().enumerate() {
+            for node in nodes_of(site) {
+                let version = cluster.status(node).await?.mysql.version;
+                ensure!(Series::of(&version) == Some(series(base)?), "node{} runs {version}", node + 1);
+            }
+        }
+        sites.wait_for_active(0).await?;
+        sites.end().await
+    })
 }
 
 /// One cluster and one client all the way.

@@ -6,12 +6,14 @@ use super::bodies::{
     BackupBody, ElectionsBody, Json, MembersBody, MonitorBody, Node, Nothing, PauseBody, PriorityBody,
     PurgeBody, RebuildBody, RejoinBody, RestoreBody, SwitchoverBody, dir, endpoint, endpoints,
 };
+use super::cluster_access::ClusterAccess;
 use super::guard::Who;
 use super::problem::{Problem, json};
 use axum::response::Response;
 use serde::Serialize;
 use xenon_api::{BackupOptions, JobKind, RebuildOptions, Request, Response as AgentResponse, RestoreOptions};
 use xenon_election::NodeId;
+use xenon_operations::stop::{stop_warnings, with_warnings};
 
 /// Longest wait for switchover blockers to clear. It must fit within the agent's call timeout.
 pub(super) const WAIT_MAX_MS: u64 = 20_000;
@@ -42,6 +44,18 @@ impl App {
     pub(super) async fn at(&self, node: NodeId, request: Request, who: &Who) -> Answer {
         let agent_response = self.inner.agent_client.node(&node, request, &who.0, CHANGE_TIMEOUT).await?;
         done(node, agent_response)
+    }
+
+    /// Stops a node's server, and adds what that disturbs to the message.
+    async fn stop_server(&self, node: NodeId, request: Request, who: &Who) -> Answer {
+        let warnings =
+            stop_warnings(&ClusterAccess { app: self, who, on_progress: &|_| {} }, node.as_str()).await;
+        match self.inner.agent_client.node(&node, request, &who.0, CHANGE_TIMEOUT).await? {
+            AgentResponse::Done { message, .. } => {
+                Ok(json(&Done { ok: true, node, message: with_warnings(message, &warnings) }))
+            }
+            _ => Err(unexpected_response(&node)),
+        }
     }
 
     pub(super) async fn here(&self, request: Request, who: &Who) -> Answer {
@@ -189,7 +203,7 @@ pub(super) async fn mysqld_stop(
     Node(node): Node,
     Json(Nothing {}): Json<Nothing>,
 ) -> Answer {
-    app.at(node, Request::MysqlShutdown, &who).await
+    app.stop_server(node, Request::MysqlShutdown, &who).await
 }
 
 pub(super) async fn mysqld_kill(
@@ -198,7 +212,7 @@ pub(super) async fn mysqld_kill(
     Node(node): Node,
     Json(Nothing {}): Json<Nothing>,
 ) -> Answer {
-    app.at(node, Request::MysqlKill, &who).await
+    app.stop_server(node, Request::MysqlKill, &who).await
 }
 
 pub(super) async fn monitor(app: App, who: Who, Node(node): Node, Json(body): Json<MonitorBody>) -> Answer {

@@ -169,8 +169,11 @@ async fn upgrade_tables(context: &Context, server: &Running) {
 fn warnings(context: &Context, server: &Running, comparison: &Comparison) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let is_external = context.config.mysql.monitor_disabled;
-    let remedy =
-        if is_external { "restart it through its service manager" } else { "run: xenoncli rolling upgrade" };
+    let remedy = match &context.config.server.site {
+        _ if is_external => "restart it through its service manager".to_owned(),
+        Some(site) => format!("run: xenoncli rolling upgrade --site {site}"),
+        None => "run: xenoncli rolling upgrade".to_owned(),
+    };
     let running = server_name(&server.version);
     let is_library =
         |file: &PathBuf| file.file_name().is_some_and(|name| name.to_string_lossy().contains(".so"));
@@ -195,7 +198,7 @@ fn warnings(context: &Context, server: &Running, comparison: &Comparison) -> Vec
         SystemTables::Outdated => String::new(),
         SystemTables::Failed(error) => format!(", and mariadb-upgrade has failed ({error})"),
     };
-    let remedy = if is_external { "run mariadb-upgrade --force as the agent's account" } else { remedy };
+    let remedy = if is_external { "run mariadb-upgrade --force as the agent's account" } else { &remedy };
     warnings.push(
         Code::SystemTablesOld
             .warning(format!("its system tables are older than {running}{failure}; {remedy}")),

@@ -75,6 +75,7 @@ pub(crate) fn full() -> AgentMetrics {
             ..Default::default()
         })),
         runs_drill: false,
+        claim: None,
         flow_control: Some(xenon_api::FlowStatus {
             target_ms: 1000,
             expected_failover_ms: Some(600),

@@ -13,6 +13,9 @@ pub(crate) struct StatusArguments {
     pub(crate) check: bool,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct NoArguments {}
+
 /// A command that interrupts clients.
 #[derive(Debug, Args)]
 pub(crate) struct Confirmed<T: Args> {

@@ -1,6 +1,9 @@
 //! `xenoncli mysql`: this host's server, its accounts, and copies of its data.
 
-use super::{GrantArguments, NewAccountArguments, PasswordArguments, PointArguments, ReadingArguments};
+use super::{
+    Confirmed, GrantArguments, NewAccountArguments, NoArguments, PasswordArguments, PointArguments,
+    ReadingArguments,
+};
 use clap::{Args, Subcommand, ValueEnum, ValueHint};
 
 #[derive(Debug, Subcommand)]
@@ -16,15 +19,15 @@ pub(crate) enum MysqlCommand {
     Start,
     /// Stop mysqld cleanly, and turn the monitor (automatic restart) off.
     #[command(after_help = "Example:\n  xenoncli mysql shutdown")]
-    Shutdown,
+    Shutdown(Confirmed<NoArguments>),
     /// Stop mysqld cleanly, and start it again.
     #[command(after_help = "Example:\n  \
         xenoncli mysql restart\n\n\
         A primary is refused: switch over first. For all servers: xenoncli rolling restart")]
-    Restart,
+    Restart(Confirmed<NoArguments>),
     /// Kill mysqld (SIGKILL).
     #[command(after_help = "Example:\n  xenoncli mysql kill")]
-    Kill,
+    Kill(Confirmed<NoArguments>),
     /// Turn the monitor on: restart mysqld whenever it exits.
     #[command(after_help = "Example:\n  xenoncli mysql startmonitor")]
     Startmonitor,

@@ -31,11 +31,21 @@ pub(crate) enum RollingCommand {
     /// Move all servers to the version that is installed on their hosts, with the primary last.
     #[command(after_help = "Examples:\n  \
         xenoncli rolling upgrade --dry-run\n  \
-        xenoncli rolling upgrade\n\n\
+        xenoncli rolling upgrade\n  \
+        xenoncli rolling upgrade --site west\n\n\
         Install the packages on every host first. The command refuses a downgrade, a skipped series, options that the new \
         version rejects, and accounts that it would lock out. It restarts only the servers that need it, and waits for \
         the upgrade of their system tables. It is safe to repeat. The output is that of rolling restart.")]
-    Upgrade(Confirmed<RollingOptions>),
+    Upgrade(Confirmed<RollingUpgradeArguments>),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RollingUpgradeArguments {
+    /// Upgrade only the servers of this site. A new series begins with the standby site.
+    #[arg(long, value_name = "SITE", value_hint = ValueHint::Other)]
+    pub(crate) site: Option<String>,
+    #[command(flatten)]
+    pub(crate) pace: RollingOptions,
 }
 
 #[derive(Debug, Args)]

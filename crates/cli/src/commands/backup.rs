@@ -8,7 +8,8 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
 use crate::session::Session;
 use std::time::Duration;
-use xenon_api::{BackupOptions, JobKind, Request, Response, RestoreOptions};
+use xenon_api::{BackupOptions, JobKind, Operation, Request, Response, RestoreOptions};
+use xenon_operations::overlap::admit;
 
 /// Time for the agent to check the directory and measure the data.
 const PRECHECK_TIMEOUT: Duration = Duration::from_secs(29);
@@ -67,6 +68,8 @@ pub(super) async fn begin(
     detach: bool,
     output: Output,
 ) -> Outcome {
+    let operation = if kind == JobKind::Backup { Operation::Backup } else { Operation::Restore };
+    admit(session, operation).await?;
     let node = session.local();
     let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
         Response::Done { message, .. } => message,

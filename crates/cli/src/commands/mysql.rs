@@ -9,7 +9,9 @@ use crate::session::Session;
 use crate::status_text;
 use crate::views::Object;
 use serde_json::json;
+use std::time::Duration;
 use xenon_api::{NodeStatus, Request, Rights, parse_set};
+use xenon_operations::stop::{stop_warnings, with_warnings};
 
 /// `wanted`: the output format, if given.
 pub(crate) async fn run(command: MysqlCommand, access: &Access, wanted: Option<Output>) -> Outcome {
@@ -27,9 +29,9 @@ pub(crate) async fn run(command: MysqlCommand, access: &Access, wanted: Option<O
     let request = match command {
         MysqlCommand::Status => return output::json(&status_json(&*session.status(session.local()).await?)),
         MysqlCommand::Start => Request::MysqlStart,
-        MysqlCommand::Shutdown => Request::MysqlShutdown,
-        MysqlCommand::Restart => Request::MysqlRestart,
-        MysqlCommand::Kill => Request::MysqlKill,
+        MysqlCommand::Shutdown(it) => return stop(&session, Request::MysqlShutdown, it.asks(), output).await,
+        MysqlCommand::Restart(it) => return stop(&session, Request::MysqlRestart, it.asks(), output).await,
+        MysqlCommand::Kill(it) => return stop(&session, Request::MysqlKill, it.asks(), output).await,
         MysqlCommand::Startmonitor => Request::Monitor { on: true },
         MysqlCommand::Stopmonitor => Request::Monitor { on: false },
         MysqlCommand::Rebuildme(options) => return rebuild::run(&session, options, output).await,
@@ -62,6 +64,17 @@ pub(crate) async fn run(command: MysqlCommand, access: &Access, wanted: Option<O
         }
     };
     session.execute_local(request, output).await
+}
+
+/// Stops the server. If that disturbs writes or other work, a terminal is asked first, and a script is told afterwards.
+async fn stop(session: &Session, request: Request, asks: bool, output: Output) -> Outcome {
+    let warnings = stop_warnings(session, session.local()).await;
+    if asks && !warnings.is_empty() {
+        let names = session.names().await;
+        names.confirm(&names.substitute(&format!("Warning: {}. Go on", warnings.join("; "))))?;
+    }
+    let (by, message) = session.execute(session.local(), request, Duration::ZERO).await?;
+    output::done(output, &by, &with_warnings(message, &warnings))
 }
 
 /// Returns the Go tool's JSON, regardless of `--output`. The extra key `gives` appears only on a donor.

@@ -1,7 +1,9 @@
 //! `rolling restart`, `set` and `upgrade`: work on all nodes, one after the other, with a switchover in the right place.
 
 use crate::access::Access;
-use crate::arguments::{RollingCommand, RollingOptions, RollingRestartArguments, RollingSetArguments};
+use crate::arguments::{
+    RollingCommand, RollingOptions, RollingRestartArguments, RollingSetArguments, RollingUpgradeArguments,
+};
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output};
 use crate::session::{Named, Session};
@@ -24,11 +26,15 @@ pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output
             let RollingSetArguments { settings, pace } = options.command;
             (Work::Set(settings), asks, pace)
         }
-        RollingCommand::Upgrade(options) => (Work::Upgrade, options.asks(), options.command),
+        RollingCommand::Upgrade(options) => {
+            let asks = options.asks();
+            let RollingUpgradeArguments { site, pace } = options.command;
+            (Work::Upgrade { site }, asks, pace)
+        }
     };
     let RollingOptions { dry_run, wait } = pace;
-    if matches!(work, Work::Upgrade) && !dry_run {
-        wait_for_interrupted_step(&session, Duration::from_secs(wait)).await;
+    if !dry_run {
+        wait_for_interrupted_step(&session, &work, Duration::from_secs(wait)).await;
     }
     let plan = Plan::of(&session, work).await?;
     let names = session.names_of([plan.leader()]);
@@ -46,6 +52,7 @@ pub(crate) async fn run(command: RollingCommand, access: &Access, output: Output
         };
     }
     plan.check()?;
+    plan.overlaps().iter().for_each(|note| output::note(&names.substitute(&format!("Note: {note}"))));
     if let Some(consequence) = plan.consequence().filter(|_| asks) {
         names.confirm(&names.substitute(&format!("{consequence}. Go on")))?;
     }

@@ -13,8 +13,9 @@ use futures_util::future::join_all;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use xenon_api::{ClosedSessions, NodeStatus, Request, Response, SessionQuestion, SwitchoverPlan};
+use xenon_api::{ClosedSessions, NodeStatus, Operation, Request, Response, SessionQuestion, SwitchoverPlan};
 use xenon_election::NodeId;
+use xenon_operations::overlap::admit;
 use xenon_operations::{SwitchedOver, plan_switchover, serves, switch_over};
 
 /// A port takes up to half a second to count its closed sessions.
@@ -80,6 +81,7 @@ async fn now(
         let plan = plan_switchover(session, &leader, target).await?;
         return show(&plan, &leader, &names, output);
     }
+    admit(session, Operation::Switchover).await?;
     if asks {
         let next = match &target {
             Some(target) => target.clone(),

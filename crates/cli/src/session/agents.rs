@@ -51,4 +51,8 @@ impl Agents for Named<'_> {
     fn note(&self, text: &str) {
         output::note(&self.names.substitute(text));
     }
+
+    fn advise(&self, text: &str) {
+        output::advise(&self.names.substitute(text));
+    }
 }

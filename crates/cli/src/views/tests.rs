@@ -51,6 +51,7 @@ pub(crate) fn primary() -> NodeStatus {
         archive: None,
         backups: None,
         runs_drill: false,
+        claim: None,
         flow_control: None,
         agents_down: Vec::new(),
         planned_switchover: None,

@@ -134,6 +134,8 @@ impl Node {
             Request::ReplicasEqual { began_ms_ago } => {
                 self.unlogged_writes.on_replicas_equal(cx, out, Duration::from_millis(began_ms_ago))
             }
+            Request::Claim { id, operation } => self.claim.claim(self.now, id, operation, by),
+            Request::ReleaseClaim { id } => self.claim.release(id),
             Request::PinnedSessions => return out.act(Action::ListPinned { caller: reply }),
             Request::CancelSwitchover => return self.switchover.cancel_switchover(cx, out, reply),
             Request::Pause => return self.ask_core(Ask::Pause, ReplyTo::Pause(reply, None)),

@@ -12,6 +12,7 @@ pub(crate) mod view;
 
 use crate::address::ServiceAddress;
 use crate::archive::Archive;
+use crate::claim::ClaimSlot;
 use crate::clock::Clock;
 use crate::context::{Agent, context, server_context};
 use crate::departure::Departure;
@@ -127,6 +128,7 @@ pub struct Node {
     archive: Archive,
     tasks: PrimaryTaskWatch,
     unlogged_writes: UnloggedWrites,
+    claim: ClaimSlot,
     flow: Flow,
     reports: Reports,
 }
@@ -276,6 +278,7 @@ impl Node {
             purge: Purge::new(now, &config, notes.backup_hold),
             store: StoreWatch::default(),
             tasks: PrimaryTaskWatch::new(now, notes.tasks),
+            claim: ClaimSlot::default(),
             unlogged_writes: UnloggedWrites::new(now, notes.unlogged_writes),
             flow: Flow::new(notes.throttle),
             reports: Reports::new(now, notes.last_promotion),

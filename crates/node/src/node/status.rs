@@ -53,6 +53,7 @@ impl Node {
             flow_control: self.flow.status(&context!(self)),
             agents_down: self.members.absent.agents_down().to_vec(),
             planned_switchover: self.switchover.scheduled().planned().cloned(),
+            claim: self.claim.holder(self.now).cloned().map(Box::new),
             maintenance: self.maintenance.all(&context!(self)),
             suppressed: suppressed.into_iter().map(|warning| warning.message).collect(),
             possible_loss: record.possible_loss.as_ref().map(|loss| loss.reason.clone()),

@@ -5,12 +5,14 @@ mod steps;
 pub use steps::{Resize, ResizeObstacle, ResizeStep, shows_a_primary};
 
 use crate::agents::statuses;
+use crate::claim::Claimant;
+use crate::overlap::Conflicts;
 use crate::{
     ANSWER_TIMEOUT, Agents, Answer, Failure, Outcome, REQUEST_TIMEOUT, Wait, ask_each, execute, switch_over,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
-use xenon_api::{NodeStatus, Request};
+use xenon_api::{NodeStatus, Operation, Request};
 use xenon_election::NodeId;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -25,9 +27,21 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// The resize is incomplete after `limit`.
 pub async fn resize(agents: &impl Agents, goal: &Resize, limit: Duration) -> Outcome<NodeStatus> {
+    let claimant = Claimant::new(agents, goal.members.iter().map(NodeId::to_string), Operation::Resize);
+    let outcome = Box::pin(take_steps(agents, &claimant, goal, limit)).await;
+    claimant.release().await;
+    outcome
+}
+
+async fn take_steps<A: Agents>(
+    agents: &A,
+    claimant: &Claimant<'_, A>,
+    goal: &Resize,
+    limit: Duration,
+) -> Outcome<NodeStatus> {
     let mut wait = Wait::new(limit).every(POLL_INTERVAL);
     loop {
-        let obstacle = match take_step(agents, goal, wait.left()).await {
+        let obstacle = match take_step(agents, claimant, goal, wait.left()).await {
             Ok(Some(confirming)) => return Ok(confirming),
             Ok(None) => Failure::new("the last step is not confirmed"),
             Err(failure) => failure,
@@ -44,9 +58,24 @@ pub async fn resize(agents: &impl Agents, goal: &Resize, limit: Duration) -> Out
 }
 
 /// Performs the next step, or returns the confirming status if none is left.
-async fn take_step(agents: &impl Agents, goal: &Resize, left: Duration) -> Outcome<Option<NodeStatus>> {
+async fn take_step<A: Agents>(
+    agents: &A,
+    claimant: &Claimant<'_, A>,
+    goal: &Resize,
+    left: Duration,
+) -> Outcome<Option<NodeStatus>> {
     let answers = survey(agents, &goal.members).await?;
     let (leader, step) = goal.next_step(&Vec::from_iter(statuses(&answers)))?;
+    if step == ResizeStep::Done {
+        return Ok(Some(leader.clone()));
+    }
+    // The claim stays until the resize ends. Each step renews it.
+    claimant.acquire().await?;
+    Conflicts::under_claim(Operation::Resize, &answers).check(agents)?;
+    claimant.while_held(carry_out(agents, leader, step, left)).await.map(|()| None)
+}
+
+async fn carry_out(agents: &impl Agents, leader: &NodeStatus, step: ResizeStep, left: Duration) -> Outcome {
     let change = |request| execute(agents, leader.id.as_str(), request, Duration::ZERO);
     let progress = match step {
         ResizeStep::Add(nodes) => change(Request::ClusterAdd { nodes, idle: false }).await?.1,
@@ -56,10 +85,10 @@ async fn take_step(agents: &impl Agents, goal: &Resize, left: Duration) -> Outco
             let done = switch_over(agents, leader.id.as_str(), leader.view_id, Some(target), wait).await?;
             format!("{} is the primary in place of {}", done.target, leader.id)
         }
-        ResizeStep::Done => return Ok(Some(leader.clone())),
+        ResizeStep::Done => return Ok(()),
     };
     agents.note(&progress);
-    Ok(None)
+    Ok(())
 }
 
 /// Waits until a rollout would keep the quorum. A cluster that stays without a primary has none to lose.

@@ -2,13 +2,15 @@
 
 use super::blocker::{self, Settling, Unfit};
 use super::order::Step;
+use super::plan::Work;
 use super::upgrade::{self, Server};
 use crate::agents::{request_change, status_of, statuses};
-use crate::restart::{MAINTENANCE, Restarter, maintenance_end_ms};
+use crate::overlap::{self, Conflicts};
+use crate::restart::{MAINTENANCE, Restarter, is_in_restart_window};
 use crate::{Agents, Answer, Failure, Outcome, SwitchedOver, Wait, leader, status, switch_over};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use xenon_api::{Assignment, NodeStatus, Request, SystemTables};
+use xenon_api::{Assignment, NodeStatus, Operation, Request, SystemTables};
 use xenon_gtid::GtidSet;
 
 /// The maximum age of the server observation in an agent's status.
@@ -46,6 +48,11 @@ impl<'a, A: Agents> Executor<'a, A> {
 
     pub(super) async fn restart_all(&mut self, steps: &[Step]) -> Outcome {
         for step in steps {
+            // The agents can begin work of their own between two steps, such as a scheduled backup.
+            let answers = self.poll_cluster().await;
+            if let Some(refusal) = Conflicts::under_claim(Operation::Rolling, &answers).refusals.first() {
+                return Err(Failure::new(refusal));
+            }
             match step {
                 Step::Restart(node) => self.restart(node).await?,
                 Step::SwitchOver(from) => self.switch_over(from).await?,
@@ -125,16 +132,18 @@ impl<'a, A: Agents> Executor<'a, A> {
         Ok(())
     }
 
+    async fn poll_cluster(&self) -> Vec<Answer> {
+        let answers = self.restarter.poll_cluster().await;
+        if self.is_upgrade { upgrade::without_outdated(answers) } else { answers }
+    }
+
     /// Waits until no blocker remains and the replicas have caught up.
     async fn settle(&mut self, settling: Settling<'_>) -> Outcome {
         let wait = self.restarter.wait();
         // The primary's executed GTID set, and when it was sampled.
         let mut goal: Option<(Instant, GtidSet)> = None;
         loop {
-            let mut answers = self.restarter.poll_cluster().await;
-            if self.is_upgrade {
-                answers = upgrade::without_outdated(answers);
-            }
+            let answers = self.poll_cluster().await;
             if let Some(blocker) = blocker::first(&answers, &self.leader, settling, &self.unfit) {
                 if !blocker.transient {
                     return Err(Failure::new(blocker.text));
@@ -158,8 +167,17 @@ impl<'a, A: Agents> Executor<'a, A> {
     }
 }
 
-/// Gives the last step of an interrupted upgrade up to `limit` to finish. The plan reports whatever still blocks afterwards.
-pub async fn wait_for_interrupted_step(agents: &impl Agents, limit: Duration) {
+/// Gives the last step of an interrupted operation up to `limit` to finish. The plan reports whatever still blocks
+/// afterwards.
+pub async fn wait_for_interrupted_step(agents: &impl Agents, work: &Work, limit: Duration) {
+    let answers = overlap::survey(agents, work.operation()).await;
+    let is_claimed = statuses(&answers).any(|status| status.claim.is_some());
+    // The upgrade of the system tables can outlast the maintenance.
+    let may_be_interrupted =
+        matches!(work, Work::Upgrade { .. }) || statuses(&answers).any(is_in_restart_window);
+    if is_claimed || !may_be_interrupted {
+        return;
+    }
     let mut wait = Wait::new(limit);
     // A server that has restarted needs more time to catch up.
     let mut has_seen_restart = false;
@@ -175,9 +193,7 @@ pub async fn wait_for_interrupted_step(agents: &impl Agents, limit: Duration) {
 }
 
 fn is_restarting(status: &NodeStatus) -> bool {
-    let is_rolled =
-        status.own_maintenance().is_some_and(|window| window.until_unix_ms <= maintenance_end_ms());
-    is_rolled || status.mysqld.running && !status.mysql.alive
+    is_in_restart_window(status) || status.mysqld.running && !status.mysql.alive
 }
 
 fn unfinished_step(answers: &[Answer], waited: Duration, has_seen_restart: bool) -> Option<String> {
@@ -185,9 +201,8 @@ fn unfinished_step(answers: &[Answer], waited: Duration, has_seen_restart: bool)
         let has_answers = answers.iter().any(|answer| answer.status.is_ok());
         return (has_answers && waited < SWITCHOVER_TIMEOUT).then(|| "there is no primary".to_owned());
     };
-    let mut windows = answers.iter().filter_map(|answer| answer.status()?.own_maintenance());
-    if let Some(window) = windows.find(|window| window.until_unix_ms <= maintenance_end_ms()) {
-        return Some(format!("{} is in the maintenance of another rolling operation", window.node));
+    if let Some(status) = statuses(answers).find(|status| is_in_restart_window(status)) {
+        return Some(format!("{} is in the maintenance of another rolling operation", status.id));
     }
     let is_patient = waited < MAINTENANCE || has_seen_restart;
     let blocker =

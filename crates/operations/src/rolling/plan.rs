@@ -5,9 +5,11 @@ use super::executor::Executor;
 use super::order::{self, Step};
 use super::upgrade::{self, Server};
 use super::versions;
+use crate::claim::Claimant;
+use crate::overlap::{self, Conflicts};
 use crate::{Agents, Failure, Outcome, REQUEST_TIMEOUT, ask, diagnose, leader, plan_switchover};
 use std::time::Duration;
-use xenon_api::{Assignment, CheckedGlobal, NodeStatus, Request, Response};
+use xenon_api::{Assignment, CheckedGlobal, NodeStatus, Operation, Request, Response};
 use xenon_election::NodeId;
 
 /// An operation that is applied to one node at a time.
@@ -18,15 +20,30 @@ pub enum Work {
     /// Persist global variables, and restart the servers if a variable takes effect only at startup.
     Set(Vec<Assignment>),
     /// Restart the servers that do not run the installed version, or that have old system tables.
-    Upgrade,
+    Upgrade {
+        /// Limits the upgrade to the members of this site.
+        site: Option<String>,
+    },
+}
+
+impl Work {
+    pub(super) fn operation(&self) -> Operation {
+        match self {
+            Work::Restart(_) | Work::Set(_) => Operation::Rolling,
+            Work::Upgrade { .. } => Operation::Upgrade,
+        }
+    }
 }
 
 /// A rolling operation that has not started.
 #[derive(Debug)]
 pub struct Plan {
+    operation: Operation,
     leader: NodeStatus,
     unfit: Unfit,
     blocker: Option<String>,
+    /// The work in progress that does not block.
+    overlaps: Vec<String>,
     /// The affected nodes.
     nodes: Vec<String>,
     settings: Vec<Setting>,
@@ -77,10 +94,12 @@ impl Plan {
     /// There is no leader, a node has no server, an agent is too old, no replica could take over, a server rejects a
     /// value, or an upgrade would fail.
     pub async fn of(agents: &impl Agents, work: Work) -> Outcome<Plan> {
-        let mut answers = agents.cluster().await;
-        if matches!(work, Work::Upgrade) {
+        let operation = work.operation();
+        let mut answers = overlap::survey(agents, operation).await;
+        if operation == Operation::Upgrade {
             answers = upgrade::without_outdated(answers);
         }
+        let Conflicts { refusals, notes: overlaps } = Conflicts::among(operation, &answers);
         let Some(leader) = leader(&answers).cloned() else {
             let why = diagnose(agents.local(), &answers).no_primary().map(|why| why.text);
             let why = why.unwrap_or_else(|| "no primary is seen from here".to_owned());
@@ -89,12 +108,17 @@ impl Plan {
         let unfit = blocker::unfit(&answers);
         let blocker =
             blocker::first(&answers, leader.id.as_str(), Settling::Nobody, &unfit).map(|it| it.text);
+        let blocker = refusals.into_iter().next().or(blocker);
         let with_data = leader.members.iter().filter(|member| !member.witness);
         let with_data: Vec<String> = with_data.map(|member| member.id.to_string()).collect();
+        // Another command's restart would fail the survey, and hide the real obstacle.
+        let is_claimed =
+            answers.iter().filter_map(|answer| answer.status()).any(|status| status.claim.is_some());
         let mut upgrade = None;
         let (nodes, settings, steps) = match work {
-            Work::Upgrade => {
-                let servers = upgrade.insert(upgrade::survey(agents, &with_data).await?);
+            Work::Upgrade { .. } if is_claimed => (Vec::new(), Vec::new(), Vec::new()),
+            Work::Upgrade { site } => {
+                let servers = upgrade.insert(upgrade::survey_site(agents, &leader, site.as_deref()).await?);
                 let pending = servers.iter().filter(|server| server.needs_restart());
                 let pending: Vec<NodeId> = pending.map(|server| NodeId::new(server.node.clone())).collect();
                 let steps = if pending.is_empty() { Vec::new() } else { order::restarts(&leader, &pending)? };
@@ -115,12 +139,17 @@ impl Plan {
                 (nodes, settings, steps)
             }
         };
-        Ok(Plan { leader, unfit, blocker, nodes, settings, steps, upgrade })
+        Ok(Plan { operation, leader, unfit, blocker, overlaps, nodes, settings, steps, upgrade })
     }
 
     /// The leader's status when the plan was made.
     pub fn leader(&self) -> &NodeStatus {
         &self.leader
+    }
+
+    /// Describes the work in progress that the operation may disturb.
+    pub fn overlaps(&self) -> &[String] {
+        &self.overlaps
     }
 
     /// Checks that the operation may start.
@@ -159,6 +188,7 @@ impl Plan {
     pub async fn dry_run(&self, agents: &impl Agents) -> DryRun {
         let mut blockers: Vec<String> = self.blocker.iter().cloned().collect();
         let mut notes: Vec<String> = self.upgrade.iter().flatten().map(Server::change).collect();
+        notes.extend_from_slice(&self.overlaps);
         if self.steps.iter().any(|step| matches!(step, Step::SwitchOver(_))) {
             match plan_switchover(agents, self.leader.id.as_str(), None).await {
                 Ok(plan) => {
@@ -184,12 +214,18 @@ impl Plan {
         stop: impl Future<Output = ()> + Send,
     ) -> Ended {
         let mut work = Executor::new(agents, wait, self.leader.id.as_str(), self.unfit.clone());
-        let ended = tokio::select! {
-            ended = self.all_steps(agents, &mut work) => ended,
-            () = stop => Err(Failure::new("interrupted; the agents finish the step in progress")),
-        };
-        // If this fails, the maintenance expires by itself.
-        let _ = work.restarter.end_maintenance().await;
+        let members = self.leader.members.iter().map(|member| member.id.to_string());
+        let claimant = Claimant::new(agents, members, self.operation);
+        let mut ended = claimant.acquire().await.map(|()| String::new());
+        if ended.is_ok() {
+            ended = tokio::select! {
+                ended = claimant.while_held(Box::pin(self.all_steps(agents, &mut work))) => ended,
+                () = stop => Err(Failure::new("interrupted; the agents finish the step in progress")),
+            };
+            // If this fails, the maintenance expires by itself.
+            let _ = work.restarter.end_maintenance().await;
+            claimant.release().await;
+        }
         let done = work.done;
         let left: Vec<String> = self.nodes.iter().filter(|node| !done.contains(node)).cloned().collect();
         let failure = match ended {

@@ -3,7 +3,7 @@
 use crate::{Agents, Answer, Failure, Outcome, ask, leader};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use xenon_api::{Request, Response, SystemTables, UpgradeFacts};
+use xenon_api::{MemberStatus, NodeStatus, Request, Response, SystemTables, UpgradeFacts};
 use xenon_dialect::{Dialect, Series, server_name};
 
 /// The agent runs the installed program several times.
@@ -92,12 +92,76 @@ impl Server {
 
 /// Asks each node, and fails if the upgrade must not begin or continue.
 pub(super) async fn survey(agents: &impl Agents, nodes: &[String]) -> Outcome<Vec<Server>> {
+    let servers = ask_all(agents, nodes).await?;
+    check(&servers)?;
+    Ok(servers)
+}
+
+async fn ask_all(agents: &impl Agents, nodes: &[String]) -> Outcome<Vec<Server>> {
     let mut servers = Vec::new();
     for node in nodes {
         servers.push(Server::of(agents, node).await?);
     }
-    check(&servers)?;
     Ok(servers)
+}
+
+/// Returns the servers of one site, or all, and fails if their upgrade must not begin.
+pub(super) async fn survey_site(
+    agents: &impl Agents,
+    leader: &NodeStatus,
+    site: Option<&str>,
+) -> Outcome<Vec<Server>> {
+    let members: Vec<&MemberStatus> = leader.members.iter().filter(|member| !member.witness).collect();
+    let nodes: Vec<String> = members.iter().map(|member| member.id.to_string()).collect();
+    let sites = members.iter().map(|member| member.site.as_deref());
+    let servers: Vec<_> = sites.zip(ask_all(agents, &nodes).await?).collect();
+    choose(&servers, leader.sites.as_ref().map(|sites| sites.active.as_str()), site)
+}
+
+/// Selects the servers of `site`. A replica can follow a primary of an older series, but not always one of a newer
+/// series, so the active site goes last.
+fn choose(
+    servers: &[(Option<&str>, Server)],
+    active: Option<&str>,
+    site: Option<&str>,
+) -> Outcome<Vec<Server>> {
+    let of_site = |site| -> Vec<Server> {
+        servers.iter().filter(|(own, _)| *own == Some(site)).map(|(_, server)| server.clone()).collect()
+    };
+    let Some(site) = site else {
+        let all: Vec<Server> = servers.iter().map(|(_, server)| server.clone()).collect();
+        let mut pending =
+            servers.iter().filter(|(_, server)| server.needs_restart()).filter_map(|(site, _)| *site);
+        let alone = pending.find(|site| choose(servers, active, Some(site)).is_ok());
+        return match (check(&all), alone) {
+            (Ok(()), _) => Ok(all),
+            (Err(failure), None) => Err(failure),
+            (Err(failure), Some(site)) => {
+                let hint = failure.hint_text().map(|hint| format!("{hint}. ")).unwrap_or_default();
+                Err(failure
+                    .hint(format!("{hint}To upgrade only one site: xenoncli rolling upgrade --site {site}")))
+            }
+        };
+    };
+    let chosen = of_site(site);
+    let Some(first) = chosen.first() else {
+        return Err(Failure::new(format!("no member with a server is in site {site}"))
+            .hint("xenoncli status lists the sites")
+            .usage());
+    };
+    check(&chosen)?;
+    let wanted = Series::of(&first.facts.installed);
+    let changes_series = chosen.iter().any(|server| Series::of(&server.facts.running) != wanted);
+    let mut others = servers.iter().filter(|(own, _)| *own != Some(site)).map(|(_, server)| server);
+    match others.find(|server| Series::of(&server.facts.running) != wanted) {
+        Some(other) if changes_series && active == Some(site) => Err(Failure::new(format!(
+            "site {site} is active, and {} runs {}, which may be unable to follow it",
+            other.node,
+            server_name(&other.facts.running)
+        ))
+        .hint("upgrade the other site first, or switch to it: xenoncli switchover --site SITE")),
+        _ => Ok(chosen),
+    }
 }
 
 fn check(servers: &[Server]) -> Outcome {
@@ -166,6 +230,28 @@ mod tests {
                 "{versions:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_standby_site_is_upgraded_alone_and_the_active_one_last() {
+        let old = || server("8.0.33", "8.0.33");
+        let pending = || server("8.0.33", "8.4.2");
+        let new = || server("8.4.2", "8.4.2");
+        let outcome = |east: Server, west: Server, site| {
+            let servers = [(Some("east"), east), (Some("west"), west.clone()), (Some("west"), west)];
+            choose(&servers, Some("east"), site)
+                .map(|chosen| chosen.len())
+                .map_err(|failure| failure.to_string())
+        };
+        assert_eq!(outcome(old(), pending(), Some("west")), Ok(2));
+        assert_eq!(outcome(pending(), new(), Some("east")), Ok(1));
+        assert_eq!(outcome(pending(), pending(), None), Ok(3));
+        assert!(
+            outcome(old(), pending(), None).unwrap_err().ends_with("xenoncli rolling upgrade --site west")
+        );
+        assert!(!outcome(pending(), old(), None).unwrap_err().contains("--site"));
+        assert!(outcome(pending(), old(), Some("east")).unwrap_err().contains("site east is active"));
+        assert!(outcome(old(), pending(), Some("north")).unwrap_err().contains("no member"));
     }
 
     #[test]

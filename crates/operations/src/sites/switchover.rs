@@ -1,8 +1,9 @@
 //! Asks the leader to make another site active (G2), and follows the move to its end.
 
+use crate::overlap::{admit, conflicts};
 use crate::{Agents, Failure, Outcome, REQUEST_TIMEOUT, Wait, ask, execute, leader};
 use std::time::Duration;
-use xenon_api::{Code, Request, Response, SwitchoverPlan};
+use xenon_api::{Code, Operation, Request, Response, SwitchoverPlan};
 use xenon_election::NodeId;
 
 /// Lag and a config change that is settling usually pass within this, so it is granted without `--wait`.
@@ -29,10 +30,15 @@ impl SiteMove<'_> {
     /// # Errors
     /// The leader refuses, or does not answer.
     pub async fn plan(&self, agents: &impl Agents) -> Outcome<SwitchoverPlan> {
-        match ask(agents, self.leader, self.request(true), REQUEST_TIMEOUT).await? {
-            Response::Switchover(plan) => Ok(plan),
-            _ => Err(Failure::unexpected_response(self.leader)),
-        }
+        let Response::Switchover(mut plan) =
+            ask(agents, self.leader, self.request(true), REQUEST_TIMEOUT).await?
+        else {
+            return Err(Failure::unexpected_response(self.leader));
+        };
+        let conflicts = conflicts(agents, Operation::SiteMove).await;
+        plan.blockers.extend(conflicts.refusals);
+        plan.notes.extend(conflicts.notes);
+        Ok(plan)
     }
 
     /// Moves the primary, and returns the new one. `patience` is the time that blockers get to clear.
@@ -40,6 +46,7 @@ impl SiteMove<'_> {
     /// # Errors
     /// The leader refuses, or the move has not ended in time.
     pub async fn carry_out(&self, agents: &impl Agents, patience: Duration) -> Outcome<NodeId> {
+        admit(agents, Operation::SiteMove).await?;
         execute(agents, self.leader, self.request(false), patience.max(SETTLE_TIMEOUT)).await?;
         self.wait_for_end(agents).await
     }

@@ -341,6 +341,7 @@ fn fresh(id: &NodeId) -> NodeStatus {
         archive: None,
         backups: None,
         runs_drill: false,
+        claim: None,
         flow_control: None,
         agents_down: Vec::new(),
         planned_switchover: None,

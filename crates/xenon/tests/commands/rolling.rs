@@ -5,8 +5,8 @@ use crate::top::Terminal;
 use serde_json::json;
 use std::sync::{Arc, Mutex};
 use xenon_api::{
-    CheckedGlobal, Maintenance, NodeState, NodeStatus, ReplicationStatus, Reply, Request, Response,
-    SwitchoverPlan,
+    CheckedGlobal, Claim, Maintenance, NodeState, NodeStatus, Operation, ReplicationStatus, Reply, Request,
+    Response, SwitchoverPlan,
 };
 use xenon_election::NodeId;
 
@@ -254,4 +254,48 @@ fn unexpected_primary_aborts_rolling_operation() {
         "{third} leads now, and not {first}: there was an election. Done: none. Not done: {second}, "
     );
     assert!(outcome.code == 1 && outcome.err.contains(&why), "{outcome:?}");
+}
+
+#[test]
+fn only_a_claim_that_is_renewed_refuses_another_rolling_operation() {
+    for is_renewed in [true, false] {
+        let (stage, told) = cluster();
+        let claim = Claim { id: 7, operation: Operation::Upgrade, by: "root@db3".to_owned(), renewals: 0 };
+        stage.agents[0].set(|status| status.claim = Some(Box::new(claim)));
+        let mut looks = 0;
+        stage.agents[0].script(move |_, status| {
+            looks += 1;
+            match &mut status.claim {
+                Some(claim) if is_renewed => claim.renewals += 1,
+                _ if looks > 4 => status.claim = None,
+                _ => {}
+            }
+            None
+        });
+        let outcome = stage.run(0, &format!("rolling restart {}", stage.ids()[1]));
+        let is_refused = outcome.err.contains("not begun: the rolling upgrade of root@db3 is in progress");
+        assert_eq!((outcome.code, is_refused), (i32::from(is_renewed), is_renewed), "{outcome:?}");
+        assert_eq!(told.lock().unwrap().is_empty(), is_renewed);
+    }
+}
+
+#[test]
+fn the_stop_of_the_last_acknowledging_replica_asks_a_terminal_and_warns_a_script() {
+    let stage = Stage::cluster(3);
+    stage.agents[0].set(|status| status.mysql.semi_sync_source = Some((true, 1, 1)));
+    assert!(!stage.run(2, "mysql restart").out.contains("Warning"));
+    stage.agents[1].set(|status| status.mysql.alive = false);
+    let warning = format!("Warning: all commits wait while {} is down", stage.ids()[2]);
+
+    let config = stage.a_config(2);
+    let mut terminal =
+        Terminal::run(&["mysql".as_ref(), "shutdown".as_ref(), "-c".as_ref(), config.as_os_str()], 200, 24);
+    terminal.says(&warning);
+    terminal.press(b"no\n");
+    assert_eq!(terminal.code(), Some(1));
+    assert_eq!(stage.agents[2].told(), [Request::MysqlRestart]);
+
+    let outcome = stage.run(2, "mysql shutdown");
+    assert!(outcome.code == 0 && outcome.out.contains(&warning) && outcome.err.is_empty(), "{outcome:?}");
+    assert_eq!(stage.agents[2].told(), [Request::MysqlRestart, Request::MysqlShutdown]);
 }

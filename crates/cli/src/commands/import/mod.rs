@@ -4,7 +4,7 @@ mod progress;
 mod switch;
 
 use crate::access::Access;
-use crate::arguments::Confirmed;
+use crate::arguments::{Confirmed, NoArguments};
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output, note};
@@ -14,9 +14,10 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use xenon_api::{ImportCheck, ImportRequest, Request, Response, SourceLogin};
+use xenon_api::{ImportCheck, ImportRequest, Operation, Request, Response, SourceLogin};
 use xenon_election::NodeId;
 use xenon_operations::import::{STEP_TIMEOUT, demand};
+use xenon_operations::overlap::admit;
 use xenon_plan::import::Obstacle;
 
 const LOGIN_BYTES_MAX: u64 = 64 << 10;
@@ -84,9 +85,6 @@ pub(crate) struct CutoverArguments {
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = crate::arguments::time::timeout)]
     wait: u32,
 }
-
-#[derive(Debug, Args)]
-pub(crate) struct NoArguments {}
 
 pub(crate) async fn run(command: ImportCommand, access: &Access, output: Output) -> Outcome {
     let session = &Session::open(access).await?;
@@ -184,6 +182,7 @@ async fn start(
     output: Output,
 ) -> Outcome {
     let (source, _) = read_login(&options.from)?;
+    admit(session, Operation::Import).await?;
     let nodes = named_nodes(session, &options.nodes).await?;
     if session.status(session.local()).await?.import.is_none() {
         note(&summary(&source, &ask_for_check(session, source.clone(), nodes.clone()).await?));

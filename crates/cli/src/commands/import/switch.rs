@@ -6,8 +6,9 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
 use crate::session::Session;
 use std::time::Duration;
-use xenon_api::{ImportRequest, NodeStatus};
+use xenon_api::{ImportRequest, NodeStatus, Operation};
 use xenon_operations::import::{SETTLE_TIMEOUT, demand, insist, wait_for_leader};
+use xenon_operations::overlap::admit;
 
 async fn leader_after_cutover(session: &Session) -> Outcome<NodeStatus> {
     if session.entry().await?.cluster.is_none() {
@@ -49,6 +50,7 @@ pub(super) async fn cut_over(
 
 pub(super) async fn revert(session: &Session, asks: bool, output: Output) -> Outcome {
     let survey = survey(session).await?;
+    admit(session, Operation::Revert).await?;
     if asks {
         let source = &survey.own.source;
         names(session, &survey)

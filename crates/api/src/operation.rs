@@ -1,0 +1,101 @@
+//! The operations on a cluster, and the claims with which commands that take many steps exclude each other.
+
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// An agent forgets a claim that is not renewed for this long, so that a killed command blocks nothing.
+pub const CLAIM_LIFETIME: Duration = Duration::from_secs(10);
+
+/// Something that an operator does to a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Operation {
+    /// `rolling upgrade`.
+    Upgrade,
+    /// `adopt`.
+    Adoption,
+    /// `cluster resize`, and the removals of `setup --replace` and `uninstall`.
+    Resize,
+    /// `cluster add` and `cluster remove`.
+    MemberChange,
+    /// `switchover` within a site.
+    Switchover,
+    /// `switchover --site`.
+    SiteMove,
+    /// `rotate`.
+    Rotation,
+    /// An import, until it is finished.
+    Import,
+    /// `import revert`.
+    Revert,
+    /// The rebuild of a node.
+    Rebuild,
+    /// The backup of a node.
+    Backup,
+    /// The restore of a node.
+    Restore,
+    /// `mysql shutdown`, `mysql restart` and `mysql kill`.
+    ServerStop,
+    /// `repair` and `site promote`.
+    Repair,
+    /// `rolling restart` and `rolling set`. An operation that only a later version knows counts as this one.
+    #[serde(other)]
+    Rolling,
+}
+
+impl Operation {
+    /// All operations.
+    pub const ALL: [Operation; 15] = [
+        Operation::Rolling,
+        Operation::Upgrade,
+        Operation::Adoption,
+        Operation::Resize,
+        Operation::MemberChange,
+        Operation::Switchover,
+        Operation::SiteMove,
+        Operation::Rotation,
+        Operation::Import,
+        Operation::Revert,
+        Operation::Rebuild,
+        Operation::Backup,
+        Operation::Restore,
+        Operation::ServerStop,
+        Operation::Repair,
+    ];
+
+    /// Returns the name for messages, without an article.
+    pub fn name(self) -> &'static str {
+        match self {
+            Operation::Rolling => "rolling operation",
+            Operation::Upgrade => "rolling upgrade",
+            Operation::Adoption => "adoption",
+            Operation::Resize => "resize",
+            Operation::MemberChange => "change of members",
+            Operation::Switchover => "switchover",
+            Operation::SiteMove => "site switchover",
+            Operation::Rotation => "rotation",
+            Operation::Import => "import",
+            Operation::Revert => "revert",
+            Operation::Rebuild => "rebuild",
+            Operation::Backup => "backup",
+            Operation::Restore => "restore",
+            Operation::ServerStop => "server stop",
+            Operation::Repair => "repair",
+        }
+    }
+}
+
+/// A running command's claim on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Claim {
+    /// Identifies the run of the command.
+    pub id: u32,
+    /// The operation: `rolling`, `upgrade`, `adoption` or `resize`.
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub operation: Operation,
+    /// The operator who runs the command.
+    pub by: String,
+    /// The number of renewals. It grows as long as the command runs.
+    pub renewals: u64,
+}
