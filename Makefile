@@ -139,6 +139,7 @@ nightly: ## Run nightly-packages, test-hosts, nightly-bare, nightly-tests, serve
 	$(MAKE) --no-print-directory chaos MINUTES=$(if $(filter file,$(origin MINUTES)),50,$(MINUTES)) || failed="$$failed chaos"; \
 	$(MAKE) --no-print-directory chaos MINUTES=5 ARGS=--archive || failed="$$failed chaos-archive"; \
 	$(MAKE) --no-print-directory chaos MINUTES=10 ARGS=--sites || failed="$$failed chaos-sites"; \
+	$(MAKE) --no-print-directory chaos MINUTES=15 ARGS="--sites --operations" || failed="$$failed chaos-operations"; \
 	[ -z "$$failed" ] || { echo "Failed:$$failed" >&2; exit 1; }
 
 nightly-tests: ## Run the tests named nightly_…, in four shards of at most 55 minutes (SHARDS=2 runs one)

@@ -1,14 +1,16 @@
 //! A client for the agents' RPC endpoint.
 
 use anyhow::{Result, bail};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use xenon_api::{Call, NodeStatus, PATH_CALL, PROTOCOL_VERSION, Reply, Request, Response};
-use xenon_channel::{CLI_NAME, Client, ClientOptions, Identity};
+use xenon_channel::{CLI_NAME, ChannelError, Client, ClientOptions, Identity};
 
 /// Calls agents of one cluster. Clones are cheap and share their connections.
 #[derive(Debug, Clone)]
 pub struct Caller {
-    client: Client,
+    /// One client for each secret, the newest first.
+    clients: Arc<Mutex<Vec<Client>>>,
 }
 
 impl Caller {
@@ -17,8 +19,19 @@ impl Caller {
     /// # Errors
     /// The secret is empty.
     pub fn new(secret: &[u8]) -> Result<Self> {
-        let identity = Identity::from_secret(secret, CLI_NAME)?;
-        Ok(Self { client: Client::new(identity, ClientOptions::default()) })
+        let caller = Self { clients: Arc::default() };
+        caller.add_secret(secret)?;
+        Ok(caller)
+    }
+
+    /// Makes this client and its clones try another secret first, so that they can follow a rotation.
+    ///
+    /// # Errors
+    /// The secret is empty.
+    pub fn add_secret(&self, secret: &[u8]) -> Result<()> {
+        let client = Client::new(Identity::from_secret(secret, CLI_NAME)?, ClientOptions::default());
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner).insert(0, client);
+        Ok(())
     }
 
     /// Sends a request to one agent.
@@ -27,7 +40,14 @@ impl Caller {
     /// The agent is unreachable or does not answer within the deadline.
     pub async fn call(&self, endpoint: &str, request: Request, deadline: Duration) -> Result<Reply> {
         let call = Call { version: PROTOCOL_VERSION, who: "playground".to_owned(), request };
-        Ok(self.client.call(endpoint, PATH_CALL, &call, deadline).await?)
+        let clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        for client in &clients {
+            match client.call(endpoint, PATH_CALL, &call, deadline).await {
+                Err(ChannelError::WrongSecret { .. }) => {}
+                reply => return Ok(reply?),
+            }
+        }
+        Err(ChannelError::WrongSecret { peer: endpoint.to_owned() }.into())
     }
 
     /// Sends a request that must succeed.

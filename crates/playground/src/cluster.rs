@@ -208,6 +208,11 @@ impl Cluster {
         lock(&self.state).nodes.get(index).cloned().ok_or_else(|| anyhow!("there is no node {}", index + 1))
     }
 
+    /// Makes `accounts` return another administrator. The servers must already have that account.
+    pub fn use_admin(&self, account: crate::Account) {
+        lock(&self.state).accounts.admin = account;
+    }
+
     /// The accounts.
     pub fn accounts(&self) -> Accounts {
         lock(&self.state).accounts.clone()

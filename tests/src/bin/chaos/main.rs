@@ -5,6 +5,7 @@
 
 mod cluster;
 mod excuse;
+mod operations;
 mod phases;
 mod priorities;
 mod recovery;
@@ -62,6 +63,10 @@ struct Arguments {
     /// Run two sites of three nodes with 60 ms between them. Add cuts of their link, and switchovers between them.
     #[arg(long, conflicts_with_all = ["nodes", "archive"])]
     sites: bool,
+    /// Begin a rotation, a rolling restart, a backup, a resize (four nodes or more) or a site switchover before the faults
+    /// of most rounds. Repeat each until it succeeds.
+    #[arg(long, conflicts_with = "archive")]
+    operations: bool,
     /// Where a run leaves its logs: a directory of its own in this one.
     #[arg(long, default_value = "target/chaos")]
     logs: PathBuf,
@@ -106,8 +111,9 @@ fn begin(arguments: &Arguments) -> Result<()> {
         // A slow machine must not leave out a round of the short run.
         let time = if arguments.short { Duration::MAX } else { Duration::from_secs(arguments.minutes * 60) };
         let outcome = async {
-            let (workload, begun) =
-                run::run(&cluster, seed, rounds, time, arguments.archive, sites, &report).await?;
+            let features =
+                run::Features { archives: arguments.archive, has_operations: arguments.operations, sites };
+            let (workload, begun) = run::run(&cluster, seed, rounds, time, features, &report).await?;
             let Some(store) = &store else { return Ok(()) };
             // Save the logs before the nodes are deleted.
             report.leave(&cluster, None)?;
@@ -150,11 +156,18 @@ impl Arguments {
         if self.archive {
             flags.push("--archive".to_owned());
         }
+        if self.operations {
+            flags.push("--operations".to_owned());
+        }
         format!(" ARGS=\"{}\"", flags.join(" "))
     }
 
     fn wants(&self, name: &str) -> bool {
         let has = |words: &[String]| words.iter().any(|word| name.contains(word.as_str()));
+        // The test kit replaces a deleted directory by one with the passwords from before any rotation.
+        if self.operations && name.contains("deleted") {
+            return false;
+        }
         (self.only.is_empty() || has(&self.only)) && !has(&self.without)
     }
 }

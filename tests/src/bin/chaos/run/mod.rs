@@ -1,9 +1,11 @@
 //! The rounds, one after the other, and what must be so after each.
 
 mod faults;
+mod operation;
 mod switchover;
 
 use crate::excuse::Excuses;
+use crate::operations::{Operation, Operations};
 use crate::priorities::Priorities;
 use crate::recovery::{self, Recovery, Timeline};
 use crate::repairs::Repairs;
@@ -38,20 +40,30 @@ const READ_BEFORE_HEAL: Duration = Duration::from_millis(100);
 /// A check of everything after so many rounds.
 const CHECK_EVERY: usize = 10;
 
+/// What a run has besides its faults.
+pub(crate) struct Features {
+    pub(crate) archives: bool,
+    pub(crate) has_operations: bool,
+    pub(crate) sites: Option<Sites>,
+}
+
 /// Breaks the cluster until the time is over, then checks everything. Returns the workload and its start time.
 pub(crate) async fn run(
     cluster: &LocalCluster,
     seed: u64,
     rounds: impl Iterator<Item = (usize, Round)>,
     time: Duration,
-    archives: bool,
-    sites: Option<Sites>,
+    Features { archives, has_operations, sites }: Features,
     report: &Report,
 ) -> Result<(Workload, Timestamp)> {
     let leader = cluster.serve(COMES_UP).await?;
     if archives {
         xenon_tests::archive::wait_for_first_backup(cluster).await?;
     }
+    let operations = match has_operations {
+        true => Some(Operations::prepare(cluster, leader, seed, sites.is_some()).await?),
+        false => None,
+    };
     let options = InserterOptions {
         every: Duration::from_millis(25),
         search_every: Duration::from_millis(25),
@@ -78,6 +90,7 @@ pub(crate) async fn run(
         priorities: Priorities::default(),
         tally: Tally::default(),
         sites,
+        operations,
     };
     report.line(0, "begin", &format!("node{} leads {} nodes", leader + 1, cluster.nodes().len()));
     let begun = Timestamp::now();
@@ -113,6 +126,7 @@ struct Chaos<'a> {
     priorities: Priorities,
     tally: Tally,
     sites: Option<Sites>,
+    operations: Option<Operations>,
 }
 
 impl Chaos<'_> {
@@ -138,17 +152,20 @@ impl Chaos<'_> {
         let begun = Instant::now();
 
         self.begin_actions(round, leader).await?;
+        let operation = self.begin_operation(round, leader).await?;
         let struck = self.strike_all(round, leader).await?;
         let faults: Vec<Fault> = struck.iter().map(|struck| struck.fault).collect();
         tokio::time::sleep(round.hold.saturating_sub(READ_BEFORE_HEAL)).await;
         self.lists.read_on(idle_until_heal);
         tokio::time::sleep(READ_BEFORE_HEAL).await;
+        operation.iter().for_each(Operation::interrupt);
         let periods = self.heal_all(struck).await?;
         let healed = Instant::now();
 
         self.revive()?;
         self.serves(begun).await?;
         self.lists.read_on(idle_until_served);
+        self.complete_operation(operation).await?;
         let settled = self.settle(round.settle).await;
         // Writes can pause again while a node returns.
         let timeline = self.timeline(begun, voters, periods);
@@ -363,11 +380,13 @@ impl Chaos<'_> {
         let missing = verdict.missing_evidence(&self.lists.history(), self.cluster.nodes().len());
         ensure!(missing.is_empty(), "the list-append workload did too little: {}", missing.join("; "));
         self.repairs.check_kept_data(self.cluster)?;
+        self.operations.iter().try_for_each(Operations::check)?;
         self.tally.check()
     }
 
     fn summarize(&self) {
         self.say("end", &self.tally.to_string());
+        self.operations.iter().for_each(|operations| self.say("end", &operations.summary()));
         let moved = self.switchovers.iter().filter(|has_moved| **has_moved).count();
         self.say(
             "end",
