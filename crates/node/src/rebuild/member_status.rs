@@ -2,6 +2,7 @@
 
 use crate::CheckRequest;
 use xenon_api::{Code, JobKind, JobPhase, JobStatus, NodeState, NodeStatus};
+use xenon_diagnosis::{NotReady, server_reason};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_plan::HostError;
@@ -12,11 +13,8 @@ pub(super) type Polled = (NodeId, Result<Box<NodeStatus>, HostError>);
 
 /// Returns the member that claims leadership in the highest term.
 pub(super) fn leader_of(polled: &[Polled]) -> Option<NodeId> {
-    let leads = |(id, status): &Polled| {
-        let status = status.as_ref().ok().filter(|status| status.leads())?;
-        Some((status.view_id, id.clone()))
-    };
-    polled.iter().filter_map(leads).max().map(|(_, id)| id)
+    let statuses = polled.iter().filter_map(|(_, status)| status.as_deref().ok());
+    xenon_diagnosis::leader(statuses).map(|leader| leader.id.clone())
 }
 
 fn active(status: &NodeStatus) -> Option<&JobStatus> {
@@ -72,15 +70,14 @@ fn missing_purged(request: &CheckRequest, statuses: &[Polled], member: &NodeStat
 /// this node's acknowledgement.
 pub(super) fn cluster_seen(request: &CheckRequest, statuses: &[Polled], waited: bool) -> ClusterHealth {
     let is_healthy = |status: &NodeStatus| {
-        let follows = status.mysql.replication.as_ref().is_some_and(|r| r.io_running && r.sql_running);
-        let role = match status.state {
-            NodeState::Leader => status.mysql.writable || waited,
-            NodeState::Follower => follows,
+        let serves = match (status.state, server_reason(status)) {
+            (NodeState::Leader, Some(NotReady::Closed)) => waited,
+            (NodeState::Leader | NodeState::Follower | NodeState::Invalid, None) => true,
             // F2: a node with errant transactions still has everything that it acknowledged.
-            NodeState::Invalid => true,
+            (NodeState::Invalid, Some(NotReady::NoSource | NotReady::NotReplicating(_))) => true,
             _ => false,
         };
-        role && status.mysql.alive && status.possible_loss.is_none()
+        serves && status.possible_loss.is_none()
     };
     let is_voter = |id: &NodeId| request.others.iter().any(|(other, votes)| other == id && *votes);
     // Damaged replicas must not wait for each other. A healthy one lets them go first.
