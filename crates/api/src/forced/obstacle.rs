@@ -92,7 +92,10 @@ impl Obstacle {
             }
             Self::NoData => "restore a backup: xenoncli restore",
             Self::SiteSilent(_) => "start its agents, or run the command there",
-            Self::Diverged(_) => "see what each choice loses: xenoncli repair --dry-run",
+            Self::Diverged(_) => {
+                "see what each choice loses: xenoncli repair --dry-run. If it lists none, resolve the faults of the node \
+                 whose data you keep (xenoncli status)"
+            }
             Self::Empty { best, .. } | Self::Behind { best, .. } | Self::Incomplete { best, .. } => {
                 return format!("choose {best} instead: xenoncli repair --confirm {best}");
             }
