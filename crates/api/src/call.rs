@@ -301,6 +301,13 @@ pub enum Request {
         /// The database and name of each table.
         tables: Vec<(String, String)>,
     },
+    /// To a member that was declared lost: count the commits that the cluster lacks.
+    LostCommits {
+        /// The cluster's UUID.
+        cluster: xenon_gtid::Uuid,
+        /// The cluster's transactions.
+        known: GtidSet,
+    },
     /// Create an account, which replicates to every node (leader only).
     CreateAccount(NewAccount),
     /// Drop an account (leader only).
@@ -437,6 +444,7 @@ impl Request {
             Request::Explain => "explain",
             Request::Tables { .. } => "list tables",
             Request::CompareTables { .. } => "cluster compare",
+            Request::LostCommits { .. } => "count lost commits",
             Request::Accounts => "mysql getuser",
             Request::CreateAccount(_) => "mysql createuser",
             Request::DropAccount { .. } => "mysql dropuser",
@@ -536,6 +544,7 @@ impl Request {
                 | Request::Accounts
                 | Request::Tables { .. }
                 | Request::CompareTables { .. }
+                | Request::LostCommits { .. }
                 | Request::Doctor { .. }
                 | Request::DonorFacts { .. }
                 | Request::FormationFacts

@@ -20,6 +20,7 @@ mod formation;
 mod history;
 mod import;
 mod job;
+mod kept;
 mod legacy;
 mod maintenance;
 mod majority;
@@ -65,6 +66,7 @@ pub use job::{
     BackupOptions, BlockCause, BlockedRepair, DonorFacts, GivenCopy, JobKind, JobState, JobStatus,
     RebuildOptions, RestoreOptions, ToolFacts,
 };
+pub use kept::{KeptDirectory, LOST_COMMITS_TIMEOUT};
 pub use maintenance::{CheckedGlobal, Maintenance};
 pub use majority::{LastPrimary, LeftOrLost, MajorityPlan, SurvivorFacts};
 pub use metadata::TraceMetadata;
@@ -90,6 +92,7 @@ pub use store::{DrillResult, LastBackup, RestorableWindow, StoreStatus};
 pub use stream::{BinlogTailHead, ChecksumsHead, StreamRequest, TableChecksum, Wanted};
 pub use survivors::Survivors;
 pub use upgrade::{SystemTables, UpgradeFacts};
+pub use xenon_plan::lost_commits::{GroupLoss, LostCommits};
 pub use xenon_plan::rebuild::CopyMethod;
 pub use xenon_plan::rotation::Stage as RotationStage;
 pub use xenon_plan::{Code, Command, Severity, Warning};

@@ -76,6 +76,8 @@ pub enum Response {
     },
     /// To [`Request::UpgradeFacts`].
     Upgrade(Box<crate::UpgradeFacts>),
+    /// To [`Request::LostCommits`].
+    LostCommits(Box<crate::LostCommits>),
     /// To [`Request::Tables`].
     Tables {
         /// The tables, in no particular order.

@@ -111,6 +111,9 @@ pub struct NodeStatus {
     /// Errant transactions: those that the leader does not have.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub errant: GtidSet,
+    /// The directories in which rebuilds have kept commits or old data, until an operator moves or deletes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<crate::KeptDirectory>,
     /// Descriptions of the agent's current steps on mysqld.
     pub doing: Vec<String>,
     /// Warnings for the operator.

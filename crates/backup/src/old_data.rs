@@ -137,8 +137,8 @@ fn keep(old: &OldData, tail: &BinlogTail, bytes_max: u64) -> Result<PathBuf, Qua
         why: old.why.clone(),
         node: old.node.clone(),
         server_uuid: uuid.map_or_else(|| "unknown".to_owned(), |uuid| uuid.to_string()),
-        told_ok: "It is not known here whether they were acknowledged to a client: most often they were written on \
-                  this server while another one was the primary"
+        told_ok: "Clients may have seen them as committed: most often they were written on this server while another one \
+                  was the primary, or before a forced election or the promotion of another site"
             .to_owned(),
     };
     Ok(quarantine_tail(&old.meta_dir, tail, dropped).map_err(HostError::of)?)

@@ -10,6 +10,7 @@ pub mod doctor;
 mod failover;
 mod finding;
 mod health;
+mod losses;
 mod no_primary;
 mod node;
 mod readiness;

@@ -158,7 +158,7 @@ impl Cluster<'_> {
                 (State::Attention, Code::Removed.warning(text))
             }
             Symptom::Removed => {
-                let add = Command::AddMember { node };
+                let add = self.way_back(&status.id);
                 (
                     State::Attention,
                     Code::Removed
@@ -186,6 +186,7 @@ impl Cluster<'_> {
                 let text = "has restarted, and does not vote until the other sites confirm that none of them was promoted";
                 agent_warning(status, Code::SiteUnconfirmed.warning(text), condition)?
             }
+            Symptom::Warning(warning) if self.leader_says_more(status, &warning) => return None,
             Symptom::Warning(warning) => agent_warning(status, warning, condition)?,
             Symptom::Down(_) | Symptom::NoAnswer(_) if self.is_witness(status) => return None,
             Symptom::Down(_) if !status.mysqld.monitor && !status.warns_of(&[Code::DataDirectoryLost]) => {

@@ -412,3 +412,51 @@ fn with_a_quorum_the_repair_starts_a_server_before_it_forces_a_primary() {
     let Some(RepairStep::Run(remedy)) = repair_step(&statuses) else { panic!("no server is started") };
     assert_eq!((remedy.node.as_str(), remedy.command), ("n2:1", Command::StartServer));
 }
+
+#[test]
+fn a_quarantine_is_a_note_with_its_count_and_directory() {
+    let mut statuses = cluster(3);
+    let commits = xenon_api::LostCommits { count: 37, ..Default::default() };
+    statuses[1].kept = vec![
+        xenon_api::KeptDirectory { path: "/meta/quarantine/1".into(), commits: Some(commits) },
+        xenon_api::KeptDirectory { path: "/data.old".into(), commits: None },
+    ];
+    let health = health(&statuses);
+    assert_eq!((health.state, codes(&health)), (State::Healthy, vec![Code::DataKept; 2]));
+    let note = health.findings[0].to_string();
+    let expected = "Note: n1:1: had 37 commits that the cluster lacks. They are kept in /meta/quarantine/1,";
+    assert!(note.starts_with(expected), "{note}");
+    assert_eq!(health.findings[1].subject, "/data.old");
+}
+
+#[test]
+fn a_returned_node_is_told_the_command_of_its_site() {
+    for (lost, command) in [("n3:1", "xenoncli site rejoin east"), ("n9:1", "xenoncli cluster add n3:1")] {
+        let mut statuses = cluster(4);
+        for status in &mut statuses {
+            status.members.pop();
+        }
+        statuses[3].state = xenon_api::NodeState::Stopped;
+        let lost = [("east".to_owned(), vec![xenon_election::NodeId::new(lost)])].into();
+        statuses[0].sites =
+            Some(Box::new(SitesStatus { active: "west".to_owned(), lost, ..Default::default() }));
+        let health = health(&statuses);
+        let removed = health.findings.iter().find(|finding| finding.code == Code::Removed).unwrap();
+        assert_eq!(removed.remedies[0].command.to_string(), command);
+    }
+}
+
+#[test]
+fn only_the_leader_reports_a_returned_member_that_it_knows_of() {
+    let mut statuses = cluster(3);
+    let report = |status: &mut NodeStatus, text: &str| {
+        status.findings = vec![Code::LostMemberReturned.warning(text).about("east")];
+        status.warnings = vec![text.to_owned()];
+    };
+    let texts =
+        |statuses: &[NodeStatus]| health(statuses).findings.into_iter().map(|it| it.text).collect::<Vec<_>>();
+    report(&mut statuses[1], "runs");
+    assert_eq!(texts(&statuses), ["runs"]);
+    report(&mut statuses[0], "has 37 commits");
+    assert_eq!(texts(&statuses), ["has 37 commits"]);
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use xenon_binlog::{ChangedTables, CompressedPayload, Transaction, TransactionKind};
 
@@ -18,15 +18,21 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 /// Returns the tables whose rows the tail changes, and whether the list is complete. DDL is ignored. Blocking.
 pub(crate) fn changed_tables(tail: &BinlogTail) -> (BTreeSet<Table>, bool) {
+    let of_file = |number| tail.transactions.iter().filter(move |(of, _)| *of == number).map(|(_, it)| *it);
+    let files = tail.files().enumerate().map(|(number, path)| (path.clone(), of_file(number).collect()));
+    let (tables, complete) = tables_changed_in(&files.collect::<Vec<_>>());
+    (tables, complete && tail.transactions.len() as u64 == tail.count)
+}
+
+/// Returns the tables whose rows these transactions of each file change, and whether the list is complete. Blocking.
+pub(crate) fn tables_changed_in(files: &[(PathBuf, Vec<Transaction>)]) -> (BTreeSet<Table>, bool) {
     let mut all = TableCollector { left: BYTES_MAX, tables: BTreeSet::new(), complete: true };
-    for (number, path) in tail.files().enumerate() {
-        let of_file = tail.transactions.iter().filter(|(of, _)| *of == number).map(|(_, it)| it);
-        if let Err(error) = all.scan_file(path, of_file) {
+    for (path, transactions) in files {
+        if let Err(error) = all.scan_file(path, transactions.iter()) {
             tracing::warn!(%error, path = %path.display(), "the list of changed tables may be incomplete");
             all.complete = false;
         }
     }
-    all.complete &= tail.transactions.len() as u64 == tail.count;
     (all.tables, all.complete)
 }
 

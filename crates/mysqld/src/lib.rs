@@ -24,6 +24,7 @@ pub use logs::continuity::{is_applied, last_in_domain};
 pub use logs::encrypted::EventLister;
 pub use logs::error::DiskError;
 pub use logs::live::{LogFile, gtids_before_file, log_files};
+pub use logs::lost_commits::count_lost_commits;
 pub use logs::position::{DiskPosition, LastLogFile, position_on_disk, server_uuid_in};
 pub use logs::ranges::{FileRange, relay_ranges};
 pub use logs::relay_backlog::{RelayBacklog, relay_backlog};
@@ -54,8 +55,8 @@ pub use process::watch::{DetectedBy, DetectedExit, Mysqld};
 pub use process::{MysqldOptions, find_mysqld};
 pub use quarantine::summary::{Dropped, DroppedTransaction, QuarantineSummary, describe_kind};
 pub use quarantine::{
-    QuarantineError, REWIND_REASON, quarantine_root, quarantine_tail, quarantine_usage, read_summary,
-    rewound_gtids,
+    QuarantineError, REWIND_REASON, quarantine_root, quarantine_tail, quarantine_usage, quarantined_commits,
+    read_summary, rewound_gtids,
 };
 pub use rewind::identity::{rename_server, save_server_id};
 pub use rewind::{REWIND_STEPS, Rewind, RewindError, start_options};

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use xenon_gtid::GtidSet;
+use xenon_plan::lost_commits::LostCommits;
 
 use crate::BinlogTail;
 use crate::changed_tables::changed_tables;
@@ -110,6 +111,20 @@ pub fn rewound_gtids(meta_dir: &Path) -> GtidSet {
     rewinds.fold(GtidSet::new(), |all, summary| all.union(&summary.gtids))
 }
 
+/// Returns the directories with commits that clients may have seen, the newest first. No client has seen those of a
+/// rewind. Blocking.
+pub fn quarantined_commits(meta_dir: &Path) -> impl Iterator<Item = (PathBuf, LostCommits)> + use<> {
+    let entries = std::fs::read_dir(quarantine_root(meta_dir)).into_iter().flatten().flatten();
+    let mut dirs: Vec<PathBuf> = entries.take(DIRS_MAX).map(|entry| entry.path()).collect();
+    dirs.retain(|dir| dir.extension().is_none_or(|extension| extension != PART));
+    dirs.sort();
+    dirs.into_iter().rev().filter_map(|dir| {
+        let summary = read_summary(&dir).ok()?;
+        let is_loss = summary.dropped.reason != REWIND_REASON && !summary.commits.is_none();
+        is_loss.then_some((dir, summary.commits))
+    })
+}
+
 fn fill(dir: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<(), QuarantineError> {
     let (mut names, mut bytes, mut moved) = (Vec::new(), 0, 0);
     for (number, path) in tail.files().enumerate() {
@@ -138,6 +153,9 @@ fn fill(dir: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<(),
         })
         .collect();
     let (tables, complete) = changed_tables(tail);
+    let mut commits =
+        LostCommits { more_tables: !complete, gtids: tail.gtids.clone(), ..tail.commits.clone() };
+    tables.iter().for_each(|(schema, name)| commits.add_table(&format!("{schema}.{name}")));
     let summary = QuarantineSummary {
         version: 1,
         kept_at: readable(now),
@@ -145,6 +163,7 @@ fn fill(dir: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<(),
         gtids: tail.gtids.clone(),
         mixed: !tail.is_clean(),
         count: tail.count,
+        commits,
         bytes,
         files: names,
         tables: tables.into_iter().collect(),

@@ -1,5 +1,6 @@
 //! The crate's integration tests, linked as one executable. Every file in this directory must be listed here.
 
+mod lost_commits;
 mod server_disk;
 mod server_mariadb_disk;
 mod server_mariadb_process;

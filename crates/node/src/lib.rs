@@ -21,6 +21,7 @@ mod formation;
 mod host;
 mod import;
 mod leases;
+mod losses;
 mod maintenance;
 mod members;
 mod node;

@@ -32,6 +32,7 @@ mod host_error;
 pub mod import;
 mod locks;
 mod logins;
+pub mod lost_commits;
 mod non_members;
 pub mod observation;
 mod overload;

@@ -7,6 +7,7 @@ mod facts;
 mod fencing;
 mod host;
 mod log_files;
+mod losses;
 mod observer;
 mod operation;
 mod process;

@@ -2,7 +2,7 @@
 
 use crate::{SECOND, ask, of_three, others, serves_for, status};
 use std::time::Duration;
-use xenon_api::{NodeState, Reply, Request};
+use xenon_api::{Code, NodeState, Reply, Request};
 use xenon_sim::Scenario;
 
 /// How long the lost hosts are away, milliseconds.
@@ -32,10 +32,17 @@ fn come_back(cluster: &mut Scenario, left: usize) {
         assert_eq!(cluster.logged(node, aborted), 1, "n{node}");
         assert!(status(cluster, left).members.iter().all(|member| member.id != id));
     }
-    serves_for(cluster, 2 * SECOND);
+    // They no longer send messages, so the leader knows of them only by asking.
+    serves_for(cluster, 70 * SECOND);
+    let returned = |it: &Scenario| {
+        let findings = status(it, left).findings.into_iter();
+        findings.filter(|finding| finding.code == Code::LostMemberReturned).count()
+    };
+    assert_eq!(returned(cluster), 2);
     let nodes = vec![status(cluster, one).id, status(cluster, two).id];
     ask(cluster, left, Request::ClusterAdd { nodes, idle: false });
     cluster.run_until("they follow", 60 * SECOND, |it| it.follows(one, left) && it.follows(two, left));
+    assert_eq!(returned(cluster), 0);
     cluster.heal();
 }
 

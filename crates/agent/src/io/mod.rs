@@ -15,6 +15,7 @@ pub(crate) mod drain;
 pub(crate) mod duties;
 pub(crate) mod host;
 pub(crate) mod installation;
+mod losses;
 mod lost_replicas;
 mod marker;
 pub(crate) mod observer;
@@ -172,6 +173,7 @@ impl Io {
             Action::ChangeServerUuid { data_dir, server_uuid } => {
                 tokio::spawn(binlog::rename(context, data_dir, server_uuid));
             }
+            Action::Loss(action) => drop(tokio::spawn(losses::run(context, *action))),
             Action::CompareTables { leader, cluster, tables } => {
                 let request = copy::CompareRequest { leader, cluster, tables };
                 tokio::spawn(async move {

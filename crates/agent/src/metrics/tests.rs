@@ -100,6 +100,7 @@ pub(crate) fn full() -> AgentMetrics {
         counters: xenon_api::Counters::default(),
         unfit: None,
         errant: executed,
+        kept: Vec::new(),
         doing: Vec::new(),
         warnings: vec!["something".to_owned()],
         findings: Vec::new(),

@@ -148,9 +148,17 @@ impl Layout {
 
     /// Counts this node's old data directories. Blocking.
     pub fn kept(&self) -> usize {
+        self.kept_directories().len()
+    }
+
+    /// Lists this node's old data directories, the newest first. Blocking.
+    pub fn kept_directories(&self) -> Vec<PathBuf> {
         let begins = self.entry_name(&format!("{OLD}-"));
         let entries = std::fs::read_dir(self.work_parent()).into_iter().flatten().flatten();
-        entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&begins)).count()
+        let old = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&begins));
+        let mut paths: Vec<PathBuf> = old.map(|entry| entry.path()).collect();
+        paths.sort_by(|one, other| other.cmp(one));
+        paths
     }
 
     /// Returns whether no other server appears to have its data in the same parent directory. Blocking.

@@ -70,6 +70,7 @@ pub(crate) fn primary() -> NodeStatus {
         },
         unfit: None,
         errant: GtidSet::default(),
+        kept: Vec::new(),
         doing: Vec::new(),
         warnings: Vec::new(),
         findings: Vec::new(),

@@ -95,14 +95,14 @@ fn classify(
     Ok(())
 }
 
-fn previous(path: &Path, budget: &mut Budget) -> Result<Option<GtidSet>, DiskError> {
+pub(super) fn previous(path: &Path, budget: &mut Budget) -> Result<Option<GtidSet>, DiskError> {
     match files::previous(LogKind::Binlog, path, budget) {
         Err(error) if error.is_encrypted() => encrypted::previous(path, budget),
         previous => previous,
     }
 }
 
-fn read_from_offset(
+pub(super) fn read_from_offset(
     path: &Path,
     from: u64,
     budget: &mut Budget,

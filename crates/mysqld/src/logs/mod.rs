@@ -13,6 +13,7 @@ pub(crate) mod encrypted;
 pub(crate) mod error;
 pub(crate) mod files;
 pub(crate) mod live;
+pub(crate) mod lost_commits;
 pub(crate) mod position;
 pub(crate) mod ranges;
 pub(crate) mod relay_backlog;

@@ -7,6 +7,7 @@ use xenon_dialect::ServerVersion;
 use xenon_gtid::mariadb::server_of;
 use xenon_gtid::{Gtid, GtidSet};
 use xenon_plan::LogPaths;
+use xenon_plan::lost_commits::LostCommits;
 
 use super::files::{previous, read, read_index};
 use super::position::{require_same_server, trusted_binlog};
@@ -36,6 +37,8 @@ pub struct BinlogTail {
     pub empty: GtidSet,
     /// The number of transactions, including those without a GTID.
     pub count: u64,
+    /// The number and the times of the commits among them.
+    pub commits: LostCommits,
     /// A transaction inside the tail that is in the set. If there is one, truncation would remove too much.
     pub inside_after: Option<Gtid>,
     /// The first 10,000 transactions, each with its index in [`BinlogTail::files`].
@@ -157,6 +160,7 @@ fn tail_of(
         unverified: unverified.filter(|_| seen.empty.count() < outside.count()),
         empty: seen.empty,
         count: outside.count(),
+        commits: seen.commits,
         inside_after: outside.inside_after(),
         transactions: seen.listed.into_iter().map(|(of, transaction)| (of - number, transaction)).collect(),
         not_undone: seen.not_undone,
@@ -172,6 +176,7 @@ fn tail_of(
 #[derive(Default)]
 struct TailDetails {
     listed: Vec<(usize, Transaction)>,
+    commits: LostCommits,
     empty: GtidSet,
     not_undone: Option<Transaction>,
     without_rows: Option<(usize, Transaction)>,
@@ -180,6 +185,7 @@ struct TailDetails {
 
 impl TailDetails {
     fn see(&mut self, file: usize, is_last: bool, transaction: &Transaction) {
+        super::lost_commits::count(&mut self.commits, transaction);
         if self.listed.len() < LISTED_MAX {
             self.listed.push((file, *transaction));
         }

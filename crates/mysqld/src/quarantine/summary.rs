@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use xenon_binlog::{Transaction, TransactionKind};
 use xenon_gtid::mariadb::{Position, server_of};
 use xenon_gtid::{Gtid, GtidSet, SourceInterval};
+use xenon_plan::lost_commits::LostCommits;
 
 use crate::Table;
 
@@ -61,6 +62,9 @@ pub struct QuarantineSummary {
     pub mixed: bool,
     /// The number of dropped transactions.
     pub count: u64,
+    /// The commits of users among them. Releases up to 0.3 did not count them.
+    #[serde(default)]
+    pub commits: LostCommits,
     /// Bytes of their events, a torn end included.
     pub bytes: u64,
     /// The kept files, in order.
@@ -228,6 +232,7 @@ mod tests {
             gtids,
             mixed,
             count: 2,
+            commits: LostCommits::default(),
             bytes: 9,
             files: vec!["bin.000007".to_owned()],
             tables: vec![],

@@ -189,6 +189,12 @@ impl Node {
             Request::MayRebuild { node, over } => self.rebuild.may_rebuild(cx, &node, over),
             Request::Copies { copy, over } => self.rebuild.on_copy_progress(cx, copy, over),
             Request::CompareTables { id, tables } => self.recovery.comparisons.on_request(cx, id, tables),
+            Request::LostCommits { cluster, known } => {
+                let Some(answer) = self.losses.counting.on_request(cx, out, cluster, known, reply) else {
+                    return;
+                };
+                answer
+            }
             request @ (Request::Accounts
             | Request::Tables { .. }
             | Request::CreateAccount(_)

@@ -187,7 +187,8 @@ impl Node {
         let is_member = self.peers.on_message(self.now, &self.core, &envelope, address);
         let (cx, out) = (&context!(self), &mut self.out);
         self.reports.count_received(cx, &envelope.message, is_member);
-        self.members.on_message(cx, out, &envelope);
+        self.members.on_message(&envelope);
+        self.losses.returned.on_message(cx, out, &envelope.from);
         self.fencing.on_message(cx, &envelope);
         self.flow.on_message(cx, &envelope);
         self.departure.on_message(cx, &envelope);

@@ -21,6 +21,7 @@ use crate::flow::Flow;
 use crate::formation::self_forming::SelfForming;
 use crate::formation::{Formation, on_newcomers};
 use crate::leases::Leases;
+use crate::losses::Losses;
 use crate::maintenance::MaintenanceWatch;
 use crate::members::Members;
 use crate::members::peers::Peers;
@@ -117,6 +118,7 @@ pub struct Node {
     maintenance: MaintenanceWatch,
     peers: Peers,
     members: Members,
+    losses: Losses,
     sites: SiteWatch,
     formation: Formation,
     self_forming: SelfForming,
@@ -201,6 +203,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.self_forming.check(&context!(node), &mut node.out),
     |node| node.formation.reform_if_leaderless(&context!(node), &mut node.out),
     |node| node.members.check(&context!(node), &mut node.out),
+    |node| node.losses.check(&context!(node), &mut node.out, node.rebuild.phase().is_some()),
     |node| node.sites.check(&context!(node)),
     |node| node.rebuild.missing_data.check(&context!(node), &mut node.out),
     |node| node.server.log_warnings(&server_context!(node), &mut node.out),
@@ -268,6 +271,7 @@ impl Node {
             maintenance: MaintenanceWatch::new(notes.maintenance),
             peers: Peers::default(),
             members: Members::default(),
+            losses: Losses::default(),
             sites: SiteWatch::default(),
             formation: Formation::default(),
             self_forming: SelfForming::default(),
@@ -527,6 +531,7 @@ impl Node {
             Input::Tail(found) => self.recovery.on_tail_found(found),
             Input::GtidReuse(outcome) => self.on_gtid_reuse_outcome(outcome),
             Input::Compared(result) => self.recovery.comparisons.on_compared(cx, out, result),
+            Input::Loss(event) => self.losses.on_event(cx, out, *event),
             Input::PurgeAnswers(answers) => {
                 let own_hold = self.holds_binlogs();
                 self.purge.on_answers(&context!(self), &mut self.out, answers, own_hold, &mut self.archive);

@@ -67,6 +67,7 @@ impl Node {
                 .is_none()
                 .then(|| Box::new(SurvivorFacts { members: None, ..self.survivor_facts() })),
             errant: record.errant.clone(),
+            kept: self.losses.kept.directories().to_vec(),
             doing: self.server.doing().to_vec(),
             warnings: warnings.iter().map(|warning| warning.message.clone()).collect(),
             findings: warnings,
@@ -188,7 +189,8 @@ impl Node {
         all.extend(coded(Code::HookFailed, self.address.start_command_warning()));
         all.extend(self.fencing.warnings());
         all.extend(self.recovery.cut_off_warning(&cx));
-        all.extend(self.members.majority_warnings(&cx));
+        all.extend(self.losses.returned.warnings(&cx));
+        all.extend(coded(Code::NoQuorum, self.members.missing_majority(&cx)));
         all.extend(self.sites.warnings(&cx));
         all.extend(crate::import::warnings(&cx, self.import.as_ref()));
         all.extend(coded(Code::ServerTooOld, self.core.too_old_to_follow()));

@@ -212,6 +212,8 @@ pub enum Action {
         /// The new `server_uuid`.
         server_uuid: Uuid,
     },
+    /// Look for commits that the cluster has lost.
+    Loss(Box<crate::LossAction>),
     /// Compare tables with the leader's.
     CompareTables {
         /// The leader.

@@ -185,6 +185,8 @@ pub enum Input {
     GtidReuse(GtidReuseOutcome),
     /// W1: the result of comparing the tables affected by a rewind with the leader's.
     Compared(Result<xenon_api::Comparison, HostError>),
+    /// The result of a search for commits that the cluster has lost.
+    Loss(Box<crate::LossEvent>),
     /// The executed GTID sets of the other members that answered.
     PurgeAnswers(BTreeMap<String, PurgeAnswer>),
     /// The archiver reports on its round.

@@ -434,17 +434,12 @@ impl Reports {
         for sentence in &sentences {
             out.log(EventKind::Operator, sentence.clone());
         }
+        let site_of = |id: &NodeId| cx.core.config()?.site_of(id);
+        let todo = crate::losses::tasks_after_loss(&plan.lost(), site_of);
         out.trace(|trace| {
             trace.by = Some(by.to_owned());
             sentences.into_iter().for_each(|sentence| trace.evidence(sentence));
-if lost.is_empty() { return; }
-            trace.todo = vec![
-                format!(
-                    "keep {lost} switched off, or remove their data: if they run in isolation, they can accept \
-                     writes (split brain)"
-                ),
-                "add new nodes: xenoncli cluster add NODE,NODE".to_owned(),
-            ];
+            trace.todo = todo;
         });
     }
 

@@ -151,6 +151,8 @@ codes! {
     BinlogsHeld "binlogs-held" Warning;
     /// A node has transactions that the primary lacks.
     ErrantTransactions "errant-transactions" Critical;
+    /// A rebuild has kept commits or old data that the cluster lacks.
+    DataKept "data-kept" Note;
     /// A crashed primary could not be rewound.
     RewindRefused "rewind-refused" Warning;
     /// A node may have lost transactions that it acknowledged.

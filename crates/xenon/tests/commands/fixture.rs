@@ -352,6 +352,7 @@ fn fresh(id: &NodeId) -> NodeStatus {
         counters: Counters::default(),
         unfit: None,
         errant: GtidSet::default(),
+        kept: Vec::new(),
         doing: Vec::new(),
         warnings: Vec::new(),
         findings: Vec::new(),

@@ -11,18 +11,14 @@ pub(crate) use request::{Decision, SurvivorsEffect, ask_survivors, on_survivors}
 use crate::clock::millis;
 use crate::members::Members;
 use crate::server::Remedies;
-use crate::{Context, Out};
-use std::collections::BTreeMap;
+use crate::Context;
 use std::time::{Duration, Instant};
-use xenon_api::{Code, Command, Envelope, LastPrimary, SurvivorFacts, Warning, span};
-use xenon_election::{GroupConfig, Message, NodeId};
+use xenon_api::{Envelope, LastPrimary, SurvivorFacts, span};
+use xenon_election::{Message, NodeId};
 use xenon_gtid::GtidSet;
 
 /// The status suggests `force-majority` after this long without a quorum.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(300);
-/// A forcibly removed node counts as running if it was heard within this time. It sends a message every second or two
-/// until it learns of its removal.
-const RETURNED_WINDOW: Duration = Duration::from_secs(60);
 
 /// Tracks the facts that a recovery from quorum loss needs.
 #[derive(Default)]
@@ -31,8 +27,6 @@ pub(crate) struct MajorityWatch {
     primary: Option<(NodeId, GtidSet)>,
     /// The time since which no leader is known.
     leaderless: Option<Instant>,
-    /// The forcibly removed nodes that have sent messages since.
-    returned: BTreeMap<NodeId, Instant>,
 }
 
 impl MajorityWatch {
@@ -108,32 +102,9 @@ impl Members {
         LastPrimary { node, received }
     }
 
-    /// Warns if a message comes from a forcibly removed node.
-    pub(crate) fn on_message(&mut self, cx: &Context, out: &mut Out, envelope: &Envelope) {
+    /// Takes note of a message from another node.
+    pub(crate) fn on_message(&mut self, envelope: &Envelope) {
         self.majority.on_message(envelope);
-        let from = &envelope.from;
-        let config = cx.core.config();
-        if !config.is_some_and(|config| config.lost_members().any(|id| id == from)) {
-            return;
-        }
-        let before = self.majority.returned.insert(from.clone(), cx.now);
-        if before.is_none_or(|at| cx.now - at > RETURNED_WINDOW) {
-            out.log_warning(returned(from, &way_back(cx.core.config(), from)));
-        }
-    }
-
-    /// Returns warnings about removed members that run again, and about a lasting loss of quorum.
-    pub(crate) fn majority_warnings(&self, cx: &Context) -> Vec<Warning> {
-        let config = cx.core.config();
-        let runs = move |(id, at): &(&NodeId, &Instant)| {
-            cx.now - **at < RETURNED_WINDOW
-                && config.is_some_and(|config| config.lost_members().any(|lost| lost == *id))
-        };
-        let back = self.majority.returned.iter().filter(runs).map(|(id, _)| {
-            let add = way_back(config, id);
-            Code::LostMemberReturned.warning(returned(id, &add)).about(id.as_str()).with_command(add)
-        });
-        back.chain(self.missing_majority(cx).map(|text| Code::NoQuorum.warning(text))).collect()
     }
 
     /// Describes a lasting loss of quorum. Only a node that requests votes can tell that the others are absent.
@@ -158,21 +129,6 @@ impl Members {
             span(since)
         ))
     }
-}
-
-/// Returns the command that adds a lost member again. The members of a site return together.
-fn way_back(config: Option<&GroupConfig>, id: &NodeId) -> Command {
-    match config.and_then(|config| config.sites.as_ref()?.lost.get(id)) {
-        Some(site) => Command::RejoinSite { site: site.to_string() },
-        None => Command::AddMember { node: id.to_string() },
-    }
-}
-
-fn returned(id: &NodeId, add: &Command) -> String {
-    format!(
-        "{id} was given up as lost, but is running again and is being notified of its removal. To add it again: \
-         {add} (its errant transactions are saved)"
-    )
 }
 
 fn names(nodes: &[NodeId]) -> String {
