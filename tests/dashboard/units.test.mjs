@@ -15,7 +15,7 @@ process.on('exit', () => rmSync(copy, { recursive: true, force: true }));
 cpSync(fileURLToPath(new URL('../../crates/agent/ui/', import.meta.url)), copy, { recursive: true });
 writeFileSync(path.join(copy, 'package.json'), '{"type":"module"}');
 const load = (name) => import(pathToFileURL(path.join(copy, name)).href);
-const { count, parse, sources, subtract, written } = await load('gtid.js');
+const { count, errantBound, parse, sources, subtract, written } = await load('gtid.js');
 const { backoff, isFresh, Poller, StreamParser } = await load('live.js');
 const { derive, earlier, trees } = await load('model.js');
 const { ago, bytes, counted, duration, millis, lag, number, span, zone } = await load('format.js');
@@ -291,6 +291,14 @@ test('what is not current is not shown as if it were', () => {
     ['NOT CURRENT'],
   );
   assert.ok(cluster.nodes.every((node) => !node.current && node.level === 'off'));
+});
+
+test("gaps in MariaDB's numbers are not counted", () => {
+  const server = '6d617269-6164-6200-0000-000000000004';
+  const promoted = parse(`${server}:1-${(131073n << 40n) + 32n},${A}:2-131073`);
+  assert.equal(count(promoted), 33n);
+  assert.equal(errantBound(promoted), 'at least 1');
+  assert.equal(errantBound(parse(`${A}:1-5`)), null);
 });
 
 test('positions of MariaDB are shown as its servers write them', () => {

@@ -8,6 +8,8 @@
 
 /** The UUID that stands for a MariaDB server: its domain in two parts, and its `server_id`. */
 const MARIADB = /^6d617269-6164-6200-([0-9a-f]{4})-([0-9a-f]{4})([0-9a-f]{8})$/;
+/** The bits of a MariaDB sequence number below its term. */
+const TERM_SHIFT = 40n;
 /** Longer texts are not taken apart: a page must stay quick whatever a server says. Characters. */
 const TEXT_MAX = 2_000_000;
 
@@ -70,13 +72,39 @@ function joined(intervals) {
 }
 
 /**
- * How many transactions.
+ * How many transactions. MariaDB's numbers jump with each term, so a range counts from the start of its last term, and the
+ * terms' markers beside the ranges do not count.
  * @param {GtidSet} set
  */
 export function count(set) {
+  const hasPositions = isOfMariadb(set);
   let sum = 0n;
-  for (const intervals of set.values()) for (const [from, to] of intervals) sum += to - from + 1n;
+  for (const [source, intervals] of set) {
+    if (hasPositions && !MARIADB.test(source)) continue;
+    for (const [from, to] of intervals) {
+      const termStart = hasPositions ? (to >> TERM_SHIFT) << TERM_SHIFT : 0n;
+      sum += to - (from > termStart ? from : termStart) + 1n;
+    }
+  }
   return sum;
+}
+
+/**
+ * The lower bound of MariaDB's errant transactions as text; null for MySQL. Most numbers in a replica's range are its
+ * primary's, so only one transaction of each server is certain.
+ * @param {GtidSet} set
+ */
+export function errantBound(set) {
+  const servers = [...set.keys()].filter((source) => MARIADB.test(source));
+  return servers.length > 0 ? `at least ${servers.length}` : null;
+}
+
+/**
+ * MariaDB records only the last transaction of each server, so such a set does not give their total.
+ * @param {GtidSet} set
+ */
+export function isOfMariadb(set) {
+  return [...set.keys()].some((source) => MARIADB.test(source));
 }
 
 /**

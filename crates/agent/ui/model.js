@@ -2,7 +2,7 @@
 // and no clock, so it is tested without a browser.
 
 import { isNumber } from './format.js';
-import { count, parse, subtract } from './gtid.js';
+import { count, errantBound, isOfMariadb, parse, subtract } from './gtid.js';
 
 /** @import { AgentDown, JobStatus, Maintenance, MemberStatus, NodeStatus } from 'xenon-api' */
 /** @import { ClusterHealth, Outage, ReplicationStatus, Site } from 'xenon-api' */
@@ -58,6 +58,7 @@ import { count, parse, subtract } from './gtid.js';
  * @property {AgentDown | null} agentDown   its server answers the leader, and its agent does not
  * @property {Maintenance | null} maintenance   an operator has taken it out
  * @property {ClusterNode | null} source    the node that it replicates from
+ * @property {string | null} errantBound    shown in place of `errant` where that is not exact
  * @property {Behind | null} behind
  * @property {Finding[]} findings           what is wrong with it, worst first
  * @property {Level} level
@@ -219,8 +220,9 @@ function describe(id, known, member, now) {
     replication: status?.mysql.replication ?? null,
     executed,
     earlier: known?.earlier ? parse(known.earlier.executed) : null,
-    transactions: executed ? count(executed) : null,
+    transactions: executed && !isOfMariadb(executed) ? count(executed) : null,
     errant: errant ? count(errant) : 0n,
+    errantBound: errant ? errantBound(errant) : null,
     lagS: lag(status),
     agentDown: null,
     maintenance: null,

@@ -155,6 +155,7 @@ function group(title, ...pairs) {
  * @param {Map<string, string>} names
  */
 function position(node, { mysql, errant }, names) {
+  const errantWords = node.errantBound ?? counted(node.errant, 'transaction');
   return group(
     'Position',
     pair(
@@ -164,7 +165,7 @@ function position(node, { mysql, errant }, names) {
     ),
     node.behind && pair('Behind the primary', behindWords(node.behind)),
     node.replication && pair('Retrieved', transactions(node.replication.retrieved, 'none', names)),
-    pair('Errant', node.errant === 0n ? 'none' : [counted(node.errant, 'transaction'), gtids(errant, names)]),
+    pair('Errant', node.errant === 0n ? 'none' : [errantWords, gtids(errant, names)]),
     pair('Purged', transactions(mysql.purged, 'none', names)),
     pair('Newest term marker', number(mysql.marker)),
   );

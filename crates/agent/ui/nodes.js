@@ -121,7 +121,7 @@ function cellsOf(node, cluster) {
     lag(node.lagS),
     threads(node),
     node.role === 'witness' ? '–' : (semiSyncWords(node) ?? '–'),
-    number(node.errant),
+    node.errantBound ?? number(node.errant),
     binlogs(mysql, purge),
     `${status.version} · up ${span(status.uptime_s)}`,
   ];

@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { counted, cut } from './format.js';
-import { count, parse, written } from './gtid.js';
+import { count, isOfMariadb, parse, written } from './gtid.js';
 
 /** @import { Content } from './dom.js' */
 
@@ -37,6 +37,7 @@ export function pair(name, ...value) {
 export function transactions(text = '', none, names) {
   const set = parse(text);
   if (!set) return cut(text, OTHER_TEXT_MAX);
+  if (isOfMariadb(set)) return gtids(text, names);
   return count(set) === 0n ? none : [counted(count(set), 'transaction'), gtids(text, names)];
 }
 

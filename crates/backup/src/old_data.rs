@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use xenon_plan::HostError;
 
 use xenon_binlog::add_received;
-use xenon_gtid::GtidSet;
+use xenon_gtid::{Count, GtidSet};
 use xenon_mysqld::{
     BinlogTail, Defaults, DiskError, DiskLimits, Dropped, MysqldOptions, errant_tail, quarantine_tail,
     rewound_gtids, server_uuid_in,
@@ -40,8 +40,8 @@ pub struct OldData {
 pub enum QuarantineError {
     #[error("its binary log contains none of them")]
     NotLogged,
-    #[error("its binary log lacks {missing} of {wanted} transactions")]
-    Incomplete { missing: u64, wanted: u64 },
+    #[error("its binary log lacks {missing} of them")]
+    Incomplete { missing: Count },
     #[error("some of them were in binary log files that are purged")]
     Purged,
     #[error("it has binary logs of several names")]
@@ -80,7 +80,7 @@ pub async fn quarantine_old_data(
     tail.transactions.iter().filter_map(|(_, it)| it.gtid).for_each(|gtid| add_received(&mut found, gtid));
     let missing = wanted.subtract(&found);
     if !missing.is_empty() {
-        return Err(QuarantineError::Incomplete { missing: missing.count(), wanted: wanted.count() });
+        return Err(QuarantineError::Incomplete { missing: missing.counted() });
     }
     let old = old.clone();
     run_blocking(move || keep(&old, &tail, bytes_max)).await.map(Some)
@@ -229,7 +229,7 @@ mod tests {
 
         old.errant = set("0-1-1099511627795,0-2-1").subtract(&old.known);
         let error = quarantine_old_data(&old, 1 << 20, LIMITS).await.expect_err("one is not there");
-        assert!(matches!(error, QuarantineError::Incomplete { missing: 1, .. }), "{error}");
+        assert!(matches!(error, QuarantineError::Incomplete { missing: Count::Exact(1) }), "{error}");
 
         old.known = set("0-1-1099511627795,3-1-9");
         old.errant = set("0-1-1099511627799").subtract(&old.known);

@@ -159,9 +159,9 @@ pub(crate) fn delay(mysql: &MysqlStatus) -> String {
 }
 
 /// Transactions of the leader that a node has not executed; `None` for the leader itself, and while that is not known.
-pub(crate) fn behind(status: &NodeStatus, leader: Option<&NodeStatus>) -> Option<u64> {
+pub(crate) fn behind(status: &NodeStatus, leader: Option<&NodeStatus>) -> Option<xenon_gtid::Count> {
     let leader = leader.filter(|leader| status.mysql.alive && leader.id != status.id)?;
-    Some(leader.mysql.executed.subtract(&status.mysql.executed).count())
+    Some(leader.mysql.executed.count_beyond(&status.mysql.executed))
 }
 
 #[cfg(test)]

@@ -160,7 +160,7 @@ fn lead_with_errant(best: &NodeStatus) -> NoPrimary {
          {} lead: xenoncli repair (its {} errant transaction(s) become the cluster's). Then \
          remove the lost nodes (xenoncli cluster remove); the others are rebuilt from it",
         best.id,
-        best.errant.count()
+        best.errant.counted()
     );
     NoPrimary { text, remedy: Some(Remedy::new(&best.id, Command::LeadWithErrant)) }
 }

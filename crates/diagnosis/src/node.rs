@@ -4,6 +4,7 @@ use crate::cluster::received;
 use crate::{Cluster, Finding, Silence, State, Symptom, symptoms, text};
 use xenon_api::{AddressState, Code, Command, NodeState, NodeStatus, Severity, Warning};
 use xenon_election::{NodeId, Rejoin, Standing};
+use xenon_gtid::Count;
 
 /// The number of unreceived transactions above which a replica counts as behind.
 const IN_FLIGHT_MAX: u64 = 10_000;
@@ -230,10 +231,10 @@ impl Cluster<'_> {
     }
 
     fn errant(&self, status: &NodeStatus) -> Warning {
-        let (what, kept) = match status.errant.exact_count() {
-            None => (format!("errant transactions, up to {}", status.errant), "they are"),
-            Some(1) => ("1 errant transaction".to_owned(), "it is"),
-            Some(count) => (format!("{count} errant transactions"), "they are"),
+        let (what, kept) = match status.errant.counted() {
+            Count::AtLeast(_) => (format!("errant transactions, up to {}", status.errant), "they are"),
+            Count::Exact(1) => ("1 errant transaction".to_owned(), "it is"),
+            Count::Exact(count) => (format!("{count} errant transactions"), "they are"),
         };
         // Without a leader there is no donor, and this node's data may be the best that is left.
         if self.leader().is_none() {
@@ -283,9 +284,8 @@ impl Cluster<'_> {
         let primary = self.primary().filter(|primary| primary.id != status.id)?;
         self.member(status.id.as_str()).filter(|member| member.standing == Standing::Voter)?;
         status.mysql.replication.as_ref().filter(|it| status.mysql.alive && it.io_running)?;
-        let count =
-            primary.mysql.executed.subtract(&primary.mysql.purged).subtract(&received(status)).count();
-        (count > IN_FLIGHT_MAX).then(|| Code::ReceiverLag.warning(format!(
+        let count = primary.mysql.executed.count_beyond(&received(status).union(&primary.mysql.purged));
+        (count.at_least() > IN_FLIGHT_MAX).then(|| Code::ReceiverLag.warning(format!(
                 "has yet to receive {count} transactions, and a failover may wait until it has: its disk or the network \
                  is too slow for what clients write (SHOW PROCESSLIST there; sync_relay_log)"
 )))

@@ -11,7 +11,7 @@ pub fn lag(status: &NodeStatus) -> Option<String> {
     let replication = mysql.replication.as_ref().filter(|_| mysql.alive && !mysql.writable)?;
     let limit_s = LAG_WARNING_S.saturating_add(replication.delay_s.unwrap_or(0));
     let seconds = replication.seconds_behind.filter(|seconds| *seconds >= limit_s)?;
-    let unapplied = replication.retrieved.subtract(&mysql.executed).count();
+    let unapplied = crate::cluster::received(status).count_beyond(&mysql.executed);
     Some(format!("lags by {seconds} s: {unapplied} received transaction(s) not applied yet"))
 }
 

@@ -275,7 +275,7 @@ pub enum Note {
         /// The member that has the transactions.
         from: NodeId,
         /// How many transactions are fetched.
-        transactions: u64,
+        transactions: xenon_gtid::Count,
     },
     /// W2: the rescue has ended.
     Rescued {

@@ -35,7 +35,7 @@ impl Election {
         out.arm(Timer::Election, Delay::Now);
         out.answer(format!(
             "this node asks for votes; when it leads, its {} errant transaction(s) become the cluster's",
-            self.record.errant.count()
+            self.record.errant.counted()
         ));
     }
 

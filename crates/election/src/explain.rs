@@ -341,10 +341,10 @@ fn no_voter(config: &GroupConfig, id: &NodeId) -> Option<String> {
 
 /// How the position of one node compares with that of the leader of `term`.
 fn compared(one: &Position, leader: &Position, term: u64, of: &str) -> String {
-    let lacks = one.lacks(leader).count();
+    let lacks = one.count_lacking(leader);
     if one.marker < leader.marker {
         format!("it has not received the marker of term {term}, and lacks {lacks} transaction(s) of {of}")
-    } else if lacks > 0 {
+    } else if lacks.at_least() > 0 {
         format!("it lacks {lacks} transaction(s) that {of} had when observed last")
     } else {
         format!("it has received all that {of} had when observed last")

@@ -13,7 +13,7 @@ use crate::position::Position;
 use crate::rules::Rule;
 use crate::series::Series;
 use std::collections::BTreeSet;
-use xenon_gtid::GtidSet;
+use xenon_gtid::{Count, GtidSet};
 
 /// A planned handover at the old leader.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -42,7 +42,7 @@ pub struct HandoverPlan {
     /// The next leader.
     pub target: NodeId,
     /// Transactions of this leader that the target has not reported to have received.
-    pub lacks: u64,
+    pub lacks: Count,
     /// Transactions that it has received and not applied.
     pub unapplied: u64,
     /// Set if the target's replication lag would keep writes closed for too long.
@@ -169,8 +169,8 @@ impl Election {
             .as_ref()
             .map(|server| Position::of(&server.received, &config.cluster, &GtidSet::new()));
         let lacks = match (&report.position, &mine) {
-            (Some(theirs), Some(mine)) => theirs.lacks(mine).count(),
-            _ => 0,
+            (Some(theirs), Some(mine)) => theirs.count_lacking(mine),
+            _ => Count::AtLeast(0),
         };
         let below: Vec<NodeId> = self.replicas_to_repoint(&target).into_iter().collect();
         let behind = excessive_lag(leader, &target).map(|long| Refused {

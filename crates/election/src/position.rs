@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use xenon_gtid::{GtidSet, Uuid};
+use xenon_gtid::{Count, GtidSet, Uuid};
 
 /// A node's latest term marker and transactions: (marker(n), data(n)) in the protocol.
 #[derive(Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -101,6 +101,11 @@ impl Position {
     /// Transactions of `other` that this position lacks, errant and harmless ones left out.
     pub fn lacks(&self, other: &Position) -> GtidSet {
         other.common().subtract(&self.data)
+    }
+
+    /// Counts the transactions of [`Position::lacks`] for a message.
+    pub fn count_lacking(&self, other: &Position) -> Count {
+        other.common().count_beyond(&self.data)
     }
 }
 

@@ -102,7 +102,7 @@ impl Election {
                 };
             }
             if *uuid == server.server_uuid && !lost.is_empty() {
-                let reason = format!("{} received transaction(s) are gone", lost.count());
+                let reason = format!("{} received transaction(s) are gone", lost.counted());
                 self.possible_loss(&reason, PossibleLoss::with_holes, out);
             }
         }
@@ -150,7 +150,7 @@ impl Election {
     fn require_continuation(&mut self, recorded: &(Uuid, GtidSet), received: &GtidSet, out: &mut Out) {
         let lost = self.lost_since(recorded, received);
         if !lost.is_empty() && self.rules.keep(Rule::ContinueRecordedLogs) {
-            let reason = format!("its logs lack {} transaction(s) that they had before", lost.count());
+            let reason = format!("its logs lack {} transaction(s) that they had before", lost.counted());
             self.possible_loss(&reason, PossibleLoss::of_tail, out);
         }
     }

@@ -130,7 +130,7 @@ impl Election {
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
         rescue.ticket = Some(ticket);
-        out.note(Note::Rescuing { from: from.clone(), transactions: lacks.count() });
+        out.note(Note::Rescuing { from: from.clone(), transactions: lacks.counted() });
         out.0.push(Effect::Rescue { ticket, from, lacks });
     }
 

@@ -240,7 +240,7 @@ impl Election {
         let from = leader.id.clone();
         let ticket = self.ticket();
         self.yield_attempts.fetch = Some((term, ticket));
-        out.note(Note::Rescuing { from: from.clone(), transactions: lacks.count() });
+        out.note(Note::Rescuing { from: from.clone(), transactions: lacks.counted() });
         out.0.push(Effect::Rescue { ticket, from, lacks });
     }
 

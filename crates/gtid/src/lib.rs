@@ -35,6 +35,7 @@
 //! One text is refused here on purpose that 9.7.4 accepts: a letter outside ASCII within a tag. The server
 //! reads past the end of a table there and prints a tag with bytes that are not UTF-8.
 
+mod count;
 mod error;
 mod gtid;
 mod interval;
@@ -45,6 +46,7 @@ mod tag;
 mod text;
 mod uuid;
 
+pub use count::Count;
 pub use error::{ParseError, ParseErrorKind};
 pub use gtid::{Gtid, NUMBER_MAX};
 pub use parse::{INTERVALS_MAX, TEXT_BYTES_MAX};

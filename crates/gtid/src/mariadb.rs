@@ -81,15 +81,21 @@ pub fn insert(set: &mut GtidSet, position: Position) {
     }
 }
 
+/// Returns the last transaction of each server in each MariaDB domain of the set, sorted by domain.
+pub(crate) fn last_of_servers(set: &GtidSet) -> Vec<Position> {
+    let last_of = |uuid| {
+        let (domain, server_id) = server_of(&uuid)?;
+        Some(Position { domain, server_id, number: set.last_number(&uuid)? })
+    };
+    set.uuids().filter_map(last_of).collect()
+}
+
 /// Returns the last transaction of each MariaDB domain in the set, sorted by domain.
 #[must_use]
 pub fn last_of_domains(set: &GtidSet) -> Vec<Position> {
     let mut last: Vec<Position> = Vec::new();
-    for uuid in set.uuids() {
-        let (Some((domain, server_id)), Some(number)) = (server_of(&uuid), set.last_number(&uuid)) else {
-            continue;
-        };
-        let position = Position { domain, server_id, number };
+    for position in last_of_servers(set) {
+        let Position { domain, number, .. } = position;
         match last.iter_mut().find(|known| known.domain == domain) {
             Some(known) if known.number >= number => {}
             Some(known) => *known = position,

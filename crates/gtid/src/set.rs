@@ -89,24 +89,28 @@ impl GtidSet {
         self.sources.is_empty()
     }
 
-    /// The number of GTIDs; `u64::MAX` if there are more (from three full sources on). Those of MariaDB are counted from the
-    /// beginning of their last term on: the numbers between two terms are no transactions.
+    /// The number of GTIDs; `u64::MAX` if there are more (from three full sources on).
+    ///
+    /// A MariaDB range counts from the beginning of its last term, and the terms that
+    /// [`with_terms`](mariadb::with_terms) has added do not count. That is exact for GTIDs that were read from a log one by
+    /// one, and an estimate for positions and their differences. Messages about those use [`GtidSet::counted`].
     #[must_use]
     pub fn count(&self) -> u64 {
+        let is_of_mariadb = self.is_of_mariadb();
         self.sources.iter().fold(0, |sum: u64, ((uuid, _), intervals)| {
-            let is_mariadb = mariadb::server_of(uuid).is_some();
-            let count = |interval: &Interval| match is_mariadb {
-                true => interval.last - interval.first.max(mariadb::first_of_term(interval.last)) + 1,
-                false => interval.count(),
+            let count = |interval: &Interval| match mariadb::server_of(uuid) {
+                Some(_) => interval.last - interval.first.max(mariadb::first_of_term(interval.last)) + 1,
+                None if is_of_mariadb => 0,
+                None => interval.count(),
             };
             intervals.iter().map(count).fold(sum, u64::saturating_add)
         })
     }
 
-    /// Returns the number of transactions, or `None` for MariaDB sets, which record only each server's last one.
+    /// Returns whether the set has transactions of MariaDB.
     #[must_use]
-    pub fn exact_count(&self) -> Option<u64> {
-        self.uuids().all(|uuid| mariadb::server_of(&uuid).is_none()).then(|| self.count())
+    pub fn is_of_mariadb(&self) -> bool {
+        self.uuids().any(|uuid| mariadb::server_of(&uuid).is_some())
     }
 
     /// True if this GTID is in the set.

@@ -448,7 +448,7 @@ pub(crate) fn plan_invalid(errant: &GtidSet, seen: &Seen, plan: &mut Plan) {
         "INVALID: the leader does not have {} ({} transaction(s)); this node does not replicate until it is rebuilt, \
          or an operator has dealt with them",
         brief(errant),
-        errant.count()
+        errant.counted()
     )));
     let why = "this node has errant transactions";
     let Some(server) = depose::plan(why, seen, plan) else { return };

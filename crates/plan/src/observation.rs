@@ -134,6 +134,11 @@ impl ServerState {
         }
     }
 
+    /// Counts the transactions of [`ServerState::unapplied`].
+    pub fn unapplied_count(&self) -> xenon_gtid::Count {
+        self.received().count_beyond(&self.executed)
+    }
+
     /// A client may write here.
     pub fn is_writable(&self) -> bool {
         !self.read_only && !self.super_read_only

@@ -367,7 +367,7 @@ fn remove_source(server: &ServerState, plan: &mut Plan) {
         plan.warnings.push(Code::PrimaryReplicates.warning(format!(
             "replication was started on the primary by hand, and {} received transaction(s) are not applied; their \
              relay logs are kept. To discard them: RESET REPLICA ALL",
-            server.unapplied().count()
+            server.unapplied_count()
         )));
         return;
     }

@@ -229,7 +229,7 @@ impl fmt::Display for Step {
 /// Formats a GTID set for a message, or only its size if it is long.
 pub fn brief(set: &GtidSet) -> String {
     let text = set.to_string();
-    if text.len() <= 120 { text } else { format!("{} transactions", set.count()) }
+    if text.len() <= 120 { text } else { format!("{} transactions", set.counted()) }
 }
 
 /// Like [`brief`], but always a noun phrase: `the transactions …:1-5`, `121 transactions`.

@@ -229,8 +229,11 @@ fn put_positions(page: &mut Page, measured: &AgentMetrics) {
     let known = |set: &GtidSet| measured.node.server.is_some().then(|| set.count());
     page.put_known(&names::EXECUTED, known(&measured.node.status.mysql.executed));
     page.put_known(&names::RECEIVED, measured.node.server.as_ref().map(|server| server.received().count()));
-    page.put_known(&names::UNAPPLIED, measured.node.server.as_ref().map(|server| server.unapplied().count()));
-    page.put(&names::ERRANT, &[], measured.node.status.errant.count());
+    page.put_known(
+        &names::UNAPPLIED,
+        measured.node.server.as_ref().map(|server| server.unapplied_count().at_least()),
+    );
+    page.put(&names::ERRANT, &[], measured.node.status.errant.counted().at_least());
     if let Some(flow) = &measured.node.status.flow_control {
         page.put_known(&names::EXPECTED_FAILOVER, flow.expected_failover_ms.map(|ms| ms as f64 / 1e3));
         page.put(&names::FLOW_TARGET, &[], flow.target_ms as f64 / 1e3);

@@ -141,7 +141,7 @@ const LOOSE: &str = "--loose-skip-gtid-strict-mode";
 /// Returns the shell commands for reading and for reapplying the transactions.
 fn commands(summary: &QuarantineSummary) -> String {
     let files = summary.files.join(" ");
-    let (read, write) = match is_of_mariadb(&summary.gtids) {
+    let (read, write) = match summary.gtids.is_of_mariadb() {
         // mariadb-binlog can neither omit nor select GTIDs.
         true => (
             format!("mariadb-binlog {LOOSE} --verbose --base64-output=decode-rows {files}"),
@@ -169,10 +169,6 @@ fn commands(summary: &QuarantineSummary) -> String {
     )
 }
 
-fn is_of_mariadb(gtids: &GtidSet) -> bool {
-    gtids.uuids().any(|uuid| server_of(&uuid).is_some())
-}
-
 /// Formats a GTID in the notation of its server.
 fn format_gtid(gtid: Gtid) -> String {
     match server_of(&gtid.uuid) {
@@ -182,7 +178,7 @@ fn format_gtid(gtid: Gtid) -> String {
 }
 
 fn format_gtid_set(gtids: &GtidSet) -> String {
-    if !is_of_mariadb(gtids) {
+    if !gtids.is_of_mariadb() {
         return gtids.to_string();
     }
     let ranges = gtids.intervals().map(|SourceInterval { uuid, first, last, .. }| {

@@ -322,7 +322,7 @@ pub(super) async fn accept(host: &impl Host, me: &NodeId, own: &GtidSet) -> Resu
             format!(
                 "its replicas have {} transaction(s) of their own, and {me} cannot take them over as empty ones: \
                  {error}",
-                own.count()
+                own.counted()
             ),
             "check this server with xenoncli doctor, and repeat the command",
         )

@@ -13,7 +13,7 @@ pub(super) fn name_list<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Stri
 
 pub(super) fn holds(node: &NodeReport) -> String {
     let (id, data) = (&node.status.id, node.data().unwrap_or_default());
-    let count = data.received.count();
+    let count = data.received.count_beyond(&GtidSet::new());
     match data.holds {
         Some(holds) => format!("{id} has {holds} and {count} transaction(s)"),
         None => format!("{id} has {count} transaction(s), and its databases are not known"),
@@ -29,7 +29,7 @@ pub(super) fn around(keep: &str, accepted: &GtidSet, rebuilt: &[String], seen: &
         text.push_str(&format!(
             ". Its replicas keep their data, with {} transaction(s) of their own: {keep} has them as empty ones now \
              ({})",
-            accepted.count(),
+            accepted.counted(),
             brief(accepted)
         ));
     }

@@ -111,7 +111,7 @@ impl Reports {
                 (Kind::Election, "no errant transactions any more".to_owned())
             }
             Note::Errant { errant } => {
-                (Kind::Warning, format!("INVALID: {} errant transaction(s): {errant}", errant.count()))
+                (Kind::Warning, format!("INVALID: {} errant transaction(s): {errant}", errant.counted()))
             }
             Note::Config { what } => (Kind::Config, what),
             Note::HandOver { what, .. } => {

@@ -6,7 +6,6 @@ use crate::{Action, Out, Query, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::PromotionProgress;
 use xenon_election::{Backlog, Event};
-use xenon_gtid::{GtidSet, SourceInterval, mariadb};
 
 /// A backlog is reported only after this long, because a shorter wait is not worth another election.
 const YIELD_DELAY: Duration = Duration::from_secs(1);
@@ -55,7 +54,7 @@ impl Server {
         }
         let server = self.local.server()?;
         let replication = server.replication.as_ref().filter(|replication| replication.applier_running)?;
-        let remaining = count_transactions(&server.unapplied());
+        let remaining = server.unapplied_count().at_least();
         // MariaDB replays its relay logs without auto-position after a restart, and cannot receive meanwhile.
         let source = replication
             .auto_position
@@ -79,13 +78,4 @@ impl Server {
             tables: wait.tables.clone(),
         })
     }
-}
-
-/// MariaDB's sequence numbers jump with each term, so a range that spans terms is counted from the start of its last one.
-fn count_transactions(set: &GtidSet) -> u64 {
-    let count = |SourceInterval { uuid, first, last, .. }| match mariadb::server_of(&uuid) {
-        Some(_) => last - first.max(mariadb::first_number(mariadb::term_of(last))) + 1,
-        None => last - first + 1,
-    };
-    set.intervals().map(count).sum()
 }

@@ -299,7 +299,7 @@ impl Server {
             format!(
                 "{} transaction(s) from before the cluster stay on this server only: the primary never had them, and \
                  nothing is copied ({})",
-                accepted.count(),
+                accepted.counted(),
                 brief(&accepted)
             ),
         );

@@ -74,7 +74,7 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         dir: state.dir,
         received: state.received(),
         purged: state.purged.clone(),
-        unapplied: state.unapplied().count(),
+        unapplied: state.unapplied_count().at_least(),
         behind_ms: replication.and_then(|replication| replication.lag_us).map_or(0, |us| us / 1000),
         // `Server::view` sets these two, which one observation does not show.
         cannot_apply: false,

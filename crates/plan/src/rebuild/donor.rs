@@ -147,7 +147,7 @@ fn objection(candidate: &Candidate, recipient: &Recipient) -> Option<String> {
     if !lacks.is_empty() {
         return Some(format!(
             "has not applied {} transaction(s) that this node has: {}",
-            lacks.count(),
+            recipient.received.count_beyond(&candidate.executed),
             crate::brief(&lacks)
         ));
     }

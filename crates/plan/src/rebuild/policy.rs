@@ -53,7 +53,12 @@ impl fmt::Display for RebuildReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             RebuildReason::Invalid { errant } => {
-                write!(f, "it has {} transaction(s) that the leader lacks: {}", errant.count(), brief(errant))
+                write!(
+                    f,
+                    "it has {} transaction(s) that the leader lacks: {}",
+                    errant.counted(),
+                    brief(errant)
+                )
             }
             RebuildReason::DataLost { why } => f.write_str(why),
             RebuildReason::RowsLost { why } => write!(f, "its tables may lack rows: {why}"),

@@ -66,7 +66,7 @@ async fn own_data(mysql_client: &MysqlClient, data: &Path) -> Option<String> {
         Ok(facts) => Some(format!(
             "its server has {} table(s) and {} transaction(s)",
             facts.tables,
-            facts.executed.count()
+            facts.executed.count_beyond(&Default::default())
         )),
         Err(error) => {
             let entries = std::fs::read_dir(data).ok()?.next();

@@ -201,7 +201,7 @@ async fn settle(mysql_client: &MysqlClient, wanted: &GtidSet, has: &GtidSet) -> 
     }
     Err(format!(
         "the copy lacks {} transaction(s) that the donor had: {}",
-        lacks.count(),
+        lacks.counted(),
         xenon_plan::brief(&lacks)
     )
     .into())

@@ -157,13 +157,15 @@ fn why(vote: &ReportVote) -> Option<&str> {
 
 fn compare_with_winner(received: &GtidSet, of_winner: Option<&GtidSet>) -> String {
     let Some(winner) = of_winner else { return abbreviate(received) };
-    let (more, less) = (received.subtract(winner), winner.subtract(received));
-    match (more.is_empty(), less.is_empty()) {
+    let extra = received.subtract(winner);
+    let more = received.count_beyond(winner);
+    let fewer = winner.count_beyond(received);
+    match (extra.is_empty(), received.contains_set(winner)) {
         (true, true) => "received the same".to_owned(),
-        (true, false) => format!("received {} transaction(s) fewer", less.count()),
-        (false, true) => format!("received {} more: {}", more.count(), abbreviate(&more)),
+        (true, false) => format!("received {fewer} transaction(s) fewer"),
+        (false, true) => format!("received {more} more: {}", abbreviate(&extra)),
         (false, false) => {
-            format!("received {} more ({}) and {} fewer", more.count(), abbreviate(&more), less.count())
+            format!("received {more} more ({}) and {fewer} fewer", abbreviate(&extra))
         }
     }
 }
@@ -174,7 +176,7 @@ fn abbreviate(set: &GtidSet) -> String {
         return "nothing received".to_owned();
     }
     match text.char_indices().nth(GTID_WIDTH_MAX) {
-        Some((end, _)) => format!("{}… ({} in all)", text.get(..end).unwrap_or_default(), set.count()),
+        Some((end, _)) => format!("{}… ({} in all)", text.get(..end).unwrap_or_default(), set.counted()),
         None => text,
     }
 }
@@ -220,7 +222,7 @@ fn transactions(report: &Report, text: &mut String) {
     if !report.rescued.is_empty() {
         lines.push(format!(
             "rescued from the old primary's binary log: {} ({})",
-            report.rescued.count(),
+            report.rescued.counted(),
             abbreviate(&report.rescued)
         ));
     }

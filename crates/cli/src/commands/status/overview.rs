@@ -8,6 +8,7 @@ use crate::{status_text, warnings};
 use serde::Serialize;
 use xenon_api::{FlowStatus, JobKind, Level, MemberStatus, NodeState, NodeStatus, Outage, StoreStatus};
 use xenon_diagnosis::{Cluster, Health, State};
+use xenon_gtid::Count;
 
 const COLUMNS: [&str; 7] = ["NODE", "ENDPOINT", "SITE", "ROLE", "SERVER", "LAG", "TRANSACTIONS BEHIND"];
 
@@ -57,8 +58,9 @@ struct Row {
     role: String,
     server: &'static str,
     lag_s: Option<u64>,
-    /// The number of the primary's transactions that the node has not executed.
-    behind: Option<u64>,
+    /// The number of the primary's transactions that the node has not executed. JSON has the certain part.
+    #[serde(serialize_with = "certain_part")]
+    behind: Option<Count>,
     #[serde(skip)]
     lag: String,
     #[serde(skip)]
@@ -275,7 +277,7 @@ fn silent(answer: &Answer, cluster: &Cluster) -> Row {
 impl Row {
     /// `has_names`: some node has a name, so that each has its endpoint in a column of its own.
     fn cells(&self, has_names: bool) -> Vec<String> {
-        let behind = self.behind.map(|count| count.to_string()).unwrap_or_default();
+        let behind = self.behind.map(Count::short).unwrap_or_default();
         let name = self.name.as_ref().unwrap_or(&self.node).clone();
         let endpoint = if has_names { self.node.clone() } else { String::new() };
         vec![
@@ -288,4 +290,8 @@ impl Row {
             behind,
         ]
     }
+}
+
+fn certain_part<S: serde::Serializer>(count: &Option<Count>, serializer: S) -> Result<S::Ok, S::Error> {
+    count.map(Count::at_least).serialize(serializer)
 }

@@ -113,7 +113,7 @@ fn row(status: &NodeStatus, leader: Option<&NodeStatus>) -> Row {
         (_, Some(true)) => "acks".to_owned(),
         _ => "-".to_owned(),
     };
-    let errant = status.errant.count();
+    let is_errant = !status.errant.is_empty();
     let job = status
         .job
         .as_ref()
@@ -123,7 +123,7 @@ fn row(status: &NodeStatus, leader: Option<&NodeStatus>) -> Row {
     let broken =
         mysql.replication.as_ref().is_some_and(|replication| !replication.sql_running && !mysql.writable);
     let level = match () {
-        () if !mysql.alive || errant > 0 || broken => Level::Error,
+        () if !mysql.alive || is_errant || broken => Level::Error,
         () if status.unfit.is_some() || !status.warnings.is_empty() => Level::Warn,
         () => Level::Ok,
     };
@@ -131,9 +131,9 @@ fn row(status: &NodeStatus, leader: Option<&NodeStatus>) -> Row {
         status.id.to_string(),
         status.state.to_string(),
         status_text::server(status).to_owned(),
-        status_text::behind(status, leader).map(|count| count.to_string()).unwrap_or_default(),
+        status_text::behind(status, leader).map(xenon_gtid::Count::short).unwrap_or_default(),
         status_text::delay(mysql),
-        if errant == 0 { String::new() } else { errant.to_string() },
+        if is_errant { status.errant.counted().short() } else { String::new() },
         job.unwrap_or_default(),
         semi_sync,
         status.view_id.to_string(),
