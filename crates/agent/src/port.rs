@@ -252,6 +252,7 @@ mod tests {
             forced: None,
             sites: None,
             import: None,
+            xa_decision: None,
         };
         Record { config: Some(config), ..Record::default() }
     }

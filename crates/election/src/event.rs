@@ -288,6 +288,8 @@ pub struct ServerView {
     /// S3: the reason why tables may lack rows that the GTID set includes, such as an unclean shutdown without synced
     /// commits. Replication cannot repair that.
     pub lost_rows: Option<String>,
+    /// S3: a crash has left XA branches prepared that the agent cannot decide.
+    pub has_undecided_xa: bool,
     /// The server's flavor and release series, if known.
     pub series: Option<Series>,
 }

@@ -150,6 +150,7 @@ impl Election {
         self.dirty = true;
         if let Some(previous) = previous {
             self.expect_repaired_data(&previous, out);
+            self.expect_decided_data(&previous, out);
         }
         if is_forced {
             self.site_confirmations = None;
@@ -259,6 +260,7 @@ impl Election {
         if !matches!(self.role, Role::Leader(_)) {
             self.observe_first = false;
         }
+        self.watch_undecided_xa(out);
         self.withdraw_after_loss(out);
         if let Role::Leader(_) = self.role {
             return self.on_observed_as_leader(out);

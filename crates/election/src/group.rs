@@ -159,6 +159,9 @@ pub struct GroupConfig {
     /// M4: the stage of the import that has founded this cluster, until it is finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import: Option<ImportStage>,
+    /// S3: the last decision of XA branches by hand that has become the cluster's data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub xa_decision: Option<Box<crate::XaDecision>>,
 }
 
 /// Why two configs may not follow each other (rule C1).
@@ -183,6 +186,7 @@ impl GroupConfig {
             forced: None,
             sites: None,
             import: None,
+            xa_decision: None,
         }
     }
 

@@ -41,6 +41,7 @@ mod settings;
 mod sites;
 mod view;
 mod voter;
+mod xa_decision;
 mod yielding;
 
 pub use crate::core::{Election, Start};
@@ -59,4 +60,5 @@ pub use record::{PossibleLoss, Record};
 pub use rules::{Rule, Rules};
 pub use series::Series;
 pub use sites::{SiteSwitch, Sites};
+pub use xa_decision::XaDecision;
 pub use yielding::Backlog;

@@ -205,6 +205,7 @@ impl Election {
         self.observe_first = true;
         self.last_received = None;
         self.recorded = None;
+        self.record.undecided_xa &= matches!(by, Replaced::Rewound { .. });
         self.dirty = true;
         (self.record.server_uuid, self.record.dir) = match by {
             // Any other UUID still counts as an unexpected data directory.

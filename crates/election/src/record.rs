@@ -46,6 +46,9 @@ pub struct Record {
     /// C6.15: this node has learned of a forced repair while it was not a member. It is rebuilt when it is added again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub missed_repair: bool,
+    /// S3: the server has had undecided XA branches, and the other nodes know of no decision.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undecided_xa: bool,
 }
 
 /// S3: a possible loss of acknowledged transactions. The node's vote counts only if all voters vote.

@@ -38,8 +38,8 @@ pub fn undecided_reason(xids: &BTreeSet<String>) -> Option<String> {
     (!xids.is_empty()).then(|| {
         format!(
             "a crash left XA branches prepared that may be logged one-phase commits: {}. If no other node can lead, run on \
-             this server: SET sql_log_bin = 0; {} (this also commits an interrupted XA PREPARE, so afterwards rebuild \
-             every other node that has kept its data; see docs/repair/no-primary.md)",
+             this server: SET sql_log_bin = 0; {} (this also commits an interrupted XA PREPARE, so every other node that \
+             has kept its data is then rebuilt; see docs/repair/no-primary.md)",
             list_xids(xids),
             commits.join(" ")
         )

@@ -114,6 +114,7 @@ fn core() -> Election {
         forced: None,
         sites: None,
         import: None,
+        xa_decision: None,
     };
     let (core, _) = Election::start(Start {
         recorded: None,

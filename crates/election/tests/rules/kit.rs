@@ -67,6 +67,7 @@ pub(crate) fn config(term: Term, version: u64, members: &str) -> GroupConfig {
         forced: None,
         sites: None,
         import: None,
+        xa_decision: None,
     }
 }
 

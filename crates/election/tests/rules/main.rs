@@ -27,4 +27,5 @@ mod show;
 mod sites;
 mod suspended;
 mod votes;
+mod xa_decision;
 mod yielding;

@@ -97,6 +97,7 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         synced: false,
         has_shrunk: false,
         lost_rows: None,
+        has_undecided_xa: !state.undecided_xa.is_empty(),
         receives_from: replication
             .filter(|replication| replication.receiver == ReceiverState::Running)
             .and_then(|replication| replication.source_uuid),
