@@ -313,6 +313,7 @@ async fn load_previous_state(dir: &Path, events: &Events) -> (xenon_node::SavedS
         position: notes::read(dir, StateFile::Position),
         logs: notes::read(dir, StateFile::Logs),
         tasks: notes::read(dir, StateFile::PrimaryTasks),
+        differing_tables: notes::read(dir, StateFile::DifferingTables),
         unlogged_writes: notes::read(dir, StateFile::UnloggedWrites),
         throttle: notes::read(dir, StateFile::Throttle),
         planned: planned.or_else(damaged).map(|saved| saved.map_err(xenon_plan::HostError::from)),
@@ -370,6 +371,7 @@ mod tests {
                 forced: None,
                 sites: None,
                 import: None,
+                xa_decision: None,
             }),
             ..Record::default()
         };

@@ -50,6 +50,9 @@ pub struct NodeFacts {
     /// The identity of the backup store that this node reaches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_store: Option<String>,
+    /// The node's site. Each site may have a backup store of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
 }
 
 /// The result of one check.

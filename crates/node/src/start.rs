@@ -70,6 +70,8 @@ pub struct SavedState {
     pub backup_hold: Option<Vec<u8>>,
     /// [`StateFile::UnloggedWrites`](crate::StateFile::UnloggedWrites).
     pub unlogged_writes: Option<Vec<u8>>,
+    /// [`StateFile::DifferingTables`](crate::StateFile::DifferingTables).
+    pub differing_tables: Option<Vec<u8>>,
     /// A rewind that is under way.
     pub rewind: Option<Rewind>,
     /// The last rebuild.

@@ -110,6 +110,7 @@ impl World {
                 position: note(StateFile::Position),
                 logs: note(StateFile::Logs),
                 tasks: note(StateFile::PrimaryTasks),
+                differing_tables: note(StateFile::DifferingTables),
                 unlogged_writes: note(StateFile::UnloggedWrites),
                 throttle: note(StateFile::Throttle),
                 planned: note(StateFile::ScheduledSwitchover)

@@ -3,7 +3,7 @@
 use crate::io::store::isolated;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
-use xenon_api::Level;
+use xenon_api::{Level, NodeStatus};
 use xenon_archive::{Archive, ArchiveError, Location, Probed};
 use xenon_config::Config;
 use xenon_diagnosis::doctor::Findings;
@@ -12,7 +12,10 @@ const CHECK: &str = "backup-store";
 const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Returns the findings, and the store's ID if it is usable. Opening the store checks the key.
-pub(super) async fn check(config: &Config, is_member: bool) -> (Findings, Option<String>) {
+pub(super) async fn check(config: &Config, status: &NodeStatus) -> (Findings, Option<String>) {
+    let is_member = status.cluster.is_some();
+    let is_standby =
+        status.site.as_ref().zip(status.sites.as_ref()).is_some_and(|(own, sites)| *own != sites.active);
     let mut found = Findings::default();
     let Some(location) = Location::configured(&config.backup).filter(|_| !config.raft.witness) else {
         return (found, None);
@@ -41,6 +44,9 @@ pub(super) async fn check(config: &Config, is_member: bool) -> (Findings, Option
         ),
         Err(error) if !is_member && matches!(error.downcast_ref(), Some(ArchiveError::NoStore(_))) => {
             found.ok(CHECK, "the backup location is reachable and empty; the first leader initializes it");
+        }
+        Err(error) if is_standby && matches!(error.downcast_ref(), Some(ArchiveError::NoStore(_))) => {
+            found.ok(CHECK, "the backup location is writable and empty; it is initialized when this site becomes active");
         }
         Err(error) => found.add(
             CHECK,

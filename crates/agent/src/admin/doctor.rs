@@ -95,7 +95,7 @@ impl DoctorRun {
             },
             async { if witness { None } else { Some(self.local_grants().await) } },
             self.check_peers(),
-            backup_store::check(&self.context.config, self.status.cluster.is_some()),
+            backup_store::check(&self.context.config, &self.status),
         );
         let check_context = CheckContext {
             leads: self.leads,
@@ -467,5 +467,6 @@ pub(super) fn facts(settings: Option<&ServerSettings>, config: &Config) -> NodeF
         name: config.server.name.clone(),
         cluster_name: config.server.cluster_name.clone(),
         backup_store: None,
+        site: config.server.site.clone(),
     }
 }

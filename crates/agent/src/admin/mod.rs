@@ -72,7 +72,9 @@ impl Admin {
         async move {
             match request {
                 Request::Accounts => accounts::list(&context).await,
-                Request::Tables { database } => tables::list(&context, database.as_deref()).await,
+                Request::Tables { database } => {
+                    tables::list(&context, database.as_deref(), &known.differing_tables).await
+                }
                 Request::CreateAccount(account) => accounts::create(&context, &accounts, account).await,
                 Request::DropAccount { user, host } => {
                     accounts::remove(&context, &accounts, user, host).await

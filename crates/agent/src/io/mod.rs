@@ -174,8 +174,8 @@ impl Io {
                 tokio::spawn(binlog::rename(context, data_dir, server_uuid));
             }
             Action::Loss(action) => drop(tokio::spawn(losses::run(context, *action))),
-            Action::CompareTables { leader, cluster, tables } => {
-                let request = copy::CompareRequest { leader, cluster, tables };
+            Action::CompareTables { leader, cluster, tables, patience } => {
+                let request = copy::CompareRequest { leader, cluster, tables, patience };
                 tokio::spawn(async move {
                     let compared = copy::compare(&context, request).await;
                     context.report(xenon_node::Input::Compared(compared)).await;

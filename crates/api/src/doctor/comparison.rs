@@ -1,7 +1,7 @@
 //! Comparison of the nodes' facts.
 
 use super::{CheckUp, Finding, Level, NodeFacts};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use xenon_dialect::{Flavor, Series};
 
 /// Clocks that differ by more make logs hard to read, milliseconds. No decision depends on them.
@@ -92,13 +92,22 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
         Level::Warn,
         "install the same version of xenon on all hosts, one after the other",
     );
-    if answers.iter().any(|answer| answer.check_up.facts.backup_store.is_some()) {
+    let with_store =
+        answers.iter().map(|answer| &answer.check_up.facts).filter(|it| it.backup_store.is_some());
+    for site in with_store.map(|facts| facts.site.as_deref()).collect::<BTreeSet<_>>() {
+        let store = |facts: &NodeFacts| {
+            if facts.site.as_deref().zip(site).is_some_and(|(own, site)| own != site) {
+                return None;
+            }
+            facts.backup_store.clone().or_else(|| known(facts).then(|| "no usable store".to_owned()))
+        };
         equal(
             "backup-stores",
-            "the backup stores",
-            &|facts| {
-                facts.backup_store.clone().or_else(|| known(facts).then(|| "no usable store".to_owned()))
-            },
+            &site.map_or_else(
+                || "the backup stores".to_owned(),
+                |site| format!("the backup stores of site {site}"),
+            ),
+            &store,
             Level::Error,
             "set the same backup.to and key on every node with data; a directory must be on a shared file system",
         );
@@ -210,6 +219,24 @@ mod tests {
             .filter(|finding| finding.level != Level::Ok)
             .map(|finding| (finding.check, finding.level))
             .collect()
+    }
+
+    #[test]
+    fn each_site_may_have_its_own_backup_store() {
+        let table = [
+            ([("east", Some("a")), ("west", Some("b")), ("west", Some("b"))], 0),
+            ([("east", Some("a")), ("west", None), ("west", None)], 0),
+            ([("east", Some("a")), ("west", Some("a")), ("west", Some("b"))], 1),
+            ([("east", Some("a")), ("east", None), ("west", Some("a"))], 1),
+        ];
+        for (stores, errors) in table {
+            let mut answers = [node(1), node(2), node(3)];
+            for (answer, (site, store)) in answers.iter_mut().zip(stores) {
+                answer.check_up.facts.site = Some(site.to_owned());
+                answer.check_up.facts.backup_store = store.map(str::to_owned);
+            }
+            assert_eq!(bad(&answers).len(), errors, "{stores:?}");
+        }
     }
 
     #[test]

@@ -66,6 +66,7 @@ impl Node {
             founding: self.self_forming.facts(&context!(self)),
             access_denied: self.server.access_denied().map(str::to_owned),
             data_dir: self.server.observed().map(|server| PathBuf::from(&server.data_dir)),
+            differing_tables: self.recovery.comparisons.differing().iter().cloned().collect(),
         }
     }
 

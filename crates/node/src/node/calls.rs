@@ -132,6 +132,7 @@ impl Node {
                 answer
             }
             Request::ReplicasEqual { began_ms_ago } => {
+                self.recovery.comparisons.on_replicas_equal(cx, out);
                 self.unlogged_writes.on_replicas_equal(cx, out, Duration::from_millis(began_ms_ago))
             }
             Request::Claim { id, operation } => self.claim.claim(self.now, id, operation, by),

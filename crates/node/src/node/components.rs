@@ -193,7 +193,7 @@ impl Node {
                 if self.rebuild.may_follow(&context!(self), &mut self.out, is_saving) {
                     // The clone's replication source was reset, so a new observation is needed.
                     self.server.on_change(&server_context!(self));
-                    self.recovery.comparisons.forget();
+                    self.recovery.comparisons.forget(&mut self.out);
                     self.unlogged_writes.forget(&mut self.out);
                     self.server.release_applier();
                 }

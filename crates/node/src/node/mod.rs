@@ -262,7 +262,7 @@ impl Node {
             pending: Pending::default(),
             clock: Clock::new(config.timers()),
             server,
-            recovery: Recovery::new(notes.rewind),
+            recovery: Recovery::new(notes.rewind, notes.differing_tables),
             rebuild: Rebuild::default(),
             switchover: Switchover::new(notes.planned.transpose(), notes.pause_end),
             drain: Drain::default(),

@@ -182,7 +182,7 @@ impl Node {
         all.extend(coded(Code::HttpUnavailable, self.agent_warnings.http.clone()));
         let missed = coded(Code::SwitchoverFailed, self.switchover.scheduled().warning(self.now));
         all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));
-        all.extend(coded(Code::TablesDiffer, self.recovery.comparisons.warning(self.core.id())));
+        all.extend(coded(Code::TablesDiffer, self.recovery.comparisons.warning(&cx)));
         all.extend(self.unlogged_writes.warning(&cx));
         all.extend(self.flow.warning());
         all.extend(self.agent_warnings.unmovable_accounts.iter().map(|user| unmovable_account(user)));

@@ -222,6 +222,8 @@ pub enum Action {
         cluster: Uuid,
         /// The tables.
         tables: crate::ComparedTables,
+        /// How long this server may take to reach the leader's position. Its applier may be held that long.
+        patience: Duration,
     },
     /// Do a piece of work for a rebuild or restore.
     Rebuild {
@@ -471,6 +473,8 @@ pub enum StateFile {
     BackupHold,
     /// The users that have written with `sql_log_bin=0`.
     UnloggedWrites,
+    /// The tables whose rows differ from the primary's.
+    DifferingTables,
 }
 
 /// A state file to write. A newer version may supersede it before it is written.

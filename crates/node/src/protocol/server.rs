@@ -43,6 +43,8 @@ pub struct Snapshot {
     pub access_denied: Option<String>,
     /// The data directory that the server reported.
     pub data_dir: Option<PathBuf>,
+    /// The tables that are known to differ from the primary's, as `database.table`.
+    pub differing_tables: Vec<String>,
 }
 
 /// The target of test writes. It changes when mysqld restarts or the binlog rotates.

@@ -150,9 +150,9 @@ pub(super) fn candidates(request: &CheckRequest, statuses: &[Polled]) -> Vec<Can
                     .map(|left_out| format!("it has replication filters ({left_out})"))
                     .or_else(|| status.possible_loss.clone())
                     .or_else(|| {
-                        status
-                            .warning(Code::TablesDiffer)
-                            .map(|_| "its tables differ from the primary's".to_owned())
+                        // The primary's rows are the cluster's, whatever it had as a replica.
+                        let differs = status.warns_of(&[Code::TablesDiffer]) && !status.leads();
+                        differs.then(|| "its tables differ from the primary's".to_owned())
                     }),
                 busy: busy.or_else(|| donors_of_others(id)),
                 version: status.mysql.version.clone(),

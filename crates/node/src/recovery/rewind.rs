@@ -80,9 +80,9 @@ struct Comparison {
 
 impl Recovery {
     /// Resumes the rewind that an agent restart interrupted.
-    pub(crate) fn new(rewind: Option<Rewind>) -> Recovery {
+    pub(crate) fn new(rewind: Option<Rewind>, differing_tables: Option<Vec<u8>>) -> Recovery {
         let crash = CrashRecovery { rewind: rewind.map(Box::new), ..CrashRecovery::default() };
-        Recovery { crash, ..Recovery::default() }
+        Recovery { crash, comparisons: super::Comparisons::new(differing_tables), ..Recovery::default() }
     }
 
     /// mysqld may be started.

@@ -1,9 +1,9 @@
 //! Compares table contents with the leader's, because equal GTID sets do not prove equal data. That follows a rewind
 //! (W1) for the tables that the removed transactions touched, and an operator's request for any tables.
 //!
-//! Comparisons run in the background, and pending ones do not survive an agent restart.
+//! Comparisons run in the background, and pending ones do not survive an agent restart. A difference does.
 
-use crate::{Action, ComparedTables, Context, FollowUp, Out, StreamRefusal};
+use crate::{Action, ComparedTables, Context, FollowUp, Out, StateFile, StateWrite, StreamRefusal};
 use std::borrow::Borrow;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -21,12 +21,16 @@ const STABLE_LEADER_DELAY: Duration = Duration::from_secs(10);
 /// Pause after an attempt. After a rewind it doubles with each that fails.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const TABLES_SHOWN: usize = 32;
+/// Stands for the tables of a damaged file. No server has this table, so a comparison of all tables ends the finding.
+const UNKNOWN: &str = "some.tables";
 /// The limit on failed attempts.
 const TRIES_MAX: u32 = 8;
 /// A difference must appear in this many comparisons, because concurrent DDL can distort one.
 const COMPARISONS_MIN: u32 = 2;
-/// The highest replication lag at which a comparison starts.
-const LAG_MAX_US: u64 = 200_000;
+/// How long a voter may take to reach the leader's position. A vote for a candidate waits meanwhile.
+const VOTER_PATIENCE: Duration = Duration::from_secs(1);
+/// The same for other members, which may be in a distant site.
+const NON_VOTER_PATIENCE: Duration = Duration::from_secs(10);
 /// A requested comparison is dropped when nobody has asked for its state for this long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(10);
 
@@ -49,17 +53,39 @@ pub(crate) struct Comparisons {
     /// The next attempt, unless the term changes before.
     at: Option<(Term, Instant)>,
     running: bool,
-    /// Tables that differ, until the node is rebuilt or its agent restarted.
+    /// Tables that differ, until they compare equal or the node is rebuilt.
     differing: BTreeSet<String>,
     /// The leader computes checksums for another node, one at a time.
     serves: bool,
 }
 
 impl Comparisons {
+    /// Loads the saved differences. A damaged file keeps the finding, without its tables.
+    pub(crate) fn new(saved: Option<Vec<u8>>) -> Comparisons {
+        let parse =
+            |text: Vec<u8>| serde_json::from_slice(&text).unwrap_or_else(|_| [UNKNOWN.to_owned()].into());
+        Comparisons { differing: saved.map(parse).unwrap_or_default(), ..Comparisons::default() }
+    }
+
+    /// Returns the names of the tables that differ.
+    pub(crate) fn differing(&self) -> &BTreeSet<String> {
+        &self.differing
+    }
+
     /// The warning about tables that differ.
-    pub(crate) fn warning(&self, me: &NodeId) -> Option<String> {
+    pub(crate) fn warning(&self, cx: &Context) -> Option<String> {
         let tables: Vec<_> = self.differing.iter().map(String::as_str).collect();
-        (!tables.is_empty()).then(|| differ(me, &tables))
+        if tables.is_empty() {
+            return None;
+        }
+        if !cx.leads() {
+            return Some(differ(cx.core.id(), &tables));
+        }
+        Some(format!(
+            "this node leads, and had different rows than the former primary in {}. Run xenoncli cluster compare, and \
+             rebuild the replicas that differ",
+            brief_list(tables, TABLES_SHOWN)
+        ))
     }
 
     /// Keeps a working primary from handing over to this node. Without a leader it may lead, because the primary may
@@ -69,11 +95,35 @@ impl Comparisons {
     }
 
     /// Clears all state after a rebuild has replaced the data.
-    pub(crate) fn forget(&mut self) {
+    pub(crate) fn forget(&mut self, out: &mut Out) {
         self.waiting.clear();
-        self.differing.clear();
+        self.set_differing(out, BTreeSet::new());
         self.requested = None;
         self.next_one();
+    }
+
+    /// Ends the leader's finding after a comparison of all tables. The leader never compares its own.
+    pub(crate) fn on_replicas_equal(&mut self, cx: &Context, out: &mut Out) {
+        if cx.leads() {
+            self.set_differing(out, BTreeSet::new());
+        }
+    }
+
+    fn record(&mut self, out: &mut Out, comparison: &Comparison) {
+        let unchanged = self.differing.iter().filter(|table| !comparison.same.contains(table));
+        self.set_differing(out, unchanged.chain(&comparison.other).cloned().collect());
+    }
+
+    fn set_differing(&mut self, out: &mut Out, tables: BTreeSet<String>) {
+        if tables == self.differing {
+            return;
+        }
+        let write = match serde_json::to_vec(&tables) {
+            Ok(text) if !tables.is_empty() => StateWrite::new(StateFile::DifferingTables, text).awaited(),
+            _ => StateWrite::removed(StateFile::DifferingTables),
+        };
+        out.act(Action::WriteState(write));
+        self.differing = tables;
     }
 
     /// Asks for a comparison, after a successful rewind.
@@ -153,12 +203,13 @@ impl Comparisons {
             self.next_one();
         }
         let Some(tables) = self.waiting.front().filter(|_| !cx.server.is_applier_held()) else { return };
-        let replication = cx.server.replication();
-        let caught_up = replication.and_then(|it| it.lag_us).is_some_and(|lag| lag < LAG_MAX_US);
+        let is_voter = cx.core.config().is_some_and(|config| config.is_voter(cx.core.id()));
+        let lag_us = cx.server.replication().and_then(|replication| replication.lag_us);
+        let Some(patience) = patience(is_voter, lag_us) else { return };
         let open = cx.core.followed().filter(|(_, leader)| leader.open);
         let (Some((leader, _)), Some(config)) = (open, cx.core.config()) else { return };
         let is_replica = matches!(cx.core.state(), State::Follower | State::Idle | State::Learner);
-        let follows = is_replica && caught_up && cx.server.is_running();
+        let follows = is_replica && cx.server.is_running();
         let now = cx.now;
         if !follows || self.running {
             return;
@@ -174,6 +225,7 @@ impl Comparisons {
             leader: leader.clone(),
             cluster: config.cluster,
             tables: tables.clone(),
+            patience,
         });
         self.running = true;
     }
@@ -197,8 +249,7 @@ impl Comparisons {
         let is_requested = self.is_requested();
         self.next_one();
         if let Ok(comparison) = &result {
-            self.differing.retain(|table| !comparison.same.contains(table));
-            self.differing.extend(comparison.other.iter().cloned());
+            self.record(out, comparison);
         }
         if let Some(requested) = self.requested.as_mut().filter(|_| is_requested) {
             requested.result = Some(
@@ -250,6 +301,13 @@ impl Comparisons {
     }
 }
 
+/// Returns how long the replica may take to reach the leader's position, or `None` while it lags too much for that.
+fn patience(is_voter: bool, lag_us: Option<u64>) -> Option<Duration> {
+    let patience = if is_voter { VOTER_PATIENCE } else { NON_VOTER_PATIENCE };
+    // The other half is for the round trips to the leader, and for its snapshot.
+    (Duration::from_micros(lag_us?) < patience / 2).then_some(patience)
+}
+
 fn differ(node: &NodeId, tables: &[impl Borrow<str>]) -> String {
     format!(
         "{node} has different rows than the leader in {}, though both have the same transactions: rebuild it \
@@ -265,6 +323,39 @@ mod tests {
     fn compared(same: &[&str], other: &[&str], inexact: bool) -> Result<Comparison, HostError> {
         let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect();
         Ok(Comparison { same: names(same), other: names(other), left_out: Vec::new(), inexact })
+    }
+
+    /// Records a result, and returns the state of the next agent.
+    fn restart_after(it: &mut Comparisons, same: &[&str], other: &[&str]) -> Comparisons {
+        let mut out = Out::new(Instant::now(), 0);
+        it.record(&mut out, &compared(same, other, false).unwrap());
+        let Some(Action::WriteState(write)) = out.next_action() else { panic!("nothing was saved") };
+        Comparisons::new(write.text)
+    }
+
+    #[test]
+    fn a_difference_survives_restarts_until_its_table_compares_equal() {
+        let mut it = restart_after(&mut Comparisons::default(), &["d.c"], &["d.a", "d.b"]);
+        assert!(it.unfit_reason(true).is_some());
+        let mut it = restart_after(&mut it, &["d.a"], &[]);
+        assert_eq!(Vec::from_iter(it.differing()), ["d.b"]);
+        assert_eq!(restart_after(&mut it, &["d.b"], &[]).unfit_reason(true), None);
+        assert!(Comparisons::new(Some(b"[\"d.".to_vec())).unfit_reason(true).is_some(), "a damaged file");
+    }
+
+    #[test]
+    fn a_distant_standby_is_compared_and_a_lagging_voter_is_not() {
+        let table = [
+            (true, Some(0), Some(VOTER_PATIENCE)),
+            (true, Some(300_000), Some(VOTER_PATIENCE)),
+            (true, Some(2_000_000), None),
+            (false, Some(2_000_000), Some(NON_VOTER_PATIENCE)),
+            (false, Some(60_000_000), None),
+            (false, None, None),
+        ];
+        for (is_voter, lag_us, expected) in table {
+            assert_eq!(patience(is_voter, lag_us), expected, "{is_voter}, {lag_us:?}");
+        }
     }
 
     #[test]

@@ -21,8 +21,6 @@ use xenon_mysqld::{Table, read_summary};
 use xenon_node::ComparedTables;
 use xenon_plan::{HostError, SqlError};
 
-/// How long the applier may pause: a vote for a candidate waits for it.
-const APPLIER_PAUSE_MAX: Duration = Duration::from_secs(1);
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the leader may wait for a moment between two commits.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -48,6 +46,8 @@ pub(crate) struct CompareRequest {
     pub(crate) leader: NodeId,
     pub(crate) cluster: Uuid,
     pub(crate) tables: ComparedTables,
+    /// How long this server may take to reach the leader's position.
+    pub(crate) patience: Duration,
 }
 
 impl CompareRequest {
@@ -138,16 +138,13 @@ async fn begin(
     let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
     if order.is_requested() && control.dialect().map_err(HostError::of)?.has_snapshot_position() {
         let (answers, head) = ask_leader(context, order, tables).await?;
-        let own = context
-            .mysql_client
-            .snapshot_at(&head.position, APPLIER_PAUSE_MAX)
-            .await
-            .map_err(HostError::of)?;
+        let own =
+            context.mysql_client.snapshot_at(&head.position, order.patience).await.map_err(HostError::of)?;
         return Ok(SnapshotPair { answers, exact: head.exact, own });
     }
     // If the pause fails, the applier either keeps running or stops late. The node then notices and restarts it.
-    control.pause_applier(APPLIER_PAUSE_MAX).await.map_err(HostError::of)?;
-    let begun = timeout(APPLIER_PAUSE_MAX, take_snapshots(context, order, tables, &mut control)).await;
+    control.pause_applier(order.patience).await.map_err(HostError::of)?;
+    let begun = timeout(order.patience, take_snapshots(context, order, tables, &mut control)).await;
     if !control.is_usable() {
         drop(control);
         control = context.mysql_client.control(STATEMENT_TIMEOUT).await.map_err(HostError::of)?;
@@ -172,7 +169,7 @@ async fn ask_leader(
     let leader = order.leader.as_str();
     let inflow = context
         .client
-        .open(leader, PATH_STREAM, &request, APPLIER_PAUSE_MAX, bounds)
+        .open(leader, PATH_STREAM, &request, order.patience, bounds)
         .await
         .map_err(HostError::of)?;
     let mut answers = Answers { inflow, read: Vec::new() };
@@ -187,12 +184,11 @@ async fn take_snapshots(
     control: &mut Control,
 ) -> Result<SnapshotPair, HostError> {
     let (answers, head) = ask_leader(context, order, tables).await?;
-    if control.apply_until(&head.position, APPLIER_PAUSE_MAX).await.map_err(HostError::of)?
-        == Applied::TimedOut
+    if control.apply_until(&head.position, order.patience).await.map_err(HostError::of)? == Applied::TimedOut
     {
         return Err("this server has not caught up".into());
     }
-    let own = context.mysql_client.snapshot(APPLIER_PAUSE_MAX).await.map_err(HostError::of)?;
+    let own = context.mysql_client.snapshot(order.patience).await.map_err(HostError::of)?;
     if *own.position() != head.position {
         return Err("this server is at another position than the leader's snapshot".into());
     }
