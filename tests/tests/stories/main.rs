@@ -62,6 +62,7 @@ mod layouts;
 mod local_transactions;
 mod logical_copy;
 mod lost_acknowledgement;
+mod lost_commits;
 mod lost_logs;
 mod lost_rows;
 mod majority_lost;

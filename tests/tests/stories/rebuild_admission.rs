@@ -183,7 +183,11 @@ async fn nightly_printed_sql_unblocks_a_donor_with_an_undecided_xa_branch() -> R
     for node in [leader, empty] {
         story.wait_for_count(node, "app.xa", 1).await?;
     }
-    story.end(1, vec![lost]).await.map(drop)
+    // No GTID shows that the third node lacks the row.
+    story.cluster.start_agent(lost)?;
+    story.rebuilt(lost, REBUILT).await?;
+    story.wait_for_count(lost, "app.xa", 1).await?;
+    story.end(2, Vec::new()).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

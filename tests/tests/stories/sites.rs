@@ -244,6 +244,14 @@ async fn disaster(mut sites: TwoSites) -> Result<()> {
     ensure!(sites.servers(EAST).writable().await.is_empty(), "the old site has opened");
 
     sites.link.mend()?;
+    let count = async || {
+        let plan =
+            xenoncli(&sites.cluster, operator, &["site", "rejoin", "east", "--dry-run", "-o", "json"])?;
+        let plan: serde_json::Value = serde_json::from_str(&plan)?;
+        ensure!(plan["not_counted"] == serde_json::json!([]), "{plan}");
+        plan["commits"]["count"].as_u64().context("there is no count")
+    };
+    let counted = wait_for_success(&sites.cluster, HEALS, "the old site counts its commits", count).await?;
     let rejoin = async || {
         let said = xenoncli(&sites.cluster, operator, &["site", "rejoin", "east"])?;
         ensure!(!said.contains("Not added"), "{said}");
@@ -255,12 +263,23 @@ async fn disaster(mut sites: TwoSites) -> Result<()> {
 
     let lost: Vec<usize> = endangered.into_iter().filter(|id| !sites.workload.has_kept(*id)).collect();
     ensure!(!lost.is_empty(), "no transfer was lost");
+    ensure!(
+        counted >= lost.len() as u64,
+        "{} transfers were lost, and {counted} commits counted",
+        lost.len()
+    );
     for node in nodes_of(EAST) {
         // A rebuild fills the quarantine when it removes the old data.
         let is_filled = async || {
             (!quarantined_rows(&sites.cluster, node)?.is_empty()).then_some(()).context("it has no rows")
         };
         wait_for_success(&sites.cluster, HEALS, "the node has a quarantine", is_filled).await?;
+        let kept = crate::lost_commits::wait_for_kept(&sites.cluster, node).await?;
+        ensure!(
+            kept.commits.is_some_and(|commits| commits.tables.contains("bank.ledger")),
+            "{:?}",
+            kept.path
+        );
     }
     let quarantined =
         nodes_of(EAST).map(|node| quarantined_rows(&sites.cluster, node)).collect::<Result<String>>()?;
