@@ -130,5 +130,6 @@ fn config_of(status: &NodeStatus) -> Option<GroupConfig> {
         forced: None,
         sites,
         import: None,
+        xa_decision: None,
     })
 }

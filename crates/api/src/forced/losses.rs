@@ -6,7 +6,7 @@ use crate::SurvivorFacts;
 use std::cmp::Reverse;
 use std::time::Duration;
 use xenon_election::NodeId;
-use xenon_gtid::GtidSet;
+use xenon_gtid::{Count, GtidSet};
 use xenon_plan::brief;
 
 impl MemberReplies {
@@ -33,9 +33,9 @@ impl MemberReplies {
         let (Some(position), Some(first)) = (&facts.position, first) else {
             return "has no data of this cluster".to_owned();
         };
-        let errant = position.errant.count();
-        match first.at_least_as_recent_as(position).then(|| position.lacks(first).count()) {
-            _ if id == keep && errant > 0 => {
+        let errant = position.errant.counted();
+        match first.at_least_as_recent_as(position).then(|| position.count_lacking(first)) {
+            _ if id == keep && !position.errant.is_empty() => {
                 format!("becomes the primary; its {errant} errant transaction(s) become the cluster's")
             }
             _ if id == keep && self.discarded_by(keep).next().is_some() => "becomes the primary".to_owned(),
@@ -44,7 +44,7 @@ impl MemberReplies {
             Some(_) if facts.incomplete.is_some() => {
                 format!("may be incomplete, and gets its data from {keep}")
             }
-            Some(0) => format!("has the same data as {keep}"),
+            Some(Count::Exact(0)) => format!("has the same data as {keep}"),
             Some(lacks) => format!("lacks {lacks} transaction(s), and gets them from {keep}"),
             None if !self.survivors().diverged_from(first).any(|removed| removed == id) => {
                 format!("has transactions that {keep} lacks")
@@ -90,7 +90,7 @@ impl MemberReplies {
     fn discard(&self, id: &NodeId, set: &GtidSet, keep: &NodeId) -> String {
         let fault = self.facts.get(id).and_then(SurvivorFacts::fault);
         let cause = fault.map(|why| format!(". That node cannot be the primary: {why}")).unwrap_or_default();
-        format!("{} transaction(s) that {id} has, and {keep} lacks: {}{cause}", set.count(), brief(set))
+        format!("{} transaction(s) that {id} has, and {keep} lacks: {}{cause}", set.counted(), brief(set))
     }
 
     /// Dates the data of a node whose agent has restarted since it last heard a primary.
@@ -162,14 +162,14 @@ impl MemberReplies {
             ));
             return losses;
         };
-        let mut missing = received.without_uuid(&self.config.cluster);
-        for position in self.facts.values().filter_map(|facts| facts.position.as_ref()) {
-            missing = missing.subtract(&position.data);
-        }
+        let positions = self.facts.values().filter_map(|facts| facts.position.as_ref());
+        let survived = positions.fold(GtidSet::new(), |all, position| all.union(&position.data));
+        let committed = received.without_uuid(&self.config.cluster);
+        let missing = committed.subtract(&survived);
         if !missing.is_empty() {
             losses.push(format!(
                 "{} transaction(s) that {node}, the primary, had committed, and no survivor has: {}",
-                missing.count(),
+                committed.count_beyond(&survived),
                 brief(&missing)
             ));
         }

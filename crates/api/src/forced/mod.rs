@@ -245,7 +245,7 @@ impl MemberReplies {
             return refer_to_best(Obstacle::Empty { node, best: best.clone() });
         };
         if !survivors.is_most_recent(facts, position) {
-            let lacks = position.lacks(best_position).count();
+            let lacks = position.count_lacking(best_position);
             return refer_to_best(Obstacle::Behind { node, best: best.clone(), lacks });
         }
         if let Some(why) = facts.fault() {

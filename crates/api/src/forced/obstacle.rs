@@ -51,7 +51,7 @@ pub enum Obstacle {
     Empty { node: NodeId, best: NodeId },
     /// The wanted node lacks transactions.
     #[error("{best} has more recent data than {node}, which lacks {lacks} of its transaction(s)")]
-    Behind { node: NodeId, best: NodeId, lacks: u64 },
+    Behind { node: NodeId, best: NodeId, lacks: xenon_gtid::Count },
     /// The wanted node may lack rows.
     #[error("the data of {node} may be incomplete, unlike that of {best}: {why}")]
     Incomplete { node: NodeId, best: NodeId, why: String },

@@ -17,6 +17,7 @@ fn voters(count: usize) -> GroupConfig {
         forced: None,
         sites: None,
         import: None,
+        xa_decision: None,
     }
 }
 
@@ -243,7 +244,7 @@ fn offers_each_site_that_has_every_surviving_transaction() {
     assert_eq!(kept_nodes(&lagging), [node(3)]);
     assert_eq!(
         lagging.choice_in_site("west"),
-        Err(Obstacle::Behind { node: node(4), best: node(3), lacks: 2 })
+        Err(Obstacle::Behind { node: node(4), best: node(3), lacks: xenon_gtid::Count::Exact(2) })
     );
 }
 

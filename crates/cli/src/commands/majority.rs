@@ -93,6 +93,16 @@ fn prompt_for_survivor(plan: &MajorityPlan, known: &Names) -> Outcome<NodeId> {
 }
 
 pub(super) fn format_plan(plan: &MajorityPlan) -> String {
+    let advice = format!(
+        "Go on only if they are gone for good, and switch off what still runs there. If one of them runs with its old \
+         data and cannot reach {}, it can accept writes that this cluster never receives (split brain).",
+        plan.keep
+    );
+    format_plan_with(plan, &advice)
+}
+
+/// Formats a plan, with this advice about the members that it removes.
+pub(super) fn format_plan_with(plan: &MajorityPlan, advice: &str) -> String {
     let mut text = String::new();
     let width = plan.nodes.iter().map(|node| node.node.as_str().len()).max().unwrap_or(0);
     for node in &plan.nodes {
@@ -116,13 +126,7 @@ pub(super) fn format_plan(plan: &MajorityPlan) -> String {
     if plan.lost().is_empty() {
         return text + "\nNo node is removed from the cluster.";
     }
-    let warning = format!(
-        "Removed from the cluster: {}. Go on only if they are gone for good, and switch off what still runs there. \
-         If one of them runs with its old data and cannot reach {}, it can accept writes that this cluster never \
-         receives (split brain).",
-        names(&plan.lost()),
-        plan.keep
-    );
+    let warning = format!("Removed from the cluster: {}. {advice}", names(&plan.lost()));
     let _ = write!(text, "\n{}", wrap_text(&warning, WIDTH));
     text
 }

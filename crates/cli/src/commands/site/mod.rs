@@ -1,16 +1,16 @@
 //! `switchover --site`, `site promote` and `site rejoin`.
 
 pub(super) mod promote;
+mod rejoin;
 mod switchover;
 
 pub(super) use switchover::switch_over;
 
 use crate::access::Access;
 use crate::failure::Outcome;
-use crate::output::{self, Output};
+use crate::output::Output;
 use crate::session::Session;
 use clap::{Args, Subcommand};
-use xenon_operations::sites;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SiteCommand {
@@ -22,12 +22,16 @@ pub(crate) enum SiteCommand {
         restarted voters go on without an answer from the standby site.")]
     Promote(PromoteArguments),
     /// Add the members of a lost site again, as standby members.
-    #[command(after_help = "Example:\n  \
+    #[command(after_help = "Examples:\n  \
+        xenoncli site rejoin east --dry-run\n  \
         xenoncli site rejoin east\n\n\
         The commits that only those servers have are kept in their quarantine directories.")]
     Rejoin {
         /// The site's name.
         site: String,
+        /// Count the commits that only the site has, and change nothing.
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 
@@ -50,7 +54,7 @@ pub(crate) async fn run(command: SiteCommand, access: &Access, output: Output) -
     let session = Session::open(access).await?;
     match command {
         SiteCommand::Promote(options) => promote::run(&session, &options, output).await,
-        SiteCommand::Rejoin { site } => rejoin(&session, &site, output).await,
+        SiteCommand::Rejoin { site, dry_run } => rejoin::run(&session, &site, dry_run, output).await,
     }
 }
 
@@ -66,6 +70,5 @@ pub(super) async fn promote(
 }
 
 pub(super) async fn rejoin(session: &Session, site: &str, output: Output) -> Outcome {
-    let (by, message) = sites::rejoin::rejoin(session, site).await?;
-    output::done(output, &by, &session.names().await.substitute(&message))
+    rejoin::run(session, site, false, output).await
 }

@@ -1,7 +1,7 @@
 //! `site promote`: makes a standby site active after a disaster (G4), or lets a restarted site go on alone (G5).
 
 use super::PromoteArguments;
-use crate::commands::majority::{format_plan, json_fields, names, refused};
+use crate::commands::majority::{format_plan_with, json_fields, names, refused};
 use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output};
@@ -19,6 +19,7 @@ use xenon_operations::leader;
 use xenon_operations::majority::force;
 use xenon_operations::sites::promotion;
 
+const WAY_BACK: &str = "When they are back, xenoncli site rejoin SITE adds them again, and counts the commits that only they have.";
 const WIDTH: usize = 100;
 
 pub(super) async fn run(session: &Session, options: &PromoteArguments, output: Output) -> Outcome {
@@ -88,7 +89,7 @@ pub(in crate::commands) fn preview(plan: &MajorityPlan, replicas: &[NodeId], kno
                    go on writing there until you stop them or the link returns.";
     format!(
         "{}\n\n{}",
-        format_plan(&known.substitute_all(plan.clone())),
+        format_plan_with(&known.substitute_all(plan.clone()), WAY_BACK),
         wrap_text(&known.substitute(&format!("{acknowledgers} {fencing}")), WIDTH)
     )
 }

@@ -8,10 +8,10 @@ mod term;
 
 pub(crate) use request::{Decision, SurvivorsEffect, ask_survivors, on_survivors};
 
+use crate::Context;
 use crate::clock::millis;
 use crate::members::Members;
 use crate::server::Remedies;
-use crate::Context;
 use std::time::{Duration, Instant};
 use xenon_api::{Envelope, LastPrimary, SurvivorFacts, span};
 use xenon_election::{Message, NodeId};
