@@ -251,6 +251,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         discovery,
         reloader,
         import_status: context.importer.subscribe(),
+        persisted_variables: context.installation.persisted_variables(),
         io: Io::new(context, process, service_address, observe, dead, rebuild),
         supervisor: Supervisor::from_environment(),
         http,

@@ -52,6 +52,7 @@ pub(crate) struct Driver {
     /// The reason why the agent's port is not listening, if it is not.
     pub(crate) peer_port_closed: watch::Receiver<Option<String>>,
     pub(crate) import_status: watch::Receiver<Option<xenon_api::ImportStatus>>,
+    pub(crate) persisted_variables: watch::Receiver<Option<std::collections::BTreeMap<String, String>>>,
     /// This node's endpoint in the record, if the configured one differs.
     pub(crate) former_endpoint: Option<xenon_election::NodeId>,
     pub(crate) inputs: mpsc::Sender<Input>,
@@ -147,13 +148,17 @@ impl Driver {
                     async move { reply.send(sessions::answer(&context, router, &who, question).await) },
                 );
             }
-            Input::Call { call: Call { request: Request::Rotation { digests, reload }, .. }, reply } => {
+            Input::Call {
+                call: Call { request: Request::Rotation { digests, reload, enforce }, .. },
+                reply,
+            } => {
                 if reload {
                     self.reloader.reload_all();
                 }
-                let context = &self.io.context;
-                // The caller may have disconnected.
-                let _ = reply.send(context.credentials.answer(&context.config, &digests));
+                let context = self.io.context.clone();
+                tokio::spawn(async move {
+                    reply.send(crate::credentials::answer(&context, &digests, enforce).await)
+                });
             }
             Input::Call { call: Call { request: Request::Import(step), who, .. }, reply } => {
                 let context = self.io.context.clone();
@@ -236,6 +241,7 @@ impl Driver {
             http: self.http.as_ref().and_then(ApiHandle::warning),
             not_reloaded: self.reloader.warnings(),
             rotation: self.io.context.credentials.pending(),
+            credentials: self.io.context.credentials.warnings(),
             public_secret: self.io.context.credentials.public_secret(&self.io.context.config),
             installation: self.io.context.installation.warnings(),
             peer_port_closed: self.peer_port_closed.borrow().clone(),
@@ -248,6 +254,9 @@ impl Driver {
         });
         if self.import_status.has_changed().unwrap_or(false) {
             self.node.set_import(self.import_status.borrow_and_update().clone());
+        }
+        if self.persisted_variables.has_changed().unwrap_or(false) {
+            self.node.set_persisted_variables(self.persisted_variables.borrow_and_update().clone());
         }
         if let Some(clients) = &self.clients {
             self.node.set_port_load(clients.load());

@@ -351,6 +351,9 @@ pub enum Request {
         digests: Vec<(String, String)>,
         /// Read the credentials from the configuration again. The answer does not wait for that.
         reload: bool,
+        /// If the node uses only these values, also give them to the accounts on its server. Older agents ignore this.
+        #[serde(default)]
+        enforce: bool,
     },
     /// Claims this node for a running command, or renews that claim. The answer names the holder.
     Claim {
@@ -566,7 +569,7 @@ impl Request {
                 | Request::ReplicasEqual { .. }
                 | Request::CheckGlobals { .. }
                 | Request::UpgradeFacts
-                | Request::Rotation { reload: false, .. }
+                | Request::Rotation { reload: false, enforce: false, .. }
                 | Request::Switchover { dry_run: true, .. }
                 | Request::Rebuild(RebuildOptions { dry_run: true, .. })
         )

@@ -31,6 +31,7 @@ mod outage;
 mod privilege;
 mod reply;
 mod report;
+mod rotation;
 mod scheduled_switchover;
 mod set_statement;
 mod sites;
@@ -79,6 +80,7 @@ pub use report::{
     Explanation, NodeExplanation, Report, ReportHead, ReportKind, ReportOutcome, ReportPhase, ReportVote,
     Trigger,
 };
+pub use rotation::ServerPasswords;
 pub use scheduled_switchover::PlannedSwitchover;
 pub use set_statement::{Assignment, SetSyntaxError, Value, parse_set, parse_setting};
 pub use sites::{PromotionPlan, SitesStatus};

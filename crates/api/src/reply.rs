@@ -94,6 +94,9 @@ pub enum Response {
         stages: Vec<crate::RotationStage>,
         /// The reason why the node's own change is not complete.
         pending: Option<String>,
+        /// The result of `enforce`. Absent from an older agent, and while the node has other values.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        server: Option<crate::ServerPasswords>,
     },
     /// To [`Request::Claim`].
     Claimed {

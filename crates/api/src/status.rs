@@ -6,6 +6,7 @@ use crate::outage::Outage;
 use crate::scheduled_switchover::PlannedSwitchover;
 use crate::{CauseCode, NodeState};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use xenon_election::{Member, NodeId, Rejoin, Standing};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::{Code, Warning};
@@ -49,6 +50,10 @@ pub struct NodeStatus {
     pub leader: Option<NodeId>,
     /// The members, this node among them.
     pub members: Vec<MemberStatus>,
+    /// The nodes that were declared lost, and have neither rejoined nor been removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
+    pub lost_members: Vec<NodeId>,
     /// The process.
     pub mysqld: MysqldStatus,
     /// The server.
@@ -150,6 +155,14 @@ pub struct NodeStatus {
     /// The settings that `xenoncli cluster xenon` shows, a line each; empty from agents of an older version.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub settings: String,
+    /// The configuration keys that all members should agree on. A command, path or URL appears only as `set`, and an
+    /// absent key as an empty text. Older agents send none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub cluster_wide_settings: BTreeMap<String, String>,
+    /// The variables that operators have persisted on the server. A value that is no number or switch appears as `set`.
+    /// Absent if the server cannot persist variables or has not been asked yet, and from older agents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub persisted_variables: Option<BTreeMap<String, String>>,
     /// Version of the agent.
     pub version: String,
     /// Process id of the agent.

@@ -1,7 +1,8 @@
-//! Reads the expiry time of an operator's certificate, so that `xenoncli doctor` can warn ahead of it.
+//! Reads when an operator's certificate is valid, so that the status and `xenoncli doctor` can warn ahead of its end.
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::{self, PemObject};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// The reason why the expiry of a certificate is unknown.
@@ -18,34 +19,66 @@ pub enum CertificateError {
     Malformed(PathBuf),
 }
 
-/// Returns the expiry of the first certificate in a PEM file, in Unix seconds.
-///
-/// # Errors
-/// The file is unreadable or has no valid certificate.
-pub fn certificate_expiry(path: &Path) -> Result<i64, CertificateError> {
-    let first = CertificateDer::from_pem_file(path).map_err(|error| match error {
-        pem::Error::NoItemsFound => CertificateError::Absent(path.to_owned()),
-        error => CertificateError::Unreadable(path.to_owned(), error),
-    })?;
-    not_after(&first).ok_or_else(|| CertificateError::Malformed(path.to_owned()))
+/// The parts of a certificate that decide how long it is accepted.
+struct Certificate {
+    issuer: Vec<u8>,
+    subject: Vec<u8>,
+    /// Unix seconds.
+    valid: Range<i64>,
 }
 
-/// The end of `Validity`, the fifth part of a certificate's inner sequence (the fourth when it names no version).
-fn not_after(der: &[u8]) -> Option<i64> {
+/// Returns the validity, in Unix seconds, of the certificate that expires first in a PEM file with a chain.
+///
+/// # Errors
+/// The file is unreadable, has no certificate, or has a damaged one.
+pub fn chain_validity(path: &Path) -> Result<Range<i64>, CertificateError> {
+    let validities = read(path)?.into_iter().map(|it| it.valid);
+    validities.min_by_key(|valid| valid.end).ok_or_else(|| CertificateError::Absent(path.to_owned()))
+}
+
+/// Returns the validity, in Unix seconds, of the authority in a PEM file that has signed `chain`. Without such an
+/// authority, it returns the validity that ends last. A bundle may hold expired authorities that nobody uses.
+///
+/// # Errors
+/// The file of authorities is unreadable, has no certificate, or has a damaged one.
+pub fn authority_validity(path: &Path, chain: Option<&Path>) -> Result<Range<i64>, CertificateError> {
+    let chain = chain.and_then(|chain| read(chain).ok()).unwrap_or_default();
+    let has_signed = |authority: &Certificate| chain.iter().any(|it| it.issuer == authority.subject);
+    let best = read(path)?.into_iter().max_by_key(|it| (has_signed(it), it.valid.end));
+    best.map(|it| it.valid).ok_or_else(|| CertificateError::Absent(path.to_owned()))
+}
+
+/// Parses a time as OpenSSL prints it, such as `Jan  3 12:00:00 2037 GMT`, into Unix seconds.
+pub fn parse_openssl_time(text: &str) -> Option<i64> {
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    jiff::civil::DateTime::strptime("%b %d %H:%M:%S %Y GMT", text).ok().map(unix_seconds)
+}
+
+fn read(path: &Path) -> Result<Vec<Certificate>, CertificateError> {
+    let unreadable = |error| CertificateError::Unreadable(path.to_owned(), error);
+    let mut certificates = Vec::new();
+    for der in CertificateDer::pem_file_iter(path).map_err(unreadable)? {
+        let certificate = parse(&der.map_err(unreadable)?);
+        certificates.push(certificate.ok_or_else(|| CertificateError::Malformed(path.to_owned()))?);
+    }
+    Ok(certificates)
+}
+
+/// The inner sequence has an optional version, a serial number, an algorithm, the issuer, the validity and the subject.
+fn parse(der: &[u8]) -> Option<Certificate> {
     let (_, certificate, _) = element(der)?;
-    let (_, inner, _) = element(certificate)?;
-    let mut rest = inner;
-    if rest.first() == Some(&0xa0) {
+    let (_, mut rest, _) = element(certificate)?;
+    let skipped = if rest.first() == Some(&0xa0) { 3 } else { 2 };
+    for _ in 0..skipped {
         rest = element(rest)?.2;
     }
-    // Serial number, algorithm, issuer.
-    for _ in 0..3 {
-        rest = element(rest)?.2;
-    }
-    let (_, validity, _) = element(rest)?;
-    let (_, _, behind) = element(validity)?;
-    let (tag, text, _) = element(behind)?;
-    time(tag, std::str::from_utf8(text).ok()?)
+    let (_, issuer, rest) = element(rest)?;
+    let (_, validity, rest) = element(rest)?;
+    let (_, subject, _) = element(rest)?;
+    let (start_tag, start, rest) = element(validity)?;
+    let (end_tag, end, _) = element(rest)?;
+    let valid = time(start_tag, str::from_utf8(start).ok()?)?..time(end_tag, str::from_utf8(end).ok()?)?;
+    Some(Certificate { issuer: issuer.to_vec(), subject: subject.to_vec(), valid })
 }
 
 /// Splits a DER element into tag, contents and the remaining bytes.
@@ -74,9 +107,12 @@ fn time(tag: u8, text: &str) -> Option<i64> {
         (24, 15) => "",
         _ => return None,
     };
-    let time = jiff::civil::DateTime::strptime("%Y%m%d%H%M%SZ", format!("{century}{text}")).ok()?;
-    // A `Timestamp` cannot hold the end of 9999, which marks a certificate that never expires.
-    Some(time.duration_since(jiff::civil::date(1970, 1, 1).into()).as_secs())
+    jiff::civil::DateTime::strptime("%Y%m%d%H%M%SZ", format!("{century}{text}")).ok().map(unix_seconds)
+}
+
+/// A `Timestamp` cannot hold the end of 9999, which marks a certificate that never expires.
+fn unix_seconds(time: jiff::civil::DateTime) -> i64 {
+    time.duration_since(jiff::civil::date(1970, 1, 1).into()).as_secs()
 }
 
 #[cfg(test)]
@@ -100,9 +136,38 @@ mod tests {
         let mut parameters = rcgen::CertificateParams::new(vec!["x".to_owned()]).expect("a name");
         parameters.not_after = rcgen::date_time_ymd(2031, 5, 6);
         let certificate = parameters.self_signed(&key).expect("signed");
-        assert_eq!(not_after(certificate.der()), Some(1_935_792_000));
+        assert_eq!(parse(certificate.der()).map(|it| it.valid.end), Some(1_935_792_000));
         for end in 0..certificate.der().len() {
-            let _ = not_after(&certificate.der()[..end]);
+            assert!(parse(&certificate.der()[..end]).is_none());
         }
+    }
+
+    #[test]
+    fn parses_the_times_that_mysqld_shows() {
+        assert_eq!(parse_openssl_time("May  6 00:00:00 2031 GMT"), Some(1_935_792_000));
+        assert_eq!(parse_openssl_time(""), None);
+    }
+
+    #[test]
+    fn finds_the_weakest_link_of_a_chain_and_the_authority_in_use() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = |file: &str, certificates: &[(&str, i32)]| {
+            let pem = |&(name, year): &(&str, i32)| {
+                let mut parameters = rcgen::CertificateParams::default();
+                parameters.distinguished_name.push(rcgen::DnType::CommonName, name);
+                parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
+                parameters.self_signed(&rcgen::KeyPair::generate().expect("a key")).expect("signed").pem()
+            };
+            let path = dir.path().join(file);
+            std::fs::write(&path, certificates.iter().map(pem).collect::<String>()).expect("written");
+            path
+        };
+        let start_of = |year: i16| unix_seconds(jiff::civil::date(year, 1, 1).into());
+        let chain = file("chain", &[("server", 2040), ("old", 2030)]);
+        let bundle = file("bundle", &[("unused", 2020), ("old", 2030), ("new", 2050)]);
+        assert_eq!(chain_validity(&chain).expect("read").end, start_of(2030));
+        assert_eq!(authority_validity(&bundle, Some(&chain)).expect("read").end, start_of(2030));
+        assert_eq!(authority_validity(&bundle, None).expect("read").end, start_of(2050));
+        assert!(matches!(chain_validity(&file("empty", &[])), Err(CertificateError::Absent(_))));
     }
 }

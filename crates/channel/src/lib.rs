@@ -42,7 +42,7 @@ pub use address_book::{AddressBook, PeerAddresses, has_host_name};
 pub use client::Client;
 pub use cluster_ca::secret_digest;
 pub use error::ChannelError;
-pub use expiry::{CertificateError, certificate_expiry};
+pub use expiry::{CertificateError, authority_validity, chain_validity, parse_openssl_time};
 pub use frames::StreamDigest;
 pub use handler::{Answer, Handler, HandlerFuture, Incoming, Outgoing, Peer};
 pub use hyper::body::Bytes;

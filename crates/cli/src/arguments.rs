@@ -221,7 +221,7 @@ pub(crate) enum Command {
         was the last member. It is safe to repeat.")]
     Uninstall(Confirmed<UninstallArguments>),
     /// Replace the cluster secret and the passwords; run the same command on each host.
-    Rotate(RotateArguments),
+    Rotate(Confirmed<RotateArguments>),
     /// Write a configuration for this host's agent.
     Init(Box<InitArguments>),
     /// Check each node's server, settings, host and network connections.

@@ -128,7 +128,10 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
         Command::Xenon { command } => commands::xenon::run(command, access, output).await,
         Command::Failover { command } => commands::failover::run(command, access, output).await,
         Command::Explain(options) => commands::explain::run(options, access, output).await,
-        Command::Rotate(options) => Box::pin(commands::rotate::run(options, access, output)).await,
+        Command::Rotate(it) => {
+            let asks = it.asks();
+            Box::pin(commands::rotate::run(it.command, asks, access, output)).await
+        }
         Command::Setup(options) => Box::pin(commands::setup::run(*options, access, output)).await,
         Command::Uninstall(options) => {
             Box::pin(commands::setup::uninstall::run(options, access, output)).await

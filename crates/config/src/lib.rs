@@ -11,6 +11,7 @@
 
 mod address;
 mod check;
+mod cluster_wide;
 mod config;
 mod edit;
 mod environment;
@@ -42,6 +43,7 @@ mod vip;
 mod webhook;
 
 pub use address::{AddressError, Endpoint, ListenAddress};
+pub use cluster_wide::{Agreement, CLUSTER_WIDE_KEYS, ClusterWideKey};
 pub use config::{
     Address, Backup, Bootstrap, Client, Config, Failover, FlowControl, Log, Mha, Mysql, Raft, Replication,
     Rpc, Server, Webhook,

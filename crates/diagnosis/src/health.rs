@@ -71,6 +71,7 @@ impl Cluster<'_> {
         findings.extend(self.repeated_failures());
         findings.extend(self.statuses().flat_map(crate::losses::kept_data));
         findings.extend(self.zones());
+        findings.extend(self.setting_differences());
         findings.extend(self.site_findings());
         let (failover, explained) = self.failover();
         findings.extend(explained);

@@ -15,6 +15,7 @@ mod no_primary;
 mod node;
 mod readiness;
 mod repair;
+mod settings;
 mod sites;
 mod state;
 mod stop;

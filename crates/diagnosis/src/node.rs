@@ -44,6 +44,10 @@ impl Cluster<'_> {
     /// Returns the finding about a node whose agent does not answer. `outage`: no server takes writes.
     pub(crate) fn silent_node(&self, id: &str, silence: &Silence, outage: bool) -> Finding {
         let node = &NodeId::new(id);
+        // The leader takes such an agent for dead, and neither starting it nor ending a maintenance would help.
+        if *silence == Silence::WrongSecret {
+            return Finding::of_node(State::Weakened, node, other_secret());
+        }
         if let Some(maintenance) = self.maintenance(id) {
             let warning = Code::Maintenance.warning(text::maintenance(maintenance, 0));
             return match outage {
@@ -86,9 +90,7 @@ impl Cluster<'_> {
                 "no answer within {} ms: its agent hangs, or its host is overloaded or cut off",
                 after.as_millis()
             )),
-            Silence::WrongSecret => Code::NodeDown.warning(
-                "its agent runs, but does not share this cluster's secret; compare server.secret on both hosts",
-            ),
+            Silence::WrongSecret => other_secret(),
             Silence::Other(message) => Code::NodeDown.warning(message),
         };
         Finding::of_node(State::NodeDown, node, warning)
@@ -107,16 +109,7 @@ impl Cluster<'_> {
             found.extend(self.receiver_lag(status).map(|it| finding(State::Attention, it)));
             found.extend(delay_note(status).map(|it| finding(State::Healthy, it)));
             found.extend(misplaced_addresses(status).map(|it| finding(State::Attention, it)));
-            if status.leads() && status.archive.is_none() && self.statuses().any(|it| it.archive.is_some()) {
-                let text = "archives nothing, although other members have a backup store; set backup.to there, and \
-                            upgrade or restart its agent";
-                found.push(finding(State::Attention, Code::ArchiveFailing.warning(text)));
-            }
-            if self.would_stop_archiving(status) {
-                let text = "has no backup store, so archiving stops if it becomes the primary; copy the primary's backup \
-                            settings there, and restart its agent";
-                found.push(finding(State::Attention, Code::ArchiveFailing.warning(text)));
-            }
+            found.extend(self.missing_store(status).map(|it| finding(State::Attention, it)));
             if status.mysql.alive && !status.mysqld.monitor {
                 let text =
                     "its monitor is off, so the agent would not restart mysqld (xenoncli mysql startmonitor)";
@@ -129,15 +122,6 @@ impl Cluster<'_> {
             }
         }
         found
-    }
-
-    /// Returns whether the leader archives, and this node could replace it but would not archive.
-    fn would_stop_archiving(&self, status: &NodeStatus) -> bool {
-        let may_lead = self
-            .member(status.id.as_str())
-            .is_some_and(|member| member.standing == Standing::Voter && !member.witness);
-        let leader_archives = self.statuses().any(|it| it.leads() && it.archive.is_some());
-        may_lead && leader_archives && status.archive.is_none()
     }
 
     /// Turns a symptom into a finding, unless it is intended or another finding covers it.
@@ -290,6 +274,14 @@ impl Cluster<'_> {
                  is too slow for what clients write (SHOW PROCESSLIST there; sync_relay_log)"
 )))
     }
+}
+
+/// The handshake does not show which side is outdated. `rotate` finds that out, and refuses the wrong direction.
+fn other_secret() -> Warning {
+    Code::OtherSecret.warning(
+        "runs, but has another cluster secret than this host. On each host that has missed a rotation, run with the \
+         current secret: xenoncli rotate --secret-file FILE",
+    )
 }
 
 fn agent_warning(status: &NodeStatus, mut warning: Warning, condition: State) -> Option<(State, Warning)> {

@@ -460,3 +460,89 @@ fn only_the_leader_reports_a_returned_member_that_it_knows_of() {
     report(&mut statuses[0], "has 37 commits");
     assert_eq!(texts(&statuses), ["has 37 commits"]);
 }
+
+fn with_settings(count: usize, configure: impl Fn(usize, &mut xenon_config::Config)) -> Vec<NodeStatus> {
+    let mut statuses = cluster(count);
+    for (at, status) in statuses.iter_mut().enumerate() {
+        let mut config = xenon_config::Config::default();
+        configure(at, &mut config);
+        status.cluster_wide_settings = config.cluster_wide_settings();
+    }
+    statuses
+}
+
+#[test]
+fn names_the_settings_that_a_replaced_host_lacks() {
+    let statuses = with_settings(3, |at, config| {
+        if at < 2 {
+            config.failover.fence_command = format!("fence --from n{at}").as_str().into();
+            config.webhook.url_file = Some("hook".into());
+        }
+    });
+    let found = health(&statuses);
+    let [finding] = found.findings.as_slice() else { panic!("{found:?}") };
+    assert_eq!((found.state, finding.code), (State::Attention, Code::SettingsDiffer));
+    assert_eq!(finding.nodes, ["n2:1"]);
+    assert_eq!(finding.subject, "failover.fence-command, webhook.url");
+
+    type Excuse = fn(&mut NodeStatus);
+    let excuses: [(&str, Excuse); 3] = [
+        ("an older agent", |it| it.cluster_wide_settings.clear()),
+        ("a witness", |it| it.members[2].witness = true),
+        ("an idle node", |it| it.members[2].standing = xenon_election::Standing::Idle),
+    ];
+    for (name, excuse) in excuses {
+        let mut statuses = statuses.clone();
+        excuse(&mut statuses[2]);
+        assert!(!codes(&health(&statuses)).contains(&Code::SettingsDiffer), "{name}");
+    }
+}
+
+#[test]
+fn a_site_may_do_without_the_address_hooks_of_another() {
+    let mut statuses = with_settings(3, |at, config| {
+        if at < 2 {
+            config.raft.leader_start_command = "move-address".into();
+        }
+    });
+    assert!(codes(&health(&statuses)).contains(&Code::SettingsDiffer));
+    statuses[2].site = Some("west".to_owned());
+    assert!(!codes(&health(&statuses)).contains(&Code::SettingsDiffer));
+}
+
+#[test]
+fn different_values_are_a_note() {
+    let found = health(&with_settings(3, |at, config| config.flow_control.enabled = at != 1));
+    let [finding] = found.findings.as_slice() else { panic!("{found:?}") };
+    assert_eq!(found.state, State::Healthy);
+    assert!(
+        finding.text.starts_with("flow-control.enabled is false on n1:1, but true on n0:1, n2:1"),
+        "{finding}"
+    );
+}
+
+#[test]
+fn names_the_rolling_set_that_a_member_has_missed() {
+    let mut statuses = cluster(3);
+    statuses[0].persisted_variables = Some([("max_connections".to_owned(), "500".to_owned())].into());
+    assert!(health(&statuses).findings.is_empty(), "the other agents report nothing");
+    statuses[2].persisted_variables = Some([].into());
+    let found = health(&statuses);
+    let [finding] = found.findings.as_slice() else { panic!("{found:?}") };
+    assert!(finding.text.contains("is 500 on n0:1, but not set on n2:1"), "{finding}");
+    assert!(found.ok && finding.text.ends_with("xenoncli rolling set max_connections=VALUE"), "{finding}");
+}
+
+#[test]
+fn a_member_with_another_secret_is_not_reported_as_down() {
+    let mut statuses = cluster(3);
+    statuses[0].agents_down.push(xenon_api::AgentDown { node: "n2:1".into(), replicating: false });
+    let mut nodes: Vec<Node> =
+        statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect();
+    nodes[2].status = Err(Silence::WrongSecret);
+    let found = Cluster::new("n0:1", nodes).health();
+    let finding = found.findings.iter().find(|it| it.nodes == ["n2:1"]).unwrap();
+    assert_eq!(finding.code, Code::OtherSecret);
+    assert!(finding.text.contains("xenoncli rotate --secret-file"), "{finding}");
+    assert!(!found.ok && !matches!(found.state, State::NodeDown | State::AgentDown), "{found:?}");
+}

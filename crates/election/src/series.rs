@@ -63,7 +63,8 @@ impl Election {
         let (Some(own), Role::Leader(leader)) = (own, &self.role) else { return Vec::new() };
         let describe = |(id, series): (NodeId, Series)| {
             format!(
-                "{id} runs {series}, which is too old to replicate from {} here: upgrade it",
+                "{id} runs {series}, which is too old to replicate from {} here: upgrade it. Install that series on its \
+                 host, and run there: xenoncli mysql restart",
                 own.numbers()
             )
         };

@@ -68,8 +68,8 @@ pub use accounts::{AccountError, AccountRights, AccountRow};
 pub use administrators::{Administrator, AdministratorRole, reset_script};
 pub use client::MysqlClient;
 pub use control::{
-    Applied, Control, Ended, Frozen, MarkerWritten, PausedScheduler, ReadOnlyOutcome, RepairProgress,
-    RescueFiles, SEMI_SYNC_TIMEOUT_MS, StillWriting, Stopped,
+    Applied, Control, Ended, Frozen, MarkerWritten, PasswordChange, PausedScheduler, ReadOnlyOutcome,
+    RepairProgress, RescueFiles, SEMI_SYNC_TIMEOUT_MS, StillWriting, Stopped,
 };
 pub use databases::{BaseTable, Databases, Tables};
 pub use error::FromDriver;
@@ -83,6 +83,7 @@ pub use peer_login::{
     LoginProbes, accepts_native_passwords_at, is_encrypted_at, log_in, peer_grants, source_at,
 };
 pub use peer_tls::PeerTls;
+pub use server_tls::ServerCertificate;
 pub use set_globals::{AssignedValue, CheckedVariable, GlobalAssignment};
 pub use settings::{ServerThread, replication_filters};
 pub use snapshot::Snapshot;

@@ -1,4 +1,4 @@
-//! Reloads the server's own certificate.
+//! Describes and reloads the server's own certificate.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +12,35 @@ use crate::link::text;
 /// The value of `ssl_cert` when MySQL has found its certificate in the data directory.
 const GENERATED_CERTIFICATE: &str = "server-cert.pem";
 
+/// The certificate that a server presents.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServerCertificate {
+    /// The file in `ssl_cert`.
+    pub file: Option<PathBuf>,
+    /// The start of the loaded certificate's validity, as OpenSSL prints it. Some servers show it only to TLS sessions.
+    pub not_before: String,
+    /// The end of that validity.
+    pub not_after: String,
+}
+
 impl MysqlClient {
+    /// Returns the server's certificate.
+    pub async fn certificate(&self, deadline: Duration) -> Result<ServerCertificate, SqlError> {
+        let what = "asking for the server's certificate";
+        let paths = self.query(what, "SELECT @@datadir, @@ssl_cert", deadline).await?;
+        let path = |column| text(paths.first()?, column).filter(|value| !value.is_empty());
+        let times = self.query(what, "SHOW GLOBAL STATUS LIKE 'Ssl_server_not_%'", deadline).await?;
+        let time = |name: &str| {
+            let row = times.iter().find(|row| text(row, 0).as_deref() == Some(name));
+            row.and_then(|row| text(row, 1)).unwrap_or_default()
+        };
+        Ok(ServerCertificate {
+            file: path(1).map(|file| PathBuf::from(path(0).unwrap_or_default()).join(file)),
+            not_before: time("Ssl_server_not_before"),
+            not_after: time("Ssl_server_not_after"),
+        })
+    }
+
     /// Returns the files that [`MysqlClient::reload_tls`] reads. The list is empty if the server cannot reload them, or
     /// if no certificate is configured.
     pub async fn reloadable_tls_files(&self, deadline: Duration) -> Result<Vec<PathBuf>, SqlError> {

@@ -11,6 +11,7 @@ pub mod archive;
 pub mod backup_hold;
 pub mod backup_schedule;
 mod blockers;
+pub mod certificate;
 mod clone_deadlock;
 mod commit_clock;
 mod commit_groups;

@@ -1,7 +1,8 @@
 //! Orders the change of a credential that all members share.
 //!
 //! A member uses a new value only when the others accept it, and forgets the old one only when nobody uses it. Each member
-//! decides alone from the others' answers, so a change needs no leader and continues after any restart.
+//! decides alone from the others' answers, so a change needs no leader and continues after any restart. A member
+//! that has missed a change follows the leader.
 
 use serde::{Deserialize, Serialize};
 
@@ -39,14 +40,22 @@ pub enum Next<Id> {
 }
 
 /// Returns the next action of the member `me`. A member that does not answer has no stage.
-pub fn next<Id: Ord + Clone>(me: &Id, own: Stage, others: &[(Id, Option<Stage>)]) -> Next<Id> {
+pub fn next<Id: Ord + Clone>(
+    me: &Id,
+    own: Stage,
+    others: &[(Id, Option<Stage>)],
+    leader: Option<&Id>,
+) -> Next<Id> {
+    // The old value is of no use once the leader refuses it.
+    let is_left_behind =
+        others.iter().any(|(id, stage)| Some(id) == leader && *stage == Some(Stage::Complete));
     let unless = |holds_back: &dyn Fn(&Id, Option<Stage>) -> bool, action| {
         let awaited = others.iter().filter(|(id, stage)| holds_back(id, *stage));
         let awaited: Vec<Id> = awaited.map(|(id, _)| id.clone()).collect();
         if awaited.is_empty() { action } else { Next::Wait(awaited) }
     };
     match own {
-        Stage::Known if has_begun(others) => Next::Switch,
+        Stage::Known if is_left_behind || has_begun(others) => Next::Switch,
         Stage::Known => unless(&|_, stage| stage < Some(Stage::Known), Next::Switch),
         // The receivers reconnect one at a time, so that another replica acknowledges commits meanwhile.
         Stage::Applied => {

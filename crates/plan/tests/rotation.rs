@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use xenon_plan::rotation::{Next, Stage, next};
 
 /// Returns the stages that member `me` can reach in one step. Each subset of the others may be silent.
-fn successors(stages: &[Stage], me: usize) -> BTreeSet<Stage> {
+fn successors(stages: &[Stage], me: usize, leader: usize) -> BTreeSet<Stage> {
     let mut found = BTreeSet::new();
     match stages[me] {
         Stage::Unknown => found.extend([Stage::Known]),
@@ -16,7 +16,7 @@ fn successors(stages: &[Stage], me: usize) -> BTreeSet<Stage> {
     for silent in 0..1_usize << stages.len() {
         let answer = |id: usize| (id, (silent >> id & 1 == 0).then_some(stages[id]));
         let others: Vec<_> = (0..stages.len()).filter(|id| *id != me).map(answer).collect();
-        found.extend(match next(&me, stages[me], &others) {
+        found.extend(match next(&me, stages[me], &others, Some(&leader)) {
             Next::Wait(_) => None,
             Next::Switch => Some(Stage::Switched),
             Next::RenewChannel => Some(Stage::Settled),
@@ -26,12 +26,13 @@ fn successors(stages: &[Stage], me: usize) -> BTreeSet<Stage> {
     found
 }
 
+/// The last member leads.
 fn reachable(start: &[Stage]) -> BTreeSet<Vec<Stage>> {
     let mut seen = BTreeSet::from([start.to_vec()]);
     let mut open = vec![start.to_vec()];
     while let Some(stages) = open.pop() {
         for me in 0..stages.len() {
-            for stage in successors(&stages, me) {
+            for stage in successors(&stages, me, stages.len() - 1) {
                 let mut later = stages.clone();
                 later[me] = stage;
                 if seen.insert(later.clone()) {
@@ -85,6 +86,16 @@ fn decides_from_the_answers() {
         (Settled, vec![Some(Unknown), Some(Complete)], Next::Forget),
     ] {
         let others: Vec<_> = [0, 2, 3, 4].into_iter().zip(others).collect();
-        assert_eq!(next(&1, own, &others), expected, "{own:?} with {others:?}");
+        assert_eq!(next(&1, own, &others, None), expected, "{own:?} with {others:?}");
+    }
+}
+
+#[test]
+fn a_member_that_missed_the_change_follows_only_the_leader() {
+    // One of four members has only the new value, and the third does not answer.
+    let others = [(0, Some(Stage::Complete)), (2, None), (3, Some(Stage::Unknown))];
+    assert_eq!(next(&1, Stage::Known, &others, Some(&0)), Next::Switch);
+    for leader in [None, Some(&2), Some(&3)] {
+        assert_eq!(next(&1, Stage::Known, &others, leader), Next::Wait(vec![2, 3]));
     }
 }

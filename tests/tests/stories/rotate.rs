@@ -1,5 +1,7 @@
 //! `xenoncli rotate`, and credentials that are changed in the configuration.
 
+mod missed;
+
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::path::Path;
@@ -47,9 +49,9 @@ fn write_config(path: &Path, config: &Value) -> Result<()> {
     make_private(path)
 }
 
-/// Returns the agent's and the replication account, as the first node's configuration has them.
+/// Returns the agent's and the replication account, as the last node's configuration has them.
 fn configured_accounts(cluster: &LocalCluster) -> Result<[Account; 2]> {
-    let config = read_config(&cluster.node(0)?.config())?;
+    let config = read_config(&cluster.nodes().last().context("a node")?.config())?;
     let password =
         |section: &str| config[section]["passwd"].as_str().map(str::to_owned).context("a password");
     let accounts = cluster.accounts();
@@ -190,19 +192,43 @@ async fn nightly_recovers_from_a_lost_password_on_mariadb() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restores_a_backup_from_before_the_rotation() -> Result<()> {
-    let (story, leader) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
+    let leaked = Account { user: "dba".to_owned(), password: "the leaked password".to_owned() };
+    let mut options = options_of(Flavor::MariaDb, 3)?;
+    let bootstrap = [
+        ("initialize", true.into()),
+        ("admin-user", leaked.user.as_str().into()),
+        ("admin-passwd", leaked.password.as_str().into()),
+    ];
+    options.agent_keys.extend(bootstrap.map(|(key, value)| ("bootstrap".to_owned(), key.to_owned(), value)));
+    let (story, leader) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    let cluster = &story.cluster;
     let replica = (leader + 1) % 3;
     let dir = tempfile::tempdir()?;
     let backup = dir.path().canonicalize()?.join("backup").display().to_string();
-    let old = configured_accounts(&story.cluster)?;
+    let [old_agent, _] = configured_accounts(cluster)?;
+    story.run_on(leader, &format!("CREATE USER dba IDENTIFIED BY '{}'", leaked.password)).await?;
     story.insert_ids(leader, 0..5).await?;
-    xenoncli(&story.cluster, replica, &["mysql", "backup", "--to", &backup])?;
+    story.wait_for_count(replica, "app.t", 5).await?;
+    xenoncli(cluster, replica, &["mysql", "backup", "--to", &backup])?;
     rotate_all(&story, 3).await?;
     let restored = story.xenoncli(replica, &["mysql", "restore", "--from", &backup, "--force"]).await?;
-    ensure!(restored.status.success(), "the backup was not restored");
+    let said = String::from_utf8([restored.stdout, restored.stderr].concat())?;
+    ensure!(restored.status.success() && said.contains("'dba'@'%'"), "{said}");
     story.wait_for_output(replica, &["status"], "HEALTHY").await?;
-    let [agent, _] = configured_accounts(&story.cluster)?;
-    expect_logins(&story.cluster, &[agent], &old[..1]).await?;
+    let [agent, _] = configured_accounts(cluster)?;
+    let config = read_config(&cluster.node(0)?.config())?;
+    let password = config["bootstrap"]["admin-passwd"].as_str().context("a password")?.to_owned();
+    let valid = [agent.clone(), Account { password, ..leaked.clone() }];
+    let invalid = [old_agent, leaked.clone()];
+    expect_logins(cluster, &valid, &invalid).await?;
+
+    // The claim rests on the servers' accounts, although no configuration has changed.
+    let mut sql = Sql::connect(&cluster.node(leader)?, &agent).await?;
+    sql.run(&format!("ALTER USER dba IDENTIFIED BY '{}'", leaked.password), STATEMENT_TIMEOUT).await?;
+    let has_replicated = async || expect_logins(cluster, &invalid[1..], &[]).await.ok();
+    cluster.wait_until(HEALS, "all servers have the leaked password", has_replicated).await?;
+    rotate(&story, replica, SECRET, 60, (0, "and refuse the old ones")).await?;
+    expect_logins(cluster, &valid, &invalid).await?;
     story.cluster.end()
 }
 

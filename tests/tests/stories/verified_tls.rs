@@ -1,8 +1,9 @@
 //! `replication.ssl-ca`, and the TLS state that `doctor` reports.
 
 use anyhow::{Result, ensure};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{HEALS, REBUILT, Story, configure, make_private, options_of};
 
@@ -52,7 +53,10 @@ async fn verifies_the_source(flavor: Flavor) -> Result<()> {
     let pair = KeyPair::generate()?;
     let authority = write_authority(&ca, "cluster CA")?;
     write_authority(&other_ca, "another CA")?;
-    std::fs::write(&cert, CertificateParams::new(addresses)?.signed_by(&pair, &authority)?.pem())?;
+    let mut params = CertificateParams::new(addresses)?;
+    params.not_after =
+        date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed()? + Duration::from_secs(10 * 86_400 + 3_600);
+    std::fs::write(&cert, params.signed_by(&pair, &authority)?.pem())?;
     std::fs::write(&key, pair.serialize_pem())?;
     make_private(&key)?;
     let (story, leader) = Story::quiet_on(cluster).await?;
@@ -69,6 +73,8 @@ async fn verifies_the_source(flavor: Flavor) -> Result<()> {
         story.rebuilt(replica, REBUILT).await?;
     }
     doctor_reports(&story, "the source is verified against").await?;
+    story.wait_for_output(leader, &["status"], "mysqld's ssl_cert expires in 10 day(s)").await?;
+    story.wait_for_output(leader, &["status"], "lacks replication.ssl-ca").await?;
     cluster.end()
 }
 

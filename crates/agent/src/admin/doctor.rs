@@ -293,14 +293,7 @@ impl DoctorRun {
                 .map(|_| self.context.mysqld_options(data.clone())),
             socket: self.context.config.mysql.socket.clone().filter(|_| settings.is_some()),
             hosts: hosts.into_iter().collect(),
-            certificates: [
-                ("server.tls-cert", &self.context.config.server.tls_cert),
-                ("server.api-tls-cert", &self.context.config.server.api_tls_cert),
-                ("client.tls-cert", &self.context.config.client.tls_cert),
-            ]
-            .into_iter()
-            .filter_map(|(key, path)| Some((key, path.clone()?)))
-            .collect(),
+            certificates: crate::credentials::certificates::list(&self.context).await,
             plugin_dir: dir_of("plugin_dir"),
             process: self.status.mysqld.pid,
             written: self.written_by_mysqld(data.as_deref()),

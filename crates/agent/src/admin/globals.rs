@@ -29,6 +29,10 @@ pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Repl
     let (names, values) = to_global_values(assignments);
     match context.mysql_client.set_globals(&values, QUERY_TIMEOUT).await {
         Ok(()) => {
+            // The status after a `rolling set` must not show the previous values.
+            if values.iter().any(|value| value.persist) {
+                crate::io::installation::read_persisted_variables(context).await;
+            }
             let message = format!("{} set on {}, and on no other node", names.join(", "), context.me);
             Reply::done(message)
         }

@@ -1,6 +1,7 @@
 //! Collects host facts for doctor: disks, limits, file permissions and name resolution. These calls block.
 
 use super::apparmor;
+use crate::credentials::certificates::Certificate;
 use std::net::ToSocketAddrs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ pub(super) struct HostQuery {
     /// The socket of a server that answers.
     pub(super) socket: Option<PathBuf>,
     pub(super) hosts: Vec<String>,
-    pub(super) certificates: Vec<(&'static str, PathBuf)>,
+    pub(super) certificates: Vec<(&'static str, Certificate)>,
     pub(super) plugin_dir: Option<PathBuf>,
     /// The PID of mysqld, which must be able to write to the directories in `written`.
     pub(super) process: Option<u32>,
@@ -59,7 +60,7 @@ pub(super) fn read(at: &HostQuery) -> Host {
         certificates: at
             .certificates
             .iter()
-            .map(|(key, path)| (*key, xenon_channel::certificate_expiry(path).map_err(HostError::of)))
+            .map(|(key, it)| (*key, it.validity().map(|valid| valid.end).map_err(HostError::of)))
             .collect(),
         semi_sync_files: at.plugin_dir.as_deref().is_some_and(has_semi_sync),
         clone_file: at.plugin_dir.as_deref().is_some_and(|dir| dir.join("mysql_clone.so").is_file()),

@@ -3,17 +3,22 @@
 //! The configuration states the wanted values. The agent stores the values in use, and keeps them until every member has
 //! the new ones, so the members can be reconfigured and restarted in any order.
 
+pub(crate) mod certificates;
+mod members;
 mod obstacles;
 pub(crate) mod reset;
 mod rotation;
 mod server;
 pub(crate) mod source;
+mod warnings;
 
 pub(crate) use rotation::start;
+pub(crate) use server::replace_restored_passwords;
 
+use crate::io::Context;
 use std::collections::BTreeMap;
 use tokio::sync::watch;
-use xenon_api::{Reply, Response};
+use xenon_api::{Reply, Response, Warning};
 use xenon_channel::{Identity, IdentityError, secret_digest};
 use xenon_config::{Config, Credential, Key, Keyring, Secret};
 use xenon_plan::rotation::Stage;
@@ -25,6 +30,8 @@ pub(crate) struct Credentials {
     stages: watch::Sender<BTreeMap<Credential, Stage>>,
     /// The reason why a change is not complete.
     pending: watch::Sender<Option<String>>,
+    /// The results of the task in [`warnings`].
+    warnings: watch::Sender<Vec<Warning>>,
 }
 
 impl Credentials {
@@ -33,6 +40,7 @@ impl Credentials {
             keyring: watch::Sender::new(keyring),
             stages: watch::Sender::default(),
             pending: watch::Sender::new(None),
+            warnings: watch::Sender::default(),
         }
     }
 
@@ -58,12 +66,19 @@ impl Credentials {
         self.pending.borrow().clone()
     }
 
+    pub(crate) fn warnings(&self) -> Vec<Warning> {
+        self.warnings.borrow().clone()
+    }
+
     pub(crate) fn public_secret(&self, config: &Config) -> Option<&'static str> {
         self.keyring.borrow().public_secret(config)
     }
 
-    /// Answers [`xenon_api::Request::Rotation`].
-    pub(crate) fn answer(&self, config: &Config, digests: &[(String, String)]) -> Reply {
+    fn key(&self, credential: Credential) -> Option<Key> {
+        self.keyring.borrow().keys.get(&credential).cloned()
+    }
+
+    fn stages_of(&self, config: &Config, digests: &[(String, String)]) -> Vec<Stage> {
         let keyring = self.keyring.borrow();
         let stage = |(name, digest): &(String, String)| match keyring
             .keys
@@ -74,7 +89,7 @@ impl Credentials {
             None if config.raft.witness => Stage::Complete,
             None => Stage::Unknown,
         };
-        Reply::Ok(Response::Rotation { stages: digests.iter().map(stage).collect(), pending: self.pending() })
+        digests.iter().map(stage).collect()
     }
 
     fn stage_of(&self, credential: Credential, key: &Key, digest: &str) -> Stage {
@@ -89,6 +104,14 @@ impl Credentials {
             Stage::Conflicting
         }
     }
+}
+
+/// Answers [`xenon_api::Request::Rotation`].
+pub(crate) async fn answer(context: &Context, digests: &[(String, String)], enforce: bool) -> Reply {
+    let stages = context.credentials.stages_of(&context.config, digests);
+    let is_complete = stages.iter().all(|stage| *stage == Stage::Complete);
+    let server = if enforce && is_complete { Some(server::enforce(context).await) } else { None };
+    Reply::Ok(Response::Rotation { stages, pending: context.credentials.pending(), server })
 }
 
 /// Loads the stored credentials. A node without them can use only the configured ones. Blocking.

@@ -2,22 +2,19 @@
 
 use super::obstacles::Obstacles;
 use super::server::{self, Channel};
-use super::{digest_of, identity};
+use super::{identity, members, warnings};
 use crate::io::Context;
 use crate::io::store::status_of;
 use crate::reload::{Identities, Reloader};
 use anyhow::{anyhow, bail};
-use futures_util::future::join_all;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use xenon_api::{Call, EventKind, JobKind, PATH_CALL, PROTOCOL_VERSION, Reply, Request, Response};
-use xenon_channel::{ChannelError, Client, ClientOptions};
+use xenon_api::{EventKind, JobKind};
 use xenon_config::{Config, Credential, Key, Keyring};
-use xenon_election::NodeId;
 use xenon_plan::SqlError;
 use xenon_plan::observation::ChannelPassword;
 use xenon_plan::rotation::{Next, Stage, next};
@@ -25,10 +22,9 @@ use xenon_plan::rotation::{Next, Stage, next};
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval while the change waits for an operator.
 const BLOCKED_INTERVAL: Duration = Duration::from_secs(1);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Starts the task, and reloads the credentials when their files change and on SIGUSR1.
+/// Starts the tasks, and reloads the credentials when their files change and on SIGUSR1.
 pub(crate) fn start(context: &Arc<Context>, identities: Identities, reloader: &Reloader) {
     let (publisher, configs) = watch::channel(Arc::clone(&context.config));
     let path = context.config_path.clone();
@@ -44,6 +40,7 @@ pub(crate) fn start(context: &Arc<Context>, identities: Identities, reloader: &R
     });
     let rotation = Rotation { context: Arc::clone(context), identities, channel: Channel::default() };
     tokio::spawn(rotation.run(configs));
+    tokio::spawn(warnings::watch(Arc::clone(context)));
 }
 
 fn files_of(config: &Config) -> Vec<PathBuf> {
@@ -92,12 +89,7 @@ impl Rotation {
             return obstacles;
         }
         let Ok(status) = status_of(&context, &context.me).await else { return obstacles };
-        let (own, mut others): (Vec<_>, Vec<_>) =
-            status.members.iter().map(|member| member.id.clone()).partition(|id| *id == context.me);
-        if own.is_empty() {
-            others.clear();
-        }
-        if own.is_empty() && !context.config.bootstrap.initialize {
+        if status.cluster.is_none() && !context.config.bootstrap.initialize {
             // The server is not Xenon's yet, so the configuration describes its accounts and does not change them.
             for (credential, _) in changing {
                 self.change_key(credential, Key::switch);
@@ -108,12 +100,13 @@ impl Rotation {
         }
         let copies_data =
             status.job.as_ref().is_some_and(|job| job.is_active() && job.kind != JobKind::Backup);
-        let answers = join_all(others.iter().map(|member| self.ask(member, &changing))).await;
+        let members = members::survey(&context, &status, &changing).await;
         for (index, (credential, key)) in changing.iter().enumerate() {
             let stage = |answer: &Option<Vec<Stage>>| answer.as_ref()?.get(index).copied();
-            let stages: Vec<_> = others.iter().cloned().zip(answers.iter().map(stage)).collect();
+            let stages: Vec<_> =
+                members.others.iter().map(|(id, answer)| (id.clone(), stage(answer))).collect();
             let own = self.own_stage(*credential, key, copies_data, &mut obstacles).await;
-            match next(&context.me, own, &stages) {
+            match next(&context.me, own, &stages, members.leader.as_ref()) {
                 Next::Wait(awaited) => {
                     for (member, stage) in stages.into_iter().filter(|(member, _)| awaited.contains(member)) {
                         obstacles.add_member(member, stage);
@@ -127,28 +120,6 @@ impl Rotation {
             }
         }
         obstacles
-    }
-
-    /// Returns a member's stage for each wanted value.
-    async fn ask(&self, member: &NodeId, changing: &[(Credential, Key)]) -> Option<Vec<Stage>> {
-        let digests =
-            changing.iter().map(|(credential, key)| (credential.to_string(), digest_of(&key.wanted)));
-        let request = Request::Rotation { digests: digests.collect(), reload: false };
-        let mut reply = self.context.ask(member, request.clone(), ANSWER_TIMEOUT).await;
-        let secret = changing.iter().find(|(credential, _)| *credential == Credential::ClusterSecret);
-        if let (Err(ChannelError::WrongSecret { .. }), Some((_, key))) = (&reply, secret) {
-            // A node that has started on an empty disk knows only the new secret.
-            let me = &self.context.me;
-            let identity = identity(key, &key.wanted, me.as_str()).ok()?;
-            let client =
-                Client::with_book(identity, ClientOptions::default(), self.context.client.book().clone());
-            let call = Call { version: PROTOCOL_VERSION, who: format!("agent of {me}"), request };
-            reply = client.call(member.as_str(), PATH_CALL, &call, ANSWER_TIMEOUT).await;
-        }
-        match reply {
-            Ok(Reply::Ok(Response::Rotation { stages, .. })) => Some(stages),
-            _ => None,
-        }
     }
 
     /// Brings the server up to date after the switch, and publishes how far that has come.

@@ -3,9 +3,10 @@
 use super::obstacles::Obstacles;
 use crate::io::Context;
 use std::time::{Duration, Instant};
+use xenon_api::{EventKind, ServerPasswords};
 use xenon_config::{Credential, Key};
 use xenon_dialect::Dialect;
-use xenon_mysql::{Control, Secret};
+use xenon_mysql::{Control, PasswordChange, Secret};
 use xenon_plan::observation::{ChannelPassword, ReceiverState};
 use xenon_plan::{HostError, SqlError};
 
@@ -48,10 +49,83 @@ pub(super) async fn set_password(
     if key.wanted.is_empty() {
         return Ok(());
     }
-    let known = context.credentials.passwords(credential);
-    // The user may be one that the operator has made, such as root, with other passwords for other hosts.
-    let only_if = (!context.config.bootstrap.initialize).then_some(known.as_slice());
-    control.set_password(&key.user, &key.wanted.expose().into(), only_if, STATEMENT_TIMEOUT).await
+    let only_if = managed_passwords(context, credential);
+    let password = Secret::from(key.wanted.expose());
+    control.set_password(&key.user, &password, only_if.as_deref(), STATEMENT_TIMEOUT).await.map(drop)
+}
+
+/// Returns the passwords by which the agent recognises its accounts, unless all accounts of the user are its own. The
+/// user may be one that the operator has made, such as root, with other passwords for other hosts.
+fn managed_passwords(context: &Context, credential: Credential) -> Option<Vec<Secret>> {
+    (!context.config.bootstrap.initialize).then(|| context.credentials.passwords(credential))
+}
+
+/// Gives the accounts the passwords in use. The keyring does not show a change by SQL, or data from before a rotation.
+pub(super) async fn enforce(context: &Context) -> ServerPasswords {
+    match set_passwords_in_use(context).await {
+        Ok(change) => ServerPasswords::Current { except: change.left_alone },
+        Err(error) => ServerPasswords::Failed(describe_login(error)),
+    }
+}
+
+/// Replaces the passwords that a backup has brought back, and returns lines for the restore's output. A failure does
+/// not undo the restore, because the data is good.
+pub(crate) async fn replace_restored_passwords(context: &Context) -> Vec<String> {
+    let change = match set_passwords_in_use(context).await {
+        Ok(change) => change,
+        Err(error) => {
+            let text = format!(
+                "the restored accounts may have the backup's passwords ({error}); once the cluster runs, repeat xenoncli \
+                 rotate with the current secret"
+            );
+            context.events.push(EventKind::Warning, text.clone());
+            return vec![text];
+        }
+    };
+    [
+        (change.changed, "have got their configured password"),
+        (change.left_alone, "keep the backup's password"),
+    ]
+    .into_iter()
+    .filter(|(accounts, _)| !accounts.is_empty())
+    .map(|(accounts, what)| format!("these accounts {what}: {}", accounts.join(", ")))
+    .collect()
+}
+
+async fn set_passwords_in_use(context: &Context) -> Result<PasswordChange, SqlError> {
+    let mut all = PasswordChange::default();
+    if context.config.raft.witness {
+        return Ok(all);
+    }
+    // A switch holds the control connection too, so the keys are read only now.
+    let mut control = context.mysql_client.control(STATEMENT_TIMEOUT).await?;
+    for credential in [Credential::AdminPassword, Credential::ReplicationPassword, Credential::AgentPassword]
+    {
+        let Some(key) = context.credentials.key(credential).filter(|key| !key.in_use.is_empty()) else {
+            continue;
+        };
+        let password = Secret::from(key.in_use.expose());
+        let only_if = managed_passwords(context, credential);
+        let change =
+            control.set_password(&key.user, &password, only_if.as_deref(), STATEMENT_TIMEOUT).await?;
+        all.changed.extend(change.changed);
+        all.left_alone.extend(change.left_alone);
+    }
+    if !all.changed.is_empty() {
+        let text = format!("set the configured password of {}, which had another", all.changed.join(", "));
+        context.events.push(EventKind::Config, text);
+    }
+    Ok(all)
+}
+
+fn describe_login(error: SqlError) -> String {
+    match error {
+        SqlError::AccessDenied { .. } => {
+            "mysqld refuses the agent's passwords; to reset its account, run here: xenoncli mysql restart"
+                .to_owned()
+        }
+        other => other.to_string(),
+    }
 }
 
 /// Makes sure that the server has the value in use, and describes the obstacle otherwise.
@@ -60,13 +134,6 @@ pub(super) async fn apply(context: &Context, credential: Credential, key: &Key) 
         return Ok(());
     }
     let client = &context.mysql_client;
-    let describe_login = |error| match error {
-        SqlError::AccessDenied { .. } => {
-            "mysqld refuses the agent's passwords; to reset its account, run here: xenoncli mysql restart"
-                .to_owned()
-        }
-        other => other.to_string(),
-    };
     let mut control = client.control(STATEMENT_TIMEOUT).await.map_err(describe_login)?;
     set_password(context, &mut control, credential, key).await.map_err(|error| error.to_string())?;
     drop(control);

@@ -1,10 +1,12 @@
 //! Notices when a package upgrade has replaced the running server's files, and upgrades MariaDB's system tables.
+//! It also reads the variables that the server has persisted.
 //!
 //! The agent takes these duties over from the server's own service. Like that service, it upgrades tables only after it has
 //! started the server itself.
 
 use super::Context;
 use anyhow::{Context as _, Result};
+use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ const UPGRADE_ATTEMPTS: u32 = 3;
 #[derive(Default)]
 pub(crate) struct Installation {
     warnings: watch::Sender<Vec<Warning>>,
+    persisted_variables: watch::Sender<Option<BTreeMap<String, String>>>,
     /// The state of the running server's system tables, if they are old. `None` stands for [`SystemTables::Outdated`].
     upgrade: watch::Sender<Option<SystemTables>>,
     /// The identity and the version of the program that was last asked for its version.
@@ -54,6 +57,10 @@ struct Comparison {
 impl Installation {
     pub(crate) fn warnings(&self) -> Vec<Warning> {
         self.warnings.borrow().clone()
+    }
+
+    pub(crate) fn persisted_variables(&self) -> watch::Receiver<Option<BTreeMap<String, String>>> {
+        self.persisted_variables.subscribe()
     }
 
     /// Forgets the previous process. `is_child` is set if this agent has started the new one.
@@ -96,8 +103,17 @@ async fn watch_process(context: &Context, pid: Option<i32>) {
             // A package manager removes the program for a moment, and doctor reports a lasting problem.
             Err(error) => tracing::debug!("cannot compare mysqld with its installation: {error:#}"),
         }
+        if server.dialect.has_set_persist() {
+            read_persisted_variables(context).await;
+        }
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
+}
+
+/// The status compares nothing for a server that does not answer.
+pub(crate) async fn read_persisted_variables(context: &Context) {
+    let variables = context.mysql_client.persisted_variables(QUERY_TIMEOUT).await.ok();
+    context.installation.persisted_variables.send_replace(variables);
 }
 
 async fn running(context: &Context, pid: Option<i32>) -> Result<Running> {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use tokio::task::JoinSet;
 use xenon_api::{MEMBERS_FILE, NodeStatus};
 use xenon_channel::{CLI_NAME, Client, ClientOptions, Identity};
-use xenon_config::{Config, Credential, Keyring};
+use xenon_config::{Config, Credential, Keyring, Secret};
 
 impl Session {
     /// Opens a session for a cluster-wide command.
@@ -65,10 +65,16 @@ impl Session {
 
     /// Creates a session from this host's configuration. On a host that is not a node, `raft.members` acts as a context.
     pub(crate) fn from_config(path: PathBuf) -> Outcome<Self> {
+        Self::presenting(path, None)
+    }
+
+    /// Like [`Session::from_config`], but presents `other_secret` instead of the cluster secret in use.
+    pub(crate) fn presenting(path: PathBuf, other_secret: Option<&Secret>) -> Outcome<Self> {
         let config = configuration(&path)?;
         let server = &config.server;
-        let identity = match (&server.tls_ca, &server.tls_cert, &server.tls_key) {
-            (Some(ca), Some(cert), Some(key)) => Identity::from_files(ca, cert, key, CLI_NAME),
+        let identity = match (&server.tls_ca, &server.tls_cert, &server.tls_key, other_secret) {
+            (Some(ca), Some(cert), Some(key), _) => Identity::from_files(ca, cert, key, CLI_NAME),
+            (.., Some(secret)) => Identity::from_secret(secret.expose().as_bytes(), CLI_NAME),
             _ => {
                 let secret = config.cluster_secret().map_err(|error| Failure::new(error.to_string()))?;
                 if let Some(warning) = secret.warning() {

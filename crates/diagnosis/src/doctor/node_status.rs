@@ -72,7 +72,8 @@ pub fn warnings(status: &NodeStatus, found: &mut Findings) {
         // The subject of these warnings is the name of the check that reports the same problem.
         let is_duplicate = matches!(warning.code, Code::UnsafeSetting | Code::ForeignReplica)
             && found.0.iter().any(|(check, level, ..)| *level != Level::Ok && *check == warning.subject);
-        if !is_duplicate {
+        // The check `certificate` warns at least as early.
+        if !is_duplicate && warning.code != Code::CertificateExpiring {
             let hint = format!("see {} in docs/repair/findings.md", warning.code.name());
             found.add("trouble", Level::Warn, &warning.message, hint);
         }

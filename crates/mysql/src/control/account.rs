@@ -47,6 +47,15 @@ pub(crate) struct StoredPassword {
     pub(crate) hash: String,
 }
 
+/// The accounts that had another password, as `'user'@'host'`.
+#[derive(Debug, Default)]
+pub struct PasswordChange {
+    /// The accounts that have got the new password.
+    pub changed: Vec<String>,
+    /// The accounts that keep theirs.
+    pub left_alone: Vec<String>,
+}
+
 /// Caches successful password checks, because hashing would add milliseconds to a promotion.
 #[derive(Default)]
 pub(crate) struct KnownPasswords(Mutex<BTreeSet<[u8; 32]>>);
@@ -154,7 +163,7 @@ impl Control {
         password: &Secret,
         only_if: Option<&[Secret]>,
         deadline: Duration,
-    ) -> Result<(), SqlError> {
+    ) -> Result<PasswordChange, SqlError> {
         let what = format!("changing the password of '{user}'");
         let until = until(deadline);
         let found = self.find_accounts(user, password, until).await?;
@@ -164,11 +173,13 @@ impl Control {
         };
         let user = quoted_line(&what, user)?;
         let password = quoted_line(&what, password.reveal())?;
-        for (account, stored) in &found.accounts {
-            if account.password_matches || only_if.is_some_and(|passwords| !has_one_of(stored, passwords)) {
+        let mut change = PasswordChange::default();
+        for (account, stored) in found.accounts.iter().filter(|(account, _)| !account.password_matches) {
+            let account = format!("{user}@{}", quoted(&account.host));
+            if only_if.is_some_and(|passwords| !has_one_of(stored, passwords)) {
+                change.left_alone.push(account);
                 continue;
             }
-            let account = format!("{user}@{}", quoted(&account.host));
             // On MariaDB, ALTER USER would remove the account's other methods, such as unix_socket.
             let statement = if found.is_mariadb {
                 format!("SET PASSWORD FOR {account} = PASSWORD({password})")
@@ -181,8 +192,9 @@ impl Control {
                 self.retire();
             }
             written?;
+            change.changed.push(account);
         }
-        Ok(())
+        Ok(change)
     }
 
     async fn find_accounts(

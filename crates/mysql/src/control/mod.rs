@@ -31,6 +31,7 @@ use crate::link::{Link, until};
 pub(crate) use variables::MANAGED_VARIABLES;
 pub(crate) use xa_recovery::XaRecovery;
 
+pub use account::PasswordChange;
 pub(crate) use account::{KnownPasswords, ReplicationAccounts, StoredPassword, require_certificate};
 pub(crate) use channels::PausedChannels;
 pub use handover::StillWriting;

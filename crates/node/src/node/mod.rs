@@ -44,6 +44,7 @@ use crate::switchover::drain::Drain;
 use crate::unlogged_writes::UnloggedWrites;
 use crate::{Action, Input, JoinMode, Op, Out, RewindOutcome, SurveyOutcome};
 use effects::Pending;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 use xenon_api::ImportStatus;
@@ -66,6 +67,8 @@ pub struct AgentWarnings {
     pub not_reloaded: Vec<(&'static str, String)>,
     /// The reason why a change of credentials is not complete.
     pub rotation: Option<String>,
+    /// The certificates that expire, and the lost members that run with another secret.
+    pub credentials: Vec<xenon_api::Warning>,
     /// The origin of the cluster secret, if anybody can guess it.
     pub public_secret: Option<&'static str>,
     /// The differences between the running server and its installation.
@@ -96,6 +99,9 @@ pub struct Node {
     unix_ms: u64,
     agent: Agent,
     config: Arc<Config>,
+    /// Derived from `config` once, because every status has them.
+    cluster_wide_settings: BTreeMap<String, String>,
+    persisted_variables: Option<BTreeMap<String, String>>,
     agent_warnings: AgentWarnings,
     import: Option<ImportStatus>,
     rng: Rng,
@@ -252,6 +258,8 @@ impl Node {
             now,
             unix_ms,
             agent: Agent { began: now, calendar, boot, pid, has_program, config_path },
+            cluster_wide_settings: config.cluster_wide_settings(),
+            persisted_variables: None,
             agent_warnings: AgentWarnings::default(),
             import: None,
             rng: Rng::new(start.seed),
@@ -358,6 +366,11 @@ impl Node {
         .into_iter()
         .flatten()
         .min()
+    }
+
+    /// Sets the server's persisted variables, which only the status uses.
+    pub fn set_persisted_variables(&mut self, variables: Option<BTreeMap<String, String>>) {
+        self.persisted_variables = variables;
     }
 
     /// Sets the warnings about the agent itself.

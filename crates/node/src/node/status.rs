@@ -42,6 +42,7 @@ impl Node {
                 .flat_map(|it| &it.members)
                 .map(|(id, member)| MemberStatus::of(id, member))
                 .collect(),
+            lost_members: config.map(lost_members).unwrap_or_default(),
             mysqld: self.mysqld_status(),
             mysql: self.mysql_status(),
             backup: self.rebuild.backup_status(&context!(self)),
@@ -81,6 +82,8 @@ impl Node {
             last_promotion: self.reports.last_promotion.clone(),
             config_path: self.agent.config_path.clone(),
             settings: settings(&self.config),
+            cluster_wide_settings: self.cluster_wide_settings.clone(),
+            persisted_variables: self.persisted_variables.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             pid: self.agent.pid,
             uptime_s: self.now.duration_since(self.agent.began).as_secs(),
@@ -162,6 +165,8 @@ impl Node {
         let not_reloaded = self.agent_warnings.not_reloaded.iter();
         all.extend(not_reloaded.map(|(key, text)| Code::ReloadFailed.warning(text).about(*key)));
         all.extend(coded(Code::RotationPending, self.agent_warnings.rotation.clone()));
+        all.extend_from_slice(&self.agent_warnings.credentials);
+        all.extend(self.leftover_restore_point());
         all.extend(self.agent_warnings.public_secret.map(|origin| {
             Code::PublicSecret.warning(format!(
                 "the cluster secret is {origin}, so whoever reaches an agent's port can control the cluster. Replace it: xenoncli rotate"
@@ -205,6 +210,21 @@ impl Node {
         all.extend(self.purge.warnings());
         all.extend(coded(Code::ServiceAddress, self.address.warnings()));
         all
+    }
+
+    fn leftover_restore_point(&self) -> Option<Warning> {
+        self.core.config()?;
+        let bootstrap = &self.config.bootstrap;
+        let key = match (&bootstrap.restore_until, &bootstrap.restore_history) {
+            (Some(_), _) => "bootstrap.restore-until",
+            (None, Some(_)) => "bootstrap.restore-history",
+            (None, None) => return None,
+        };
+        let text = format!(
+            "{key} is still set, so the cluster would not restore its newest data after the loss of all volumes; \
+             remove the key, and restart the agent"
+        );
+        Some(Code::RestorePointSet.warning(text).about(key))
     }
 
     fn endpoint_changed(&self) -> Option<Warning> {
@@ -368,4 +388,11 @@ fn settings(config: &Config) -> String {
         ("RaftRPCRequestTimeout", &config.rpc.request_timeout_ms),
     ];
     list.iter().map(|(name, value)| format!("{name}:[{value}]\n")).collect()
+}
+
+/// A later forced election replaces the list of the previous one, but the lost members of sites stay known.
+fn lost_members(config: &xenon_election::GroupConfig) -> Vec<NodeId> {
+    let of_sites = config.sites.iter().flat_map(|sites| sites.lost.keys());
+    let lost: std::collections::BTreeSet<&NodeId> = config.lost_members().chain(of_sites).collect();
+    lost.into_iter().filter(|id| !config.members.contains_key(id)).cloned().collect()
 }

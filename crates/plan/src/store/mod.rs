@@ -11,7 +11,7 @@ mod retention;
 mod takeover;
 
 pub use catalog::{Catalog, Gap, Idle, Span, Window, consecutive};
-pub use founding::{Founding, OwnStore};
+pub use founding::{Founding, OwnStore, RestorePoint};
 pub use gap::{GapWatch, Supply};
 pub use position::Position;
 pub use records::{Backup, BackupInfo, Defect, Header, History, is_later_series};

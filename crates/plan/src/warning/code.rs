@@ -259,6 +259,14 @@ codes! {
     ReloadFailed "reload-failed" Warning;
     /// The members have yet to complete the change of a credential.
     RotationPending "rotation-pending" Warning;
+    /// A node answers with another cluster secret, as it does after it has missed a rotation.
+    OtherSecret "other-secret" Warning;
+    /// A certificate has expired, or expires soon.
+    CertificateExpiring "certificate-expiring" Warning;
+    /// A node lacks a cluster-wide setting that others have, or the nodes' values differ.
+    SettingsDiffer "settings-differ" Warning;
+    /// The cluster exists, and a node's configuration still selects the point from which it was restored.
+    RestorePointSet "restore-point-set" Note;
     /// The cluster secret is a sample, a default or a comment.
     PublicSecret "public-secret" Warning;
     /// The agent cannot serve the HTTP API.

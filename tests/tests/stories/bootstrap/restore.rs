@@ -140,3 +140,32 @@ async fn nightly_mysql_returns_from_its_store() -> Result<()> {
 async fn nightly_mariadb_returns_from_its_store() -> Result<()> {
     returns_from_its_store(Flavor::MariaDb).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_forgotten_restore_point_is_not_restored_again() -> Result<()> {
+    let nodes = NewNodes::unprivileged(Flavor::MariaDb, 2)?;
+    let (story, cluster) = (&nodes.story, &nodes.story.cluster);
+    let store = cluster.dir().join("store").display().to_string();
+    forms_once_the_store_is_readable(&nodes, &store).await?;
+    let point = jiff::Timestamp::now().to_string();
+    archive::mark(cluster).await?;
+    let lose_all_volumes = || {
+        (0..2).try_for_each(|node| nodes.replace_volume(node))?;
+        cluster.start_agents()
+    };
+    nodes.set("bootstrap.restore-from", &store)?;
+    nodes.set("bootstrap.restore-until", &point)?;
+    lose_all_volumes()?;
+    let leader = cluster.wait_until_settled(REBUILT).await?;
+    story.wait_for_output(leader, &["status"], "bootstrap.restore-until is still set").await?;
+    archive::wait_for_first_backup(cluster).await?;
+    story.insert_ids(leader, 3..5).await?;
+    archive::mark(cluster).await?;
+
+    lose_all_volumes()?;
+    expect_no_cluster(story, "selects a point from before history 2").await?;
+    configure(cluster, "bootstrap.restore-until", |_, _| json!(null))?;
+    restart_agents(story)?;
+    story.wait_for_count(0, "app.t", 5).await?;
+    story.wait_for_count(1, "app.t", 5).await
+}

@@ -7,9 +7,10 @@ use anyhow::{Context as _, Result, bail, ensure};
 use std::sync::Arc;
 use std::time::Duration;
 use xenon_api::{JobKind, JobState};
-use xenon_archive::{Archive, ArchiveError, Location};
+use xenon_archive::{Archive, ArchiveError, History, Location};
+use xenon_config::Bootstrap;
 use xenon_plan::HostError;
-use xenon_plan::store::{Founding, OwnStore};
+use xenon_plan::store::{Founding, OwnStore, RestorePoint};
 
 const STORE_TIMEOUT: Duration = Duration::from_secs(7);
 
@@ -35,6 +36,12 @@ async fn prepare(context: &Arc<Context>) -> Result<()> {
             "all members are empty, but backup.to holds the data of an earlier cluster. To restore it, set \
              bootstrap.restore-from to {url}. To start afresh, set backup.to to an unused location. Then restart the agents"
         ),
+        Founding::PointIsSuperseded(history) => bail!(
+            "all members are empty, and the configuration selects a point from before history {history}, which a \
+             restored cluster has archived since. To restore the newest data, remove bootstrap.restore-until and \
+             bootstrap.restore-history. To return to the old point, set backup.to to an unused location. Then restart \
+             the agents"
+        ),
         Founding::StoreIsUnreadable(error) => bail!(
             "all members are empty, and backup.to may hold the data of an earlier cluster, but cannot be read: {error}. \
              Make {url} accessible, or change backup.to and restart the agents"
@@ -52,19 +59,41 @@ async fn has_restored(context: &Context) -> Result<bool> {
 
 async fn own_store(context: &Context) -> OwnStore {
     let Some(location) = Location::configured(&context.config.backup) else { return OwnStore::Unused };
-    let from = context.config.bootstrap.restore_from.as_deref();
-    if from.is_some_and(|from| from.trim_end_matches('/') == location.url.trim_end_matches('/')) {
+    let bootstrap = context.config.bootstrap.clone();
+    let from = bootstrap.restore_from.as_deref();
+    let is_source = from.is_some_and(|from| from.trim_end_matches('/') == location.url.trim_end_matches('/'));
+    if is_source && bootstrap.restore_until.is_none() && bootstrap.restore_history.is_none() {
         return OwnStore::RestoreSource;
     }
-    let has_history = isolated(Box::pin(async move {
-        match Archive::open(&location).await {
-            Err(ArchiveError::NoStore(_)) => Ok(false),
-            archive => Ok(!archive?.histories().await?.is_empty()),
+    let state = isolated(Box::pin(async move {
+        let archive = match Archive::open(&location).await {
+            Err(ArchiveError::NoStore(_)) => return Ok(OwnStore::Unused),
+            archive => archive?,
+        };
+        let histories = archive.histories().await?;
+        if !is_source {
+            return Ok(if histories.is_empty() { OwnStore::Unused } else { OwnStore::Used });
         }
+        let point = restore_point(&bootstrap, &archive, &histories).await?;
+        Ok(point.map_or(OwnStore::RestoreSource, |point| OwnStore::restored_at(point, &histories)))
     }));
-    match tokio::time::timeout(STORE_TIMEOUT, has_history).await.context("it does not answer").flatten() {
-        Ok(false) => OwnStore::Unused,
-        Ok(true) => OwnStore::Used,
-        Err(error) => OwnStore::Unreadable(error.to_string()),
+    let state = tokio::time::timeout(STORE_TIMEOUT, state).await.context("it does not answer").flatten();
+    state.unwrap_or_else(|error| OwnStore::Unreadable(error.to_string()))
+}
+
+/// Returns `None` for an invalid time or an unknown history, which the restore itself reports.
+async fn restore_point(
+    bootstrap: &Bootstrap,
+    archive: &Archive,
+    histories: &[History],
+) -> Result<Option<RestorePoint>> {
+    if let Some(until) = &bootstrap.restore_until {
+        let time = xenon_duration::parse_instant(until).ok();
+        let unix_ms = time.map(|time| u64::try_from(time.timestamp().as_millisecond()).unwrap_or(0));
+        return Ok(unix_ms.map(RestorePoint::Time));
     }
+    let Some(history) = histories.iter().find(|it| Some(&it.id) == bootstrap.restore_history.as_ref()) else {
+        return Ok(None);
+    };
+    Ok(Some(RestorePoint::EndOfHistory(archive.end_of(history).await?.complete_until_ms)))
 }

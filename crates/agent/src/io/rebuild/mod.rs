@@ -104,7 +104,14 @@ async fn carry_out(
             let wanted = order.journal.donor.map(|donor| donor.executed).unwrap_or_default();
             // For a restore, `wanted` is the backup's own GTID set.
             let has = Some(for_copy.places.executed()).filter(|has| !has.is_empty()).unwrap_or(&wanted);
-            PhaseOutcome::ServerVerified(settle(&context.mysql_client, &wanted, has).await)
+            let settled = settle(&context.mysql_client, &wanted, has).await;
+            if settled.is_ok() && order.journal.backup.is_some() {
+                for line in crate::credentials::replace_restored_passwords(context).await {
+                    // The receiver lives as long as this phase.
+                    let _ = progress_tx.send(xenon_node::WorkProgress::Line(line)).await;
+                }
+            }
+            PhaseOutcome::ServerVerified(settled)
         }
         RebuildWork::RollBack => {
             PhaseOutcome::RolledBack(copy::put_back(&for_copy).await.map_err(HostError::of))

@@ -3,19 +3,19 @@
 //! The command runs on each host, because the new secret must not travel over connections that the old one protects.
 
 mod files;
+mod report;
 
 use crate::access::{self, Access, Found};
 use crate::failure::{Failure, Outcome};
 use crate::master_secret;
-use crate::output::{self, Output};
+use crate::output::{Output, note};
+use crate::prompt;
 use crate::session::{self, Session};
-use crate::views::Object;
-use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use xenon_channel::secret_digest;
-use xenon_config::Keyring;
-use xenon_operations::rotation;
+use xenon_config::{Credential, Keyring, Secret};
+use xenon_operations::rotation::{self, Start};
 
 /// Arguments of `xenoncli rotate`.
 #[derive(Debug, clap::Args)]
@@ -23,8 +23,11 @@ use xenon_operations::rotation;
         xenoncli rotate --secret-file new.secret\n\n\
         Run the same command as root on every host, in any order. It replaces the cluster secret, and derives new passwords \
         for the agent's account, the replication account and the administrator that setup has created. The old values stay \
-        in use until the last host has the new ones. Nothing restarts, and the command is safe to repeat.\n\
-        With --output json: {\"ok\":true,\"message\":\u{2026},\"waiting_for\":[\u{2026}]}")]
+        in use until the last host has the new ones. Nothing restarts, and the command is safe to repeat.\n\n\
+        On a host that was lost or removed during a rotation, give the cluster's current secret. The host then takes the \
+        current credentials, and the command prints how to add it again.\n\n\
+        With --output json: {\"ok\":true,\"message\":\u{2026},\"waiting_for\":[\u{2026}],\"lost\":[\u{2026}],\"run_on_lost\":\u{2026},\
+        \"unchecked\":[\u{2026}],\"caught_up\":false,\"way_back\":\u{2026}}")]
 pub(crate) struct RotateArguments {
     /// File with the new cluster secret, the same on every host.
     #[arg(long, value_name = "FILE")]
@@ -34,7 +37,7 @@ pub(crate) struct RotateArguments {
     wait: u32,
 }
 
-pub(crate) async fn run(arguments: RotateArguments, access: &Access, output: Output) -> Outcome {
+pub(crate) async fn run(arguments: RotateArguments, asks: bool, access: &Access, output: Output) -> Outcome {
     let (Found::Config(path), None) = (access.find()?, &access.on) else {
         return Err(Failure::new("rotate changes the files of the host on which it runs")
             .hint("run it on each node, without --context and --on")
@@ -44,22 +47,35 @@ pub(crate) async fn run(arguments: RotateArguments, access: &Access, output: Out
     let secret = master_secret::read(&arguments.secret_file)?;
     let changes = files::prepare(&path, &secret)?;
     let connect = || Session::from_config(path.clone());
-    let members = rotation::members(&connect()?).await?;
+    let with_new_secret = Session::presenting(path.clone(), Some(&secret))?;
+    let session = connect()?;
+    let start = rotation::start(&session, &with_new_secret, &shared_digests(&path, &secret)?).await?;
+    let members = match &start {
+        Start::Rotate { members, lost } => {
+            if asks && !lost.is_empty() {
+                note(&report::about_lost(lost));
+                prompt::confirm("Rotate without them?")?;
+            }
+            members.clone()
+        }
+        Start::CatchUp { .. } => vec![session.local().to_owned()],
+    };
     for change in changes {
         change.write()?;
     }
     let limit = Duration::from_secs(arguments.wait.into());
-    let awaited = rotation::follow(connect, &members, &digests(&path)?, limit).await?;
-    let message = if awaited.is_empty() {
-        "all members use the new credentials, and refuse the old ones".to_owned()
-    } else {
-        format!("the old credentials stay in use until you run the same command on {}", awaited.join(", "))
+    let progress = rotation::follow(connect, &members, &digests(&path)?, limit).await?;
+    report::print(&start, &progress, output)
+}
+
+/// Returns the name and the digest of each new credential with which this node would reach the others.
+fn shared_digests(path: &Path, secret: &Secret) -> Outcome<Vec<(String, String)>> {
+    let keys = Keyring::new(&session::configuration(path)?).keys;
+    let shared = [Credential::ClusterSecret, Credential::ReplicationPassword];
+    let digest = |credential: Credential| {
+        (credential.to_string(), secret_digest(master_secret::derive(secret, credential).expose().as_bytes()))
     };
-    if output == Output::Json {
-        let fields = vec![("ok", json!(true)), ("message", json!(message)), ("waiting_for", json!(awaited))];
-        return output::json(&Object::new(fields));
-    }
-    output::print(&message)
+    Ok(shared.into_iter().filter(|credential| keys.contains_key(credential)).map(digest).collect())
 }
 
 /// Returns the name and the digest of each credential in the configuration.
