@@ -90,7 +90,12 @@ impl MemberReplies {
     fn discard(&self, id: &NodeId, set: &GtidSet, keep: &NodeId) -> String {
         let fault = self.facts.get(id).and_then(SurvivorFacts::fault);
         let cause = fault.map(|why| format!(". That node cannot be the primary: {why}")).unwrap_or_default();
-        format!("{} transaction(s) that {id} has, and {keep} lacks: {}{cause}", set.counted(), brief(set))
+        // Both positions give an exact number more often on MariaDB than their difference does.
+        let count = match self.data_of(keep).zip(self.data_of(id)) {
+            Some(((_, kept), (_, other))) => kept.count_lacking(other),
+            None => set.counted(),
+        };
+        format!("{count} transaction(s) that {id} has, and {keep} lacks: {}{cause}", brief(set))
     }
 
     /// Dates the data of a node whose agent has restarted since it last heard a primary.

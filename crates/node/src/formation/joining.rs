@@ -111,7 +111,11 @@ fn without_leader(member: &NodeStatus, seen: &[NodeReport]) -> Result<SurveyOutc
     let blank = survivors.blank_voters();
     // A silent member may have more recent data, or a newer config.
     let all_answer = survivors.facts.len() == member.members.len();
-    match survivors.best(None).filter(|_| all_answer && 2 * blank.len() >= survivors.voters.len()) {
+    let needs_operator = all_answer && 2 * blank.len() >= survivors.voters.len();
+    // The command would refuse a node that cannot lead. The status then names the other choices.
+    let can_lead = |id: &&NodeId| survivors.facts.get(id).is_some_and(|it| it.fault().is_none());
+    let best = if needs_operator { survivors.best(None).filter(can_lead) } else { None };
+    match best {
         Some(best) => Err(Refusal::new(
             format!(
                 "the cluster of {best} cannot elect a leader: {} started without a record, and may have had transactions \
