@@ -429,6 +429,7 @@ impl fmt::Display for Cluster {
             (self.overtaking, "overtaking"),
             (self.prepares_handovers, "handover prepared"),
             (self.waits_for_one, "one acknowledgement"),
+            (self.layout.has_older_agents, "older agents"),
             (self.broken_applier.is_some(), "a broken applier"),
             (self.inherits_marker, "an inherited marker"),
             (self.comes_late, "nobody waits for the primary"),
@@ -442,6 +443,9 @@ impl fmt::Display for Cluster {
         if !self.layout.moved_to.is_empty() {
             let names: Vec<_> = self.layout.moved_to.iter().map(|at| format!("n{}", at + 1)).collect();
             write!(f, ", moved to {}", names.join(" "))?;
+        }
+        if let Some(extra) = self.layout.extra_voter {
+            write!(f, ", extra voter n{}", extra + 1)?;
         }
         if !self.volumes.is_empty() {
             write!(f, ", {} lost volumes", self.volumes.len())?;

@@ -41,6 +41,8 @@ pub(crate) struct History {
     pub(crate) yielded_to_unready: bool,
     /// G3 or G4 is broken: a client got its OK for a commit that no replica had acknowledged.
     pub(crate) committed_alone: bool,
+    /// C10 is broken: a move from three voters to a site of three servers has left two voters.
+    pub(crate) weakened: bool,
     /// The source of an import, and the progress of its agents.
     pub(crate) import: crate::import::Import,
     /// The setup has not reached the state in which the search should begin.
@@ -114,12 +116,19 @@ impl State {
         let has = |id: &NodeId, item: Item| {
             index(id).and_then(|at| self.nodes.get(at)).is_some_and(|node| node.mysqld.has(item))
         };
-        let is_carried_over = self
-            .history
-            .acknowledged
-            .iter()
-            .all(|(_, item)| old.voters().filter(|id| has(id, *item)).count() >= old.majority());
-        self.history.changed_unsettled |= self.history.settled < old.id;
+        let is_carried_over = self.history.acknowledged.iter().all(|(_, item)| {
+            old.regular_voters().filter(|id| has(id, *item)).count() >= old.regular_majority()
+        });
+        let servers = new.active_site().map_or(0, |site| new.servers_of(site).count());
+        self.history.weakened |= servers >= 3 && old.voters().count() == 3 && new.voters().count() == 2;
+        // A voter may have moved to a later term since it confirmed the config, and still refuses older ones.
+        let has_saved = |id: &&NodeId| {
+            let config = index(id).and_then(|at| self.nodes.get(at)?.record.config.as_ref());
+            index(id) == Some(at) || config.is_some_and(|config| config.id == old.id)
+        };
+        let is_confirmed =
+            old.id.term == new.id.term && old.voters().filter(has_saved).count() >= old.majority();
+        self.history.changed_unsettled |= self.history.settled < old.id && !is_confirmed;
         self.history.left_behind |= voters_differ && !is_carried_over && !old.needs_every_voter();
     }
 

@@ -4,13 +4,14 @@ use crate::agent_rules::{AgentRule, AgentRules};
 use crate::cluster::{Change, Cluster, Elections};
 use crate::model::Action;
 use crate::runs::{
-    alone, alone_with_a_tail, crash_behind_a_backlog, cutover, election_behind_a_handover,
-    five_after_relay_log_loss, fourth_that_waits_for_one, lost_site, lost_volume_beside_a_stale_leader,
-    moving, pair_across_sites, promoted_site, renamed_relay_log, replaced_volume, reset_primary, restored,
-    revert, rewound_too_far, self_forming, survivor_without_rows, three_left_of_seven, two_empty_servers,
-    two_lost_volumes,
+    alone, alone_with_a_tail, crash_behind_a_backlog, cutover, election_behind_a_handover, exchange_begins,
+    exchange_ends, extra_voter_leads, five_after_relay_log_loss, fourth_that_waits_for_one, lost_site,
+    lost_volume_beside_a_stale_leader, moving, pair_across_sites, promoted_site, renamed_relay_log,
+    replaced_volume, reset_primary, restored, revert, rewound_too_far, self_forming, survivor_without_rows,
+    three_left_of_seven, two_empty_servers, two_lost_volumes,
 };
 use crate::search::Run;
+use crate::sites::WEST;
 use std::time::Duration;
 use xenon_election::{Rule, Rules, Standing};
 
@@ -273,7 +274,16 @@ fn volume_mutants() -> Vec<Run> {
 fn site_mutants() -> Vec<Run> {
     // The mutant hands over on the way to these voters, without any fault.
     let whole_move = moving(&[0, 2, 3]).only_links(&[(0, 2)]).writes(0);
+    let three_and_three = Cluster { waits_for_one: true, ..Cluster::of_sites(3, 3) }
+        .terms(1)
+        .changes(&[Change::Activate(WEST)])
+        .beats(1)
+        .only_links(&[(0, 1), (1, 0), (0, 3), (3, 0)]);
     vec![
+        mutant("C10 a voter goes first", Rule::ReplacementFirst, three_and_three, "C10 tolerance"),
+        mutant("C10 the extra voter acknowledges", Rule::ExtraVoterRests, exchange_begins(), "I2"),
+        mutant("C10 the extra voter opens at once", Rule::ExtraVoterLeadsLate, extra_voter_leads(), "I2"),
+        mutant("C10 the extra voter goes at once", Rule::CarryOverFirst, exchange_ends(), "C1 carried over"),
         mutant("G2 hands over to a minority", Rule::SiteMajorityFirst, whole_move, "G2 majority"),
         mutant("G3 a pair commits alone", Rule::WaitDuringSiteMove, pair_across_sites(), "G3 two copies"),
         mutant(

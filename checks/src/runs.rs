@@ -253,12 +253,37 @@ pub(crate) fn rewound_too_far() -> Cluster {
     Cluster { waits_for_one: true, ..crash_behind_a_backlog(Action::Rewind(0)).rescues(1) }
 }
 
-/// G2: MariaDB's path to `west` has reached these voters. The leader or a node of `west` may campaign.
+/// G2: the path of older agents on MariaDB to `west` has reached these voters. The leader or a node of `west` may campaign.
 pub(crate) fn moving(voters: &[usize]) -> Cluster {
     Cluster { waits_for_one: true, ..Cluster::of_sites(2, 2) }
+        .with_older_agents()
         .moved_to(voters)
         .writes(1)
         .only_candidates(&[2])
+}
+
+/// C10: n4 is taking the place of n2 on MariaDB, and `extra` has just become the extra voter.
+fn exchanging(extra: usize) -> Cluster {
+    let cluster = Cluster { waits_for_one: true, ..Cluster::of_sites(2, 2) };
+    cluster.moved_to(&[0, 1, 2, 3]).with_extra_voter(extra).writes(1)
+}
+
+/// C10: n2 and n3 may elect a leader before they hear of the fourth voter.
+pub(crate) fn exchange_begins() -> Cluster {
+    exchanging(3).only_candidates(&[1]).only_links(&[(0, 3), (1, 2), (2, 1)])
+}
+
+/// C10: the fourth voter is elected before n2 and n3 hear of it, and those two may elect the next leader.
+pub(crate) fn extra_voter_leads() -> Cluster {
+    let links = [(0, 3), (3, 0), (3, 2), (2, 3), (1, 2), (2, 1)];
+    let rival = vec![Action::CampaignNow(1), Action::CampaignNow(1)];
+    exchanging(3).terms(3).writes(0).then(rival).only_candidates(&[3]).only_links(&links)
+}
+
+/// C10: n2 acknowledges until it hears that it is the extra voter, and then loses its vote.
+pub(crate) fn exchange_ends() -> Cluster {
+    let links = [(0, 1), (1, 0), (0, 2), (2, 0)];
+    exchanging(1).terms(1).beats(1).only_links(&links)
 }
 
 /// G3: one voter of each site is left, and that of `west` may crash.
@@ -442,6 +467,12 @@ fn usual() -> Vec<Named> {
                 (1, 3),
             ]),
         ),
+        (
+            "an exchange begins",
+            exchange_begins().only_links(&[(0, 3), (0, 2), (2, 0), (1, 2), (2, 1), (1, 3), (3, 1)]),
+        ),
+        ("an exchange, the extra voter leads", extra_voter_leads()),
+        ("an exchange ends", exchange_ends()),
         ("a site's agents restart", Cluster::of_sites(2, 1).restarts(2).only_candidates(&[1])),
         ("an import's cutover", Cluster { slots: three().slots, ..cutover() }.only_candidates(&[0, 1])),
         ("an import is reverted", revert().writes(1)),

@@ -13,6 +13,7 @@ use xenon_election::{Event, GroupConfig, LocalView, Member, Message, Record, Tim
 /// Elects n1 through the core's own steps, and then runs the prelude.
 pub(crate) fn formed(cluster: &Cluster) -> State {
     // All messages arrive during the setup.
+    let links = &cluster.links;
     let cluster = &Cluster { links: Vec::new(), ..cluster.clone() };
     let slots = cluster.slots.iter().enumerate();
     let members =
@@ -63,6 +64,12 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
     }
     for action in &cluster.prelude.then {
         apply(cluster, &mut state, action.clone());
+    }
+    if cluster.layout.extra_voter.is_some() {
+        let in_flight: Vec<Envelope> = state.network.iter().cloned().collect();
+        for envelope in in_flight.iter().filter(|it| !links.contains(&(it.from, it.to))) {
+            state.network.remove(envelope);
+        }
     }
     if cluster.overtaking {
         old.into_iter().for_each(|envelope| state.network.insert(envelope));

@@ -5,7 +5,7 @@ use crate::model::Action;
 use crate::setup::{apply, next_automatic};
 use crate::state::{State, index, name};
 use stateright::Property;
-use xenon_election::{GroupConfig, Member, NodeId, Sites, Standing};
+use xenon_election::{GroupConfig, Member, NodeId, Sites, Standing, Wish};
 
 pub(crate) const EAST: &str = "east";
 pub(crate) const WEST: &str = "west";
@@ -19,6 +19,10 @@ pub struct Layout {
     pub east: usize,
     /// G2: the search begins when a move to `west` has just reached these voters.
     pub moved_to: Vec<usize>,
+    /// C10: the extra voter at that moment.
+    pub extra_voter: Option<usize>,
+    /// C10: the agents know no exchange, so a move passes through two voters.
+    pub has_older_agents: bool,
 }
 
 impl Cluster {
@@ -34,6 +38,24 @@ impl Cluster {
     pub(crate) fn moved_to(mut self, voters: &[usize]) -> Cluster {
         self.layout.moved_to = voters.to_vec();
         self.changes(&[Change::Activate(WEST)])
+    }
+
+    /// C10: starts when the move has just made this node the extra voter.
+    pub(crate) fn with_extra_voter(mut self, at: usize) -> Cluster {
+        self.layout.extra_voter = Some(at);
+        self
+    }
+
+    pub(crate) fn with_older_agents(mut self) -> Cluster {
+        self.layout.has_older_agents = true;
+        self
+    }
+
+    /// Returns what an older agent tells its leader. Other nodes of a model have no wishes.
+    pub(crate) fn older_wish(&self, at: usize) -> Option<Box<Wish>> {
+        let site = Some(self.site_of(at).into());
+        let wish = Wish { priority: 1, knows_sites: true, site, ..Wish::default() };
+        self.layout.has_older_agents.then(|| Box::new(wish))
     }
 
     pub(crate) fn has_sites(&self) -> bool {
@@ -66,12 +88,13 @@ impl Cluster {
             return;
         }
         let wanted: Vec<NodeId> = self.layout.moved_to.iter().copied().map(name).collect();
+        let extra_voter = self.layout.extra_voter.map(name);
         let is_there = |state: &State| {
             state
                 .nodes
                 .first()
                 .and_then(|node| node.core.config())
-                .is_some_and(|config| config.voters().eq(&wanted))
+                .is_some_and(|config| config.voters().eq(&wanted) && config.extra_voter == extra_voter)
         };
         apply(self, state, Action::ChangeConfig(0, Change::Activate(WEST)));
         let mut beats = 0;
@@ -107,8 +130,16 @@ impl Cluster {
                 let handing_over = state.nodes.iter().filter(|node| node.core.is_handing_over());
                 handing_over.filter_map(|node| node.core.config()).all(GroupConfig::active_site_has_majority)
             }),
+            Property::always("C10 tolerance", |_, state: &State| !state.history.weakened),
             Property::always("G3 two copies", |_, state: &State| !state.history.committed_alone),
         ];
+        if self.layout.extra_voter.is_some() && self.bounds.beats > 0 {
+            properties.push(Property::sometimes("an exchange to its end", |_, state: &State| {
+                let mut configs =
+                    state.nodes.iter().filter(|node| node.leads()).filter_map(|it| it.core.config());
+                configs.any(|config| config.extra_voter.is_none())
+            }));
+        }
         if self.bounds.returns > 0 {
             properties.push(Property::always("G5", |cluster: &Cluster, state: &State| {
                 state.history.leaders.range(2..cluster.forced_term()).next().is_none()

@@ -137,8 +137,8 @@ const CLOSED_SUCCESSOR: &str = "seed 1 nodes 3 mariadb 1 length 60000
     8000 port-closed n2 60000
     8100 leader-lost";
 
-/// MariaDB: the votes pass through two voters on their way to the other site.
-const SITE_SWITCHOVER: &str = "seed 1 nodes 6 standby 3 mariadb 1 length 35000
+/// MariaDB: the votes move to a site of two nodes.
+const SITE_SWITCHOVER: &str = "seed 1 nodes 5 standby 2 mariadb 1 length 35000
     15000 switch-site n4";
 
 /// The nodes lag at the cutover, and the source lags at the revert.

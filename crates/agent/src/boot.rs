@@ -373,6 +373,7 @@ mod tests {
                 sites: None,
                 import: None,
                 xa_decision: None,
+                extra_voter: None,
             }),
             ..Record::default()
         };

@@ -253,6 +253,7 @@ mod tests {
             sites: None,
             import: None,
             xa_decision: None,
+            extra_voter: None,
         };
         Record { config: Some(config), ..Record::default() }
     }

@@ -69,10 +69,16 @@ impl<'a> Cluster<'a> {
         let counted =
             |count: usize, word: &str| format!("{count} {word}{}", if count == 1 { "" } else { "s" });
         let (role, mut text) = if name == known.active {
-            let word = if known.from.is_some() { "becoming active" } else { "active" };
-            (SiteRole::Active, format!("{word}, {}", counted(voters, "voter")))
+            let text = match (&known.from, voters) {
+                (Some(_), 0) => "target of a switchover, no voter yet".to_owned(),
+                (Some(_), _) => format!("becoming active, {}", counted(voters, "voter")),
+                (None, _) => format!("active, {}", counted(voters, "voter")),
+            };
+            (SiteRole::Active, text)
         } else if members.is_empty() {
             (SiteRole::Lost, "declared lost".to_owned())
+        } else if voters > 0 && known.from.is_some() {
+            (SiteRole::Standby, format!("being left, still {}", counted(voters, "voter")))
         } else {
             (SiteRole::Standby, format!("standby, {}", counted(nodes, "node")))
         };
@@ -87,7 +93,7 @@ impl<'a> Cluster<'a> {
         match lag_ms {
             Some(ms @ ..10_000) => text += &format!("; {has} up to {:.1} s ago", ms as f64 / 1e3),
             Some(ms) => text += &format!("; {has} up to {} ago", text::span(ms / 1000)),
-            None if role == SiteRole::Standby => text += "; its lag is not known",
+            None if role == SiteRole::Standby && voters == 0 => text += "; its lag is not known",
             None => {}
         }
         Site { name: name.to_owned(), role, nodes, answering, voters, lag_ms, text }

@@ -225,7 +225,7 @@ impl Election {
         let needs_all = self.record.possible_loss.as_ref().is_some_and(|possible_loss| possible_loss.forced);
         // Those voters may have held the only copies of a transaction, unless this node was the last to lead.
         let without_data = doubtful.values().filter(|lost_data| **lost_data).count();
-        if without_data >= PossibleLoss::fewest_holders(config.voters().count())
+        if without_data >= PossibleLoss::fewest_holders(config.regular_voters().count())
             && !self.led_last()
             && !needs_all
             && self.rules.keep(Rule::MajorityKeepsData)

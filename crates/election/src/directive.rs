@@ -23,7 +23,7 @@ impl Election {
             if let Some(reason) = &leader.suspended {
                 return Directive::Suspend { reason: reason.clone() };
             }
-            if leader.resuming {
+            if leader.resuming || self.awaits_settled_exchange(leader, config) {
                 return Directive::Hold;
             }
             let wait = self.wait(leader, config);

@@ -1,7 +1,6 @@
 //! Decides whether this node may campaign, and builds its heartbeat report.
 
 use crate::core::Election;
-use crate::group::GroupConfig;
 use crate::message::Report;
 use crate::record::PossibleLoss;
 use crate::rules::Rule;
@@ -101,7 +100,8 @@ impl Election {
             primary_closed: self.finds_primary_closed(),
             failing_logins: self.failing_logins(),
             offers_tail: self.offers_tail(),
-            sound: self.config().is_some_and(GroupConfig::uses_relay) && self.is_sound(),
+            sound: self.config().is_some_and(|config| config.uses_relay() || !self.is_voter())
+                && self.is_sound(),
             needs_copy: server.is_some_and(|server| server.lacks_purged)
                 || self.record.possible_loss.as_ref().is_some_and(PossibleLoss::has_shrunk),
         }

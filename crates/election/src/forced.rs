@@ -75,6 +75,9 @@ impl Election {
         if let Some(member) = displaced.and_then(|id| next.members.get_mut(&id)) {
             member.standing = Standing::Joining;
         }
+        // C10: four voters that remain of an exchange still wait for one acknowledgement.
+        let exchanges = next.extra_voter.is_some() && next.voters().count() == 4;
+        next.extra_voter = exchanges.then(|| self.id.clone());
         if next.data_voters().all(|id| next.priority(id) == 0)
             && let Some(own) = next.members.get_mut(&self.id)
         {

@@ -162,6 +162,9 @@ pub struct GroupConfig {
     /// S3: the last decision of XA branches by hand that has become the cluster's data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub xa_decision: Option<Box<crate::XaDecision>>,
+    /// C10: the one of four voters that does not acknowledge, while one voter takes the place of another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extra_voter: Option<NodeId>,
 }
 
 /// Why two configs may not follow each other (rule C1).
@@ -187,6 +190,7 @@ impl GroupConfig {
             sites: None,
             import: None,
             xa_decision: None,
+            extra_voter: None,
         }
     }
 
@@ -222,7 +226,10 @@ impl GroupConfig {
 
     /// C5: returns the witness that still votes beside exactly three servers.
     pub(crate) fn surplus_witness(&self) -> Option<&NodeId> {
-        self.voters().find(|id| self.is_witness(id)).filter(|_| self.data_voters().count() == 3)
+        if self.data_voters().count() != 3 || self.extra_voter.is_some() {
+            return None;
+        }
+        self.voters().find(|id| self.is_witness(id))
     }
 
     /// C6: returns the node whose repaired data replaces that of the other members.
@@ -246,12 +253,15 @@ impl GroupConfig {
     /// witness has no data and cannot acknowledge.
     pub fn acknowledgements(&self) -> u32 {
         let replicas = self.data_voters().count().saturating_sub(1);
-        u32::try_from((self.voters().count() / 2).min(replicas)).unwrap_or(u32::MAX)
+        u32::try_from((self.regular_voters().count() / 2).min(replicas)).unwrap_or(u32::MAX)
     }
 
     /// Returns the largest possible W before the last change, assuming that it removed one vote (C1). Returns `None` if
-    /// no member can have lost a vote.
+    /// no member can have lost a vote, or stopped acknowledging (C10).
     pub(crate) fn acknowledgements_before_demotion(&self) -> Option<u32> {
+        if self.extra_voter.is_some() {
+            return Some(self.acknowledgements());
+        }
         let witness = self.has_witness();
         let lost = |member: &Member| match member.standing {
             Standing::Leaving | Standing::Idle => true,

@@ -265,6 +265,12 @@ impl Election {
                 "repair that node (xenoncli status shows how), or name another node",
             );
         }
+        if config.is_extra_voter(&target) {
+            return Err(Refused::transient(
+                format!("{target} is changing places with another voter"),
+                "try again in a moment (switchover --wait 10s)",
+            ));
+        }
         if !self.has_caught_up(leader, &target) {
             // T1: writes would stay closed for as long as it takes to catch up, and then be opened again.
             return Err(Refused::transient(
@@ -284,7 +290,8 @@ impl Election {
     }
 
     pub(crate) fn could_take_over(&self, leader: &Leader, id: &NodeId) -> bool {
-        self.has_caught_up(leader, id) && excessive_lag(leader, id).is_none()
+        let is_extra = self.config().is_some_and(|config| config.is_extra_voter(id));
+        !is_extra && self.has_caught_up(leader, id) && excessive_lag(leader, id).is_none()
     }
 
     fn begin_handover(&mut self, target: NodeId, why: &str, out: &mut Out) {
@@ -324,7 +331,9 @@ impl Election {
         };
         let wait = self.wait(leader, config);
         let reached = leader.peers.get(target).is_some_and(|peer| !peer.report.source_host.is_empty());
-        if wait.only_while_connected || wait.acknowledgements == 0 || !reached {
+        // C10: during an exchange, the target may not acknowledge yet.
+        if wait.only_while_connected || wait.acknowledgements == 0 || !reached || config.extra_voter.is_some()
+        {
             return BTreeSet::new();
         }
         let mut others = self.other_acknowledgers(leader, config, target);

@@ -153,6 +153,13 @@ impl Election {
             // C1: the leader opens without a marker, so heartbeat replies must show that a majority has its history.
             (leader.opens_at_once, leader.carried_over) = (true, CarriedOver::When(position));
         }
+        if let Some(config) = self.config()
+            && config.extra_voter.is_some()
+        {
+            // C10: the extra voter may be this node, or may not know yet that it must not acknowledge the marker.
+            leader.previous_acknowledgements = Some(config.acknowledgements());
+            leader.carried_over = CarriedOver::AfterObservation;
+        }
         self.lead(leader, out);
     }
 
@@ -499,6 +506,7 @@ impl Election {
         (
             self.fails_logins(id),
             config.is_remote(id),
+            config.is_extra_voter(id),
             // Servers that are too old to replicate from the node cannot acknowledge its commits.
             self.too_old_for(leader, id).len(),
             // A recent failure overrides priority, or leadership would flap.

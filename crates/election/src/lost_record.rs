@@ -46,7 +46,8 @@ impl Election {
     /// semi-sync it skips those transactions, and would get its vote with a hole in its data.
     pub(crate) fn detect_skipped_own_writes(&mut self, out: &mut Out) {
         let (Some(leader), Some(server)) = (&self.leader, &self.local.server) else { return };
-        if !server.waits_for_one || self.is_voter() {
+        let is_regular = self.config().is_some_and(|config| config.regular_voters().any(|id| *id == self.id));
+        if !server.waits_for_one || is_regular {
             return;
         }
         let own = leader.info.received.only_uuid(&server.server_uuid);

@@ -340,7 +340,7 @@ pub struct Report {
     /// L7: the other voters to whose servers this node cannot connect; empty from an older agent.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub failing_logins: BTreeSet<NodeId>,
-    /// G2, G6: the node has complete data, and applies what it receives. It says so only where a rule needs it.
+    /// C10, G2, G6: the node has complete data, and applies what it receives. It says so only where a rule needs it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sound: bool,
     /// S3.19, W6: the node cannot follow a new leader before its rebuild; `false` from an older agent.
@@ -364,6 +364,9 @@ pub struct Wish {
     /// G1: the agent knows the rules for sites; `false` from an older agent.
     #[serde(default)]
     pub knows_sites: bool,
+    /// C10: the agent knows the extra voter of a config; `false` from an older agent.
+    #[serde(default)]
+    pub knows_exchanges: bool,
     /// G1: the node's site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<Box<str>>,

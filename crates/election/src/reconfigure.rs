@@ -12,7 +12,7 @@ use crate::semi_sync::Wait;
 
 /// The next config that a leader makes by itself.
 pub(crate) struct Change {
-    next: GroupConfig,
+    pub(crate) next: GroupConfig,
     /// A description for the log.
     what: String,
     /// The members that it removes.
@@ -109,6 +109,7 @@ impl Election {
                 "bring them back, or remove those that do not answer first",
             );
         }
+        let window = self.window_of_removal(&voters).map(|window| format!("; {window}")).unwrap_or_default();
         if let Role::Leader(leader) = &mut self.role {
             leader.to_leave.extend(voters.iter().cloned());
         }
@@ -124,7 +125,7 @@ impl Election {
         self.watch_partner(out);
         let names: Vec<_> = voters.iter().chain(&others).map(NodeId::to_string).collect();
         let unknown = if unknown.is_empty() { String::new() } else { format!("; {}", no_members(&unknown)) };
-        out.answer(format!("removing {}{unknown}", names.join(", ")));
+        out.answer(format!("removing {}{unknown}{window}", names.join(", ")));
     }
 
     /// Names the unreachable voters, if removing `going` would leave this leader without a reachable majority.
@@ -196,8 +197,8 @@ impl Election {
             position.is_some_and(|p| p.marker >= wanted.marker && p.data.contains_set(&wanted.data))
         };
         // C5: the next change takes the vote of a surplus witness, so a majority of the servers is enough.
-        let needed = config.majority() - usize::from(config.surplus_witness().is_some());
-        config.voters().filter(|id| **id == self.id || has(id)).count() >= needed
+        let needed = config.regular_majority() - usize::from(config.surplus_witness().is_some());
+        config.regular_voters().filter(|id| **id == self.id || has(id)).count() >= needed
     }
 
     /// Returns whether a non-voter may still acknowledge commits. That would count towards W, the required number of
@@ -211,10 +212,8 @@ impl Election {
         });
         // For unreachable members, rely on the server's client count. It may count a reconnected replica twice for a
         // long time (seen on 9.7.4), which errs on the safe side.
-        let silent = config
-            .members
-            .iter()
-            .any(|(id, member)| member.standing == Standing::Leaving && !leader.hears(id));
+        let silent =
+            config.members.keys().any(|id| self.has_just_stopped_counting(config, id) && !leader.hears(id));
         let known = leader
             .peers
             .iter()
@@ -223,6 +222,12 @@ impl Election {
             })
             .count();
         strays || silent && server.acknowledging_clients as usize > known
+    }
+
+    /// Returns whether another member may have acknowledged commits until the last change.
+    fn has_just_stopped_counting(&self, config: &GroupConfig, id: &NodeId) -> bool {
+        let is_extra_server = config.is_extra_voter(id) && !config.is_witness(id);
+        *id != self.id && (config.standing(id) == Some(Standing::Leaving) || is_extra_server)
     }
 
     pub(crate) fn change_config(&mut self, mut next: GroupConfig, what: &str, out: &mut Out) {
@@ -247,7 +252,7 @@ impl Election {
             _ => Wait { acknowledgements: strict, only_while_connected: false },
         };
         if let Role::Leader(leader) = &mut self.role
-            && next.voters().ne(current.voters())
+            && (next.voters().ne(current.voters()) || next.extra_voter != current.extra_voter)
         {
             leader.previous_acknowledgements =
                 self.rules.keep(Rule::LargerW).then_some(wait.acknowledgements);
@@ -276,7 +281,7 @@ impl Election {
             return;
         }
         self.settle_alone();
-        if self.demote_unreachable_voter(out) {
+        if self.demote_unreachable_voter(out) || self.choose_extra_voter(out) {
             return;
         }
         let Role::Leader(leader) = &self.role else { return };
@@ -340,7 +345,8 @@ impl Election {
         let Some(config) = self.config() else { return NonVoterAcks::default() };
         let mut had = NonVoterAcks { observation: self.observations, ..NonVoterAcks::default() };
         for (id, member) in &config.members {
-            if !matches!(member.standing, Standing::Leaving | Standing::Idle) {
+            let has_stopped = self.has_just_stopped_counting(config, id);
+            if !has_stopped && member.standing != Standing::Idle {
                 continue;
             }
             let position = leader.peers.get(id).and_then(|peer| peer.report.position.as_ref());
@@ -350,7 +356,7 @@ impl Election {
                     had.unreplicated.union_with(&position.errant);
                     had.unreplicated.union_with(&position.harmless);
                 }
-                None => had.silent |= member.standing == Standing::Leaving,
+                None => had.silent |= has_stopped,
             }
         }
         had
@@ -372,9 +378,9 @@ impl Election {
             position.is_some_and(|position| position.data.contains_set(&wanted))
         };
         // The leader counts as a holder, because the transactions came from its binlog.
-        let holders = config.voters().filter(|id| **id == self.id || has(id)).count();
+        let holders = config.regular_voters().filter(|id| **id == self.id || has(id)).count();
         let at_rest = self.observations >= had.observation + 2 && server.waiting_commits == 0;
-        holders >= config.majority() && (!had.silent || at_rest)
+        holders >= config.regular_majority() && (!had.silent || at_rest)
     }
 
     /// C5: records durably that every majority, in this config or an older one, includes this leader. Other nodes'
@@ -416,6 +422,13 @@ impl Election {
 
     fn next_config(&self) -> Option<Change> {
         let (config, Role::Leader(leader)) = (self.config()?, &self.role) else { return None };
+        if config.extra_voter.is_some() {
+            return self.end_exchange(leader, config);
+        }
+        self.keep_tolerance(leader, config, self.wanted_change(leader, config)?)
+    }
+
+    fn wanted_change(&self, leader: &Leader, config: &GroupConfig) -> Option<Change> {
         let mut next = config.clone();
         // C5: commits have waited for one replica, which is too few for any other change of these four voters.
         let witness = config.surplus_witness();

@@ -96,7 +96,7 @@ impl Election {
             return Reserves::All;
         }
         let (mut healthy, mut impaired) = (0, 0);
-        for id in config.data_voters().filter(|id| **id != self.id) {
+        for id in config.data_voters().filter(|id| **id != self.id && !config.is_extra_voter(id)) {
             match leader.peers.get(id) {
                 None if leader.round <= ROUNDS_TO_ANSWER => healthy += 1,
                 Some(peer) if leader.hears(id) && acknowledges(leader, peer) => {

@@ -98,6 +98,12 @@ pub enum Rule {
     ApplyRescued,
     /// C5: before a third voter comes in, one of the others has all that was acknowledged to clients.
     StrictBeforeThirdVoter,
+    /// C10: a working voter loses its vote only after its replacement has one.
+    ReplacementFirst,
+    /// C10: the extra voter of an exchange does not acknowledge.
+    ExtraVoterRests,
+    /// C10: an extra voter that is elected begins its promotion only when its config is settled.
+    ExtraVoterLeadsLate,
     /// G2: the leadership moves only when the active site has the majority.
     SiteMajorityFirst,
     /// G3: commits wait for a replica while the votes move, also with two voters.

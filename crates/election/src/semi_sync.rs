@@ -171,18 +171,24 @@ impl Election {
         let Some(config) = self.config().filter(|config| !config.is_moving()) else { return false };
         // A new cluster waits for the copy on purpose (C9).
         let is_established = config.voters().any(|id| config.is_witness(id));
-        let lost = || {
-            let Some(peer) = leader.peers.get(id) else { return leader.round > SILENT_ROUNDS_MAX };
-            leader.round > SILENT_ROUNDS_MAX && !leader.hears(id)
-                || peer.report.stuck
-                || peer.rounds_without_server > SILENT_ROUNDS_MAX
-                || is_established && !leader.open && peer.report.needs_copy
-        };
+        let needs_copy = leader.peers.get(id).is_some_and(|peer| peer.report.needs_copy);
+        let lost = || self.is_out_of_service(leader, id) || is_established && !leader.open && needs_copy;
         // A witness has no server to wait for; as a learner it would leave the one with data without a majority.
         // The config names a witness only after the first primary has opened, so until then its own report counts.
         let is_witness = |id: &NodeId| config.is_witness(id) || !leader.open && self.witness_wish(leader, id);
         let witnesses = config.voters().filter(|id| is_witness(id)).count();
         *id != self.id && !is_witness(id) && witnesses == 1 && config.voters().count() == 3 && lost()
+    }
+
+    /// Returns whether another member's agent or server has stopped answering.
+    pub(crate) fn is_out_of_service(&self, leader: &Leader, id: &NodeId) -> bool {
+        let is_silent = leader.round > SILENT_ROUNDS_MAX && !leader.hears(id);
+        let has_server = self.config().is_some_and(|config| !config.is_witness(id));
+        let server_fails = leader
+            .peers
+            .get(id)
+            .is_some_and(|peer| peer.report.stuck || peer.rounds_without_server > SILENT_ROUNDS_MAX);
+        *id != self.id && (is_silent || has_server && server_fails)
     }
 
     /// C5: returns whether the change may be made now. If it lets others elect without this leader, one of them must
@@ -249,9 +255,11 @@ impl Election {
         }
     }
 
-    /// Voters acknowledge (L4). While W is 0, so does the learner that will be the second voter with data (C5).
+    /// Voters acknowledge (L4), except the extra one (C10). While W is 0, so does the learner that will be the second voter
+    /// with data (C5).
     pub(crate) fn may_acknowledge(&self, config: &GroupConfig, id: &NodeId) -> bool {
-        config.is_voter(id) || second_with_data(config) == Some(id)
+        let rests = config.is_extra_voter(id) && self.rules.keep(Rule::ExtraVoterRests);
+        config.is_voter(id) && !rests || second_with_data(config) == Some(id)
     }
 
     /// Returns whether a learner may get a vote. While W is 0 only one qualifies, because acknowledgements of two

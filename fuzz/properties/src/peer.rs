@@ -115,6 +115,7 @@ fn core() -> Election {
         sites: None,
         import: None,
         xa_decision: None,
+        extra_voter: None,
     };
     let (core, _) = Election::start(Start {
         recorded: None,

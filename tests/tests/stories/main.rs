@@ -119,6 +119,7 @@ mod series_upgrade;
 mod service;
 mod service_address;
 mod site_advice;
+mod site_move_loss;
 mod sites;
 mod skipped_xa;
 mod socket_deleted;

@@ -176,7 +176,7 @@ impl Election {
     }
 
     /// Returns whether a learner's site lets it vote. Before the config has sites, the members' own files decide.
-    fn may_vote_in_its_site(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
+    pub(crate) fn may_vote_in_its_site(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
         let Some(wish) = self.wish_of(leader, id) else { return !config.is_remote(id) };
         if config.sites.is_some() {
             return wish.knows_sites && !config.is_remote(id);

@@ -5,6 +5,7 @@
 
 use crate::core::{Election, Out, Role};
 use crate::effect::Refused;
+use crate::exchange::{Window, losses_survived};
 use crate::group::{GroupConfig, Standing};
 use crate::ids::NodeId;
 use crate::leader::Leader;
@@ -22,6 +23,12 @@ pub struct SiteSwitch {
     pub late: Vec<NodeId>,
     /// The voters that become standby members.
     pub leaving: Vec<NodeId>,
+    /// C10: the number of host losses that writes survive now.
+    pub tolerance_before: usize,
+    /// The same number after the move, with the site's members that work now.
+    pub tolerance_after: usize,
+    /// Set if the move has to pass below both numbers.
+    pub window: Option<Window>,
 }
 
 impl GroupConfig {
@@ -68,12 +75,34 @@ impl Election {
         });
         let stays = |id: &&NodeId| config.site_of(id).is_none_or(|own| own == site);
         let leaving = config.voters().filter(|id| !stays(id)).cloned().collect();
-        let plan = SiteSwitch { ready, late, leaving };
+        let tolerance_before = self.tolerance(leader, config.voters());
+        let (voters, needs_exchange) = self.future_voters(leader, config, site);
+        let tolerance_after = losses_survived(voters, voters);
+        let has_window = needs_exchange
+            && tolerance_before.min(tolerance_after) > 0
+            && !self.all_know_exchanges(leader, config);
+        let window = has_window.then_some(Window::OlderAgent);
+        let plan = SiteSwitch { ready, late, leaving, tolerance_before, tolerance_after, window };
         // Going back must work in any state of a move.
         if !leads_there {
             self.check_target_site(leader, config, site, &plan, without_replica)?;
         }
         Ok(plan)
+    }
+
+    /// Returns how many of a site's working members will vote, and whether one of them comes in by an exchange (C10).
+    fn future_voters(&self, leader: &Leader, config: &GroupConfig, site: &str) -> (usize, bool) {
+        let works = |id: &NodeId| !self.is_out_of_service(leader, id);
+        let is_sound = |id: &NodeId| *id == self.id || leader.peers.get(id).is_some_and(|it| it.report.sound);
+        let servers = config.servers_of(site).filter(|id| works(id) && is_sound(id)).count();
+        let mut members = config.members.keys().filter(|id| config.site_of(id) == Some(site));
+        if servers == 2 && members.any(|id| config.is_witness(id) && works(id)) {
+            return (3, true);
+        }
+        if self.local.server.as_ref().is_some_and(|server| server.waits_for_one) {
+            return (servers.min(3), true);
+        }
+        (servers, false)
     }
 
     fn check_target_site(
@@ -115,7 +144,7 @@ impl Election {
     }
 
     /// Returns whether a member could get a vote within moments. It may replicate from any server.
-    fn is_ready_to_vote(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
+    pub(crate) fn is_ready_to_vote(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
         let (Some(server), Some(peer)) = (&self.local.server, leader.peers.get(id)) else { return false };
         let Some(theirs) = peer.report.position.as_ref().filter(|_| leader.hears(id)) else { return false };
         let mine = Position::of(&server.received, &config.cluster, &GtidSet::new());
@@ -179,21 +208,22 @@ impl Election {
     }
 
     /// Returns whether a member reports that it acknowledges this leader's commits.
-    fn reports_acknowledging(&self, leader: &Leader, id: &NodeId) -> bool {
+    pub(crate) fn reports_acknowledging(&self, leader: &Leader, id: &NodeId) -> bool {
         let (Some(server), Some(peer)) = (&self.local.server, leader.peers.get(id)) else { return false };
         let is_connected = peer.report.receives_from == Some(server.server_uuid);
         leader.hears(id) && peer.report.acknowledging && !peer.report.stuck && is_connected
     }
 
     /// G3: returns whether commits would stall without this voter.
-    fn commits_depend_on(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
+    pub(crate) fn commits_depend_on(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
         let can_acknowledge = leader.hears(id)
             && leader.peers.get(id).is_some_and(|peer| peer.report.acknowledging && !peer.report.stuck);
-        if !config.is_moving() || !can_acknowledge {
+        if !can_acknowledge {
             return false;
         }
         let mut without = config.clone();
         without.members.remove(id);
+        without.extra_voter = None;
         let reported =
             without.data_voters().filter(|other| self.reports_acknowledging(leader, other)).count();
         // A replica reports a running receiver before its login has finished, so the server's count must agree.
@@ -209,7 +239,7 @@ impl Election {
         learners.any(|id| self.has_applied_history(leader, id))
     }
 
-    /// Returns the next change of a move, after all learners that may get a vote have one.
+    /// Returns the next change of a move, after all learners that may get a vote have one. C10 may put a replacement first.
     pub(crate) fn next_site_change(&self, leader: &Leader, config: &GroupConfig) -> Option<Change> {
         let active = config.active_site()?;
         let mut next = config.clone();
@@ -217,7 +247,8 @@ impl Election {
             let has_replacement = config.is_moving() && self.has_ready_learner(leader, config);
             let may_leave = has_replacement || config.has_enough_active_voters();
             let keeps_majority = self.needed_and_silent(config, std::slice::from_ref(id)).is_none();
-            let is_needed = !keeps_majority || self.commits_depend_on(leader, config, id);
+            let is_needed =
+                !keeps_majority || config.is_moving() && self.commits_depend_on(leader, config, id);
             if !may_leave || is_needed || self.must_hand_over_to_site(leader, config) {
                 return None;
             }

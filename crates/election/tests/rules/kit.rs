@@ -68,6 +68,7 @@ pub(crate) fn config(term: Term, version: u64, members: &str) -> GroupConfig {
         sites: None,
         import: None,
         xa_decision: None,
+        extra_voter: None,
     }
 }
 

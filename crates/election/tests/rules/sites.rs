@@ -179,6 +179,8 @@ fn g3_the_last_acknowledging_voter_stays_until_its_replacement_acknowledges() {
         assert!(node.core.config().unwrap().is_voter(&id("n2")), "{acknowledging:?}, {connected} connected");
         assert_eq!(node.core.site_move_waits_for().unwrap(), "a voter other than n2 to acknowledge commits");
         run_rounds(&mut node, 6..8, &["n2", "n4"], 2);
+        assert!(node.core.config().unwrap().is_extra_voter(&id("n2")));
+        run_rounds(&mut node, 8..11, &["n4", "n5"], 2);
         assert!(!node.core.config().unwrap().is_voter(&id("n2")));
     }
 }

@@ -119,6 +119,7 @@ pub fn wish(config: &Config) -> Wish {
         witness: config.raft.witness,
         name,
         knows_sites: true,
+        knows_exchanges: true,
         site: config.server.site.as_deref().map(Box::from),
         zone: config.server.zone.as_deref().map(Box::from),
     }

@@ -56,6 +56,7 @@ impl SiteTarget {
         if dry_run {
             let mut notes = preflight.activity.notes();
             notes.extend(successor.as_ref().and_then(|successor| way_back(cx, successor)));
+            notes.extend(self.risks(&plan));
             let steps = self.steps(cx, &plan, successor.as_ref());
             let target = successor.unwrap_or_else(|| cx.core.id().clone());
             let blockers = blockers.iter().map(ToString::to_string).collect();
@@ -71,6 +72,25 @@ impl SiteTarget {
         }
         let SiteTarget { site, without_replica } = self;
         Some((Ask::SwitchSite { site, without_replica }, ReplyTo::Caller(caller)))
+    }
+
+    /// C10: describes where the cluster will survive fewer losses than it does now.
+    fn risks(&self, plan: &SiteSwitch) -> Vec<String> {
+        if plan.leaving.is_empty() {
+            return Vec::new();
+        }
+        let mut risks = Vec::from_iter(plan.window.map(|window| format!("during the move, {window}")));
+        if plan.tolerance_after < plan.tolerance_before {
+            let survives = match plan.tolerance_after {
+                0 => "the loss of one host can stop writes".to_owned(),
+                count => format!(
+                    "writes survive the loss of {count} of them, instead of {}",
+                    plan.tolerance_before
+                ),
+            };
+            risks.push(format!("site {} has fewer working members: after the move, {survives}", self.site));
+        }
+        risks
     }
 
     fn steps(&self, cx: &Context, plan: &SiteSwitch, successor: Option<&NodeId>) -> Vec<String> {
