@@ -62,9 +62,21 @@ impl Scenario {
     /// # Panics
     /// See [`Scenario::formed`].
     pub fn formed_with(line: &str, fence_device: Option<FenceDevice>) -> Scenario {
+        Self::formed_from(line, Setup { fence_device, ..Setup::new(0) })
+    }
+
+    /// Like [`Scenario::formed`], with `mysql.stop-hold`.
+    ///
+    /// # Panics
+    /// See [`Scenario::formed`].
+    pub fn formed_with_stop_hold(line: &str, hold: Duration) -> Scenario {
+        Self::formed_from(line, Setup { stop_hold_ms: us(hold) / MS, ..Setup::new(0) })
+    }
+
+    fn formed_from(line: &str, setup: Setup) -> Scenario {
         let schedule: Schedule = line.parse().unwrap_or_else(|why| panic!("{line:?}: {why}"));
         let schedule = Schedule { length_ms: LENGTH_MS, ..schedule };
-        let setup = Setup { clients: 6, eager_clients: true, fence_device, ..Setup::new(schedule.seed) };
+        let setup = Setup { seed: schedule.seed, clients: 6, eager_clients: true, ..setup };
         let world = World::new(&schedule, setup, Log::new(true));
         let mut scenario = Scenario { world };
         scenario.run_until("all members follow, and clients are served", ANSWER_TIMEOUT, |it| {

@@ -75,6 +75,8 @@ pub enum Request {
     ConfirmSite,
     /// C6: end this replica's delay and keep its relay logs, while no node leads. Refused as transient until that is done.
     EndDelay,
+    /// T6: for the next hour, stop when asked to, even if that costs the quorum.
+    SkipStopHold,
     /// G2: move the votes and the leadership to a site, after a check for blockers (leader only).
     SwitchSite {
         /// The site's name.
@@ -392,6 +394,7 @@ impl Request {
             Request::PlanPromotion { .. } => "site promote --dry-run",
             Request::ConfirmSite => "site promote",
             Request::EndDelay => "end the replication delay",
+            Request::SkipStopHold => "forced rollout",
             Request::SwitchSite { dry_run: true, .. } => "switchover --dry-run",
             Request::SwitchSite { dry_run: false, .. } => "switchover",
             Request::SurvivorFacts => "survivor facts",

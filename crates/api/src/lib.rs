@@ -124,6 +124,9 @@ pub const PROTOCOL_VERSION: u32 = 1;
 pub struct StopNotice {
     /// The node's client ports may still have open transactions.
     pub has_clients: bool,
+    /// The node would keep running if its leader held it. Older agents omit it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub can_be_held: bool,
 }
 
 /// An election message with its sender and cluster.
@@ -159,6 +162,9 @@ pub struct Envelope {
     /// With a heartbeat: the leader asks the stopping recipient to stay, because commits would wait without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needed: bool,
+    /// With a heartbeat: the leader holds the stopping recipient, because the cluster would lose its quorum without it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub held: bool,
     /// The leaderships that the sender knows of. Empty unless it has a fencing command.
     #[serde(default, skip_serializing_if = "Leaderships::is_empty")]
     pub leaderships: Leaderships,

@@ -152,6 +152,8 @@ section! {
         "monitor-disabled" monitor_disabled: bool = false,
         /// Shut mysqld down before the agent exits. An agent that is process 1 always does.
         "stop-with-agent" stop_with_agent: bool = false,
+        /// With `stop-with-agent`: how long a stop waits while it would cost a working cluster its quorum, milliseconds.
+        "stop-hold" stop_hold_ms: u64 as Milliseconds = 0,
     }
 }
 

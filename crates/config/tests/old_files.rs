@@ -170,7 +170,7 @@ fn every_key_can_be_given() {
         mysql: {admin: 'a', passwd: 'b', host: 'h', port: 1, socket: '/s', version: 'mysql84', basedir: '/b',
             mysqld: '/b/mysqld', 'mysqld-args': ['--x', '--y=1'], user: 'mysql', 'defaults-file': '/d', 'ping-timeout': 300,
             'admit-defeat-ping-count': 3, 'semi-sync-timeout-for-two-nodes': 1, 'master-sysvars': 'a=1', 'slave-sysvars': 'a=2',
-            'monitor-disabled': false, 'stop-with-agent': true},
+            'monitor-disabled': false, 'stop-with-agent': true, 'stop-hold': 1},
         bootstrap: {initialize: true, 'admin-user': 'dba', 'admin-passwd': 'c',
             database: 'shop', user: 'app', 'passwd-file': 'app.password', 'init-sql': 'sql', 'restore-from': 's3://b/old',
             'restore-until': '2026-01-01 00:00:00', 'restore-history': '1', 'restore-key-file': 'old.key'},

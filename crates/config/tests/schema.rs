@@ -116,6 +116,7 @@ mysql.master-sysvars=
 mysql.slave-sysvars=
 mysql.monitor-disabled=false
 mysql.stop-with-agent=false
+mysql.stop-hold=0
 bootstrap.initialize=false
 bootstrap.admin-user=admin
 bootstrap.admin-passwd=

@@ -3,6 +3,7 @@
 use crate::core::{Election, Role};
 use crate::group::GroupConfig;
 use crate::ids::NodeId;
+use crate::reconfigure::CAUGHT_UP_LAG_MAX;
 use std::collections::BTreeSet;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -10,6 +11,22 @@ impl Election {
     /// Returns whether another reachable voter is eligible to take over (T2).
     pub fn has_successor(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if self.fit_peers(leader).next().is_some())
+    }
+
+    /// T6: returns whether another voter answers this leader and, unless it is a witness, could acknowledge its commits now.
+    pub fn supports_quorum(&self, id: &NodeId) -> bool {
+        let (Role::Leader(leader), Some(config)) = (&self.role, self.config()) else { return false };
+        let Some(peer) = leader.peers.get(id).filter(|peer| leader.hears(id) && peer.has_record()) else {
+            return false;
+        };
+        let report = &peer.report;
+        let acknowledges = report.acknowledging && report.receives_from.is_some() && !report.stuck;
+        let lacks = report
+            .position
+            .as_ref()
+            .zip(self.position_hint())
+            .map(|(theirs, mine)| theirs.lacks(&mine).count());
+        config.is_witness(id) || acknowledges && lacks.is_some_and(|count| count <= CAUGHT_UP_LAG_MAX)
     }
 
     /// S3.4: returns whether the voters that this leader hears could elect nobody if the given ones were in doubt.

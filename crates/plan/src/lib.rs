@@ -58,6 +58,7 @@ mod stall;
 mod start_command;
 mod startup;
 mod step;
+pub mod stop_hold;
 mod stopwatch;
 pub mod store;
 pub mod takeover;

@@ -147,6 +147,9 @@ podSecurityContext:
     type: RuntimeDefault
 # The time for the handover and the shutdown of mysqld. Raise it for a large buffer pool.
 terminationGracePeriodSeconds: 300
+# How long a deleted pod keeps running while the cluster would lose its quorum without it. It is added to the grace period, and
+# Kubernetes can take half of that sum to delete a namespace.
+stopHoldSeconds: 600
 
 extraEnv: []
 extraVolumes: []

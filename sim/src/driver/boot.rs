@@ -168,6 +168,7 @@ impl World {
         let mut config = Config::default();
         config.replication.host = Some(crate::schedule::text::name(at));
         config.mysql.stop_with_agent = self.schedule.containers;
+        config.mysql.stop_hold_ms = self.setup.stop_hold_ms;
         config.client.listen = ":6446".parse().ok();
         config.raft.witness = self.nodes[at].witness;
         config.server.site = self.site_of(at).map(str::to_owned);

@@ -49,6 +49,7 @@ pub(crate) struct Setup {
     /// The time at which the cluster is formed.
     pub(crate) forms_at_us: Us,
     pub(crate) fence_device: Option<crate::FenceDevice>,
+    pub(crate) stop_hold_ms: u64,
 }
 
 impl Setup {
@@ -61,6 +62,7 @@ impl Setup {
             logs_messages: false,
             clients: 3,
             eager_clients: false,
+            stop_hold_ms: 0,
             forms_at_us: 2 * SECOND,
             fence_device: None,
         }

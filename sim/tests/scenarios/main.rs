@@ -20,6 +20,7 @@ mod primary_tasks;
 mod reports;
 mod rewinding;
 mod self_forming;
+mod stop_hold;
 mod stopping;
 mod switching;
 mod yielding;

@@ -89,6 +89,7 @@ impl Node {
                 let purpose = SurvivorsPurpose::PlanPromotion(site);
                 return ask_survivors(cx, out, ForceMajorityRequest { purpose, by, caller: reply });
             }
+            Request::SkipStopHold => self.departure.skip_hold(cx.now),
             Request::ConfirmSite => {
                 let purpose = SurvivorsPurpose::ConfirmSite;
                 return ask_survivors(cx, out, ForceMajorityRequest { purpose, by, caller: reply });

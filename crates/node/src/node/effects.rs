@@ -161,6 +161,7 @@ impl Node {
             port_load: None,
             stopping: self.departure.announcement(&context!(self)),
             needed: self.departure.needs(&context!(self), to),
+            held: self.departure.holds(&context!(self), to),
             lease: Some(self.leases.note_for(&self.core, to, &message)),
             from,
             cluster,

@@ -190,6 +190,7 @@ impl Node {
         all.extend(coded(Code::TablesDiffer, self.recovery.comparisons.warning(&cx)));
         all.extend(self.unlogged_writes.warning(&cx));
         all.extend(self.flow.warning());
+        all.extend(self.departure.warning(self.now));
         all.extend(self.agent_warnings.unmovable_accounts.iter().map(|user| unmovable_account(user)));
         all.extend(coded(Code::HookFailed, self.address.start_command_warning()));
         all.extend(self.fencing.warnings());

@@ -219,6 +219,8 @@ codes! {
     FormationRefused "formation-refused" Warning;
     /// The node waits to form or join the cluster of `raft.members`.
     FormationWaiting "formation-waiting" Warning;
+    /// A stopping node keeps running, because the cluster would lose its quorum without it.
+    StopHeld "stop-held" Warning;
 
     // Sites
     /// A standby site is unreachable, or lacks the commits of the last ten seconds.

@@ -147,6 +147,22 @@ fn the_agent_accepts_the_rendered_configuration() {
 }
 
 #[test]
+fn the_grace_period_covers_the_hold_and_the_stop() {
+    let helm = Helm::find();
+    for (values, hold) in
+        [(json!({}), 600), (json!({"stopHoldSeconds": null}), 600), (json!({"stopHoldSeconds": 0}), 0)]
+    {
+        let release = helm.render("minimal", &values);
+        assert_eq!(release.load_config().mysql.stop_hold_ms, hold * 1000, "{values}");
+        assert_eq!(
+            release.pod("StatefulSet")["spec"]["terminationGracePeriodSeconds"],
+            hold + 300,
+            "{values}"
+        );
+    }
+}
+
+#[test]
 fn values_arrive_unchanged() {
     let helm = Helm::find();
     let basedir = xenon_skip::require("mysql");

@@ -65,6 +65,7 @@ mysql.defaults-file: /etc/xenon/my.cnf
 mysql.socket: /run/mysqld/mysqld.sock
 mysql.port: 3306
 mysql.stop-with-agent: true
+mysql.stop-hold: {{ include "xenon.stopHoldSeconds" . }}s
 client.listen: ":6446"
 client.read-listen: ":6447"
 bootstrap.initialize: true

@@ -25,6 +25,11 @@
 {{- end -}}
 {{- end -}}
 
+{{/* `helm upgrade --reuse-values` from an older chart has no `stopHoldSeconds`. */}}
+{{- define "xenon.stopHoldSeconds" -}}
+{{- kindIs "invalid" .Values.stopHoldSeconds | ternary 600 .Values.stopHoldSeconds | int -}}
+{{- end -}}
+
 {{- define "xenon.image" -}}
 {{- $repository := required "set image.repository to an image that you have built with packaging/image/Dockerfile" .Values.image.repository -}}
 {{- printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVersion) -}}

@@ -20,7 +20,12 @@ metadata:
 spec:
   backoffLimit: 0
   activeDeadlineSeconds: {{ add .Values.resize.timeoutSeconds 60 }}
+  {{- if include "xenon.canLookUp" . }}
   ttlSecondsAfterFinished: 86400
+  {{- else }}
+  # `kubectl apply` does not run a finished Job again, so it must be gone when `replicas` returns to an earlier number.
+  ttlSecondsAfterFinished: 300
+  {{- end }}
   template:
     metadata:
       labels:

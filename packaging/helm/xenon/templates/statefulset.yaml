@@ -36,7 +36,8 @@ spec:
         {{- end }}
     spec:
       {{- include "xenon.podSettings" . | nindent 6 }}
-      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      # The controller deletes a pod without looking at the earlier ones, so the agent holds its stop while the quorum needs it.
+      terminationGracePeriodSeconds: {{ include "xenon.stopHoldSeconds" . | add .Values.terminationGracePeriodSeconds }}
       {{- if or .Values.nodeAffinity (ne .Values.antiAffinity "none") }}
       affinity:
         {{- with .Values.nodeAffinity }}
@@ -114,6 +115,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            # A hung agent holds nothing, and is killed without that time.
+            terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
           readinessProbe:
             httpGet: {path: /ready, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2

@@ -10,6 +10,7 @@ mod previous;
 mod release;
 mod scenarios;
 mod services;
+mod stop_hold;
 
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};

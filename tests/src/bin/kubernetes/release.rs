@@ -57,7 +57,7 @@ impl Release {
         self.wait_for_rollout().await
     }
 
-    async fn wait_for_rollout(&self) -> Result<()> {
+    pub(crate) async fn wait_for_rollout(&self) -> Result<()> {
         run(&format!("kubectl rollout status statefulset/{}-xenon --timeout=6m", self.name)).await?;
         self.wait_until_healthy().await
     }

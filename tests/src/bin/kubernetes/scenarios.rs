@@ -2,7 +2,7 @@
 
 use crate::command::{run, run_with_file};
 use crate::release::{CHART, Release, SETTLES};
-use crate::{guards, memory, pools, previous, services};
+use crate::{guards, memory, pools, previous, services, stop_hold};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use jiff::Timestamp;
@@ -26,6 +26,8 @@ pub(crate) enum Scenario {
     Rebuild,
     Scaling,
     QuorumGuard,
+    HeldRestart,
+    HeldScaleDown,
     RefusedRollback,
     ReadsWithoutPrimary,
     MemoryLimit,
@@ -59,6 +61,10 @@ impl Test {
             Scenario::RefusedUpgrades => guards::refuse_destructive_upgrades(release, &self.values).await,
             Scenario::Application => services::has_application_and_log(release).await,
             Scenario::QuorumGuard => guards::keep_the_quorum(release).await,
+            Scenario::HeldRestart => {
+                stop_hold::restart_beside_a_stopped_server(release, &self.workload).await
+            }
+            Scenario::HeldScaleDown => stop_hold::scale_without_helm(release, &self.workload).await,
             Scenario::RefusedRollback => guards::refuse_rollback_to_smaller_volumes(release).await,
             Scenario::ReadsWithoutPrimary => self.read_without_primary().await,
             Scenario::MemoryLimit => memory::backs_up_within_the_limit(release).await,
