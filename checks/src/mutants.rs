@@ -274,6 +274,7 @@ fn volume_mutants() -> Vec<Run> {
 fn site_mutants() -> Vec<Run> {
     // The mutant hands over on the way to these voters, without any fault.
     let whole_move = moving(&[0, 2, 3]).only_links(&[(0, 2)]).writes(0);
+    let without_elections = pair_across_sites().only_candidates(&[]);
     let three_and_three = Cluster { waits_for_one: true, ..Cluster::of_sites(3, 3) }
         .terms(1)
         .changes(&[Change::Activate(WEST)])
@@ -285,7 +286,7 @@ fn site_mutants() -> Vec<Run> {
         mutant("C10 the extra voter opens at once", Rule::ExtraVoterLeadsLate, extra_voter_leads(), "I2"),
         mutant("C10 the extra voter goes at once", Rule::CarryOverFirst, exchange_ends(), "C1 carried over"),
         mutant("G2 hands over to a minority", Rule::SiteMajorityFirst, whole_move, "G2 majority"),
-        mutant("G3 a pair commits alone", Rule::WaitDuringSiteMove, pair_across_sites(), "G3 two copies"),
+        mutant("G3 a pair commits alone", Rule::WaitDuringSiteMove, without_elections, "G3 two copies"),
         mutant(
             "G4 the chosen node votes alone",
             Rule::PromotedSiteVotes,

@@ -234,6 +234,13 @@ fn votes_move_between_sites() {
 }
 
 #[test]
+fn a_voter_is_exchanged() {
+    holds("an exchange begins");
+    holds("an exchange, the extra voter leads");
+    are_found(&["C10 a voter goes first", "C10 the extra voter acknowledges"]);
+}
+
+#[test]
 fn a_site_is_lost() {
     holds("a site is promoted");
     holds("a lost site restarts");

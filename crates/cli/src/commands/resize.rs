@@ -10,7 +10,7 @@ use crate::session::{Named, Session, endpoints};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
-use xenon_operations::resize::{Resize, wait_for_spare_vote};
+use xenon_operations::resize::{Resize, has_unlisted_voter, skip_stop_holds, wait_for_spare_vote};
 
 /// The timeout if the deployment keeps its members. It is short, because that deployment may repair the cluster.
 const UNCHANGED_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,17 +28,24 @@ pub(crate) async fn run(arguments: Confirmed<ResizeArguments>, access: &Access, 
     }
     let timeout = Duration::from_secs(options.wait);
     let opened = open(options, access).await;
-    if let Ok((session, goal)) = &opened
-        && rollout.as_ref().is_some_and(Rollout::needs_spare_vote)
-    {
-        wait_for_spare_vote(session, goal, timeout).await.map_err(|failure| {
-            rollout::refusal(
-                failure.what(),
-                "repair that node first. To accept an outage, upgrade with resize.force=true, or roll back with --no-hooks",
-            )
-        })?;
+    let mut scales = must_succeed;
+    if let (Ok((session, goal)), Some(rollout)) = (&opened, &rollout) {
+        if rollout.is_forced() {
+            skip_stop_holds(session, goal).await;
+        }
+        if rollout.needs_spare_vote() {
+            wait_for_spare_vote(session, goal, timeout).await.map_err(|failure| {
+                rollout::refusal(
+                    failure.what(),
+                    "repair that node first. To accept an outage, upgrade with resize.force=true, or roll back with --no-hooks",
+                )
+            })?;
+        } else {
+            // `kubectl apply` has replaced the deployed list before this Job starts, so only the cluster shows a scale-down.
+            scales = scales || has_unlisted_voter(session, goal).await;
+        }
     }
-    let timeout = if must_succeed { timeout } else { timeout.min(UNCHANGED_TIMEOUT) };
+    let timeout = if scales { timeout } else { timeout.min(UNCHANGED_TIMEOUT) };
     let resized = match &opened {
         Ok((session, goal)) => resize(session, goal, timeout).await,
         Err(failure) => Err(failure.clone()),

@@ -56,6 +56,11 @@ impl Rollout {
         ))
     }
 
+    /// Returns whether the operator accepts the loss of the quorum.
+    pub(super) fn is_forced(&self) -> bool {
+        self.wanted.force
+    }
+
     /// Returns whether the quorum must survive the replacement of the pods.
     pub(super) fn needs_spare_vote(&self) -> bool {
         !self.wanted.force && self.deployed.as_ref().is_none_or(|deployed| deployed.pods != self.wanted.pods)

@@ -10,10 +10,11 @@ use crate::overlap::Conflicts;
 use crate::{
     ANSWER_TIMEOUT, Agents, Answer, Failure, Outcome, REQUEST_TIMEOUT, Wait, ask_each, execute, switch_over,
 };
+use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use xenon_api::{NodeStatus, Operation, Request};
-use xenon_election::NodeId;
+use xenon_election::{NodeId, Standing};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// An obstacle is reported once it has lasted this long.
@@ -117,6 +118,23 @@ pub async fn wait_for_spare_vote(agents: &impl Agents, goal: &Resize, limit: Dur
         }
         wait.next(|| Failure::new(obstacle)).await?;
     }
+}
+
+/// Returns whether a leader has a voter that the list lacks.
+pub async fn has_unlisted_voter(agents: &impl Agents, goal: &Resize) -> bool {
+    let Ok(answers) = survey(agents, &goal.members).await else { return false };
+    let mut members = statuses(&answers).filter(|status| status.leads()).flat_map(|status| &status.members);
+    members.any(|member| member.standing == Standing::Voter && !goal.members.contains(&member.id))
+}
+
+/// T6: lets the listed nodes stop although that costs the quorum.
+pub async fn skip_stop_holds(agents: &impl Agents, goal: &Resize) {
+    let skip = |node: &NodeId| {
+        let node = node.to_string();
+        async move { agents.call(&node, Request::SkipStopHold, ANSWER_TIMEOUT).await }
+    };
+    // A node that is down holds nothing, and neither does an older agent, which refuses the request.
+    join_all(goal.members.iter().map(skip)).await;
 }
 
 /// Fetches the statuses of the listed nodes, and of the other members that they know.
