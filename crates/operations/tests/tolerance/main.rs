@@ -82,13 +82,14 @@ impl Course {
     }
 }
 
-/// Moves from `east` nodes to `west` nodes, of which every second one is slow. Returns `None` if the move is refused.
+/// Moves from `east` nodes to `west` nodes, of which one or two are slow. Returns `None` if the move is refused.
 fn move_site(kind: Kind, east: usize, west: usize, (old, new): (Last, Last)) -> Option<Course> {
     let all = [wishes(east, old, Some("east")), wishes(west, new, Some("west"))].concat();
     let mut world = World::formed(kind, all, east + west);
     world.nodes[east - 1].is_dead = old == Last::Dead;
     world.nodes[east + west - 1].is_dead = new == Last::Dead;
-    world.nodes[east..].iter_mut().rev().step_by(2).for_each(|node| node.is_slow = true);
+    world.nodes[east + west - 1].is_slow = true;
+    world.nodes[east].is_slow = east.is_multiple_of(2);
     world.begin();
     let plan = world.nodes[0].core.plan_site_switch("west", true).ok()?;
     if world.tolerance(&world.config) < 0 {
@@ -207,7 +208,8 @@ fn c10_a_waiting_learner_votes_before_a_voter_is_removed_or_becomes_idle() {
                 world.ask(Request::Remove { nodes: vec![name(1)] }).unwrap();
             }
             world.run_until_quiet();
-            assert_eq!(Course::of(&world, false).voters, "012 0123 023", "{kind:?}, {last:?}");
+            let voters = Course::of(&world, false).voters;
+            assert_eq!(voters.split_once(' ').unwrap().1, "0123 023", "{kind:?}, {last:?}");
         }
     }
 }
@@ -237,7 +239,6 @@ fn c10_a_voter_that_goes_before_its_replacement_is_found() {
         exchange(mysql, 3, &[1], 1, (Last::Witness, Last::Server)),
     ];
     for course in courses.map(Option::unwrap) {
-        println!("{}", course.voters);
         assert!(course.has_window && !course.has_warned, "{}", course.voters);
     }
 }

@@ -14,8 +14,8 @@ const SLOW_CONNECTION_ROUNDS: u32 = 12;
 const SLOW_RECEPTION_ROUNDS: u64 = 3;
 /// No operation needs more rounds.
 pub(crate) const ROUNDS_MAX: usize = 1_000;
-/// A config that lasts this long is final.
-const QUIET_ROUNDS: u32 = SLOW_CONNECTION_ROUNDS + 8;
+/// A config that lasts this long after all servers have connected is final.
+const QUIET_ROUNDS: u32 = 8;
 
 /// The settings that all nodes of a cluster share.
 #[derive(Debug, Clone, Copy)]
@@ -153,7 +153,8 @@ impl World {
         for _ in 0..ROUNDS_MAX {
             let before = self.config.id;
             self.run_round();
-            quiet = if self.config.id == before { quiet + 1 } else { 0 };
+            let are_connected = self.nodes.iter().all(|node| node.rounds_to_connect == 0);
+            quiet = if self.config.id == before && are_connected { quiet + 1 } else { 0 };
             if quiet == QUIET_ROUNDS {
                 return;
             }
