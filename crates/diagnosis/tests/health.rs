@@ -280,6 +280,18 @@ fn each_site_is_described_with_its_lag() {
 }
 
 #[test]
+fn a_site_that_still_has_votes_is_not_called_a_standby() {
+    let mut statuses = two_sites();
+    for sites in statuses.iter_mut().filter_map(|status| status.sites.as_mut()) {
+        sites.active = "west".to_owned();
+        sites.from = Some("east".to_owned());
+        sites.lag_ms.clear();
+    }
+    let texts: Vec<_> = health(&statuses).sites.into_iter().map(|site| site.text).collect();
+    assert_eq!(texts, ["target of a switchover, no voter yet", "being left, still 3 voters"]);
+}
+
+#[test]
 fn a_site_setting_without_effect_is_reported() {
     type Change = fn(&mut [NodeStatus]);
     let table: [(Change, &str); 4] = [

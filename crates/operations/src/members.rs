@@ -10,6 +10,8 @@ use xenon_election::{NodeId, Standing};
 
 /// Time for every node to learn of the change.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// C10: the same for a removal in which a learner first takes the vote, which needs several changes.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Further time for a new cluster's first replica, which may need a copy before clients can write.
 const FIRST_REPLICA_TIMEOUT: Duration = Duration::from_secs(80);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -81,7 +83,9 @@ impl MemberChange {
     pub async fn carry_out(self, agents: &impl Agents, own: &NodeStatus) -> Outcome<(String, String)> {
         let MemberChange { change, nodes, keep, waits } = self;
         admit(agents, Operation::MemberChange).await?;
-        let propagation = Wait::new(PROPAGATION_TIMEOUT).every(POLL_INTERVAL);
+        let has_replacement = !change.adds() && own.members.iter().any(|it| it.standing == Standing::Joining);
+        let limit = if has_replacement { REPLACEMENT_TIMEOUT } else { PROPAGATION_TIMEOUT };
+        let propagation = Wait::new(limit).every(POLL_INTERVAL);
         let Some(plan) = plan(agents, change, nodes, own).await? else {
             return Ok((
                 own.id.to_string(),

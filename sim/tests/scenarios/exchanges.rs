@@ -39,7 +39,7 @@ fn newest(cluster: &Scenario, nodes: usize) -> (u64, usize) {
 fn reaches_config(cluster: &mut Scenario, nodes: usize, wanted: u64) -> bool {
     let mut version = newest(cluster, nodes).0;
     let mut unchanged = 0;
-    while version < wanted && unchanged < 400 {
+    while version < wanted && unchanged < 250 {
         cluster.run_for(SECOND / 50);
         let now = newest(cluster, nodes).0;
         unchanged = if now == version { unchanged + 1 } else { 0 };
@@ -60,7 +60,7 @@ fn c10_a_move_survives_the_loss_of_the_primary_at_each_step() {
 #[test]
 fn c10_a_replacement_survives_the_loss_of_any_host_at_each_step() {
     let victims: [fn(usize) -> usize; 4] = [|leader| leader, |_| 2, |_| 3, |_| 4];
-    let request = Request::ClusterRemove { nodes: vec![NodeId::from("n3")] };
+    let request = Request::ClusterRemove { nodes: vec![NodeId::from("n3:8801")] };
     for shape in ["mariadb 1", "witness 1"] {
         for victim in victims {
             let steps = lose_a_host_at_each_step(shape, 4, &request, victim);

@@ -82,7 +82,11 @@ fn t6_two_of_three_nodes_that_stop_at_once_can_still_be_removed() {
         removed.sort_by_key(|node| cluster.status(*node).is_some());
         assert_eq!(removed.map(|node| cluster.status(node).is_some()), [false, true]);
         for node in removed {
-            ask(cluster, leader, Request::ClusterRemove { nodes: vec![NodeId::new(format!("n{node}"))] });
+            ask(
+                cluster,
+                leader,
+                Request::ClusterRemove { nodes: vec![NodeId::new(format!("n{node}:8801"))] },
+            );
             cluster.run_for(5 * SECOND);
         }
         assert_eq!(status(cluster, leader).members.len(), 1);

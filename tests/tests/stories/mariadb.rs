@@ -165,6 +165,24 @@ async fn nightly_five_members_of_which_three_vote() -> Result<()> {
     end(story).await
 }
 
+/// C10: the learner votes before the removed voter stops, although commits can wait for only one replica.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_learner_votes_before_a_voter_is_removed() -> Result<()> {
+    let (story, leader) = begin(4).await?;
+    let members = story.cluster.status(leader).await?;
+    let mut voters =
+        members.members.iter().filter(|it| it.standing == Standing::Voter && it.id != members.id);
+    let removed = voters.next().context("the leader is the only voter")?.id.as_str();
+    xenon_tests::xenoncli(&story.cluster, leader, &["cluster", "remove", removed])?;
+    let events = xenon_tests::xenoncli(&story.cluster, leader, &["events", "--since", "5m"])?;
+    let position = |words: &str| events.find(words).with_context(|| format!("no \"{words}\" in {events}"));
+    ensure!(position("will take the place of")? < position("no longer votes")?, "{events}");
+    story.wait_for_writes().await?;
+    xenon_tests::xenoncli(&story.cluster, leader, &["cluster", "add", removed])?;
+    story.cluster.wait_all_following(3, REBUILT).await?;
+    end(story).await
+}
+
 /// A start of replication deletes the relay logs of a server that has just started. They hold rows that clients count on.
 #[tokio::test(flavor = "multi_thread")]
 async fn unapplied_rows_outlive_the_replica_and_then_the_primary() -> Result<()> {
