@@ -141,6 +141,11 @@ const CLOSED_SUCCESSOR: &str = "seed 1 nodes 3 mariadb 1 length 60000
 const SITE_SWITCHOVER: &str = "seed 1 nodes 5 standby 2 mariadb 1 length 35000
     15000 switch-site n4";
 
+/// MariaDB: a lost voter goes first, which leaves two.
+const MOVE_OF_TWO_VOTERS: &str = "seed 1 nodes 6 standby 3 mariadb 1 length 30000
+    13000 power-loss n3 15000
+    15000 switch-site n4";
+
 /// The nodes lag at the cutover, and the source lags at the revert.
 const IMPORT: &str = "seed 11 nodes 3 length 20000
     4000 cutover
@@ -237,7 +242,7 @@ fn fixed_schedules_catch_rare_mutants() {
         ("keep-own-flush", FLUSHED_SUCCESSORS, "I16"),
         ("kill-hard", CUT_OFF, "I2"),
         ("site-majority-first", SITE_SWITCHOVER, "G2"),
-        ("wait-during-site-move", SITE_SWITCHOVER, "G3"),
+        ("wait-during-site-move", MOVE_OF_TWO_VOTERS, "G3"),
         ("found-before-final-set", IMPORT, "I2"),
         ("reopen-after-founding", IMPORT, "I14"),
         ("revert-before-final-set", IMPORT, "I14"),

@@ -131,5 +131,6 @@ fn config_of(status: &NodeStatus) -> Option<GroupConfig> {
         sites,
         import: None,
         xa_decision: None,
+        extra_voter: None,
     })
 }

@@ -18,6 +18,7 @@ fn voters(count: usize) -> GroupConfig {
         sites: None,
         import: None,
         xa_decision: None,
+        extra_voter: None,
     }
 }
 
