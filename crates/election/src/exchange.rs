@@ -112,7 +112,10 @@ impl Election {
 
     /// Returns whether a voter is to lose its vote, now or after its handover.
     fn must_go(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
-        leader.to_leave.contains(id) || config.is_remote(id) || self.wishes_to_be_idle(leader, id)
+        leader.to_leave.contains(id)
+            || config.is_remote(id)
+            || self.wishes_to_be_idle(leader, id)
+            || self.witness_wish(leader, id) != config.is_witness(id)
     }
 
     /// Returns the learners that will soon vote beside the `staying` voters.

@@ -215,6 +215,21 @@ fn c10_a_waiting_learner_votes_before_a_voter_is_removed_or_becomes_idle() {
 }
 
 #[test]
+fn c10_a_witness_that_becomes_a_server_leaves_its_vote_to_a_waiting_learner() {
+    let mut world = World::formed(
+        FAMILIES[1],
+        [wishes(3, Last::Witness, None), wishes(1, Last::Server, None)].concat(),
+        3,
+    );
+    world.ask(Request::Add { nodes: vec![name(3)], idle: false }).unwrap();
+    world.run_until_quiet();
+    world.begin();
+    world.nodes[2].wish.witness = false;
+    world.run_until_quiet();
+    assert_eq!(Course::of(&world, false).voters, "012 0123 013");
+}
+
+#[test]
 fn c10_the_windows_that_remain_are_named() {
     let older = Kind { has_older_agents: true, ..FAMILIES[1] };
     let courses = [
@@ -227,7 +242,7 @@ fn c10_the_windows_that_remain_are_named() {
     }
 }
 
-/// Without the rule, the leader takes the order of release 0.3.0.
+/// Without the rule, the leader takes the former order.
 #[test]
 fn c10_a_voter_that_goes_before_its_replacement_is_found() {
     let [mysql, mariadb] =
