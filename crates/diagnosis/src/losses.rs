@@ -6,7 +6,7 @@ use xenon_election::NodeId;
 
 impl Cluster<'_> {
     /// Returns the command that adds a removed node again. The members of a lost site return together.
-    pub(crate) fn way_back(&self, id: &NodeId) -> Command {
+    pub fn way_back(&self, id: &NodeId) -> Command {
         let mut lost =
             self.leader().and_then(|leader| leader.sites.as_ref()).into_iter().flat_map(|it| &it.lost);
         match lost.find(|(_, nodes)| nodes.contains(id)) {

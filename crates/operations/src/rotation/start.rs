@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use xenon_api::{Command, NodeStatus, Operation, RotationStage};
-use xenon_diagnosis::Silence;
+use xenon_diagnosis::{Cluster, Node, Silence};
 
 /// The way in which this host gets the new credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,8 +74,9 @@ pub async fn start<A: Agents>(ours: &A, new: &A, shared: &Digests) -> Outcome<St
     require_in_use(if is_cut_off { new } else { ours }, leader.id.as_str(), shared).await?;
     let others = lost_members(leader).into_iter().filter(|id| id != own.id.as_str()).collect();
     let others = contact(new, new, &others, ANSWER_TIMEOUT).await;
+    let cluster = Cluster::new(leader.id.as_str(), vec![Node { id: leader.id.as_str(), status: Ok(leader) }]);
     Ok(Start::CatchUp {
-        way_back: (!is_member).then(|| way_back(leader, &own)),
+        way_back: (!is_member).then(|| cluster.way_back(&own.id)),
         also_behind: others.into_iter().filter(|it| it.refuses_ours).map(|it| it.id).collect(),
     })
 }
@@ -127,14 +128,6 @@ async fn require_in_use(agents: &impl Agents, leader: &str, shared: &Digests) ->
         "give the cluster's current secret, and complete a rotation on the members first. If the passwords were chosen \
          by hand, copy them and the secret into this host's configuration, and reload its agent",
     ))
-}
-
-fn way_back(leader: &NodeStatus, own: &NodeStatus) -> Command {
-    let mut lost_sites = leader.sites.iter().flat_map(|sites| &sites.lost);
-    match lost_sites.find(|(_, nodes)| nodes.contains(&own.id)) {
-        Some((site, _)) => Command::RejoinSite { site: site.clone() },
-        None => Command::AddMember { node: own.id.to_string() },
-    }
 }
 
 /// Older agents report only the lost members of sites.
