@@ -90,5 +90,5 @@ fn is_sound(node: &Node, written_on_replicas: &GtidSet) -> bool {
     let takes_part =
         core.config().is_some() && core.state() != State::Stopped && !core.awaits_site_confirmation();
     let is_intact = !lacks_data && !needs_copy && !is_errant && !server.has_stray_row && !server.was_reset();
-    takes_part && (node.witness || server.process == Process::Running && is_intact)
+    takes_part && (node.witness || server.process == Process::Running && is_intact && !server.is_delayed())
 }

@@ -23,9 +23,13 @@ impl World {
         self.history.violate("I17", message);
     }
 
-    /// Checks a refusal of a recommended step. An election may have succeeded since the advice was given.
+    /// Checks a refusal of a recommended step. An election may have succeeded since the advice was given, or the end of
+    /// a delay may have revealed a conflict.
     pub(crate) fn check_refusal(&mut self, at: usize, request: &Request, refusal: &Refusal) {
         if self.nodes.iter().flat_map(|node| &node.agent).any(|agent| agent.core().is_confirmed_leader()) {
+            return;
+        }
+        if self.hidden_conflict && self.decisions == 1 {
             return;
         }
         let message = format!("{} refuses the recommended {}: {refusal}", self.nodes[at].id, request.told());

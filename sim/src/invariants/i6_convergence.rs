@@ -70,7 +70,6 @@ impl World {
         }
         (0..self.nodes.len())
             .filter(|at| *at != leader && config.members.contains_key(&self.nodes[*at].id))
-            .filter(|at| !self.is_gone(&self.nodes[*at].id))
             .find_map(|at| self.not_following(at, leader))
     }
 

@@ -20,6 +20,9 @@ impl World {
         if self.schedule.disaster && !applies {
             // Only a backup brings this cluster back.
             self.settled = Some(self.now);
+        } else if has_progress && is_open && self.has_gone_member() {
+            // I6 does not apply, because this fault never ends.
+            self.settled = Some(self.now);
         } else if has_progress && is_open || self.is_reverted() || !applies {
             self.awaits_primary = None;
             self.return_lost_hosts();
@@ -29,6 +32,11 @@ impl World {
                 format!("no write succeeds for {} s; the status says: {status}", RECOVERY_TIMEOUT / SECOND);
             self.history.violate(invariant, message);
         }
+    }
+
+    fn has_gone_member(&self) -> bool {
+        let config = self.leader().and_then(|at| self.nodes[at].record.as_ref()?.config.as_ref());
+        config.is_some_and(|config| config.members.keys().any(|id| self.is_gone(id)))
     }
 
     /// Counts a command with which the operator accepts a risk to the data.

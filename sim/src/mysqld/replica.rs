@@ -226,7 +226,9 @@ impl World {
             server.applier_error = "error 1062: Duplicate entry";
             let may_repair =
                 self.nodes[at].agent.as_ref().is_some_and(|agent| agent.core().may_repair_data());
-            if self.leader() == Some(at) && self.decisions == 1 && !may_repair {
+            // The applier of a chosen replica can start as soon as its delay has ended.
+            let is_chosen = self.leader() == Some(at) || self.chosen == Some(at);
+            if is_chosen && self.decisions == 1 && !may_repair {
                 // I8: the first decision could not announce this conflict, so it does not cover overwriting rows.
                 self.hidden_conflict = true;
             }

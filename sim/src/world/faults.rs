@@ -239,6 +239,9 @@ impl World {
             if was_delayed {
                 self.set_delay(at, false);
             }
+            if self.schedule.disaster && self.nodes[at].agent.is_some() {
+                self.command(at, xenon_api::Request::Maintenance { until_unix_ms: None });
+            }
             let node = &mut self.nodes[at];
             let returns = !self.schedule.disaster && std::mem::take(&mut node.is_lost);
             let had_stray_row = std::mem::take(&mut node.mysqld.has_stray_row);

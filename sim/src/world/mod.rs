@@ -177,6 +177,8 @@ pub(crate) struct World {
     status_read: Us,
     /// Number of commands with which the operator has chosen a primary.
     pub(crate) decisions: u64,
+    /// The delayed replica that the operator has chosen as the primary.
+    pub(crate) chosen: Option<usize>,
     /// A leader's applier has stopped on a stray row after a decision that included no repair.
     pub(crate) hidden_conflict: bool,
     /// The time at which the cluster converged.
@@ -224,6 +226,7 @@ impl World {
             awaits_primary: None,
             status_read: 0,
             decisions: 0,
+            chosen: None,
             hidden_conflict: false,
             settled: None,
         };

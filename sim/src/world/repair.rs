@@ -80,6 +80,7 @@ impl World {
         if self.nodes[at].mysqld.was_reset() {
             self.nodes[at].mysqld.undo_reset();
         }
+        self.chosen = self.nodes[at].mysqld.is_delayed().then_some(at);
         self.accept_lost_volumes(at);
         self.accept_disaster(at, choice);
         self.history.promoted_with_replica = choice.site.is_some() && !choice.replicas.is_empty();

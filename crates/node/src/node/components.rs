@@ -7,7 +7,7 @@ use crate::members::majority::{SurvivorsEffect, on_survivors};
 use crate::rebuild::RebuildEffect;
 use crate::recovery::RecoveryEffect;
 use crate::switchover::stop::StopAction;
-use crate::{ForceMajorityRequest, GtidReuseOutcome, Op, ReplyTo, SurvivorAnswer};
+use crate::{ForceMajorityRequest, GtidReuseOutcome, Op, ReplyTo, SurvivorAnswer, SurvivorsPurpose};
 use std::collections::BTreeMap;
 use xenon_api::Reply;
 use xenon_election::{Event, Message, NodeId, Request as Ask, State};
@@ -55,6 +55,14 @@ impl Node {
         }
         let own = self.survivor_facts();
         let caller = question.caller;
+        if matches!(question.purpose, SurvivorsPurpose::Force(_))
+            && self.members.needs_unannounced_repair(&own)
+        {
+            let what = "the delay of this node has ended, and its data now turns out to need a repair";
+            return self
+                .out
+                .answer(caller, Reply::refused(what, "review the new plan: xenoncli repair --dry-run"));
+        }
         match on_survivors(&context!(self), &mut self.out, own, question, answers) {
             SurvivorsEffect::Answer(reply) => self.out.answer(caller, *reply),
             SurvivorsEffect::ConfirmSite => self.ask_core(Ask::ConfirmSite, ReplyTo::Caller(caller)),

@@ -165,6 +165,8 @@ pub(crate) struct RunningOp {
     pub(super) kind: OpKind,
     /// V3: the server whose receivers a freeze leaves alone.
     pub(super) spare: Option<Uuid>,
+    /// C6: the operation ends the replication delay.
+    pub(super) ends_delay: bool,
 }
 
 /// L2: the back-off for marker acknowledgements. A leader steps down if its marker is not acknowledged. If it is

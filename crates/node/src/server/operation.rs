@@ -15,6 +15,8 @@ impl Server {
         self.until.on_operation(&op);
         self.expect_effects(&op);
         let kind = kind_of(&op);
+        let ends_delay =
+            matches!(&op, Op::Steps(steps, _) if steps.iter().any(|it| it.step == Step::EndDelay));
         let spare = if let Op::Freeze(_, freeze) = &op { freeze.spare } else { None };
         if kind == OpKind::Freeze && self.is_freezing(spare) {
             // The running freeze also serves the newer term. If every term restarted it, it would never time out (D3).
@@ -31,7 +33,7 @@ impl Server {
         self.local.rescue_channel_left |= kind == OpKind::Rescue;
         let clear = self.local.rescue_channel_left && op.conflicts_with_rescue();
         out.act(Action::Operate { id, op: Box::new(op), clear });
-        self.local.op = Some(RunningOp { id, kind, spare });
+        self.local.op = Some(RunningOp { id, kind, spare, ends_delay });
     }
 
     /// Starts an operation that runs these steps in order.

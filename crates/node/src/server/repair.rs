@@ -1,6 +1,7 @@
 //! C6: conflicts, losses and delays that keep this node from leading until an operator allows a repair.
 
 use super::Server;
+use super::local::OpKind;
 use super::view::configured_unfit;
 use crate::{Out, ServerContext};
 use std::sync::Arc;
@@ -67,7 +68,9 @@ impl Server {
         if let Some(leader) = cx.core.leader() {
             return Reply::refused(format!("{leader} leads, so the delay can stay"), "see xenoncli status");
         }
-        if self.delay_s().is_some() && self.may_plan_now(cx) {
+        // Another plan is aborted: one that waits for the delayed applier is followed at once by the next.
+        let is_free = self.local.op.as_ref().is_none_or(|op| op.kind == OpKind::Plan && !op.ends_delay);
+        if self.delay_s().is_some() && is_free && !cx.rebuild_holds_role {
             let why = "an operator needs this server for a new primary".to_owned();
             self.start_steps(cx, out, vec![Planned { step: Step::EndDelay, why }]);
         }

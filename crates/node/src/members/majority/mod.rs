@@ -27,6 +27,8 @@ pub(crate) struct MajorityWatch {
     primary: Option<(NodeId, GtidSet)>,
     /// The time since which no leader is known.
     leaderless: Option<Instant>,
+    /// An operator has chosen this node while it was delayed and needed no repair. The request is being repeated.
+    is_chosen_without_repair: bool,
 }
 
 impl MajorityWatch {
@@ -91,6 +93,14 @@ impl Members {
             primary: primary.map(|node| self.last_primary(cx, node.clone())),
             heard_ms_ago: cx.peers.heard().iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
         }
+    }
+
+    /// Takes a confirmed choice of this node. Returns whether it has come to need a repair since the request was first
+    /// sent, as when the end of its delay reveals a conflict. The operator has not agreed to that.
+    pub(crate) fn needs_unannounced_repair(&mut self, own: &SurvivorFacts) -> bool {
+        let awaits_delay = own.delay_s.is_some() && own.repair.is_none();
+        let was_chosen = std::mem::replace(&mut self.majority.is_chosen_without_repair, awaits_delay);
+        was_chosen && own.repair.is_some()
     }
 
     fn last_primary(&self, cx: &Context, node: NodeId) -> LastPrimary {
