@@ -8,13 +8,11 @@ use super::donor::depends_on_copy;
 use crate::{Out, ServerContext};
 use std::time::Duration;
 use xenon_api::CauseCode;
-use xenon_election::{Event, NodeId};
+use xenon_election::Event;
 use xenon_plan::xa::undecided_reason;
 
 /// The leader steps down if its promotion makes no progress for this long.
 const PROMOTION_STUCK_TIMEOUT: Duration = Duration::from_secs(60);
-/// A voter that has been silent for this long may be lost.
-const VOTER_SILENCE: Duration = Duration::from_secs(30);
 
 impl Server {
     /// Steps down if mysqld is dead or hung, so that the other members need not wait for the lease.
@@ -93,7 +91,7 @@ impl Server {
         // T5: a leader with a backlog yields only to a node that can open sooner.
         if !is_stuck
             || cx.core.backlog().is_some()
-            || !cx.core.has_successor() && !is_alone_in_a_move(cx)
+            || !cx.core.has_successor()
             || cx.rebuild_prevents_election
             || depends_on_copy(cx, &self.local)
         {
@@ -106,14 +104,4 @@ impl Server {
         self.local.record_failure(cx.now);
         Some(Event::CannotServe { term, reason })
     }
-}
-
-/// G3: returns whether no other voter answers during a move between sites. One of two voters needs no lease, but cannot
-/// open alone then. An operator can promote a site only after it has stepped down.
-fn is_alone_in_a_move(cx: &ServerContext) -> bool {
-    let is_silent = |id: &NodeId| cx.peers.heard().get(id).is_none_or(|at| cx.now - *at > VOTER_SILENCE);
-    cx.core.config().is_some_and(|config| {
-        let others = || config.voters().filter(|id| *id != cx.core.id());
-        config.is_moving() && others().next().is_some() && others().all(is_silent)
-    })
 }

@@ -6,13 +6,15 @@ use super::local::{CLIENTS_FIRST_WINDOW, MarkerBackoff};
 use crate::{Out, ServerContext, StepOutcome, StepReport};
 use std::time::Duration;
 use xenon_api::EventKind;
-use xenon_election::Event;
+use xenon_election::{Event, NodeId};
 use xenon_gtid::Gtid;
 use xenon_plan::{DesiredRole, Step};
 
 /// The bounds of the exponential back-off after a failed step.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
 pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+/// A voter that has been silent for this long may be lost.
+const VOTER_SILENCE: Duration = Duration::from_secs(30);
 /// The leader steps down after this many failed steps of a promotion.
 const PROMOTION_ATTEMPTS_MAX: u32 = 4;
 /// The delay before a replication thread that stopped with an error is restarted.
@@ -239,7 +241,10 @@ impl Server {
             // All members share the account, so repairing it here lets the replicas connect.
             return true;
         }
-        if matches!(step, Step::WriteMarker { .. } | Step::RepairData) && !cx.core.has_successor() {
+        if matches!(step, Step::WriteMarker { .. } | Step::RepairData)
+            && !cx.core.has_successor()
+            && !is_alone_in_a_move(cx)
+        {
             // Without a successor, keep waiting for the first acknowledgement. After stepping down, this node could not
             // even vote, because the marker's commit can be neither killed nor drained.
             return true;
@@ -260,4 +265,14 @@ impl Server {
         let (term, why) = self.local.promotion_failure.as_ref()?;
         Some(format!("elected in term {term}, this node could not be promoted: {why}"))
     }
+}
+
+/// G3: returns whether no other voter answers during a move between sites. One of two voters needs no lease, but cannot
+/// open alone then. An operator can promote a site only after it has stepped down.
+fn is_alone_in_a_move(cx: &ServerContext) -> bool {
+    let is_silent = |id: &NodeId| cx.peers.heard().get(id).is_none_or(|at| cx.now - *at > VOTER_SILENCE);
+    cx.core.config().is_some_and(|config| {
+        let others = || config.voters().filter(|id| *id != cx.core.id());
+        config.is_moving() && others().next().is_some() && others().all(is_silent)
+    })
 }
