@@ -49,7 +49,7 @@ fn reaches_config(cluster: &mut Scenario, nodes: usize, wanted: u64) -> bool {
 }
 
 #[test]
-fn c10_a_move_survives_the_loss_of_the_primary_at_each_step() {
+fn nightly_c10_a_move_survives_the_loss_of_the_primary_at_each_step() {
     let request = Request::SwitchSite { site: "west".to_owned(), dry_run: false, without_replica: false };
     for shape in ["standby 3", "standby 3 mariadb 1"] {
         let steps = lose_a_host_at_each_step(shape, 6, &request, |leader| leader);

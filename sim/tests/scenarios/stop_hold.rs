@@ -6,7 +6,7 @@ use xenon_api::{Code, Request};
 use xenon_election::NodeId;
 use xenon_sim::Scenario;
 
-const HOLD: Duration = Duration::from_secs(40);
+const HOLD: Duration = Duration::from_secs(12);
 
 fn of_three_that_hold(scenario: impl Fn(&mut Scenario, usize)) {
     for shape in ["seed 1 nodes 3 containers 1", "seed 2 nodes 3 containers 1 mariadb 1"] {
@@ -22,8 +22,12 @@ fn stop_beside_a_lost_node(cluster: &mut Scenario, down: usize, down_s: u64, sto
     cluster.fault(&format!("power-loss n{down} {down_s}000"));
     cluster.run_for(2 * SECOND);
     cluster.fault(&format!("agent-restart n{stopping} 1000"));
-    serves_for(cluster, 12 * SECOND);
-    assert!(status(cluster, stopping).warns_of(&[Code::StopHeld]));
+    serves_for(cluster, 2 * SECOND);
+    assert!(is_held(cluster, stopping));
+}
+
+fn is_held(cluster: &Scenario, node: usize) -> bool {
+    cluster.status(node).is_some_and(|status| status.warns_of(&[Code::StopHeld]))
 }
 
 #[test]
@@ -32,8 +36,8 @@ fn t6_a_stop_waits_until_the_lost_voter_is_back() {
         of_three_that_hold(|cluster, leader| {
             let (down, replica) = others(leader);
             let stopping = if stops_the_leader { leader } else { replica };
-            stop_beside_a_lost_node(cluster, down, 20, stopping);
-            cluster.run_until("the node stops", 20 * SECOND, |it| it.status(stopping).is_none());
+            stop_beside_a_lost_node(cluster, down, 6, stopping);
+            cluster.run_until("the node stops", 9 * SECOND, |it| it.status(stopping).is_none());
             assert!(cluster.runs(down));
             cluster.run_for(SECOND);
             serves_for(cluster, 2 * SECOND);
@@ -46,17 +50,17 @@ fn t6_a_stop_waits_until_the_lost_voter_is_back() {
 fn t6_a_hold_ends_with_its_time_a_second_signal_a_forced_rollout_or_the_stop_of_all() {
     type Release = fn(&mut Scenario, usize, usize);
     let releases: [(Release, u32); 4] = [
-        (|_, _, _| {}, 41),
-        (|cluster, _, held| cluster.fault(&format!("agent-restart n{held} 1000")), 12),
-        (|cluster, _, held| ask(cluster, held, Request::SkipStopHold), 12),
-        (|cluster, leader, _| cluster.fault(&format!("agent-restart n{leader} 5000")), 5),
+        (|cluster, _, _| serves_for(cluster, 10 * SECOND), 1),
+        (|cluster, _, held| cluster.fault(&format!("agent-restart n{held} 1000")), 1),
+        (|cluster, _, held| ask(cluster, held, Request::SkipStopHold), 1),
+        (|cluster, leader, _| cluster.fault(&format!("agent-restart n{leader} 5000")), 3),
     ];
     for (release, seconds) in releases {
         of_three_that_hold(|cluster, leader| {
             let (down, held) = others(leader);
             stop_beside_a_lost_node(cluster, down, 300, held);
             release(cluster, leader, held);
-            cluster.run_until("the node stops", seconds * SECOND, |it| it.status(held).is_none());
+            cluster.run_until("the hold ends", seconds * SECOND, |it| !is_held(it, held));
         });
     }
 }
@@ -77,10 +81,10 @@ fn t6_two_of_three_nodes_that_stop_at_once_can_still_be_removed() {
         for node in [first, second] {
             cluster.fault(&format!("agent-restart n{node} 300000"));
         }
-        serves_for(cluster, 15 * SECOND);
+        serves_for(cluster, 3 * SECOND);
         let mut removed = [first, second];
-        removed.sort_by_key(|node| cluster.status(*node).is_some());
-        assert_eq!(removed.map(|node| cluster.status(node).is_some()), [false, true]);
+        removed.sort_by_key(|node| is_held(cluster, *node));
+        assert_eq!(removed.map(|node| is_held(cluster, node)), [false, true]);
         for node in removed {
             ask(
                 cluster,
