@@ -328,6 +328,7 @@ async fn maps_change_requests_to_calls() {
             Request::SetPriority { node: node.clone(), priority: None },
             Request::Rebuild(rebuild),
             Request::Backup(backup),
+            Request::Status,
             Request::MysqlShutdown,
             Request::Monitor { on: false },
             Request::ClusterAdd { nodes: vec![node.clone(), NodeId::new("127.0.0.2:8080")], idle: false },

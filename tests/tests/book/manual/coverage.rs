@@ -82,6 +82,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("xenoncli adopt", "needs servers without agents: tests/tests/stories/adoption.rs runs it"),
     ("xenoncli import", "needs a server without an agent: tests/tests/stories/import.rs runs it"),
     ("xenoncli site", "needs two sites: tests/tests/stories/sites.rs runs it"),
+    ("xenoncli rolling upgrade --site", "needs two sites: tests/tests/stories/series_upgrade.rs runs it"),
     ("xenoncli switchover --site", "needs two sites: tests/tests/stories/sites.rs runs it"),
     ("xenoncli playground --sites", "tests/tests/stories/playground.rs runs it"),
     ("xenoncli playground --outside", "tests/tests/stories/playground.rs runs it"),
