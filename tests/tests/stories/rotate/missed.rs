@@ -71,9 +71,9 @@ async fn a_lost_site_returns(flavor: Flavor) -> Result<()> {
 
     EAST.into_iter().try_for_each(|node| cluster.start_agent(node))?;
     for node in [EAST[0], WEST[0]] {
-        let status = story.wait_for_output(node, &["status"], "xenoncli rotate --secret-file").await?;
-        println!("{status}");
+        story.wait_for_output(node, &["status"], "xenoncli rotate --secret-file").await?;
     }
+    story.wait_for_output(EAST[0], &["status"], "west OTHER SECRET").await?;
     rotate(&story, EAST[0], OTHER_SECRET, 60, REFUSED).await?;
     rotate(&story, WEST[0], &cluster.accounts().secret, 60, REFUSED).await?;
     for node in EAST {

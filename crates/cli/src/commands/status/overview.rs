@@ -1,5 +1,6 @@
 //! Renders the nodes' statuses for `xenoncli status`, without IO.
 
+use crate::failure::Failure;
 use crate::names::Names;
 use crate::page::{columns, cut, one_line, wrap};
 use crate::paint::Paint;
@@ -7,7 +8,7 @@ use crate::session::Answer;
 use crate::{status_text, warnings};
 use serde::Serialize;
 use xenon_api::{FlowStatus, JobKind, Level, MemberStatus, NodeState, NodeStatus, Outage, StoreStatus};
-use xenon_diagnosis::{Cluster, Health, State};
+use xenon_diagnosis::{Cluster, Health, Silence, State};
 use xenon_gtid::Count;
 
 const COLUMNS: [&str; 7] = ["NODE", "ENDPOINT", "SITE", "ROLE", "SERVER", "LAG", "TRANSACTIONS BEHIND"];
@@ -261,11 +262,15 @@ fn silent(answer: &Answer, cluster: &Cluster) -> Row {
         None => (State::NodeDown, "unknown"),
     };
     let maintenance = cluster.maintenance(&answer.id);
+    let role = match answer.status.as_ref().err().and_then(Failure::silence) {
+        Some(Silence::WrongSecret) => "OTHER SECRET".to_owned(),
+        _ => maintenance.map_or_else(|| state.word().to_owned(), status_text::maintenance_role),
+    };
     Row {
         node: answer.id.clone(),
         name: None,
         site: None,
-        role: maintenance.map_or_else(|| state.word().to_owned(), status_text::maintenance_role),
+        role,
         server,
         lag_s: None,
         behind: None,
