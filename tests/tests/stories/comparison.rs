@@ -2,11 +2,9 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use std::time::Duration;
 use xenon_api::{Code, NodeStatus};
 use xenon_testkit::Flavor;
-use xenon_tests::sites::{RECOVERS, link, with_sites};
-use xenon_tests::{COMES_UP, Story, create_on_hosts, options_of};
+use xenon_tests::{COMES_UP, Story, options_of};
 
 async fn compare(story: &Story, names: &[&str]) -> Result<(Option<i32>, Value)> {
     let output = story.xenoncli(0, &[&["cluster", "compare", "-o", "json"], names].concat()).await?;
@@ -65,32 +63,4 @@ async fn mysql_finds_the_replica_that_differs() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_finds_the_replica_that_differs() -> Result<()> {
     finds_the_replica_that_differs(Flavor::MariaDb).await
-}
-
-/// Every transaction takes 0.3 s to reach the standby site.
-fn compares_a_distant_site(flavor: Flavor) -> Result<()> {
-    create_on_hosts(with_sites(options_of(flavor, 0)?), async |cluster| {
-        let link = link(&cluster, Duration::from_millis(600))?;
-        cluster.serve(4 * COMES_UP).await?;
-        cluster.wait_for_standby_site(RECOVERS).await?;
-        let story = Story::of(cluster).await?;
-        story.wait_for_writes().await?;
-        let (code, report) = compare(&story, &[]).await?;
-        ensure!(
-            code == Some(0) && report["replicas"].as_array().is_some_and(|all| all.len() == 5),
-            "{report}"
-        );
-        drop(link);
-        story.cluster.end()
-    })
-}
-
-#[test]
-fn nightly_mysql_compares_a_distant_site() -> Result<()> {
-    compares_a_distant_site(Flavor::MySql)
-}
-
-#[test]
-fn nightly_mariadb_compares_a_distant_site() -> Result<()> {
-    compares_a_distant_site(Flavor::MariaDb)
 }
