@@ -60,7 +60,9 @@ async fn commits_behind_a_cut_link(cluster: LocalCluster) -> Result<()> {
         wait_for_success(&cluster, HEALS, "the standby has the table", has_table).await?;
     }
 
+    // The test's xenoncli reaches both sites, so the agents stop too. Their servers keep committing.
     link.cut();
+    nodes_of(EAST).try_for_each(|node| cluster.kill_agent(node))?;
     let operator = nodes_of(WEST).start;
     xenoncli(&cluster, operator, &["site", "promote", "west", "--confirm", "west"])?;
     for id in 0..37 {
@@ -68,6 +70,7 @@ async fn commits_behind_a_cut_link(cluster: LocalCluster) -> Result<()> {
     }
     wait_for_phrases(&cluster, operator, &["failover", "show"], &["xenoncli site rejoin east"]).await?;
     link.mend()?;
+    nodes_of(EAST).try_for_each(|node| cluster.start_agent(node))?;
 
     let before = [LOSS, "in shop.t", "xenoncli site rejoin east"];
     wait_for_phrases(&cluster, operator, &["status"], &before).await?;
