@@ -64,6 +64,9 @@ async fn commits_behind_a_cut_link(cluster: LocalCluster) -> Result<()> {
     link.cut();
     nodes_of(EAST).try_for_each(|node| cluster.kill_agent(node))?;
     let operator = nodes_of(WEST).start;
+    // The promotion is refused while a standby member still hears the old leader.
+    let dry_run = ["site", "promote", "west", "--dry-run"];
+    wait_for_phrases(&cluster, operator, &dry_run, &["Nothing was changed"]).await?;
     xenoncli(&cluster, operator, &["site", "promote", "west", "--confirm", "west"])?;
     for id in 0..37 {
         client.run(&format!("INSERT INTO shop.t VALUES ({id})"), STATEMENT_TIMEOUT).await?;
