@@ -19,7 +19,7 @@ impl<'a> Cluster<'a> {
     /// Plans a forced election of this node, which need not be among [`Self::choices`].
     ///
     /// # Errors
-    /// Its agent would refuse.
+    /// The agent of that node would refuse.
     pub fn choice_of(&self, node: &NodeId) -> Result<Choice, Obstacle> {
         self.member_replies()?.choice_of(node)
     }

@@ -77,14 +77,14 @@ fn nodes_work(status: &NodeStatus) -> Vec<(Operation, String)> {
     work
 }
 
-/// What happens to an operation that begins while another one is in progress.
+/// The verdict on an operation that begins while another one is in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Overlap {
     /// They do not interfere, or the agents order them.
     Allowed,
-    /// It begins, and the operator is told this possible consequence.
+    /// The new operation begins, and the operator is told this possible consequence.
     Noted(&'static str),
-    /// It does not begin, for this reason.
+    /// The new operation does not begin, for this reason.
     Refused(&'static str),
 }
 
