@@ -6,6 +6,7 @@ use crate::mysqld::{CLUSTER, Mysqld, Primary, uuid_of};
 use crate::network::Envelope;
 use crate::state::{Armed, Node, State, index, name};
 use crate::takeover::Takeover;
+use crate::undecided_xa::Branches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use xenon_election::{
@@ -198,6 +199,10 @@ impl Cluster {
         if self.waits_for_one && source.is_some_and(|source| source.mysqld.has_backlog) {
             // MariaDB rejects a replica that is ahead of its binary log.
             view.server.iter_mut().for_each(|server| server.receiver_errno = 1236);
+        }
+        if state.nodes.get(at).is_some_and(|node| node.mysqld.branches == Branches::Undecided) {
+            view.unfit = Some("it has undecided XA branches".to_owned());
+            view.server.iter_mut().for_each(|server| server.has_undecided_xa = true);
         }
         if self.broken_applier == Some(at) {
             view.unfit = Some("its applier has stopped".to_owned());
@@ -436,7 +441,7 @@ impl Cluster {
                 node.address = false;
                 // F3: a former primary was already fenced.
                 mysqld.close();
-                mysqld.source = Some(usize::from(*source_port)).filter(|_| !mysqld.down);
+                mysqld.source = mysqld.can_replicate().then_some(usize::from(*source_port));
                 mysqld.acknowledges = *acknowledge;
             }
             Directive::Fence { .. } => {

@@ -128,7 +128,9 @@ impl State {
         };
         let is_confirmed =
             old.id.term == new.id.term && old.voters().filter(has_saved).count() >= old.majority();
-        self.history.changed_unsettled |= self.history.settled < old.id && !is_confirmed;
+        // G3.4: the leader of two voters may end a move alone.
+        let ends_move = old.needs_every_voter() && old.is_moving() && !new.is_moving() && !voters_differ;
+        self.history.changed_unsettled |= self.history.settled < old.id && !is_confirmed && !ends_move;
         self.history.left_behind |= voters_differ && !is_carried_over && !old.needs_every_voter();
     }
 

@@ -25,6 +25,7 @@ mod sites;
 mod state;
 mod takeover;
 mod transitions;
+mod undecided_xa;
 mod volume_loss;
 
 pub use agent_rules::{AgentRule, AgentRules};

@@ -62,6 +62,10 @@ pub enum Action {
     Applied(usize),
     /// T5: the agent tells its core that the promotion waits for the applier.
     SlowPromotion(usize),
+    /// S3: a crash has left XA branches undecided. This action occurs only in preludes.
+    LeaveXa(usize),
+    /// S3: an operator ends those branches without logging.
+    EndXa(usize),
     /// A client's transaction is written, and waits.
     Write(usize),
     /// F2: somebody runs FLUSH, read-only or not.

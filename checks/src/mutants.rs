@@ -12,6 +12,7 @@ use crate::runs::{
 };
 use crate::search::Run;
 use crate::sites::WEST;
+use crate::undecided_xa::{rival_of_a_decision, undecided_replica};
 use std::time::Duration;
 use xenon_election::{Rule, Rules, Standing};
 
@@ -72,6 +73,13 @@ fn election_mutants() -> Vec<Run> {
             "I2",
         ),
         mutant("S3 leads without rows", Rule::NoticeLostRows, plain().row_losses(1), "I2"),
+        mutant("S3 follows after ending XA", Rule::RebuildOwnXaDecision, undecided_replica(), "S3 same rows"),
+        mutant(
+            "S3 ignores the leader's XA",
+            Rule::RebuildForXaDecision,
+            rival_of_a_decision(),
+            "S3 same rows",
+        ),
         mutant("V2 stands before its receiver stops", Rule::FreezeBeforeCampaign, plain(), "I2"),
         mutant("V2 reuses an inherited term", Rule::SkipUsedTerms, restored(), "V2 unused term"),
         mutant("V3 counts votes of another term", Rule::VotesOfThisTerm, three().terms(3), "I1"),

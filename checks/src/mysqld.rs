@@ -1,5 +1,6 @@
 //! An abstract server with only the state that the protocol depends on.
 
+use crate::undecided_xa::Branches;
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_election::Term;
 use xenon_gtid::{GtidSet, Uuid};
@@ -50,6 +51,7 @@ pub(crate) struct Mysqld {
     pub(crate) rowless: BTreeSet<Item>,
     /// S3, I4: a power loss has removed the end of the unsynced binary log.
     pub(crate) has_lost_gtids: bool,
+    pub(crate) branches: Branches,
     /// T5: the applier is busy with a long statement, so a promotion cannot proceed.
     pub(crate) has_backlog: bool,
     /// The replication source, while the receiver runs.
@@ -91,6 +93,7 @@ impl Mysqld {
             lost: BTreeSet::new(),
             rowless: BTreeSet::new(),
             has_lost_gtids: false,
+            branches: Branches::Logged,
             has_backlog: false,
             source: None,
             acknowledges: false,
@@ -100,6 +103,10 @@ impl Mysqld {
             waiting: Vec::new(),
             fence_ordered: false,
         }
+    }
+
+    pub(crate) fn can_replicate(&self) -> bool {
+        !self.down && self.branches != Branches::Undecided
     }
 
     pub(crate) fn has(&self, item: Item) -> bool {

@@ -5,6 +5,7 @@ use crate::import::ImportStart;
 use crate::model::Action;
 use crate::search::Run;
 use crate::sites::{EAST, WEST};
+use crate::undecided_xa::{rival_of_a_decision, undecided_replica};
 use crate::volume_loss::VolumeLoss;
 use std::time::Duration;
 use xenon_election::{Standing, Timer};
@@ -291,6 +292,15 @@ pub(crate) fn pair_across_sites() -> Cluster {
     moving(&[0, 2]).only_links(&[(0, 2), (2, 0)]).crashes(1)
 }
 
+/// G3.1, G3.4: n1 begins a move although it no longer hears n2, and may give it up. n2 may campaign meanwhile.
+fn given_up_move() -> Cluster {
+    let changes = [Change::Activate(WEST), Change::Activate(EAST)];
+    let mut actions = vec![Action::ChangeConfig(0, Change::Activate(WEST))];
+    actions.extend(vec![Action::Beat(0); 5]);
+    let cluster = Cluster::of_sites(2, 2).changes(&changes).writes(1).only_candidates(&[1]);
+    cluster.then(actions).only_links(&[(0, 1), (1, 0)])
+}
+
 /// G4, G5: `east` is lost, and `west` may be promoted.
 pub(crate) fn lost_site() -> Cluster {
     let cluster = Cluster::of_sites(2, 2).may_lose(&[0, 1], 1).only_candidates(&[0]);
@@ -426,6 +436,8 @@ fn usual() -> Vec<Named> {
             three().writes(1).row_losses(1).rebuilds(1).once().only_candidates(&[1, 2]),
         ),
         ("a rebuild", three().writes(1).rebuilds(1).once()),
+        ("XA is ended by hand", undecided_replica()),
+        ("XA is ended by hand, a rival", rival_of_a_decision()),
         ("a cluster forms itself", self_forming().restarts(1)),
         ("a lost volume", one_lost_volume().beats(1)),
         ("a replaced volume", replaced_volume().writes(2)),
@@ -460,6 +472,7 @@ fn usual() -> Vec<Named> {
                 .changes(&[Change::Activate(WEST), Change::Activate(EAST)])
                 .only_links(&[(0, 2), (2, 0)]),
         ),
+        ("a move is given up", given_up_move()),
         (
             "a move, four voters",
             Cluster::of_sites(3, 2).moved_to(&[0, 1, 2, 3]).writes(1).only_candidates(&[3]).only_links(&[

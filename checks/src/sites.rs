@@ -160,8 +160,12 @@ impl State {
     /// G3, G4: checks a commit that its client is about to get the OK for.
     pub(crate) fn note_commit(&mut self, at: usize, item: crate::mysqld::Item) {
         let config = self.nodes.get(at).and_then(|node| node.core.config());
+        let has_moved_a_vote = |config: &GroupConfig| {
+            let was_voter = |id: &&NodeId| config.is_remote(id);
+            config.is_moving() && config.voters().ne(config.members.keys().filter(was_voter))
+        };
         let needs_replica =
-            config.is_some_and(|it| it.is_moving() || it.sites.is_some() && it.forced.is_some());
+            config.is_some_and(|it| has_moved_a_vote(it) || it.sites.is_some() && it.forced.is_some());
         self.history.committed_alone |= needs_replica && self.holders(at, item) == 0;
     }
 }

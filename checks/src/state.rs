@@ -114,7 +114,7 @@ impl Node {
     /// Returns whether a new plan would start the receiver.
     pub(crate) fn needs_receiver_start(&self) -> bool {
         let follows = matches!(self.core.directive(), Directive::Follow { .. });
-        follows && self.mysqld.source.is_none() && self.freeze.is_none() && !self.mysqld.down
+        follows && self.mysqld.source.is_none() && self.freeze.is_none() && self.mysqld.can_replicate()
     }
 }
 

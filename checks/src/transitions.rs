@@ -7,6 +7,7 @@ use crate::model::Action;
 use crate::mysqld::{Item, Primary, ServerUuid, as_set, marker, uuid_of};
 use crate::network::Envelope;
 use crate::state::{Armed, Node, State, index, name};
+use crate::undecided_xa::Branches;
 use xenon_election::{Backlog, Event, Message, Replaced, Request, State as Shown, Term, Timer};
 use xenon_plan::may_reuse_gtids;
 use xenon_plan::observation::{CommitSync, RedoSync};
@@ -93,6 +94,7 @@ impl Cluster {
             may(true, Action::Recover(at));
             return may(self.rewindable(state, at).is_some(), Action::Rewind(at));
         }
+        may(mysqld.branches == Branches::Undecided, Action::EndXa(at));
         may(mysqld.fence_ordered, Action::Fenced(at));
         may(mysqld.promoting.is_some() && !mysqld.has_backlog, Action::Promote(at));
         may(mysqld.has_backlog && node.leads(), Action::Applied(at));
@@ -299,6 +301,8 @@ impl Cluster {
                 let log = state.nodes.get(donor)?.mysqld.log.clone();
                 state.node(at)?.copy = Some(log);
             }
+            Action::LeaveXa(at) => self.set_branches(state, at, Branches::Undecided)?,
+            Action::EndXa(at) => self.set_branches(state, at, Branches::EndedByHand)?,
             Action::Swap(at) => self.swap(state, at)?,
             action => self.act_on_server(state, action)?,
         }

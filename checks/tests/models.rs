@@ -268,3 +268,9 @@ fn no_port_holds_a_read_lease_when_the_next_leader_opens() {
         assert_eq!(result.failure, None, "{}", run.name);
     }
 }
+
+#[test]
+fn xa_branches_are_ended_by_hand() {
+    check(runs(Effort::Usual), "XA is ended by hand");
+    are_found(&["S3 follows after ending XA", "S3 ignores the leader's XA"]);
+}

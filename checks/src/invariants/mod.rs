@@ -71,6 +71,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     if cluster.has_backlogs() {
         properties.push(Property::always("T5 ready", |_, state: &State| !state.history.yielded_to_unready));
     }
+    properties.extend(cluster.xa_properties());
     properties.extend(cluster.site_properties());
     properties.extend(cluster.import_properties());
     if cluster.bounds.depth == 0 {

@@ -215,7 +215,8 @@ fn past_outage(leader: &NodeStatus) -> Option<Finding> {
         .then(|| Finding::of_cluster(State::Healthy, Code::RecentOutage.warning(text)))
 }
 
-/// Returns why all commits hang. Ignores a missing replica in a two-voter cluster, whose primary soon continues alone.
+/// Returns why all commits hang. Ignores a missing replica in a two-voter cluster, whose primary soon continues alone,
+/// unless a site switchover forbids that (G3).
 fn commits_blocked(primary: &NodeStatus) -> Option<String> {
     if primary.warns_of(&[Code::WritesLocked]) {
         return Some("a session has locked all tables; see below".to_owned());
@@ -224,7 +225,9 @@ fn commits_blocked(primary: &NodeStatus) -> Option<String> {
         return Some("it refuses clients; see below".to_owned());
     }
     let (_, needed, connected) = primary.mysql.semi_sync_source.filter(|(is_on, ..)| *is_on)?;
-    (voters(primary).count() > 2 && connected < needed).then(|| {
+    let is_stalled_move = primary.warning(Code::SiteMoving).is_some_and(|warning| warning.command.is_some());
+    let keeps_waiting = voters(primary).count() > 2 || is_stalled_move;
+    (keeps_waiting && connected < needed).then(|| {
         format!("each waits for {needed} replica(s) to acknowledge it, and {connected} can; see below")
     })
 }

@@ -78,6 +78,10 @@ pub enum Rule {
     OutwaitCommits,
     /// S3: a node whose tables may lack what its GTID set has does not lead, however much it catches up.
     NoticeLostRows,
+    /// S3: a node that follows after its XA branches were ended by hand is rebuilt.
+    RebuildOwnXaDecision,
+    /// S3: a node whose data is not that of the last XA decision in its config is rebuilt.
+    RebuildForXaDecision,
     /// S3: a node whose logs lack a part of the recorded position is in doubt.
     ContinueRecordedLogs,
     /// S3: a loss that forbids campaigning also ends a campaign or a leadership.

@@ -52,10 +52,10 @@ impl Election {
         }
     }
 
-    /// C5, G3: returns whether commits may do without a replica. During a move between sites, two voters are only a
-    /// passing state of a cluster whose commits are all on two servers.
+    /// C5, G3: returns whether commits may do without a replica. While votes move between sites, two voters are only
+    /// a passing state of a cluster whose commits are all on two servers.
     fn may_commit_alone(&self) -> bool {
-        let is_moving = self.config().is_some_and(GroupConfig::is_moving);
+        let is_moving = self.config().is_some_and(GroupConfig::has_votes_in_transit);
         self.is_in_every_majority() && !(is_moving && self.rules.keep(Rule::WaitDuringSiteMove))
     }
 

@@ -7,6 +7,7 @@ use crate::core::{Election, Out, Role};
 use crate::group::{ConfigId, GroupConfig};
 use crate::ids::NodeId;
 use crate::record::PossibleLoss;
+use crate::rules::Rule;
 use serde::{Deserialize, Serialize};
 
 /// The last decision of XA branches that has become the cluster's data.
@@ -41,7 +42,9 @@ impl Election {
         } else if replicates && matches!(self.role, Role::Follower) {
             self.set_undecided_xa(false);
             let reason = "its undecided XA branches were ended by hand, and the primary may have other rows";
-            self.possible_loss(reason, PossibleLoss::of_repair, out);
+            if self.rules.keep(Rule::RebuildOwnXaDecision) {
+                self.possible_loss(reason, PossibleLoss::of_repair, out);
+            }
         }
     }
 
@@ -65,6 +68,9 @@ impl Election {
     /// current one has just replaced.
     pub(crate) fn expect_decided_data(&mut self, previous: &GroupConfig, out: &mut Out) {
         let Some(config) = self.config() else { return };
+        if !self.rules.keep(Rule::RebuildForXaDecision) {
+            return;
+        }
         let reason = match (&previous.xa_decision, &config.xa_decision) {
             (_, Some(new)) if new.config > previous.id && new.node != self.id => {
                 format!(

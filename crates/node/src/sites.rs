@@ -137,6 +137,17 @@ fn lost_sites(config: &GroupConfig) -> BTreeMap<String, Vec<NodeId>> {
 fn moving(cx: &Context, config: &GroupConfig) -> Option<Warning> {
     let waits_for = cx.core.site_move_waits_for()?;
     let active = config.active_site()?;
+    if let Some(voter) = cx.core.site_move_stalled_by()
+        && let Some(own) = config.site_of(cx.core.id())
+        && cx.core.plan_site_switch(own, false).is_ok()
+    {
+        let command = Command::EndSiteMove { site: own.to_owned() };
+        let text = format!(
+            "during the switchover to site {active}, commits wait for {voter}, which is out of service. Bring it \
+             back, or end the switchover and commit without it: {command}"
+        );
+        return Some(Code::SiteMoving.warning(text).about(active).with_command(command));
+    }
     let mut text = format!("the switchover to site {active} waits for {waits_for}");
     if let Some(own) = config.site_of(cx.core.id()).filter(|own| *own != active) {
         text += &format!("; to go back: xenoncli switchover --site {own}");

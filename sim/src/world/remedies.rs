@@ -110,6 +110,12 @@ impl World {
             Command::RemoveMembers { nodes } => {
                 self.command(at, Request::ClusterRemove { nodes: nodes.iter().map(NodeId::new).collect() });
             }
+            Command::EndSiteMove { site } => {
+                self.command(
+                    at,
+                    Request::SwitchSite { site: site.clone(), dry_run: false, without_replica: false },
+                );
+            }
             // Agents cannot be started on a lost host, and `repair` takes the steps that bring a primary.
             _ => {}
         }

@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use xenon_api::NodeStatus;
+use std::process::Stdio;
+use xenon_api::{Code, NodeStatus};
 use xenon_testkit::{Flavor, LocalCluster, Options};
 use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, options_of, wait_for_success, xenoncli};
 
@@ -164,6 +165,25 @@ async fn delayed_voters_elect_a_primary(flavor: Flavor) -> Result<()> {
     let elected = cluster.wait_for_leader(HEALS).await?.value;
     ensure!(plan["step"]["node"] == cluster.node(elected)?.endpoint, "{plan}");
     expect_all_orders(&cluster, &[elected]).await?;
+    cluster.end()
+}
+
+/// G3: the move cannot proceed without the second voter, and must neither stop writes nor refuse the way back.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mariadb_pair_without_its_replica_keeps_writing_in_a_move() -> Result<()> {
+    let (cluster, primary) = start(Flavor::MariaDb, 2, 2).await?;
+    cluster.kill_node(1 - primary)?;
+    let mut switchover = tokio::process::Command::new(&cluster.bins().xenoncli);
+    switchover.arg("-c").arg(cluster.node(primary)?.config());
+    switchover.args(["switchover", "--site", "west", "--wait", "60"]).stdin(Stdio::null());
+    let mut switchover = switchover.kill_on_drop(true).spawn()?;
+    let is_moving = |status: &NodeStatus| status.warns_of(&[Code::SiteMoving]);
+    wait_for_status(&cluster, primary, "the move has begun", is_moving).await?;
+    commit_orders(&cluster, primary, &[2, 3]).await?;
+    switchover.kill().await?;
+
+    xenoncli(&cluster, primary, &["switchover", "--site", "east"])?;
+    expect_all_orders(&cluster, &[primary, 2, 3]).await?;
     cluster.end()
 }
 

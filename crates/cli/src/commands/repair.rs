@@ -156,6 +156,10 @@ fn explain(remedy: &Remedy) -> (String, &'static str) {
         Command::RemoveMembers { nodes } => {
             (format!("remove {} from the cluster", nodes.join(", ")), "the cluster survives fewer failures")
         }
+        Command::EndSiteMove { site } => (
+            format!("end the site switchover, and keep the primary in site {site}"),
+            "commits wait for no replica until a second voter works",
+        ),
         Command::RejoinSite { site } => (
             format!("add the members of site {site} again"),
             "commits that only they have go into their quarantine, and those servers are rebuilt",
@@ -336,6 +340,10 @@ async fn take_lossless(remedy: &Remedy, session: &Session, access: &Access, outp
         Command::AddMember { node } => change(Change::Add, std::slice::from_ref(node)).await,
         Command::GiveVotes { nodes } => change(Change::Add, nodes).await,
         Command::RemoveMembers { nodes } => change(Change::Remove, nodes).await,
+        Command::EndSiteMove { site } => {
+            let request = Request::SwitchSite { site: site.clone(), dry_run: false, without_replica: false };
+            send(session, node, request, output).await
+        }
         Command::RejoinSite { site } => site::rejoin(session, site, output).await,
         Command::StartAgent
         | Command::RestartAgent

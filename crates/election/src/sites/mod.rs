@@ -61,6 +61,15 @@ impl GroupConfig {
         self.sites.as_ref().is_some_and(|sites| sites.from.is_some())
     }
 
+    /// G3: returns whether a move is under way, and the voters are not simply those of the old site.
+    pub fn has_votes_in_transit(&self) -> bool {
+        let Some(sites) = &self.sites else { return false };
+        let Some(from) = &sites.from else { return false };
+        let is_old = |member: &Member| member.site.as_ref() == Some(from) && member.may_ever_vote();
+        let old_voters = self.members.iter().filter(|(_, member)| is_old(member)).map(|(id, _)| id);
+        *from == sites.active || self.voters().ne(old_voters)
+    }
+
     /// Returns the members of a site that have data, and vote whenever it is active.
     pub fn servers_of<'a>(&'a self, site: &'a str) -> impl Iterator<Item = &'a NodeId> {
         let counts = move |member: &Member| {

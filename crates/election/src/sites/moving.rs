@@ -159,13 +159,15 @@ impl Election {
         if let Err(refused) = self.plan_site_switch(site, without_replica) {
             return out.refuse_with(refused);
         }
+        let is_stalled = self.site_move_stalled_by().is_some();
         let (Some(mut next), Role::Leader(leader)) = (self.record.config.clone(), &mut self.role) else {
             return;
         };
         leader.prefer_after_observation = 0;
         let leads_there = next.site_of(&self.id) == Some(site);
-        // G3 would keep the commits waiting for the silent voter.
-        let gives_up = leads_there && next.voters().any(|id| *id != self.id && !leader.hears(id));
+        let has_silent_voter = next.voters().any(|id| *id != self.id && !leader.hears(id));
+        // G3 would keep the commits waiting for the missing voter.
+        let gives_up = leads_there && (has_silent_voter || is_stalled);
         let is_handing_over = leader.handover.is_some();
         let Some(sites) = &mut next.sites else { return };
         if *sites.active != *site {
@@ -181,7 +183,9 @@ impl Election {
                 return out
                     .refuse_with(Refused::transient("a handover is under way", "wait until it has ended"));
             }
-            if let Err(refused) = self.may_change_settings() {
+            // G3.4: the missing voter cannot confirm the last config, and no election can do without this leader.
+            let decides_alone = gives_up && self.is_open_leader() && self.is_in_every_majority();
+            if !decides_alone && let Err(refused) = self.may_change_settings() {
                 return out.refuse_with(refused);
             }
             self.change_config(next, &format!("site {site} becomes active, as an operator has asked"), out);
@@ -296,6 +300,15 @@ impl Election {
                 && self.could_take_over(leader, id)
                 && self.too_old_for(leader, id).is_empty()
         })
+    }
+
+    /// G3.4: returns the other of two voters, if it is out of service while commits must wait for it.
+    pub fn site_move_stalled_by(&self) -> Option<&NodeId> {
+        let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return None };
+        if !leader.open || !config.has_votes_in_transit() || !self.is_in_every_majority() {
+            return None;
+        }
+        config.data_voters().find(|id| self.is_out_of_service(leader, id))
     }
 
     /// Describes what a move waits for. Returns `None` on other nodes than the leader, and without a move.

@@ -193,3 +193,45 @@ fn g3_a_move_whose_new_voter_never_acknowledges_can_be_reversed() {
     run_rounds(&mut node, 6..12, &["n2"], 1);
     assert_eq!(node.core.config().unwrap().voters().collect::<Vec<_>>(), [&id("n1"), &id("n2")]);
 }
+
+/// Makes n1 the leader of a move to west with one other voter, whose host is then lost.
+fn leader_that_loses(members: &str, partner: &str) -> Node {
+    let mut config = two_sites(members);
+    let member = config.members.get_mut(&id(partner)).unwrap();
+    member.standing = Standing::Voter;
+    member.standby = false;
+    config.sites = Some(Box::new(Sites { from: Some("east".into()), ..Sites::with_active("west") }));
+    let mut node = Node::start("n1", record(1, None, Some(config)), "n1:1");
+    node.hear(partner, Message::SiteConfirmed { by_operator: true });
+    node.hear(partner, Message::TimeoutNow { term: 1, after: None });
+    node.frozen("n1:1").hear(partner, Message::VoteReply { term: 2, refusal: None });
+    node.observe("n1:1,M:2").step(Event::Promoted { term: 2 });
+    let config = node.core.config().unwrap().id;
+    let report = Report { position: Some(at("n1:1,M:2")), ..Report::default() };
+    node.hear(partner, Message::HeartbeatReply { term: 2, round: 1, config, report });
+    for _ in 0..10 {
+        node.fire(Timer::Heartbeat);
+    }
+    node
+}
+
+fn commits_alone(node: &Node) -> bool {
+    matches!(node.core.directive(), Directive::Lead { acknowledgements: 0, .. })
+}
+
+#[test]
+fn g3_a_site_of_two_survives_the_loss_of_its_replica_as_before_the_move() {
+    let node = leader_that_loses("n1 n2 n4* n5*", "n2");
+    assert!(commits_alone(&node));
+    assert_eq!(node.core.site_move_stalled_by(), None);
+}
+
+#[test]
+fn g3_an_operator_ends_a_move_whose_second_voter_is_lost() {
+    let mut node = leader_that_loses("n1 n4* n5*", "n4");
+    assert!(!commits_alone(&node));
+    assert_eq!(node.core.site_move_stalled_by(), Some(&id("n4")));
+    node.step(Event::Request(Request::SwitchSite { site: "east".to_owned(), without_replica: false }));
+    node.fire(Timer::Heartbeat);
+    assert!(commits_alone(&node));
+}

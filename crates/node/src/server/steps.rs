@@ -273,6 +273,6 @@ fn is_alone_in_a_move(cx: &ServerContext) -> bool {
     let is_silent = |id: &NodeId| cx.peers.heard().get(id).is_none_or(|at| cx.now - *at > VOTER_SILENCE);
     cx.core.config().is_some_and(|config| {
         let others = || config.voters().filter(|id| *id != cx.core.id());
-        config.is_moving() && others().next().is_some() && others().all(is_silent)
+        config.has_votes_in_transit() && others().next().is_some() && others().all(is_silent)
     })
 }

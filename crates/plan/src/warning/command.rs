@@ -65,6 +65,11 @@ pub enum Command {
         /// The site's name.
         site: String,
     },
+    /// Ends a site switchover in the primary's site, so that commits no longer wait for a missing voter.
+    EndSiteMove {
+        /// The name of the primary's site.
+        site: String,
+    },
     /// Adds the members of a lost site again.
     RejoinSite {
         /// The site's name.
@@ -91,6 +96,7 @@ impl Command {
                 | Self::EndDelay
                 | Self::CancelSwitchover
                 | Self::PromoteSite { .. }
+                | Self::EndSiteMove { .. }
                 | Self::RejoinSite { .. }
         )
     }
@@ -116,6 +122,7 @@ impl fmt::Display for Command {
             Self::ForceMajority { node } => write!(f, "xenoncli repair --confirm {node}"),
             Self::CancelSwitchover => f.write_str("xenoncli switchover --cancel"),
             Self::PromoteSite { site } => write!(f, "xenoncli site promote {site} --confirm {site}"),
+            Self::EndSiteMove { site } => write!(f, "xenoncli switchover --site {site}"),
             Self::RejoinSite { site } => write!(f, "xenoncli site rejoin {site}"),
             Self::Unknown => f.write_str("xenoncli status"),
         }
