@@ -166,7 +166,7 @@ impl Operations {
                 vec![waiting(replica, &["switchover", "--site", SITES[1 - leader / SITE_SIZE]])]
             }
             Kind::Backup => {
-                vec![Command { backups: Some(self.files.path().to_owned()), ..on(replica, &["backup"]) }]
+                vec![Command { backups: Some(self.files.path().to_owned()), ..on(leader, &["backup"]) }]
             }
         };
         Ok((commands, None))
@@ -195,6 +195,16 @@ impl Operations {
             .iter()
             .map(|(kind, (begun, repeated))| format!("{kind:?} {begun} ({repeated} repeated)"));
         format!("operations: {}", Vec::from_iter(counts).join("; "))
+    }
+}
+
+impl Command {
+    /// Moves a backup to the current primary. The workload has XA transactions, which fail the backup of a replica.
+    pub(crate) fn follow_primary(&mut self, cluster: &LocalCluster, primary: usize) -> Result<()> {
+        if self.backups.is_some() {
+            self.config = cluster.node(primary)?.config();
+        }
+        Ok(())
     }
 }
 

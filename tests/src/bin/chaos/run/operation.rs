@@ -1,6 +1,6 @@
 //! The part of a round in which an operator's command meets the faults.
 
-use super::{Chaos, WHOLE};
+use super::{Chaos, SERVES, WHOLE};
 use crate::operations::{Command, Operation, run_all};
 use crate::schedule::{Round, destroys_data};
 use anyhow::{Result, bail};
@@ -45,10 +45,18 @@ impl Chaos<'_> {
         Ok(())
     }
 
+    async fn run_again(&self, mut commands: Vec<Command>) -> Result<()> {
+        let primary = self.cluster.wait_for_leader(SERVES).await?.value;
+        for command in &mut commands {
+            command.follow_primary(self.cluster, primary)?;
+        }
+        run_all(commands).await
+    }
+
     /// The cluster may still be recovering from the faults, so a command is repeated for as long as that may take.
     async fn repeat(&self, name: &str, commands: Vec<Command>) -> Result<()> {
         let until = Instant::now() + WHOLE;
-        while let Err(error) = run_all(commands.clone()).await {
+        while let Err(error) = self.run_again(commands.clone()).await {
             if Instant::now() > until {
                 bail!(
                     "{name} does not succeed within {} s: {error:#}{}",
