@@ -244,6 +244,7 @@ impl Driver {
             credentials: self.io.context.credentials.warnings(),
             public_secret: self.io.context.credentials.public_secret(&self.io.context.config),
             installation: self.io.context.installation.warnings(),
+            upgrade: self.io.context.installation.versions(),
             peer_port_closed: self.peer_port_closed.borrow().clone(),
             unmovable_accounts: self
                 .clients

@@ -54,6 +54,13 @@ pub enum Request {
         /// The cluster's UUID.
         cluster: Uuid,
     },
+    /// Forget a cluster that a new one has replaced, so that the new one can add and rebuild this node.
+    LeaveReplaced {
+        /// The UUID of the replaced cluster.
+        cluster: Uuid,
+        /// The leader of the new cluster.
+        leader: NodeId,
+    },
     /// Remove nodes (leader only).
     ClusterRemove {
         /// Endpoints.
@@ -388,6 +395,7 @@ impl Request {
             Request::FormAround { .. } => "cluster add",
             Request::FormationFacts => "formation facts",
             Request::Disband { .. } => "disband",
+            Request::LeaveReplaced { .. } => "leave the replaced cluster",
             Request::ClusterRemove { .. } => "cluster remove",
             Request::ForceMajority { dry_run: true, .. } => "repair --dry-run",
             Request::ForceMajority { dry_run: false, .. } => "repair",

@@ -59,7 +59,7 @@ pub use doctor::{Answered, CheckUp, Diagnosis, Finding, Level, NodeFacts, compar
 pub use event::{Event, EventKind, EventPage, EventQuery, merged_events};
 pub use fencing::{Leadership, Leaderships};
 pub use flow::{FlowStatus, PACING_LIST_MAX, PacedAccount, Pacing, PortLoad, SWITCHOVER_CATCH_UP};
-pub use forced::{Choice, MemberReplies, Obstacle, SINGLE_ACK_VOTERS_MAX, SurvivorAnswer, span};
+pub use forced::{Choice, MemberReplies, Obstacle, SINGLE_ACK_VOTERS_MAX, SurvivorAnswer, is_replaced, span};
 pub use formation::{DataSummary, FormationFacts, FoundingFacts, ServerData};
 pub use history::History;
 pub use import::{ImportCheck, ImportPhase, ImportPlan, ImportRequest, ImportStatus, Verification};

@@ -1,5 +1,6 @@
 //! The operations on a cluster, and the claims with which commands that take many steps exclude each other.
 
+use crate::Request;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -85,13 +86,32 @@ impl Operation {
     }
 }
 
+impl Request {
+    /// Returns the operation that an operator begins with this one request.
+    pub fn operation(&self) -> Option<Operation> {
+        Some(match self {
+            Request::ClusterAdd { .. } | Request::FormAround { .. } | Request::ClusterRemove { .. } => {
+                Operation::MemberChange
+            }
+            Request::Switchover { dry_run: false, .. }
+            | Request::PlanSwitchover { .. }
+            | Request::HandOver { .. } => Operation::Switchover,
+            Request::SwitchSite { dry_run: false, .. } => Operation::SiteMove,
+            Request::Rebuild(_) => Operation::Rebuild,
+            Request::Backup(_) | Request::BackupToStore => Operation::Backup,
+            Request::Restore(_) => Operation::Restore,
+            _ => return None,
+        })
+    }
+}
+
 /// A running command's claim on a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Claim {
     /// Identifies the run of the command.
     pub id: u32,
-    /// The operation: `rolling`, `upgrade`, `adoption` or `resize`.
+    /// The operation: `rolling`, `upgrade`, `adoption`, `resize` or `server-stop`.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub operation: Operation,
     /// The operator who runs the command.

@@ -325,6 +325,13 @@ pub struct MysqldStatus {
     /// The number of exits and hangs as the primary in the last ten minutes, capped at 8.
     #[serde(default)]
     pub primary_failures: u32,
+    /// An operator has asked for a shutdown or a restart, and the process has not ended yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopping: bool,
+    /// The running and the installed version, without the checks of options and accounts. Absent if another program
+    /// starts mysqld.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Box<crate::UpgradeFacts>>,
 }
 
 /// The MySQL server.

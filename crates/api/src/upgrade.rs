@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The facts that decide whether and how a node's server is upgraded.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UpgradeFacts {
     /// `@@version` of the running server.
     pub running: String,
@@ -21,6 +22,7 @@ pub struct UpgradeFacts {
 
 /// The state of a server's system tables.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum SystemTables {
     /// They belong to the running series.

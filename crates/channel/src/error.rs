@@ -111,6 +111,16 @@ impl ChannelError {
         }
     }
 
+    /// Returns whether an agent runs there, and one side refuses the other's secret or certificate.
+    pub fn is_distrust(&self) -> bool {
+        matches!(self, Self::WrongSecret { .. } | Self::Untrusted { .. })
+    }
+
+    /// Returns whether the peer does not know the request, which is the answer of an older agent.
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Self::Refused { status: 400, .. })
+    }
+
     /// Classifies an error of the TCP or TLS layer.
     pub(crate) fn from_io(peer: &str, naming: Naming, error: &io::Error) -> Self {
         let peer = peer.to_owned();

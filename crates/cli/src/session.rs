@@ -24,6 +24,7 @@ use xenon_config::Endpoint;
 use xenon_diagnosis::Silence;
 use xenon_election::NodeId;
 use xenon_operations::Kind;
+use xenon_operations::overlap::admit_request;
 
 /// Total time for the local agent's status and then the other members' statuses.
 const ANSWERS_TIMEOUT: Duration = Duration::from_millis(950);
@@ -113,6 +114,7 @@ impl Session {
         request: Request,
         patience: Duration,
     ) -> Outcome<(String, String)> {
+        admit_request(self, &request).await?;
         xenon_operations::execute(self, node, request, patience).await
     }
 

@@ -12,7 +12,7 @@ pub enum Silence {
     Unreachable(String),
     /// No answer came within this time.
     Timeout(std::time::Duration),
-    /// An agent runs there, and does not share the caller's cluster secret.
+    /// An agent runs there, and the handshake fails for its cluster secret or for a certificate.
     WrongSecret,
     /// Any other failure, as a message with its hint.
     Other(String),
@@ -72,7 +72,8 @@ impl<'a> Cluster<'a> {
 
     /// Returns a node's entry in the newest member list.
     pub fn member(&self, id: &str) -> Option<&'a MemberStatus> {
-        let newest = self.statuses().max_by_key(|status| (status.view_id, status.epoch_id))?;
+        let members = self.statuses().filter(|status| !self.is_foreign(status));
+        let newest = members.max_by_key(|status| (status.view_id, status.epoch_id))?;
         newest.members.iter().find(|member| member.id.as_str() == id)
     }
 
@@ -90,9 +91,9 @@ impl<'a> Cluster<'a> {
         all.filter(|it| it.node.as_str() == id).max_by_key(|it| it.until_unix_ms)
     }
 
-    /// Returns whether a node belongs to another cluster than the local one.
+    /// Returns whether a node belongs to another cluster than the local one, or than the one that has replaced it.
     pub fn is_foreign(&self, status: &NodeStatus) -> bool {
-        let cluster = self.own().and_then(|own| own.cluster);
+        let cluster = self.own().and_then(|own| self.new_member_for(own).unwrap_or(own).cluster);
         cluster.is_some() && status.cluster.is_some() && status.cluster != cluster
     }
 }
@@ -100,6 +101,15 @@ impl<'a> Cluster<'a> {
 /// Returns the leader with the highest term. A deposed leader claims the role until it hears of its successor.
 pub fn leader<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
     statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.view_id)
+}
+
+/// Returns the [`leader`] of a node's own cluster, unless that node knows a later term. The old leader of a lost site may
+/// still run.
+pub fn leader_for<'a>(
+    own: &NodeStatus,
+    statuses: impl IntoIterator<Item = &'a NodeStatus>,
+) -> Option<&'a NodeStatus> {
+    leader(statuses.into_iter().filter(|it| it.cluster == own.cluster && it.view_id >= own.view_id))
 }
 
 /// Returns the voters in a node's member list.

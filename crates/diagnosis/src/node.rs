@@ -98,6 +98,9 @@ impl Cluster<'_> {
 
     /// Returns the findings about a node that answers. `outage`: no server takes writes.
     pub(crate) fn answering_node(&self, status: &NodeStatus, outage: bool) -> Vec<Finding> {
+        if let Some(finding) = self.left_behind(status) {
+            return vec![finding];
+        }
         let finding = |state, warning| Finding::of_node(state, &status.id, warning);
         let mut found = Vec::new();
         if self.is_foreign(status) {
@@ -171,6 +174,9 @@ impl Cluster<'_> {
                 let text = "has restarted, and does not vote until the other sites confirm that none of them was promoted";
                 agent_warning(status, Code::SiteUnconfirmed.warning(text), condition)?
             }
+            Symptom::Warning(
+                warning @ Warning { code: Code::RestartPending | Code::SystemTablesOld, .. },
+            ) => agent_warning(status, self.with_upgrade_advice(status, warning), condition)?,
             Symptom::Warning(warning) if self.leader_says_more(status, &warning) => return None,
             Symptom::Warning(warning) => agent_warning(status, warning, condition)?,
             Symptom::Down(_) | Symptom::NoAnswer(_) if self.is_witness(status) => return None,
@@ -279,8 +285,9 @@ impl Cluster<'_> {
 /// The handshake does not show which side is outdated. `rotate` finds that out, and refuses the wrong direction.
 fn other_secret() -> Warning {
     Code::OtherSecret.warning(
-        "runs, but has another cluster secret than this host. On each host that has missed a rotation, run with the \
-         current secret: xenoncli rotate --secret-file FILE",
+        "runs, but has another cluster secret than this host, or a certificate is refused. With your own CA, xenoncli \
+         doctor says why. Otherwise, on each host that has missed a rotation, run with the current secret: xenoncli \
+         rotate --secret-file FILE",
     )
 }
 

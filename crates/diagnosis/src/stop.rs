@@ -3,7 +3,7 @@
 use crate::Cluster;
 use crate::cluster::voters;
 use std::fmt;
-use xenon_api::NodeStatus;
+use xenon_api::{NodeStatus, Operation};
 
 /// The effect of a stop on commits.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,8 +45,9 @@ impl Cluster<'_> {
         let primary = self.primary()?;
         let (_, needed, _) = primary.mysql.semi_sync_source.filter(|(is_on, ..)| *is_on)?;
         let servers: Vec<&str> = voters(primary).filter(|it| !it.witness).map(|it| it.id.as_str()).collect();
+        let stays = |id: &&str| *id == node || self.stopping().all(|other| other != *id);
         let working: Vec<&str> =
-            servers.iter().copied().filter(|id| self.confirms_commits(id, primary)).collect();
+            servers.iter().copied().filter(stays).filter(|id| self.confirms_commits(id, primary)).collect();
         if !working.contains(&node) {
             return None;
         }
@@ -57,6 +58,15 @@ impl Cluster<'_> {
         let others = working.len().saturating_sub(2);
         let needed = needed as usize;
         (others < needed).then_some(StopHazard::Stalls { node, others, needed })
+    }
+
+    /// Returns the nodes whose servers an operator is stopping, or is about to stop.
+    pub fn stopping(&self) -> impl Iterator<Item = &str> {
+        let is_stopping = |status: &&NodeStatus| {
+            status.mysqld.stopping
+                || status.claim.as_ref().is_some_and(|it| it.operation == Operation::ServerStop)
+        };
+        self.statuses().filter(is_stopping).map(|status| status.id.as_str())
     }
 
     /// Returns whether a voter's server is the primary, or acknowledges its commits. It can do so without its agent.

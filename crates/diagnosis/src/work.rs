@@ -97,7 +97,7 @@ pub fn overlap(new: Operation, running: Operation) -> Overlap {
     };
     match (new, running) {
         (Rolling | Upgrade | Adoption | Resize | SiteMove, Rolling | Upgrade | Adoption | Resize)
-        | (Rolling | Upgrade | Adoption | Resize, SiteMove)
+        | (Rolling | Upgrade | Adoption | Resize, SiteMove | ServerStop)
         | (Rolling | Upgrade, MemberChange | Rebuild | Restore) => {
             Overlap::Refused("both together could leave too few servers for commits")
         }

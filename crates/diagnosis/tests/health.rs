@@ -558,3 +558,58 @@ fn a_member_with_another_secret_is_not_reported_as_down() {
     assert!(finding.text.contains("xenoncli rotate --secret-file"), "{finding}");
     assert!(!found.ok && !matches!(found.state, State::NodeDown | State::AgentDown), "{found:?}");
 }
+
+#[test]
+fn advises_only_an_upgrade_that_the_command_accepts() {
+    const OLD: (&str, &str) = ("8.0.33", "8.0.33");
+    const PENDING: (&str, &str) = ("8.0.33", "8.4.2");
+    const NEW: (&str, &str) = ("8.4.2", "8.4.2");
+    for (east, west, advice) in [
+        (OLD, PENDING, "run: xenoncli rolling upgrade --site west"),
+        (PENDING, NEW, "run: xenoncli rolling upgrade --site east"),
+        (PENDING, PENDING, "run: xenoncli rolling upgrade"),
+        (PENDING, OLD, "upgrade the other site first, or switch to it: xenoncli switchover --site SITE"),
+        (OLD, ("8.0.33", "9.7.4"), "on every host first"),
+    ] {
+        let mut statuses = cluster(2);
+        for (status, (running, installed)) in statuses.iter_mut().zip([east, west]) {
+            status.sites = serde_json::from_value(json!({"active": "east"})).unwrap();
+            status.members[0].site = Some("east".to_owned());
+            status.members[1].site = Some("west".to_owned());
+            let facts = status.mysqld.upgrade.get_or_insert_default();
+            facts.running = running.to_owned();
+            facts.installed = installed.to_owned();
+            facts.is_replaced = running != installed;
+            if facts.is_replaced {
+                status.warnings = vec!["replaced".to_owned()];
+                status.findings = vec![Code::RestartPending.warning("replaced")];
+            }
+        }
+        let finding =
+            health(&statuses).findings.into_iter().find(|it| it.code == Code::RestartPending).unwrap();
+        assert!(finding.text.ends_with(advice), "{finding}");
+    }
+}
+
+#[test]
+fn a_member_of_a_replaced_cluster_is_told_to_join_the_new_one() {
+    let remedies = |behind: &[usize], has_leader: bool| {
+        let mut statuses = cluster(3);
+        for at in behind {
+            let status = &mut statuses[*at];
+            status.cluster = Some(UUID.replace("3e", "4e").parse().unwrap());
+            status.leader.take_if(|_| !has_leader);
+        }
+        ["n0:1", "n2:1"].map(|local| {
+            let nodes = statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect();
+            Cluster::new(local, nodes)
+                .health()
+                .remedies()
+                .map(|it| it.command.to_string())
+                .collect::<String>()
+        })
+    };
+    assert_eq!(remedies(&[2], false), ["xenoncli cluster add n2:1"; 2]);
+    assert_eq!(remedies(&[2], true), [""; 2]);
+    assert_eq!(remedies(&[1, 2], false), [""; 2], "the old cluster can still elect");
+}

@@ -3,7 +3,7 @@
 //! All checks precede the first change. The steps follow from the servers' state, so the operation can be repeated.
 
 use crate::agents::statuses;
-use crate::claim::Claimant;
+use crate::claim::{Claimant, Scope};
 use crate::overlap::admit;
 use crate::restart::Restarter;
 use crate::{
@@ -64,7 +64,7 @@ pub async fn carry_out(
     limit: Duration,
 ) -> Outcome<String> {
     let nodes: Vec<String> = statuses.iter().map(|status| status.id.to_string()).collect();
-    let claimant = Claimant::new(agents, nodes.clone(), Operation::Adoption);
+    let claimant = Claimant::new(agents, Scope::of_nodes(nodes.clone()), Operation::Adoption);
     claimant.during(Box::pin(take_steps(agents, adoption, nodes, limit))).await
 }
 

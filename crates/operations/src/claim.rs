@@ -1,93 +1,203 @@
 //! Lets only one command at a time work on the whole cluster. Two that planned from the same statuses could each stop a
 //! server.
 //!
-//! A command claims every node that answers, in the order of their endpoints, so that one of two simultaneous commands
-//! wins. An agent that is too old to know claims is passed over.
+//! A command holds the cluster while a quorum of the voters grants its claim, and any two quorums share a voter. A
+//! timeout or a refusal grants nothing. Only an agent that is too old to know claims counts without granting one.
 
 use crate::overlap::not_begun;
-use crate::{ANSWER_TIMEOUT, Agents, Failure, Outcome, Wait, ask};
+use crate::{ANSWER_TIMEOUT, Agents, Failure, Kind, Outcome, Wait, ask};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
-use xenon_api::{Claim, Operation, Request, Response};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+use xenon_api::{CLAIM_LIFETIME, Claim, NodeStatus, Operation, Request, Response};
 use xenon_diagnosis::Work;
+use xenon_election::Standing;
 
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// The command stops before the agents forget its claim, so that its last request can still arrive.
+const HELD_FOR: Duration = CLAIM_LIFETIME.saturating_sub(Duration::from_secs(2));
+
+/// The nodes that a command claims.
+#[derive(Clone, Default)]
+pub(crate) struct Scope {
+    nodes: BTreeSet<String>,
+    voters: BTreeSet<String>,
+    leader: Option<String>,
+}
+
+impl Scope {
+    /// Returns the members of this leader's cluster.
+    pub(crate) fn of_cluster(leader: &NodeStatus) -> Self {
+        let voters = leader.members.iter().filter(|member| member.standing == Standing::Voter);
+        Self {
+            nodes: leader.members.iter().map(|member| member.id.to_string()).collect(),
+            voters: voters.map(|member| member.id.to_string()).collect(),
+            leader: Some(leader.id.to_string()),
+        }
+    }
+
+    /// Returns a scope in which each of these nodes counts as a voter.
+    pub(crate) fn of_nodes(nodes: impl IntoIterator<Item = String>) -> Self {
+        let nodes = BTreeSet::from_iter(nodes);
+        Self { voters: nodes.clone(), nodes, leader: None }
+    }
+
+    /// C5: the leader of a pair works without the other voter, which cannot be elected alone.
+    fn is_quorum(&self, granting: &BTreeSet<String>) -> bool {
+        match &self.leader {
+            Some(leader) if self.voters.len() <= 2 => granting.contains(leader),
+            _ => 2 * self.voters.intersection(granting).count() > self.voters.len(),
+        }
+    }
+}
+
+/// A node's answer to a claim.
+enum Grant {
+    Given,
+    HeldBy(Claim),
+    Unknown(Failure),
+}
+
+/// The time until which no other command can hold the cluster.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Held(Instant);
 
 /// One run's claim on the nodes.
 pub(crate) struct Claimant<'a, A> {
     agents: &'a A,
-    nodes: BTreeSet<String>,
+    scope: watch::Sender<Scope>,
     id: u32,
     operation: Operation,
 }
 
 impl<'a, A: Agents> Claimant<'a, A> {
-    pub(crate) fn new(agents: &'a A, nodes: impl IntoIterator<Item = String>, operation: Operation) -> Self {
+    pub(crate) fn new(agents: &'a A, scope: Scope, operation: Operation) -> Self {
         let [a, b, c, d, ..] = RandomState::new().hash_one(()).to_le_bytes();
-        Self { agents, nodes: nodes.into_iter().collect(), id: u32::from_le_bytes([a, b, c, d]), operation }
+        Self { agents, scope: watch::Sender::new(scope), id: u32::from_le_bytes([a, b, c, d]), operation }
+    }
+
+    /// Makes the renewals follow a change of members. Former members stay claimed until the release.
+    pub(crate) fn follow(&self, leader: &NodeStatus) {
+        let mut scope = Scope::of_cluster(leader);
+        scope.nodes.extend(self.scope().nodes);
+        self.scope.send_replace(scope);
     }
 
     /// Runs `work` under the claim, and releases the claim afterwards.
     pub(crate) async fn during<T>(&self, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
-        self.acquire().await?;
-        let outcome = self.while_held(work).await;
+        let held = self.acquire().await?;
+        let outcome = self.while_held(held, work).await;
         self.release().await;
         outcome
     }
 
-    /// Claims all nodes, or none.
-    pub(crate) async fn acquire(&self) -> Outcome {
-        for node in &self.nodes {
-            if let Some(other) = self.claim(node).await.filter(|holder| holder.id != self.id) {
-                self.release().await;
-                return Err(not_begun(&Work::of_claim(&other).text));
-            }
+    /// Claims the cluster, or no node.
+    pub(crate) async fn acquire(&self) -> Outcome<Held> {
+        let held = self.claim_in_order().await;
+        if held.is_err() {
+            self.release().await;
         }
-        Ok(())
+        held
     }
 
-    /// Runs `work` and renews the claim, unless another command takes it over.
-    pub(crate) async fn while_held<T>(&self, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
+    /// Runs `work` and renews the claim. Drops `work` before another command could hold the cluster.
+    pub(crate) async fn while_held<T>(
+        &self,
+        held: Held,
+        work: impl Future<Output = Outcome<T>>,
+    ) -> Outcome<T> {
         tokio::select! {
             biased;
-            lost = self.renew() => Err(lost),
+            lost = self.keep(held) => Err(lost),
             outcome = work => outcome,
         }
     }
 
     /// If this fails, the claim expires by itself.
     pub(crate) async fn release(&self) {
+        let nodes = self.scope().nodes;
         let release = |node| ask(self.agents, node, Request::ReleaseClaim { id: self.id }, ANSWER_TIMEOUT);
-        join_all(self.nodes.iter().map(String::as_str).map(release).collect::<Vec<_>>()).await;
+        join_all(nodes.iter().map(String::as_str).map(release).collect::<Vec<_>>()).await;
     }
 
-    /// Returns only when the claim is lost, as after a suspension of this process.
-    async fn renew(&self) -> Failure {
-        let wait = Wait::new(Duration::MAX).every(RENEWAL_INTERVAL);
-        loop {
-            wait.pause().await;
-            let renewals: Vec<_> = self.nodes.iter().map(|node| self.claim(node)).collect();
-            let holders: Vec<Claim> = join_all(renewals).await.into_iter().flatten().collect();
-            // A rival can hold a restarted agent for a moment, but gives up at the first node that this run holds.
-            if let Some(other) = holders.first()
-                && holders.iter().all(|holder| holder.id != self.id)
-            {
-                return Failure::new(format!(
-                    "this command was held up, and now {}",
-                    Work::of_claim(other).text
-                ));
+    /// The fixed order lets one of two simultaneous commands win.
+    async fn claim_in_order(&self) -> Outcome<Held> {
+        for node in &self.scope().nodes {
+            if let Grant::HeldBy(other) = self.claim(node).await {
+                return Err(not_begun(&Work::of_claim(&other).text));
             }
         }
+        self.renew().await.map_err(|shortfall| {
+            Failure::new(format!("not begun: {}", shortfall.reason)).hint("see xenoncli status")
+        })
     }
 
-    /// Returns the holder of a node's claim, if the node tells.
-    async fn claim(&self, node: &str) -> Option<Claim> {
+    /// Returns only when the claim is lost, as after a partition or a suspension of this process.
+    async fn keep(&self, mut held: Held) -> Failure {
+        let wait = Wait::new(Duration::MAX).every(RENEWAL_INTERVAL);
+        let mut last_reason = None;
+        let reason = loop {
+            let renewal = async {
+                wait.pause().await;
+                self.renew().await
+            };
+            tokio::select! {
+                biased;
+                () = sleep_until(held.0) => break last_reason.unwrap_or_else(|| "it was held up".to_owned()),
+                renewed = renewal => match renewed {
+                    Ok(longer) => (held, last_reason) = (longer, None),
+                    Err(Shortfall { reason, has_rival: true }) => break reason,
+                    Err(Shortfall { reason, .. }) => last_reason = Some(reason),
+                },
+            }
+        };
+        Failure::new(format!("this command has lost its claim on the cluster: {reason}"))
+    }
+
+    async fn renew(&self) -> Result<Held, Shortfall> {
+        let scope = self.scope();
+        let asked = Instant::now();
+        let grants = join_all(scope.nodes.iter().map(|node| self.claim(node)).collect::<Vec<_>>()).await;
+        let mut granting = BTreeSet::new();
+        let mut rival = None;
+        let mut errors = Vec::new();
+        for (node, grant) in scope.nodes.iter().zip(grants) {
+            match grant {
+                Grant::Given => drop(granting.insert(node.clone())),
+                Grant::HeldBy(other) => rival = Some(Work::of_claim(&other).text),
+                Grant::Unknown(failure) => errors.push(failure.what().to_owned()),
+            }
+        }
+        if scope.is_quorum(&granting) {
+            return Ok(Held(asked + HELD_FOR));
+        }
+        let silence =
+            || format!("too few voters confirm that no other command is at work ({})", errors.join("; "));
+        Err(Shortfall { has_rival: rival.is_some(), reason: rival.unwrap_or_else(silence) })
+    }
+
+    async fn claim(&self, node: &str) -> Grant {
         let request = Request::Claim { id: self.id, operation: self.operation };
         match ask(self.agents, node, request, ANSWER_TIMEOUT).await {
-            Ok(Response::Claimed { holder }) => Some(holder),
-            _ => None,
+            Ok(Response::Claimed { holder }) if holder.id == self.id => Grant::Given,
+            Ok(Response::Claimed { holder }) => Grant::HeldBy(holder),
+            Ok(_) => Grant::Unknown(Failure::unexpected_response(node)),
+            Err(failure) if *failure.kind() == Kind::Unsupported => Grant::Given,
+            Err(failure) => Grant::Unknown(failure),
         }
     }
+
+    fn scope(&self) -> Scope {
+        self.scope.borrow().clone()
+    }
+}
+
+/// A round of claims without a quorum.
+struct Shortfall {
+    reason: String,
+    /// Another command holds a node, and may have a quorum of restarted agents.
+    has_rival: bool,
 }

@@ -153,7 +153,7 @@ fn require_same_secret(answers: &[Answer]) -> Outcome {
     let Some(answer) = answers.iter().find(|answer| answer.status.as_ref().is_err_and(has_another)) else {
         return Ok(());
     };
-    Err(Failure::new(format!("{} has another cluster secret than this host", answer.id)).hint(
+    Err(Failure::new(format!("{} has another cluster secret than this host, or a certificate is refused", answer.id)).hint(
         "compare the secret files; install/install.md in the manual explains how to start over on the host with the \
          wrong one",
     ))

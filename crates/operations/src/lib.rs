@@ -14,6 +14,7 @@ pub mod import;
 pub mod job;
 pub mod joining;
 pub mod leaving;
+pub mod left_behind;
 pub mod majority;
 pub mod members;
 pub mod overlap;

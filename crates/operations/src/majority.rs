@@ -60,8 +60,8 @@ pub(crate) async fn ask_for_plan(agents: &impl Agents, node: &str, request: &Req
         match agents.call(&node, request.clone(), FORCE_TIMEOUT).await? {
             Reply::Ok(response) => return Ok(response),
             Reply::Refused(refusal) => match &refusal.ask {
-                Some(other) => node = other.to_string(),
-                None => return Err(Failure::refused(&node, &refusal)),
+                Some(other) if other.as_str() != node => node = other.to_string(),
+                _ => return Err(Failure::refused(&node, &refusal)),
             },
         }
     }

@@ -1,6 +1,7 @@
 //! Adds or removes members: asks the leader for the change, then waits until every node knows it.
 
 use crate::agents::{status_of, statuses};
+use crate::left_behind::release_left_behind;
 use crate::overlap::admit;
 use crate::{ANSWER_TIMEOUT, Agents, Answer, Failure, Outcome, Wait, ask_each, execute, leader};
 use std::time::Duration;
@@ -83,6 +84,9 @@ impl MemberChange {
     pub async fn carry_out(self, agents: &impl Agents, own: &NodeStatus) -> Outcome<(String, String)> {
         let MemberChange { change, nodes, keep, waits } = self;
         admit(agents, Operation::MemberChange).await?;
+        if change.adds() && keep.is_none() {
+            release_left_behind(agents, &nodes).await?;
+        }
         let has_replacement = !change.adds() && own.members.iter().any(|it| it.standing == Standing::Joining);
         let limit = if has_replacement { REPLACEMENT_TIMEOUT } else { PROPAGATION_TIMEOUT };
         let propagation = Wait::new(limit).every(POLL_INTERVAL);

@@ -4,7 +4,7 @@ use crate::agents::statuses;
 use crate::{Agents, Answer, Failure, Outcome, Wait};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use xenon_api::{CLAIM_LIFETIME, Operation};
+use xenon_api::{CLAIM_LIFETIME, Operation, Request};
 use xenon_diagnosis::{Overlap, Work, overlap, work_in_progress};
 
 /// The work in progress that matters to a new operation, as sentences.
@@ -66,6 +66,17 @@ pub(crate) fn not_begun(reason: &str) -> Failure {
 /// It must not overlap the work in progress.
 pub async fn admit(agents: &impl Agents, operation: Operation) -> Outcome {
     conflicts(agents, operation).await.check(agents)
+}
+
+/// Applies [`admit`] to the operation that an operator's request begins, if there is one.
+///
+/// # Errors
+/// That operation must not overlap the work in progress.
+pub async fn admit_request(agents: &impl Agents, request: &Request) -> Outcome {
+    match request.operation() {
+        Some(operation) => admit(agents, operation).await,
+        None => Ok(()),
+    }
 }
 
 /// Returns the work in progress that matters to an operation.

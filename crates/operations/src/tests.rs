@@ -9,6 +9,7 @@ use crate::{Answer, Failure};
 use xenon_api::{JobKind, JobStatus, Maintenance, NodeState, NodeStatus, ReplicationStatus};
 use xenon_election::{NodeId, Standing};
 
+mod claims;
 mod overlaps;
 
 const FIRST: &str = "10.0.0.1:8801";

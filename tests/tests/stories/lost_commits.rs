@@ -23,7 +23,7 @@ fn nightly_mariadb_counts_the_commits_behind_a_cut_link() -> Result<()> {
 }
 
 /// Waits until a command's output has all of these phrases, wherever its lines are wrapped.
-async fn wait_for_phrases(
+pub(crate) async fn wait_for_phrases(
     cluster: &LocalCluster,
     node: usize,
     command: &[&str],

@@ -59,6 +59,7 @@ mod imported_dump;
 mod interrupted_shutdown;
 mod large_transactions;
 mod layouts;
+mod left_behind;
 mod local_transactions;
 mod logical_copy;
 mod lost_acknowledgement;

@@ -1,5 +1,6 @@
 //! Certificates and tokens that change while the agents run.
 
+use crate::lost_commits::wait_for_phrases;
 use anyhow::{Context, Result, ensure};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use xenon_mysql::{PeerTls, peer_grants};
 use xenon_testkit::{Flavor, LocalCluster, Node, Signal};
-use xenon_tests::{COMES_UP, HEALS, Story, make_private, options_of, strike, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, Story, make_private, options_of, strike, wait_for_success, xenoncli};
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The section, key and file of each reloadable setting.
@@ -216,4 +217,40 @@ async fn reloads_changed_files_on_mysql() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_reloads_changed_files_on_mariadb() -> Result<()> {
     reloads_changed_files(Flavor::MariaDb).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_members_with_another_ca_are_not_given_up() -> Result<()> {
+    let [volume, other] = [tempfile::tempdir()?, tempfile::tempdir()?];
+    let mut options = options_of(Flavor::MariaDb, 3)?;
+    for (section, key, file) in &FILES[..3] {
+        let path = volume.path().join("current").join(file).display().to_string();
+        options.agent_keys.push(((*section).to_owned(), (*key).to_owned(), path.into()));
+    }
+    let cluster = LocalCluster::create(options)?;
+    Generation::publish(volume.path(), "first", &cluster)?;
+    Generation::publish(other.path(), "second", &cluster)?;
+    cluster.start_agents()?;
+    let node = 2;
+    let others = format!("{},{}", cluster.node(1)?.endpoint, cluster.node(node)?.endpoint);
+    let form = async || xenoncli(&cluster, 0, &["cluster", "add", &others]);
+    wait_for_success(&cluster, COMES_UP, "the cluster forms", form).await?;
+    wait_for_phrases(&cluster, 0, &["status"], &["HEALTHY"]).await?;
+    cluster.kill_agent(node)?;
+    let config = cluster.node(node)?.config();
+    let text = std::fs::read_to_string(&config)?;
+    std::fs::write(
+        &config,
+        text.replace(&*volume.path().to_string_lossy(), &other.path().to_string_lossy()),
+    )?;
+    cluster.start_agent(node)?;
+
+    wait_for_phrases(&cluster, 0, &["status"], &["a certificate is refused"]).await?;
+    let is_refused = async || {
+        let forced = xenoncli(&cluster, node, &["cluster", "force-majority", "--dry-run"]);
+        ensure!(forced.as_ref().is_err_and(|error| error.to_string().contains("are not lost")), "{forced:?}");
+        Ok(())
+    };
+    wait_for_success(&cluster, HEALS, "no primary can be forced", is_refused).await?;
+    cluster.end()
 }

@@ -190,3 +190,21 @@ async fn nightly_of_two_simultaneous_rolling_restarts_one_is_refused() -> Result
     story.end(2, Vec::new()).await?;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_of_two_simultaneous_shutdowns_one_warns() -> Result<()> {
+    let (story, leader) = Story::begin_on_any_family(3).await?;
+    let [one, other] = [(leader + 1) % 3, (leader + 2) % 3];
+    let shut_down = async |node| story.xenoncli(node, &["mysql", "shutdown"]).await;
+    let (first, second) = tokio::try_join!(shut_down(one), shut_down(other))?;
+    ensure!(first.status.success() && second.status.success(), "{first:?} {second:?}");
+    let said = String::from_utf8([first.stdout, second.stdout].concat())?;
+    ensure!(said.contains("Warning: all commits wait"), "{said}");
+    for node in [one, other] {
+        story
+            .wait_for_status(node, "its stop is over", |it| !it.mysqld.running && !it.mysqld.stopping)
+            .await?;
+        xenoncli(&story, node, &["mysql", "start"]).await?;
+    }
+    story.end(2, Vec::new()).await.map(drop)
+}

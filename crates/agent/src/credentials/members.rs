@@ -8,6 +8,7 @@ use std::time::Duration;
 use xenon_api::{Call, NodeStatus, PATH_CALL, PROTOCOL_VERSION, Reply, Request, Response};
 use xenon_channel::{ChannelError, Client, ClientOptions};
 use xenon_config::{Credential, Key};
+use xenon_diagnosis::leader_for;
 use xenon_election::NodeId;
 use xenon_plan::rotation::Stage;
 
@@ -33,7 +34,7 @@ pub(super) async fn survey(context: &Context, own: &NodeStatus, changing: &[(Cre
     let leaders = statuses.iter().filter_map(|status| status.leader.clone());
     let unlisted = leaders.filter(|leader| *leader != own.id && !listed.contains(leader)).collect();
     statuses.extend(peers.statuses(&unlisted).await);
-    let leader = own.current_leader(statuses.iter().chain([own]));
+    let leader = leader_for(own, statuses.iter().chain([own]));
     let newest = leader.unwrap_or(own);
     if newest.members.iter().all(|member| member.id != own.id) {
         return Members::default();

@@ -40,13 +40,18 @@ async fn stranded_members(context: &Context) -> Vec<Warning> {
         return Vec::new();
     };
     let check = async |member: &NodeId| {
-        let answer = context.ask(member, Request::Ping, ANSWER_TIMEOUT).await;
-        let text = format!(
-            "{member} was given up as lost, and runs with another cluster secret. It cannot learn of its removal, so \
-             keep clients away from it, and run there with the current secret: xenoncli rotate --secret-file FILE"
-        );
-        matches!(answer, Err(ChannelError::WrongSecret { .. }))
-            .then(|| Code::OtherSecret.warning(text).about(member.as_str()))
+        let text = match context.ask(member, Request::Ping, ANSWER_TIMEOUT).await.err()? {
+            ChannelError::WrongSecret { .. } => format!(
+                "{member} was given up as lost, and runs with another cluster secret. It cannot learn of its removal, so \
+                 keep clients away from it, and run there with the current secret: xenoncli rotate --secret-file FILE"
+            ),
+            error @ ChannelError::Untrusted { .. } => format!(
+                "{member} was given up as lost, and runs. Keep clients away from it, because it cannot learn of its \
+                 removal: {error}"
+            ),
+            _ => return None,
+        };
+        Some(Code::OtherSecret.warning(text).about(member.as_str()))
     };
     join_all(status.lost_members.iter().map(check)).await.into_iter().flatten().collect()
 }

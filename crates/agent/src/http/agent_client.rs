@@ -75,10 +75,14 @@ impl AgentClient {
                 }
                 ChannelError::Unreachable { reason, .. } => Some(Silence::Unreachable(reason.clone())),
                 ChannelError::Timeout { after, .. } => Some(Silence::Timeout(*after)),
-                ChannelError::WrongSecret { .. } => Some(Silence::WrongSecret),
+                _ if error.is_distrust() => Some(Silence::WrongSecret),
                 _ => None,
             };
-            Problem { silence: silence.map(Box::new), ..Problem::bad_gateway(error.to_string()) }
+            Problem {
+                silence: silence.map(Box::new),
+                is_unsupported: error.is_unsupported(),
+                ..Problem::bad_gateway(error.to_string())
+            }
         })
     }
 
@@ -139,8 +143,14 @@ impl AgentClient {
         who: &str,
         deadline: Duration,
     ) -> Result<Response, Problem> {
+        self.require_member(node).await?;
+        self.any(node, request, who, deadline).await
+    }
+
+    /// Fails unless `node` is this node or a member.
+    pub(crate) async fn require_member(&self, node: &NodeId) -> Result<(), Problem> {
         if *node == self.me {
-            return self.here(request, who, deadline).await;
+            return Ok(());
         }
         let status = self.status().await?;
         if !status.members.iter().any(|member| member.id == *node) {
@@ -149,7 +159,7 @@ impl AgentClient {
                 "GET /api/v1/members lists them",
             ));
         }
-        self.any(node, request, who, deadline).await
+        Ok(())
     }
 
     /// Calls a node without a membership check. `node` must come from the member list or from an operator.

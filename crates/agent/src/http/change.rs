@@ -1,19 +1,18 @@
 //! Handlers for requests that change the cluster or a node.
 
 use super::App;
-use super::agent_client::{CHANGE_TIMEOUT, unexpected_response};
 use super::bodies::{
     BackupBody, ElectionsBody, Json, MembersBody, MonitorBody, Node, Nothing, PauseBody, PriorityBody,
     PurgeBody, RebuildBody, RejoinBody, RestoreBody, SwitchoverBody, dir, endpoint, endpoints,
 };
-use super::cluster_access::ClusterAccess;
+use super::cluster_access::{ClusterAccess, problem};
 use super::guard::Who;
 use super::problem::{Problem, json};
 use axum::response::Response;
 use serde::Serialize;
-use xenon_api::{BackupOptions, JobKind, RebuildOptions, Request, Response as AgentResponse, RestoreOptions};
+use xenon_api::{BackupOptions, JobKind, RebuildOptions, Request, RestoreOptions};
 use xenon_election::NodeId;
-use xenon_operations::stop::{stop_warnings, with_warnings};
+use xenon_operations::stop::Stop;
 
 /// Longest wait for switchover blockers to clear. It must fit within the agent's call timeout.
 pub(super) const WAIT_MAX_MS: u64 = 20_000;
@@ -37,37 +36,24 @@ pub(super) type Answer = Result<Response, Problem>;
 
 impl App {
     pub(super) async fn change_on_leader(&self, request: Request, who: &Who) -> Answer {
-        let (node, agent_response) = self.inner.agent_client.leader(request, &who.0).await?;
-        done(node, agent_response)
+        Box::pin(ClusterAccess::new(self, who).change_on_leader(request)).await
     }
 
     pub(super) async fn at(&self, node: NodeId, request: Request, who: &Who) -> Answer {
-        let agent_response = self.inner.agent_client.node(&node, request, &who.0, CHANGE_TIMEOUT).await?;
-        done(node, agent_response)
+        Box::pin(ClusterAccess::new(self, who).change_on(node, request)).await
     }
 
-    /// Stops a node's server, and adds what that disturbs to the message.
+    /// Stops a member's server, and adds what that disturbs to the message.
     async fn stop_server(&self, node: NodeId, request: Request, who: &Who) -> Answer {
-        let warnings =
-            stop_warnings(&ClusterAccess { app: self, who, on_progress: &|_| {} }, node.as_str()).await;
-        match self.inner.agent_client.node(&node, request, &who.0, CHANGE_TIMEOUT).await? {
-            AgentResponse::Done { message, .. } => {
-                Ok(json(&Done { ok: true, node, message: with_warnings(message, &warnings) }))
-            }
-            _ => Err(unexpected_response(&node)),
-        }
+        self.inner.agent_client.require_member(&node).await?;
+        let agents = ClusterAccess::new(self, who);
+        let stop = Stop::announce(&agents, node.as_str()).await;
+        let message = stop.carry_out(request).await.map_err(problem)?;
+        Ok(json(&Done { ok: true, node, message }))
     }
 
     pub(super) async fn here(&self, request: Request, who: &Who) -> Answer {
         self.at(self.inner.agent_client.me().clone(), request, who).await
-    }
-}
-
-fn done(node: NodeId, agent_response: AgentResponse) -> Answer {
-    match agent_response {
-        AgentResponse::Done { message, .. } => Ok(json(&Done { ok: true, node, message })),
-        AgentResponse::Switchover(plan) => Ok(json(&plan)),
-        _ => Err(unexpected_response(&node)),
     }
 }
 

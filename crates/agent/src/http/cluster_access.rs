@@ -1,20 +1,66 @@
-//! Implements the `Agents` trait, through which rolling operations and switchovers call the cluster's agents.
+//! Implements the `Agents` trait, through which all changes call the cluster's agents.
 
 use super::App;
-use super::agent_client::unexpected_response;
+use super::agent_client::{CHANGE_TIMEOUT, unexpected_response};
+use super::change::Done;
 use super::guard::Who;
-use super::problem::Problem;
+use super::problem::{Problem, json};
+use axum::response::Response;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use xenon_api::{NodeStatus, Refusal, Reply, Request, Response as AgentResponse, correct_observation_skew};
 use xenon_diagnosis::Silence;
 use xenon_election::NodeId;
+use xenon_operations::left_behind::release_left_behind;
+use xenon_operations::overlap::admit_request;
 use xenon_operations::{Agents, Answer, Failure, Kind, Outcome};
 
 /// Calls agents on behalf of an HTTP caller, and passes progress messages to `on_progress`.
 pub(super) struct ClusterAccess<'a> {
-    pub(super) app: &'a App,
-    pub(super) who: &'a Who,
-    pub(super) on_progress: &'a (dyn Fn(&str) + Sync),
+    app: &'a App,
+    who: &'a Who,
+    on_progress: &'a (dyn Fn(&str) + Sync),
+    /// The lines that `xenoncli` would show on a terminal.
+    advice: Mutex<Vec<String>>,
+}
+
+impl<'a> ClusterAccess<'a> {
+    pub(super) fn new(app: &'a App, who: &'a Who) -> Self {
+        Self::reporting(app, who, &|_| {})
+    }
+
+    pub(super) fn reporting(app: &'a App, who: &'a Who, on_progress: &'a (dyn Fn(&str) + Sync)) -> Self {
+        Self { app, who, on_progress, advice: Mutex::default() }
+    }
+
+    /// Sends an operator's request to the leader, if the table of overlaps admits it.
+    pub(super) async fn change_on_leader(self, request: Request) -> Result<Response, Problem> {
+        admit_request(&self, &request).await.map_err(problem)?;
+        if let Request::ClusterAdd { nodes, .. } = &request {
+            release_left_behind(&self, nodes).await.map_err(problem)?;
+        }
+        let (node, response) = self.app.inner.agent_client.leader(request, &self.who.0).await?;
+        self.done(node, response)
+    }
+
+    /// Sends an operator's request to a member, if the table of overlaps admits it.
+    pub(super) async fn change_on(self, node: NodeId, request: Request) -> Result<Response, Problem> {
+        admit_request(&self, &request).await.map_err(problem)?;
+        let response = self.app.inner.agent_client.node(&node, request, &self.who.0, CHANGE_TIMEOUT).await?;
+        self.done(node, response)
+    }
+
+    fn done(self, node: NodeId, response: AgentResponse) -> Result<Response, Problem> {
+        match response {
+            AgentResponse::Done { message, .. } => {
+                let mut lines = self.advice.into_inner().unwrap_or_else(PoisonError::into_inner);
+                lines.insert(0, message);
+                Ok(json(&Done { ok: true, node, message: lines.join("\n") }))
+            }
+            AgentResponse::Switchover(plan) => Ok(json(&plan)),
+            _ => Err(unexpected_response(&node)),
+        }
+    }
 }
 
 impl Agents for ClusterAccess<'_> {
@@ -37,6 +83,10 @@ impl Agents for ClusterAccess<'_> {
 
     fn note(&self, text: &str) {
         (self.on_progress)(text);
+    }
+
+    fn advise(&self, text: &str) {
+        self.advice.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
     }
 }
 
@@ -67,6 +117,9 @@ impl App {
 
 /// Converts the error of a call that got no reply.
 fn failure(problem: Problem) -> Failure {
+    if problem.is_unsupported {
+        return Failure::new(problem.detail).hint(problem.hint).of_kind(Kind::Unsupported);
+    }
     let silence = problem.silence.map_or_else(|| Silence::Other(problem.detail.clone()), |silence| *silence);
     Failure::new(problem.detail).hint(problem.hint).of_kind(Kind::NoReply(silence))
 }
@@ -76,7 +129,7 @@ pub(super) fn problem(failure: Failure) -> Problem {
     let hint = failure.hint_text().unwrap_or("see GET /api/v1/cluster").to_owned();
     match failure.kind() {
         Kind::Usage => Problem::bad_request(what, hint),
-        Kind::NoReply(_) => Problem { hint, ..Problem::bad_gateway(what) },
+        Kind::NoReply(_) | Kind::Unsupported => Problem { hint, ..Problem::bad_gateway(what) },
         Kind::NoPrimary | Kind::Other => Problem::refused(Refusal::new(what, hint)),
     }
 }

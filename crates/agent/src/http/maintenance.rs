@@ -1,7 +1,7 @@
 //! Handlers for node maintenance and for forcing a new majority after nodes are permanently lost.
 
 use super::App;
-use super::agent_client::{AgentClient, STATUS_TIMEOUT, unexpected_response};
+use super::agent_client::{STATUS_TIMEOUT, unexpected_response};
 use super::bodies::{Json, Node, endpoint, endpoints};
 use super::change::{Answer, Done, WAIT_MAX_MS, read_time};
 use super::cluster_access::{ClusterAccess, problem};
@@ -9,14 +9,10 @@ use super::guard::Who;
 use super::problem::{Problem, json};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use xenon_api::{LeftOrLost, MajorityPlan, Refusal, Reply, Request, Response as AgentResponse};
+use xenon_api::{LeftOrLost, MajorityPlan, Operation, Refusal, Request, Response as AgentResponse};
 use xenon_election::NodeId;
-use xenon_operations::{plan_switchover, switch_over};
-
-/// Covers the agent's poll of the other nodes (at most two seconds) and the save of its record.
-const MAJORITY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Limit on redirects to a better-informed node.
-const REDIRECTS_MAX: usize = 3;
+use xenon_operations::overlap::admit;
+use xenon_operations::{Agents, majority, plan_switchover, switch_over};
 
 /// `POST /api/v1/nodes/{id}/maintenance`.
 #[derive(Debug, Deserialize)]
@@ -85,7 +81,7 @@ pub(super) async fn begin_maintenance(
         return Err(unexpected_response(&node));
     };
     let leads = status.leads();
-    let cluster_access = ClusterAccess { app: &app, who: &who, on_progress: &|_| {} };
+    let cluster_access = ClusterAccess::new(&app, &who);
     if dry_run {
         if leads {
             return Ok(json(&plan_switchover(&cluster_access, node.as_str(), None).await.map_err(problem)?));
@@ -94,10 +90,11 @@ pub(super) async fn begin_maintenance(
         return Ok(json(&Done { ok: true, node, message }));
     }
     if leads {
+        admit(&cluster_access, Operation::Switchover).await.map_err(problem)?;
         let wait = Duration::from_millis(wait_ms);
         switch_over(&cluster_access, node.as_str(), status.view_id, None, wait).await.map_err(problem)?;
     }
-    app.at(node, Request::Maintenance { until_unix_ms }, &who).await
+    cluster_access.change_on(node, Request::Maintenance { until_unix_ms }).await
 }
 
 pub(super) async fn end_maintenance(app: App, who: Who, Node(node): Node) -> Answer {
@@ -120,7 +117,8 @@ pub(super) async fn force_majority(
         }
     };
     let lost = if lost.is_empty() { None } else { Some(endpoints(&lost)?) };
-    let plan = plan(&app.inner.agent_client, &who).await?;
+    let agents = ClusterAccess::new(&app, &who);
+    let plan = majority::plan(&agents, agents.local()).await.map_err(problem)?;
     let Some(node) = confirmed else {
         let lost = plan.lost();
         let MajorityPlan { keep, nodes, losses } = plan;
@@ -134,22 +132,4 @@ pub(super) async fn force_majority(
     }
     let lost = lost.unwrap_or_else(|| plan.lost());
     app.at(node, Request::ForceMajority { lost, dry_run: false }, &who).await
-}
-
-/// Fetches the plan from this agent, following redirects to an agent with a newer member list.
-async fn plan(agent_client: &AgentClient, who: &Who) -> Result<MajorityPlan, Problem> {
-    let mut node = agent_client.me().clone();
-    for _ in 0..REDIRECTS_MAX {
-        let request = Request::ForceMajority { lost: Vec::new(), dry_run: true };
-        match agent_client.reply(&node, request, &who.0, MAJORITY_TIMEOUT).await? {
-            Reply::Ok(AgentResponse::Majority(plan)) => return Ok(plan),
-            Reply::Ok(_) => return Err(unexpected_response(&node)),
-            Reply::Refused(Refusal { ask: Some(other), .. }) if other != node => node = other,
-            Reply::Refused(refusal) => return Err(Problem::refused(refusal)),
-        }
-    }
-    Err(Problem::refused(Refusal::new(
-        "the nodes keep redirecting the request to each other",
-        Refusal::LATER,
-    )))
 }

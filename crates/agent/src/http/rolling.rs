@@ -202,7 +202,7 @@ async fn begin(
     work: Work,
     (wait, dry_run, may_restart): (Duration, bool, bool),
 ) -> Answer {
-    let cluster_access = ClusterAccess { app: &app, who: &who, on_progress: &|_| {} };
+    let cluster_access = ClusterAccess::new(&app, &who);
     let plan = Plan::of(&cluster_access, work).await.map_err(problem)?;
     let consequence = plan.consequence();
     if dry_run {
@@ -245,7 +245,7 @@ async fn carry_out(app: &App, who: &Who, plan: &Plan, wait: Duration) {
             work.said.drain(..more);
         });
     };
-    let cluster_access = ClusterAccess { app, who, on_progress: &on_progress };
+    let cluster_access = ClusterAccess::reporting(app, who, &on_progress);
     let Ended { ok, message, hint, done, left } =
         plan.carry_out(&cluster_access, wait, keeper.stop.notified()).await;
     let what = keeper.work().map(|work| work.what).unwrap_or_default();

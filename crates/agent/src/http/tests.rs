@@ -319,7 +319,7 @@ async fn maps_change_requests_to_calls() {
         ..xenon_api::RebuildOptions::default()
     };
     assert_eq!(
-        api.asked(),
+        cluster_operations::changes(api.asked()),
         [
             switchover,
             Request::PlanSwitchover { target: None, at_unix_ms: 1_795_921_200_000, wait_ms: 60_000 },
@@ -328,7 +328,6 @@ async fn maps_change_requests_to_calls() {
             Request::SetPriority { node: node.clone(), priority: None },
             Request::Rebuild(rebuild),
             Request::Backup(backup),
-            Request::Status,
             Request::MysqlShutdown,
             Request::Monitor { on: false },
             Request::ClusterAdd { nodes: vec![node.clone(), NodeId::new("127.0.0.2:8080")], idle: false },
@@ -341,7 +340,11 @@ async fn maps_change_requests_to_calls() {
     let raft = api.get("/v1/raft/status").await;
     assert_eq!(raft.body, format!(r#"{{"state":"LEADER","leader":"{me}","nodes":[]}}"#));
     // The agent never connects to a non-member.
-    is_problem(&api.post("/api/v1/nodes/10.0.0.1:80/mysqld/kill", "").await, 404);
+    let outsider = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    outsider.set_nonblocking(true).unwrap();
+    let path = format!("/api/v1/nodes/{}/mysqld/kill", outsider.local_addr().unwrap());
+    is_problem(&api.post(&path, "").await, 404);
+    assert!(outsider.accept().is_err());
 }
 
 #[tokio::test]

@@ -150,7 +150,7 @@ pub(super) async fn ask_survivors(
             Err(ChannelError::Timeout { after, .. }) => {
                 SurvivorAnswer::Unreachable(format!("did not answer within {} ms", after.as_millis()))
             }
-            Err(ChannelError::WrongSecret { .. }) => SurvivorAnswer::WrongSecret,
+            Err(error) if error.is_distrust() => SurvivorAnswer::WrongSecret,
             Err(error) => SurvivorAnswer::Unreachable(error.to_string()),
         };
         (id, answer)

@@ -28,6 +28,7 @@ const UPGRADE_ATTEMPTS: u32 = 3;
 #[derive(Default)]
 pub(crate) struct Installation {
     warnings: watch::Sender<Vec<Warning>>,
+    versions: watch::Sender<Option<UpgradeFacts>>,
     persisted_variables: watch::Sender<Option<BTreeMap<String, String>>>,
     /// The state of the running server's system tables, if they are old. `None` stands for [`SystemTables::Outdated`].
     upgrade: watch::Sender<Option<SystemTables>>,
@@ -54,9 +55,26 @@ struct Comparison {
     system_tables: SystemTables,
 }
 
+impl Comparison {
+    /// Returns the facts that need no run of the installed program.
+    fn facts(&self, server: &Running) -> UpgradeFacts {
+        UpgradeFacts {
+            installed: version_text(&self.installed),
+            is_replaced: self.installed != server.dialect || !self.replaced.is_empty(),
+            running: server.version.clone(),
+            system_tables: self.system_tables.clone(),
+            ..UpgradeFacts::default()
+        }
+    }
+}
+
 impl Installation {
     pub(crate) fn warnings(&self) -> Vec<Warning> {
         self.warnings.borrow().clone()
+    }
+
+    pub(crate) fn versions(&self) -> Option<UpgradeFacts> {
+        self.versions.borrow().clone()
     }
 
     pub(crate) fn persisted_variables(&self) -> watch::Receiver<Option<BTreeMap<String, String>>> {
@@ -66,6 +84,7 @@ impl Installation {
     /// Forgets the previous process. `is_child` is set if this agent has started the new one.
     pub(super) fn on_process(&self, is_child: bool) {
         self.warnings.send_replace(Vec::new());
+        self.versions.send_replace(None);
         self.upgrade.send_replace(is_child.then_some(SystemTables::Upgrading));
     }
 }
@@ -98,6 +117,8 @@ async fn watch_process(context: &Context, pid: Option<i32>) {
                 continue;
             }
             Ok(comparison) => {
+                let is_managed = !context.config.mysql.monitor_disabled;
+                context.installation.versions.send_replace(is_managed.then(|| comparison.facts(&server)));
                 context.installation.warnings.send_replace(warnings(context, &server, &comparison));
             }
             // A package manager removes the program for a moment, and doctor reports a lasting problem.
@@ -185,22 +206,18 @@ async fn upgrade_tables(context: &Context, server: &Running) {
 fn warnings(context: &Context, server: &Running, comparison: &Comparison) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let is_external = context.config.mysql.monitor_disabled;
-    let remedy = match &context.config.server.site {
-        _ if is_external => "restart it through its service manager".to_owned(),
-        Some(site) => format!("run: xenoncli rolling upgrade --site {site}"),
-        None => "run: xenoncli rolling upgrade".to_owned(),
-    };
+    // The diagnosis advises a rolling upgrade, because that depends on the other servers.
+    let remedy = if is_external { "; restart it through its service manager" } else { "" };
     let running = server_name(&server.version);
     let is_library =
         |file: &PathBuf| file.file_name().is_some_and(|name| name.to_string_lossy().contains(".so"));
     if comparison.installed != server.dialect && !is_external {
         let installed = server_name(&version_text(&comparison.installed));
         warnings.push(
-            Code::RestartPending
-                .warning(format!("mysqld runs {running}, but {installed} is installed; {remedy}")),
+            Code::RestartPending.warning(format!("mysqld runs {running}, but {installed} is installed")),
         );
     } else if let Some(file) = comparison.replaced.iter().min_by_key(|file| is_library(file)) {
-        let text = format!("mysqld runs from {}, which has been replaced; {remedy}", file.display());
+        let text = format!("mysqld runs from {}, which has been replaced{remedy}", file.display());
         let warning = Code::RestartPending.warning(text);
         // Unattended updates replace some library every few weeks, which must not page anybody.
         warnings.push(if is_library(file) {
@@ -214,10 +231,9 @@ fn warnings(context: &Context, server: &Running, comparison: &Comparison) -> Vec
         SystemTables::Outdated => String::new(),
         SystemTables::Failed(error) => format!(", and mariadb-upgrade has failed ({error})"),
     };
-    let remedy = if is_external { "run mariadb-upgrade --force as the agent's account" } else { &remedy };
+    let remedy = if is_external { "; run mariadb-upgrade --force as the agent's account" } else { "" };
     warnings.push(
-        Code::SystemTablesOld
-            .warning(format!("its system tables are older than {running}{failure}; {remedy}")),
+        Code::SystemTablesOld.warning(format!("its system tables are older than {running}{failure}{remedy}")),
     );
     warnings
 }
@@ -229,14 +245,9 @@ fn version_text(dialect: &Dialect) -> String {
 /// Answers [`xenon_api::Request::UpgradeFacts`] about the process `pid`.
 pub(crate) async fn facts(context: &Context, pid: Option<i32>) -> Result<UpgradeFacts> {
     let server = running(context, pid).await?;
-    let Comparison { installed, replaced, system_tables } = compare(context, &server).await?;
-    let mut facts = UpgradeFacts {
-        installed: version_text(&installed),
-        is_replaced: installed != server.dialect || !replaced.is_empty(),
-        running: server.version,
-        system_tables,
-        ..UpgradeFacts::default()
-    };
+    let comparison = compare(context, &server).await?;
+    let installed = comparison.installed;
+    let mut facts = comparison.facts(&server);
     if !facts.is_replaced {
         return Ok(facts);
     }

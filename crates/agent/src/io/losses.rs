@@ -47,7 +47,7 @@ async fn ask(context: &Context, node: &NodeId, request: Request) -> LostMemberAn
         Ok(Reply::Ok(_)) | Err(ChannelError::Refused { .. }) => {
             LostMemberAnswer::NotCounted("its agent is too old, or refuses the question".to_owned())
         }
-        Err(ChannelError::WrongSecret { .. }) => LostMemberAnswer::WrongSecret,
+        Err(error) if error.is_distrust() => LostMemberAnswer::WrongSecret,
         Err(_) => LostMemberAnswer::Silent,
     }
 }

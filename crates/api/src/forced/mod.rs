@@ -29,7 +29,7 @@ pub enum SurvivorAnswer {
     Facts(Box<SurvivorFacts>),
     /// The agent is unreachable, with this error.
     Unreachable(String),
-    /// An agent runs there, and has another cluster secret.
+    /// An agent runs there, and has another cluster secret or a refused certificate.
     WrongSecret,
     /// The agent is too old to understand the request.
     Unsupported,
@@ -45,7 +45,14 @@ pub struct MemberReplies {
     /// The lost members, each with the reason why it counts as lost.
     lost: BTreeMap<NodeId, String>,
     with_other_secret: Vec<NodeId>,
+    /// The voters that follow the leader of another cluster.
+    moved: Vec<NodeId>,
     older: Option<NodeId>,
+}
+
+/// Returns whether so many voters have moved to another cluster that the rest can never elect a leader.
+pub fn is_replaced(voters: usize, moved: usize) -> bool {
+    moved > 0 && 2 * moved >= voters
 }
 
 impl MemberReplies {
@@ -58,6 +65,7 @@ impl MemberReplies {
             facts: BTreeMap::new(),
             lost: BTreeMap::new(),
             with_other_secret: Vec::new(),
+            moved: Vec::new(),
             older: None,
         };
         for (id, answer) in answers {
@@ -65,7 +73,10 @@ impl MemberReplies {
                 SurvivorAnswer::Facts(facts) if facts.cluster.is_none_or(|its| its == cluster) => {
                     replies.facts.insert(id, *facts);
                 }
-                SurvivorAnswer::Facts(_) => {
+                SurvivorAnswer::Facts(facts) => {
+                    if facts.leader.is_some() && replies.config.is_voter(&id) {
+                        replies.moved.push(id.clone());
+                    }
                     replies.lost.insert(id, "belongs to another cluster".to_owned());
                 }
                 SurvivorAnswer::Unreachable(why) => {
@@ -205,6 +216,9 @@ impl MemberReplies {
             return Err(Obstacle::NewerMembers(id.clone()));
         }
         self.ensure_one_secret()?;
+        if is_replaced(self.config.voters().count(), self.moved.len()) {
+            return Err(Obstacle::Replaced(self.moved.clone()));
+        }
         if let Some((id, _)) = self.facts.iter().find(|(_, facts)| facts.is_disabled) {
             return Err(Obstacle::Disabled(id.clone()));
         }

@@ -18,10 +18,14 @@ pub enum Obstacle {
     NewerMembers(NodeId),
     /// These members run, and may have a primary.
     #[error(
-        "another cluster secret is in use on {}, so the agents there are not lost, and may have a primary",
+        "another cluster secret is in use on {}, or a certificate is refused, so the agents there are not lost, and \
+         may have a primary",
         names(.0)
     )]
     WrongSecret(Vec<NodeId>),
+    /// The voters have formed another cluster, as after a restore. A forced primary would be a second one.
+    #[error("{} are not lost: they have formed a new cluster, which has a leader", names(.0))]
+    Replaced(Vec<NodeId>),
     /// A member would not vote.
     #[error("{0} answers, and takes no part in elections")]
     Disabled(NodeId),
@@ -78,7 +82,12 @@ impl Obstacle {
             Self::NewerMembers(node) => return format!("ask {node}"),
             Self::WrongSecret(_) => {
                 "on each host that has missed a rotation, run with the current secret: xenoncli rotate --secret-file \
-                 FILE. To give those members up instead, stop their servers and agents first"
+                 FILE. With your own CA, correct the certificates. To give those members up instead, \
+                 stop their servers and agents first"
+            }
+            Self::Replaced(_) => {
+                "add this node to that cluster: xenoncli cluster add NODE. To go back to the old data instead, stop \
+                 the new cluster's servers and agents first"
             }
             Self::Disabled(_) => "run on that node: xenoncli raft enable",
             Self::CanElect { .. } => {

@@ -339,3 +339,11 @@ fn a_restarted_survivor_dates_its_data() {
         assert!(losses[0].ends_with("n3 has the commits up to about 12:00"), "{losses:?}");
     }
 }
+
+#[test]
+fn voters_that_have_formed_a_new_cluster_are_not_lost() {
+    let moved = || SurvivorFacts { cluster: Some(Uuid([1; 16])), leader: Some(node(1)), ..replica(5) };
+    let refused = describe(&asked(3, 2, &[(1, moved()), (2, replica(5)), (3, moved())], false));
+    assert!(refused.contains("have formed a new cluster"), "{refused}");
+    assert!(asked(3, 2, &[(2, replica(5)), (3, moved())], false).is_ok(), "one host has another use");
+}

@@ -8,8 +8,8 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
 use crate::session::Session;
 use std::time::Duration;
-use xenon_api::{BackupOptions, JobKind, Operation, Request, Response, RestoreOptions};
-use xenon_operations::overlap::admit;
+use xenon_api::{BackupOptions, JobKind, Request, Response, RestoreOptions};
+use xenon_operations::overlap::admit_request;
 
 /// Time for the agent to check the directory and measure the data.
 const PRECHECK_TIMEOUT: Duration = Duration::from_secs(29);
@@ -68,8 +68,7 @@ pub(super) async fn begin(
     detach: bool,
     output: Output,
 ) -> Outcome {
-    let operation = if kind == JobKind::Backup { Operation::Backup } else { Operation::Restore };
-    admit(session, operation).await?;
+    admit_request(session, &request).await?;
     let node = session.local();
     let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
         Response::Done { message, .. } => message,

@@ -7,7 +7,8 @@ use crate::failure::Outcome;
 use crate::output::{self, Output};
 use crate::session::{REQUEST_TIMEOUT, Session};
 use std::time::Duration;
-use xenon_api::Request;
+use xenon_api::{Operation, Request};
+use xenon_operations::overlap::admit;
 use xenon_operations::{plan_switchover, switch_over};
 
 pub(crate) async fn run(
@@ -29,6 +30,7 @@ pub(crate) async fn run(
     if until_unix_ms.is_some() {
         let status = session.status(&node).await?;
         if status.leads() {
+            admit(&session, Operation::Switchover).await?;
             if asks {
                 let next = plan_switchover(&session, &node, None).await?.target;
                 switchover::confirm(&session.names_of([&*status]), next.as_str(), &node)?;

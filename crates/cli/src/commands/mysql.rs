@@ -9,9 +9,8 @@ use crate::session::Session;
 use crate::status_text;
 use crate::views::Object;
 use serde_json::json;
-use std::time::Duration;
 use xenon_api::{NodeStatus, Request, Rights, parse_set};
-use xenon_operations::stop::{stop_warnings, with_warnings};
+use xenon_operations::stop::Stop;
 
 /// `wanted`: the output format, if given.
 pub(crate) async fn run(command: MysqlCommand, access: &Access, wanted: Option<Output>) -> Outcome {
@@ -68,13 +67,17 @@ pub(crate) async fn run(command: MysqlCommand, access: &Access, wanted: Option<O
 
 /// Stops the server. If that disturbs writes or other work, a terminal is asked first, and a script is told afterwards.
 async fn stop(session: &Session, request: Request, asks: bool, output: Output) -> Outcome {
-    let warnings = stop_warnings(session, session.local()).await;
-    if asks && !warnings.is_empty() {
+    let stop = Stop::announce(session, session.local()).await;
+    if asks && !stop.warnings.is_empty() {
         let names = session.names().await;
-        names.confirm(&names.substitute(&format!("Warning: {}. Go on", warnings.join("; "))))?;
+        let question = names.substitute(&format!("Warning: {}. Go on", stop.warnings.join("; ")));
+        if let Err(declined) = names.confirm(&question) {
+            stop.cancel().await;
+            return Err(declined);
+        }
     }
-    let (by, message) = session.execute(session.local(), request, Duration::ZERO).await?;
-    output::done(output, &by, &with_warnings(message, &warnings))
+    let message = stop.carry_out(request).await?;
+    output::done(output, session.local(), &message)
 }
 
 /// Returns the Go tool's JSON, regardless of `--output`. The extra key `gives` appears only on a donor.

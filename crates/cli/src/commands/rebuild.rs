@@ -11,10 +11,8 @@ use crate::status_text;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
-use xenon_api::{
-    CopyMethod, JobKind, JobPhase, JobState, JobStatus, Operation, RebuildOptions, Request, Response,
-};
-use xenon_operations::overlap::admit;
+use xenon_api::{CopyMethod, JobKind, JobPhase, JobState, JobStatus, RebuildOptions, Request, Response};
+use xenon_operations::overlap::admit_request;
 
 /// Time for the agent to query all members, and for the donor to measure its data.
 const PRECHECK_TIMEOUT: Duration = Duration::from_secs(29);
@@ -39,7 +37,7 @@ pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Ou
         throttle_mib_s: options.throttle,
         dry_run: options.dry_run,
     });
-    admit(session, Operation::Rebuild).await?;
+    admit_request(session, &request).await?;
     let node = session.local();
     let message = match session.ask(node, request, PRECHECK_TIMEOUT).await? {
         Response::Done { message, .. } => message,

@@ -290,7 +290,10 @@ impl<H: Host> Inspection<'_, H> {
             if node.is_member() && node.status.cluster != self.known.joins {
                 return Err(Refusal::new(
                     format!("{id} belongs to another cluster"),
-                    format!("remove it from that cluster first: xenoncli cluster remove {id}"),
+                    format!(
+                        "remove it from that cluster first: xenoncli cluster remove {id}. If that cluster is gone, see \
+                         \"two clusters\" in repair/node.md of the manual"
+                    ),
                 ));
             }
             node.check_not_importing()?;

@@ -132,7 +132,9 @@ fn warning(group: Group, members: &[(&NodeId, &LostMember)]) -> Warning {
         match &member.answer {
             Some(LostMemberAnswer::Counted(commits)) => loss.add(id.as_str(), Ok(commits)),
             Some(LostMemberAnswer::NotCounted(why)) => loss.add(id.as_str(), Err(why)),
-            Some(LostMemberAnswer::WrongSecret) => loss.add(id.as_str(), Err("another secret")),
+            Some(LostMemberAnswer::WrongSecret) => {
+                loss.add(id.as_str(), Err("another secret or certificate"))
+            }
             Some(LostMemberAnswer::Silent) => loss.add(id.as_str(), Err("no answer")),
             None => loss.add(id.as_str(), Err("not asked yet")),
         }
@@ -141,7 +143,7 @@ fn warning(group: Group, members: &[(&NodeId, &LostMember)]) -> Warning {
     if members.iter().any(|(_, member)| member.answer == Some(LostMemberAnswer::WrongSecret)) {
         let text = format!(
             "{returned}. A node with another secret cannot learn of its removal. Run xenoncli rotate --secret-file FILE \
-             with the current secret on its host, and then: {add}"
+             with the current secret on its host, or correct the certificates of your own CA, and then: {add}"
         );
         return Code::LostMemberReturned.warning(text).about(subject);
     }

@@ -21,6 +21,11 @@ impl Node {
         ) {
             self.server.retry_logins();
         }
+        if matches!(call.request, Request::ClusterAdd { .. } | Request::FormAround { .. })
+            && let Some(redirect) = self.redirect_to_new_cluster()
+        {
+            return self.out.answer(reply, redirect);
+        }
         let (cx, server_cx, out) = (&context!(self), &server_context!(self), &mut self.out);
         if let Some(refused) = cx.must_lead().filter(|_| requires_leader(&call.request)) {
             return out.answer(reply, refused);
@@ -65,6 +70,7 @@ impl Node {
                     return inspect_newcomers(cx, out, newcomers);
                 }
             },
+            Request::LeaveReplaced { cluster, leader } => self.leave_replaced(cluster, leader),
             Request::Disband { cluster } => {
                 return self.ask_core(Ask::Disband { cluster }, ReplyTo::Caller(reply));
             }

@@ -177,6 +177,7 @@ impl Node {
     pub(super) fn on_peer(&mut self, envelope: Envelope, address: IpAddr) {
         let cx = &context!(self);
         if restores_record_too_soon(cx, &envelope.message)
+            || self.has_left(envelope.cluster)
             || crate::import::refuses_config(cx, self.import.as_ref(), &envelope.message)
         {
             return;

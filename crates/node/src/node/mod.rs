@@ -4,6 +4,7 @@ pub(crate) mod admin;
 pub(crate) mod calls;
 mod components;
 mod effects;
+mod replaced;
 pub(crate) mod routes;
 mod server;
 mod status;
@@ -49,7 +50,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use xenon_api::ImportStatus;
 use xenon_config::Config;
-use xenon_election::{Election, Event, LocalView, Record};
+use xenon_election::{Election, Event, LocalView, Record, Rules};
 use xenon_plan::archive::Committed;
 use xenon_plan::is_promoted;
 use xenon_plan::observation::ServerState;
@@ -73,6 +74,8 @@ pub struct AgentWarnings {
     pub public_secret: Option<&'static str>,
     /// The differences between the running server and its installation.
     pub installation: Vec<xenon_api::Warning>,
+    /// The versions behind those differences.
+    pub upgrade: Option<xenon_api::UpgradeFacts>,
     /// The reason why peers cannot connect.
     pub peer_port_closed: Option<String>,
     /// The user names whose logins the client port cannot repeat.
@@ -111,6 +114,8 @@ pub struct Node {
     /// Expired timers are pending. They wait while the record is being saved.
     timers_due: bool,
     core: Election,
+    rules: Rules,
+    replaced: Option<replaced::Replaced>,
     pending: Pending,
     clock: Clock,
     // The components.
@@ -267,6 +272,8 @@ impl Node {
             next_check: CHECKS.len(),
             timers_due: false,
             core,
+            rules: start.rules,
+            replaced: None,
             pending: Pending::default(),
             clock: Clock::new(config.timers()),
             server,

@@ -62,7 +62,7 @@ impl Node {
             && self.server.view(&server_context!(self)).unfit.is_none()
     }
 
-    fn local_view(&self) -> LocalView {
+    pub(super) fn local_view(&self) -> LocalView {
         let view = self.server.view(&server_context!(self));
         let unfit = view.unfit.or_else(|| self.rebuild.missing_data.need().map(|need| need.to_string()));
         let unfit = unfit.or_else(|| self.departure.unfit_reason());

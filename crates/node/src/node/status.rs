@@ -284,6 +284,8 @@ impl Node {
             last_error: server.mysqld_error().to_owned(),
             starts: server.starts(),
             primary_failures: server.primary_failures(self.now),
+            stopping: server.is_stop_requested(),
+            upgrade: server.observed().and(self.agent_warnings.upgrade.clone()).map(Box::new),
         }
     }
 

@@ -58,7 +58,7 @@ pub enum LostMemberAnswer {
     Counted(LostCommits),
     /// The member's agent runs, and cannot count them for this reason.
     NotCounted(String),
-    /// An agent with another cluster secret runs there.
+    /// An agent with another cluster secret, or with a refused certificate, runs there.
     WrongSecret,
     /// No agent of that name answers.
     Silent,

@@ -115,6 +115,8 @@ pub(crate) struct Local {
     pub(super) shutdown_after_handover: bool,
     /// An operator asked to shut down a mysqld that is starting. The shutdown waits until it answers.
     pub(super) shutdown_after_start: bool,
+    /// mysqld has been told to end for an operator's shutdown or kill, and still runs.
+    pub(super) is_ending: bool,
     /// An operator asked for a restart of mysqld, which has not ended yet.
     pub(super) restart: Option<Restart>,
     /// The pending steps, as the status shows them.
@@ -264,6 +266,7 @@ impl Local {
             was_primary: primary,
             shutdown_after_handover: false,
             shutdown_after_start: false,
+            is_ending: false,
             restart: None,
             doing: Vec::new(),
             plan_warnings: Vec::new(),

@@ -148,6 +148,7 @@ impl Server {
         let local = &mut self.local;
         // During maintenance, mysqld stays down after any shutdown but is still restarted after a crash.
         let is_restart = local.restart.take().is_some();
+        local.is_ending = false;
         if cx.in_maintenance && local.health.verdict() == Verdict::Dying && !is_restart {
             local.monitor = false;
         }

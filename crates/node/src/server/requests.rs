@@ -7,6 +7,15 @@ use xenon_api::{EventKind, Reply};
 use xenon_election::{Request, State};
 
 impl Server {
+    /// Returns whether an operator's shutdown, restart or kill has yet to end the process.
+    pub(crate) fn is_stop_requested(&self) -> bool {
+        let local = &self.local;
+        local.is_ending
+            || local.shutdown_after_handover
+            || local.shutdown_after_start
+            || local.restart.is_some()
+    }
+
     pub(crate) fn mysql_start(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
         // A requested shutdown may still be in progress. Make sure that mysqld is restarted after it.
         self.local.shutdown_after_handover = false;
@@ -202,6 +211,7 @@ impl Server {
             return Reply::done("mysqld does not run");
         };
         out.act(Action::TerminateMysqld { pid });
+        self.local.is_ending = true;
         // Otherwise it would be started again at once.
         self.local.monitor = false;
         Reply::done(format!(
@@ -235,7 +245,7 @@ impl Server {
         }
     }
 
-    pub(crate) fn mysql_kill(&self, out: &mut Out) -> Reply {
+    pub(crate) fn mysql_kill(&mut self, out: &mut Out) -> Reply {
         if self.local.is_out_of_reach() {
             return process_unknown();
         }
@@ -243,6 +253,7 @@ impl Server {
             return Reply::refused("mysqld does not run", "nothing to kill");
         };
         out.act(Action::KillMysqld { pid });
+        self.local.is_ending = true;
         let consequence =
             if self.local.monitor { "the monitor starts it again" } else { "the monitor is off" };
         Reply::done(format!("mysqld (process {pid}) killed; {consequence}"))

@@ -5,10 +5,11 @@ mod steps;
 pub use steps::{Resize, ResizeObstacle, ResizeStep, shows_a_primary};
 
 use crate::agents::statuses;
-use crate::claim::Claimant;
+use crate::claim::{Claimant, Scope};
 use crate::overlap::Conflicts;
 use crate::{
-    ANSWER_TIMEOUT, Agents, Answer, Failure, Outcome, REQUEST_TIMEOUT, Wait, ask_each, execute, switch_over,
+    ANSWER_TIMEOUT, Agents, Answer, Failure, Outcome, REQUEST_TIMEOUT, Wait, ask_each, execute, leader,
+    switch_over,
 };
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
@@ -28,34 +29,51 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// The resize is incomplete after `limit`.
 pub async fn resize(agents: &impl Agents, goal: &Resize, limit: Duration) -> Outcome<NodeStatus> {
-    let claimant = Claimant::new(agents, goal.members.iter().map(NodeId::to_string), Operation::Resize);
-    let outcome = Box::pin(take_steps(agents, &claimant, goal, limit)).await;
-    claimant.release().await;
-    outcome
-}
-
-async fn take_steps<A: Agents>(
-    agents: &A,
-    claimant: &Claimant<'_, A>,
-    goal: &Resize,
-    limit: Duration,
-) -> Outcome<NodeStatus> {
     let mut wait = Wait::new(limit).every(POLL_INTERVAL);
     loop {
-        let obstacle = match take_step(agents, claimant, goal, wait.left()).await {
-            Ok(Some(confirming)) => return Ok(confirming),
-            Ok(None) => Failure::new("the last step is not confirmed"),
-            Err(failure) => failure,
-        };
-        if wait.is_news(obstacle.what(), REPORT_AFTER) {
-            agents.note(&format!("waiting: {}", obstacle.what()));
+        match Box::pin(claim_and_resize(agents, goal, &mut wait)).await {
+            Ok(confirming) => return Ok(confirming),
+            Err(obstacle) if wait.is_over() => {
+                let what =
+                    format!("the resize is incomplete after {} s: {}", limit.as_secs(), obstacle.what());
+                let hint = obstacle.hint_text().unwrap_or("see xenoncli status, then repeat the command");
+                return Err(Failure::new(what).hint(hint));
+            }
+            Err(obstacle) => pause(agents, &mut wait, &obstacle).await,
         }
-        let incomplete = || {
-            Failure::new(format!("the resize is incomplete after {} s: {}", limit.as_secs(), obstacle.what()))
-                .hint(obstacle.hint_text().unwrap_or("see xenoncli status, then repeat the command"))
-        };
-        wait.next(incomplete).await?;
     }
+}
+
+/// Claims the cluster once a step is possible, and holds it through all steps and the waits between them.
+async fn claim_and_resize(agents: &impl Agents, goal: &Resize, wait: &mut Wait) -> Outcome<NodeStatus> {
+    let answers = survey(agents, &goal.members).await?;
+    let (leader, step) = goal.next_step(&Vec::from_iter(statuses(&answers)))?;
+    if step == ResizeStep::Done {
+        return Ok(leader.clone());
+    }
+    Conflicts::among(Operation::Resize, &answers).check(agents)?;
+    let claimant = Claimant::new(agents, Scope::of_cluster(leader), Operation::Resize);
+    let steps = async {
+        loop {
+            let obstacle = match take_step(agents, &claimant, goal, wait.left()).await {
+                Ok(Some(confirming)) => return Ok(confirming),
+                Ok(None) => Failure::new("the last step is not confirmed"),
+                Err(failure) => failure,
+            };
+            if wait.is_over() {
+                return Err(obstacle);
+            }
+            pause(agents, wait, &obstacle).await;
+        }
+    };
+    claimant.during(Box::pin(steps)).await
+}
+
+async fn pause(agents: &impl Agents, wait: &mut Wait, obstacle: &Failure) {
+    if wait.is_news(obstacle.what(), REPORT_AFTER) {
+        agents.note(&format!("waiting: {}", obstacle.what()));
+    }
+    wait.pause().await;
 }
 
 /// Performs the next step, or returns the confirming status if none is left.
@@ -66,14 +84,17 @@ async fn take_step<A: Agents>(
     left: Duration,
 ) -> Outcome<Option<NodeStatus>> {
     let answers = survey(agents, &goal.members).await?;
+    if let Some(leader) = leader(&answers) {
+        claimant.follow(leader);
+    }
     let (leader, step) = goal.next_step(&Vec::from_iter(statuses(&answers)))?;
     if step == ResizeStep::Done {
         return Ok(Some(leader.clone()));
     }
-    // The claim stays until the resize ends. Each step renews it.
-    claimant.acquire().await?;
-    Conflicts::under_claim(Operation::Resize, &answers).check(agents)?;
-    claimant.while_held(carry_out(agents, leader, step, left)).await.map(|()| None)
+    if let Some(refusal) = Conflicts::under_claim(Operation::Resize, &answers).refusals.first() {
+        return Err(Failure::new(refusal));
+    }
+    carry_out(agents, leader, step, left).await.map(|()| None)
 }
 
 async fn carry_out(agents: &impl Agents, leader: &NodeStatus, step: ResizeStep, left: Duration) -> Outcome {

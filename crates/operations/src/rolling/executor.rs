@@ -3,7 +3,7 @@
 use super::blocker::{self, Settling, Unfit};
 use super::order::Step;
 use super::plan::Work;
-use super::upgrade::{self, Server};
+use super::upgrade;
 use crate::agents::{request_change, status_of, statuses};
 use crate::overlap::{self, Conflicts};
 use crate::restart::{MAINTENANCE, Restarter, is_in_restart_window};
@@ -80,7 +80,7 @@ impl<'a, A: Agents> Executor<'a, A> {
         let mut wait = self.restarter.wait();
         let obstacle = format!("{node} is still upgrading its system tables");
         loop {
-            let tables = Server::of(self.agents, node).await?.facts.system_tables;
+            let tables = upgrade::server(self.agents, node).await?.facts.system_tables;
             if tables != SystemTables::Upgrading {
                 return Ok(tables);
             }

@@ -3,13 +3,14 @@
 use super::blocker::{self, Settling, Unfit};
 use super::executor::Executor;
 use super::order::{self, Step};
-use super::upgrade::{self, Server};
+use super::upgrade;
 use super::versions;
-use crate::claim::Claimant;
+use crate::claim::{Claimant, Scope};
 use crate::overlap::{self, Conflicts};
 use crate::{Agents, Failure, Outcome, REQUEST_TIMEOUT, ask, diagnose, leader, plan_switchover};
 use std::time::Duration;
 use xenon_api::{Assignment, CheckedGlobal, NodeStatus, Operation, Request, Response};
+use xenon_diagnosis::upgrade::Server;
 use xenon_election::NodeId;
 
 /// An operation that is applied to one node at a time.
@@ -214,18 +215,19 @@ impl Plan {
         stop: impl Future<Output = ()> + Send,
     ) -> Ended {
         let mut work = Executor::new(agents, wait, self.leader.id.as_str(), self.unfit.clone());
-        let members = self.leader.members.iter().map(|member| member.id.to_string());
-        let claimant = Claimant::new(agents, members, self.operation);
-        let mut ended = claimant.acquire().await.map(|()| String::new());
-        if ended.is_ok() {
-            ended = tokio::select! {
-                ended = claimant.while_held(Box::pin(self.all_steps(agents, &mut work))) => ended,
+        let claimant = Claimant::new(agents, Scope::of_cluster(&self.leader), self.operation);
+        let claimed = async {
+            let held = claimant.acquire().await?;
+            let ended = tokio::select! {
+                ended = claimant.while_held(held, Box::pin(self.all_steps(agents, &mut work))) => ended,
                 () = stop => Err(Failure::new("interrupted; the agents finish the step in progress")),
             };
             // If this fails, the maintenance expires by itself.
             let _ = work.restarter.end_maintenance().await;
             claimant.release().await;
-        }
+            ended
+        };
+        let ended = claimed.await;
         let done = work.done;
         let left: Vec<String> = self.nodes.iter().filter(|node| !done.contains(node)).cloned().collect();
         let failure = match ended {

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use xenon_api::{Command, NodeStatus, Operation, RotationStage};
-use xenon_diagnosis::{Cluster, Node, Silence};
+use xenon_diagnosis::{Cluster, Node, Silence, leader_for};
 
 /// The way in which this host gets the new credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub async fn start<A: Agents>(ours: &A, new: &A, shared: &Digests) -> Outcome<St
     let unlisted = leaders.filter(|leader| !listed.contains(leader)).collect();
     contacts.extend(contact(ours, new, &unlisted, REQUEST_TIMEOUT).await);
 
-    let Some(leader) = own.current_leader(statuses(&contacts)) else {
+    let Some(leader) = leader_for(&own, statuses(&contacts)) else {
         if !own.lists_itself() {
             require_a_common_secret(&contacts)?;
             return Err(unchanged(
@@ -113,7 +113,10 @@ fn require_a_common_secret(contacts: &[Contact]) -> Outcome {
     let Some(other) = contacts.iter().find(|contact| contact.refuses_ours) else { return Ok(()) };
     let why = match other.status {
         Ok(_) => format!("{} uses the secret in the file, but no leader that answers does", other.id),
-        Err(_) => format!("{} uses neither this host's secret nor the one in the file", other.id),
+        Err(_) => format!(
+            "{} uses neither this host's secret nor the one in the file, or a certificate is refused",
+            other.id
+        ),
     };
     Err(unchanged(&why).hint(
         "run the command on the host that has missed a rotation, with the secret that the cluster's primary uses now",

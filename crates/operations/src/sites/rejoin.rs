@@ -2,6 +2,7 @@
 //! follow remove them from the servers.
 
 use crate::members::list;
+use crate::overlap::admit_request;
 use crate::{ANSWER_TIMEOUT, Agents, Answer, Failure, Outcome, ask_each, execute, leader};
 use futures_util::future::join_all;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use xenon_election::NodeId;
 
 /// The time that the leader gets to accept a change of members.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-const ROTATE_HINT: &str = "run xenoncli rotate --secret-file FILE with the current secret on those hosts";
+const ROTATE_HINT: &str = "run xenoncli rotate --secret-file FILE with the current secret on those hosts, or correct \
+    the certificates of your own CA";
 
 /// The lost members of a site, and the commits that only they have.
 #[derive(Debug)]
@@ -63,7 +65,7 @@ impl Rejoin {
                 Ok(_) => rejoin.returned.push(NodeId::new(id)),
                 Err(failure) if matches!(failure.silence(), Some(Silence::WrongSecret)) => {
                     rejoin.with_other_secret.push(NodeId::new(id));
-                    rejoin.loss.add(id, Err("another secret"));
+                    rejoin.loss.add(id, Err("another secret or certificate"));
                 }
                 Err(_) => {
                     rejoin.silent.push(NodeId::new(id));
@@ -100,6 +102,7 @@ impl Rejoin {
             return Ok((self.leader.to_string(), message));
         }
         let request = Request::ClusterAdd { nodes: self.returned.clone(), idle: false };
+        admit_request(agents, &request).await?;
         let (by, _) = execute(agents, self.leader.as_str(), request, CHANGE_TIMEOUT).await?;
         Ok((by, message))
     }

@@ -11,10 +11,10 @@ use xenon_election::Standing;
 /// A row for each new operation, and a column for each running one, in the order of `Operation::ALL`.
 /// `R` is refused, `n` is noted.
 const TABLE: [(Operation, &str); 15] = [
-    (Operation::Rolling, "RRRRRRR..RRRR.."),
-    (Operation::Upgrade, "RRRRRRR.nRRRR.."),
-    (Operation::Adoption, "RRRR.RR.RR....."),
-    (Operation::Resize, "RRRR..Rn.R....."),
+    (Operation::Rolling, "RRRRRRR..RRRRR."),
+    (Operation::Upgrade, "RRRRRRR.nRRRRR."),
+    (Operation::Adoption, "RRRR.RR.RR...R."),
+    (Operation::Resize, "RRRR..Rn.R...R."),
     (Operation::MemberChange, "nnnn..nn......."),
     (Operation::Switchover, "nnnn..n........"),
     (Operation::SiteMove, "RRRR.....R....."),
@@ -33,7 +33,11 @@ fn running(operation: Operation) -> Option<Vec<Answer>> {
     let job = |kind| cluster(1, |status| status.job = Some(JobStatus { kind, ..JobStatus::default() }));
     let import = |phase| cluster(0, |status| status.import = Some(Box::new(import_status(phase))));
     Some(match operation {
-        Operation::Rolling | Operation::Upgrade | Operation::Adoption | Operation::Resize => {
+        Operation::Rolling
+        | Operation::Upgrade
+        | Operation::Adoption
+        | Operation::Resize
+        | Operation::ServerStop => {
             let claim = Claim { id: 1, operation, by: "root@db1".to_owned(), renewals: 3 };
             cluster(2, |status| status.claim = Some(Box::new(claim)))
         }
@@ -54,7 +58,7 @@ fn running(operation: Operation) -> Option<Vec<Answer>> {
         Operation::Rebuild => job(JobKind::Rebuild),
         Operation::Backup => job(JobKind::Backup),
         Operation::Restore => job(JobKind::Restore),
-        Operation::ServerStop | Operation::Repair => return None,
+        Operation::Repair => return None,
     })
 }
 

@@ -102,6 +102,10 @@ fn answer(state: &mut State, request: &Request) -> Reply {
     }
     match request {
         Request::Status => Reply::Ok(Response::Status(Box::new(status.clone()))),
+        Request::Claim { id, operation } => {
+            let holder = xenon_api::Claim { id: *id, operation: *operation, by: String::new(), renewals: 0 };
+            Reply::Ok(Response::Claimed { holder })
+        }
         Request::Ping => Reply::Ok(Response::Pong { id: status.id.clone() }),
         Request::Events { after, .. } => {
             let events = state.events.iter().filter(|event| event.seq > *after).cloned().collect();

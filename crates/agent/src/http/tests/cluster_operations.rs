@@ -24,6 +24,10 @@ fn answer(request: &Request) -> Option<Reply> {
     let node = |id: &str, is_lost| LeftOrLost { node: NodeId::new(id), is_lost, text: "as it is".to_owned() };
     let said = match request {
         Request::Status => Response::Status(Box::new(alone())),
+        Request::Claim { id, operation } => {
+            let holder = xenon_api::Claim { id: *id, operation: *operation, by: String::new(), renewals: 0 };
+            Response::Claimed { holder }
+        }
         Request::Events { .. } => {
             Response::Events(EventPage { events: Vec::new(), agent_started_unix_ms: 1, gap: false })
         }
@@ -52,7 +56,7 @@ fn answer(request: &Request) -> Option<Reply> {
     Some(Reply::Ok(said))
 }
 
-fn changes(asked: Vec<Request>) -> Vec<Request> {
+pub(super) fn changes(asked: Vec<Request>) -> Vec<Request> {
     asked.into_iter().filter(|request| !request.is_read_only()).collect()
 }
 
@@ -168,4 +172,30 @@ async fn force_majority_requires_a_named_node() {
     assert_eq!(ask(format!(r#"{{"confirm":"{ME}","lost":["{LOST}"]}}"#)).await.status, 200);
     let lost = vec![NodeId::new(LOST)];
     assert_eq!(api.asked().last(), Some(&Request::ForceMajority { lost, dry_run: false }));
+}
+
+#[tokio::test]
+async fn every_change_names_the_work_that_it_disturbs() {
+    let api = api(|request| {
+        let Request::Status = request else { return done(request) };
+        let operation = xenon_api::Operation::Upgrade;
+        let claim = xenon_api::Claim { id: 1, operation, by: "ann".to_owned(), renewals: 0 };
+        let status = NodeStatus { claim: Some(Box::new(claim)), ..alone() };
+        Some(Reply::Ok(Response::Status(Box::new(status))))
+    })
+    .await;
+    for (path, body, is_noted) in [
+        ("/api/v1/switchover", "{}", true),
+        ("/api/v1/members", r#"{"add":["ME"]}"#, true),
+        ("/v1/cluster/remove", r#"{"address":"ME"}"#, true),
+        ("/api/v1/nodes/ME/rebuild", "{}", true),
+        ("/api/v1/nodes/ME/backup", r#"{"to":"/backup/x"}"#, true),
+        ("/api/v1/nodes/ME/restore", r#"{"from":"/backup/x"}"#, true),
+        ("/api/v1/nodes/ME/mysqld/stop", "{}", true),
+        ("/api/v1/nodes/ME/mysqld/start", "{}", false),
+    ] {
+        let got = api.post(&path.replace("ME", ME), &body.replace("ME", ME)).await;
+        let has_note = got.body.contains("the rolling upgrade of ann is in progress; this can stop it");
+        assert_eq!((got.status, has_note), (200, is_noted), "{path}: {}", got.body);
+    }
 }
