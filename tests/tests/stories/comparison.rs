@@ -2,9 +2,11 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use std::time::Duration;
 use xenon_api::{Code, NodeStatus};
-use xenon_testkit::Flavor;
-use xenon_tests::{COMES_UP, Story, options_of};
+use xenon_testkit::{Flavor, Options};
+use xenon_tests::sites::RECOVERS;
+use xenon_tests::{COMES_UP, Story, create_on_hosts, options_of};
 
 async fn compare(story: &Story, names: &[&str]) -> Result<(Option<i32>, Value)> {
     let output = story.xenoncli(0, &[&["cluster", "compare", "-o", "json"], names].concat()).await?;
@@ -63,4 +65,30 @@ async fn mysql_finds_the_replica_that_differs() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn mariadb_finds_the_replica_that_differs() -> Result<()> {
     finds_the_replica_that_differs(Flavor::MariaDb).await
+}
+
+/// Every transaction takes 0.22 s to reach the standby site, which is more lag than a voter may have in a comparison.
+fn compares_a_distant_site(flavor: Flavor) -> Result<()> {
+    create_on_hosts(Options { first_site_nodes: 2, ..options_of(flavor, 3)? }, async |cluster| {
+        cluster.serve(2 * COMES_UP).await?;
+        cluster.wait_for_standby_site(RECOVERS).await?;
+        // The formation gives a node 0.9 s for the three round trips of its first answer.
+        let link = cluster.slow_link(vec![vec![0, 1], vec![2]], Duration::from_millis(440))?;
+        let story = Story::of(cluster).await?;
+        story.wait_for_writes().await?;
+        let (code, report) = compare(&story, &[]).await?;
+        ensure!(code == Some(0) && report["replicas"][1]["same"].as_u64() >= Some(1), "{report}");
+        drop(link);
+        story.cluster.end()
+    })
+}
+
+#[test]
+fn nightly_mysql_compares_a_distant_site() -> Result<()> {
+    compares_a_distant_site(Flavor::MySql)
+}
+
+#[test]
+fn nightly_mariadb_compares_a_distant_site() -> Result<()> {
+    compares_a_distant_site(Flavor::MariaDb)
 }
