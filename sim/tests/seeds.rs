@@ -67,7 +67,7 @@ fn the_log_changes_nothing() {
     assert_eq!(told.messages, untold.messages);
 }
 
-/// Replays the regression schedules. A schedule that still fails says so in its first line.
+/// Replays the regression schedules.
 #[test]
 fn kept_schedules_are_clean() {
     for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/schedules")).unwrap() {
@@ -75,9 +75,7 @@ fn kept_schedules_are_clean() {
         let text = std::fs::read_to_string(&path).unwrap();
         let schedule: Schedule = text.parse().unwrap();
         let violation = run(&schedule, Subject::real(), LogOptions::default()).violation;
-        let is_open = text.starts_with("# open");
-        assert!(is_open || violation.is_none(), "{}: {violation:?}", path.display());
-        println!("{}: {violation:?}", path.display());
+        assert!(violation.is_none(), "{}: {violation:?}", path.display());
     }
 }
 

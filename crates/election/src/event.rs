@@ -235,6 +235,8 @@ pub struct LocalView {
     pub failures: u32,
     /// F2: transactions known to change no rows, whether or not others have them. Also set while mysqld is down.
     pub harmless: GtidSet,
+    /// G2.5: the members whose servers may replicate from this one, even if their agents are silent.
+    pub possible_replicas: Vec<NodeId>,
 }
 
 /// A mysqld that answers.

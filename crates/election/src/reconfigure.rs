@@ -422,10 +422,15 @@ impl Election {
 
     fn next_config(&self) -> Option<Change> {
         let (config, Role::Leader(leader)) = (self.config()?, &self.role) else { return None };
-        if config.extra_voter.is_some() {
-            return self.end_exchange(leader, config);
+        let change = match config.extra_voter {
+            Some(_) => self.end_exchange(leader, config)?,
+            None => self.keep_tolerance(leader, config, self.wanted_change(leader, config)?)?,
+        };
+        let going = config.voters().find(|id| !change.next.is_voter(id));
+        if going.is_some_and(|id| self.would_acknowledge_without_vote(leader, config, id)) {
+            return None;
         }
-        self.keep_tolerance(leader, config, self.wanted_change(leader, config)?)
+        Some(change)
     }
 
     fn wanted_change(&self, leader: &Leader, config: &GroupConfig) -> Option<Change> {

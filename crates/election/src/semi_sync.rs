@@ -81,6 +81,10 @@ impl Election {
     pub(crate) fn raise_wait_for(&mut self, next: &GroupConfig) -> bool {
         let wanted = next.acknowledgements();
         let rises = self.config().is_some_and(|config| wanted > config.acknowledgements().max(1));
+        // A late marker would wait for the new voter, and no observation could show the new W meanwhile.
+        if rises && self.awaits_late_marker() {
+            return true;
+        }
         let is_pending = rises
             && self
                 .local
@@ -91,6 +95,12 @@ impl Election {
             leader.next_acknowledgements = is_pending.then_some(wanted);
         }
         is_pending
+    }
+
+    /// T1.19: returns whether this leader has opened before its marker, and has not seen it committed yet.
+    fn awaits_late_marker(&self) -> bool {
+        let (Some(config), Some(server)) = (self.config(), &self.local.server) else { return false };
+        self.opens_at_once() && server.received.last_number(&config.cluster) != Some(self.record.term)
     }
 
     /// Why commits do not wait for a replica though there should be one; `None` when they do.

@@ -85,6 +85,13 @@ impl NonMembers {
         self.members != *members
     }
 
+    /// Takes these servers for the members before the first list. The old primary of a site move can lose its vote that early.
+    pub fn start_with(&mut self, servers: BTreeSet<Uuid>) {
+        if self.listed_ms.is_none() {
+            self.members.known = servers;
+        }
+    }
+
     /// Removes the servers that were members at the last list, and returns their sessions to kill. The connection of a lost host
     /// lingers, and counting it would make commits wait for that host. A server that reconnects is counted from the next list.
     pub fn take_former_members(&self, list: &mut AcknowledgingList, members: &Acknowledgers) -> Vec<u64> {

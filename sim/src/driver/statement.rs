@@ -196,6 +196,9 @@ impl World {
             Step::ForgetOwn { gtids } => {
                 server.applier = false;
                 server.forget_own(gtids);
+                let unused =
+                    self.nodes.iter().fold(gtids.clone(), |left, node| left.subtract(&node.mysqld.on_disk()));
+                self.history.release_gtids(&unused);
                 self.stop_receiver(at);
                 self.close_all_of(at);
                 return Some(StatementState::Ended(StepOutcome::Done(None)));

@@ -236,6 +236,20 @@ impl Election {
         reported.min(counted as usize) < without.acknowledgements() as usize
     }
 
+    /// G2.5: returns whether a move must leave this voter its vote. Only its agent can stop its server's acknowledgements,
+    /// and a commit that a non-voter has released is lost in the next failover.
+    pub(crate) fn would_acknowledge_without_vote(
+        &self,
+        leader: &Leader,
+        config: &GroupConfig,
+        id: &NodeId,
+    ) -> bool {
+        config.is_moving()
+            && !leader.hears(id)
+            && !leader.to_leave.contains(id)
+            && self.local.possible_replicas.contains(id)
+    }
+
     fn has_ready_learner(&self, leader: &Leader, config: &GroupConfig) -> bool {
         let site = config.active_site().unwrap_or_default();
         let mut learners =

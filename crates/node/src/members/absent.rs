@@ -19,6 +19,10 @@ pub(crate) struct Absent {
     /// Host and port of each member's server, as its agent has said.
     servers: BTreeMap<NodeId, (String, u16)>,
     found: Vec<AgentDown>,
+    /// The members whose agents were silent at the last check, and whose servers did not replicate from this one.
+    detached: Vec<NodeId>,
+    /// The silent members of the check in progress.
+    silent: Vec<NodeId>,
     next: Option<Instant>,
     query_pending: bool,
 }
@@ -27,6 +31,15 @@ impl Absent {
     /// Members whose agents are down.
     pub(crate) fn agents_down(&self) -> &[AgentDown] {
         &self.found
+    }
+
+    /// G2.5: returns the servers of a cluster with sites that no check has ruled out as replicas of this one.
+    pub(crate) fn possible_replicas(&self, cx: &Context) -> Vec<NodeId> {
+        let Some(config) = cx.core.config().filter(|config| config.sites.is_some()) else {
+            return Vec::new();
+        };
+        let servers = config.members.keys().filter(|id| !config.is_witness(id));
+        servers.filter(|id| !self.detached.contains(id)).cloned().collect()
     }
 
     pub(crate) fn check(&mut self, cx: &Context, out: &mut Out) {
@@ -42,6 +55,7 @@ impl Absent {
         }
         let own = cx.server.observed().map(|server| server.server_uuid);
         let (Some(config), Some(own), true) = (core.config(), own, core.is_open_leader()) else {
+            self.detached.clear();
             return self.found.clear();
         };
         self.servers.retain(|id, _| config.members.contains_key(id));
@@ -53,13 +67,14 @@ impl Absent {
             if heard.get(id).is_some_and(|at| now - *at < SILENT_TIMEOUT) {
                 continue;
             }
+            self.silent.push(id.clone());
             // Use an IP address, because this check must not wait for DNS.
             let server = self.servers.get(id);
             let found = server.and_then(|(host, port)| Some((cx.peers.find(id, host)?, *port)));
             asked.extend(found.map(|(host, port)| (id.clone(), host.to_string(), port)));
         }
         if asked.is_empty() {
-            return self.found.clear();
+            return self.on_sources(cx, own, Vec::new());
         }
         self.query_pending = true;
         out.act(Action::AskSources { own, servers: asked });
@@ -74,5 +89,7 @@ impl Absent {
             .filter(|(node, _)| heard.get(node).is_none_or(|at| now - *at >= SILENT_TIMEOUT))
             .map(|(node, source)| AgentDown { node, replicating: source == Some(own) })
             .collect();
+        self.detached = std::mem::take(&mut self.silent);
+        self.detached.retain(|id| !self.found.iter().any(|down| down.node == *id && down.replicating));
     }
 }

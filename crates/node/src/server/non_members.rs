@@ -84,6 +84,8 @@ impl NonMemberWatch {
                 list.replicas.retain(is_member);
             }
         }
+        let (servers, _) = cx.core.member_servers();
+        self.watch.start_with(servers);
         // A server without an agent would reconnect and acknowledge before the next list, so it must be counted.
         let former =
             if has_unmanaged { Vec::new() } else { self.watch.take_former_members(&mut list, &members) };

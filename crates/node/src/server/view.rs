@@ -26,6 +26,7 @@ impl Server {
             failures: self.local.recent_failures(cx.now),
             harmless: self.harmless.known(),
             has_unlogged_writes: false,
+            possible_replicas: Vec::new(),
         }
     }
 
