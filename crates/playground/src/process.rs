@@ -120,7 +120,6 @@ impl Process {
 pub(crate) struct Stat {
     pub(crate) name: String,
     pub(crate) state: u8,
-    pub(crate) parent: i32,
     /// The process group ID.
     pub(crate) group: i32,
     pub(crate) start_ticks: u64,
@@ -138,10 +137,9 @@ impl Stat {
         let name = before.split_once('(')?.1.to_owned();
         let mut fields = rest.split_ascii_whitespace();
         let state = *fields.next()?.as_bytes().first()?;
-        let parent = fields.next()?.parse().ok()?;
-        let group = fields.next()?.parse().ok()?;
+        let group = fields.nth(1)?.parse().ok()?;
         let start_ticks = fields.nth(16)?.parse().ok()?;
-        Some(Self { name, state, parent, group, start_ticks })
+        Some(Self { name, state, group, start_ticks })
     }
 
     fn is_stopped(&self) -> bool {

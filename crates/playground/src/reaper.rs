@@ -56,23 +56,27 @@ impl Drop for Reaper {
 
 fn reap() {
     // Check cheaply first: scanning /proc in every round would distort benchmarks.
-    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    if !matches!(waitid(WaitId::All, options), Ok(Some(_))) {
+    if !has_exited(WaitId::All) {
         return;
     }
-    let own = getpid().as_raw_nonzero().get();
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     for number in entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok()) {
-        let Some(stat) = Stat::read(number) else { continue };
-        if stat.parent == own
-            && stat.has_ended()
+        let Some(pid) = Pid::from_raw(number) else { continue };
+        // Any other zombie child repeats this scan in every round, and reading all stat files takes a tenth of a core.
+        if has_exited(WaitId::Pid(pid))
+            && let Some(stat) = Stat::read(number)
             && SERVERS.contains(&stat.name.as_str())
             // Agents start a server as a process group leader. A test's own server is in the test's group.
             && stat.group == number
-            && let Some(pid) = Pid::from_raw(number)
         {
             // Another thread may have reaped it already.
             let _ = waitpid(Some(pid), WaitOptions::NOHANG);
         }
     }
+}
+
+/// Returns whether such a child of this process is waiting to be reaped.
+fn has_exited(child: WaitId) -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    matches!(waitid(child, options), Ok(Some(_)))
 }
