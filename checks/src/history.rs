@@ -128,9 +128,11 @@ impl State {
         };
         let is_confirmed =
             old.id.term == new.id.term && old.voters().filter(has_saved).count() >= old.majority();
-        // G3.4: the leader of two voters may end a move alone.
-        let ends_move = old.needs_every_voter() && old.is_moving() && !new.is_moving() && !voters_differ;
-        self.history.changed_unsettled |= self.history.settled < old.id && !is_confirmed && !ends_move;
+        // C1.6: no saved config has a majority without this leader.
+        let mut configs = self.nodes.iter().filter_map(|node| node.record.config.as_ref());
+        let decides_alone = old.needs_every_voter()
+            && configs.all(|config| config.id < self.history.settled || config.needs_every_voter());
+        self.history.changed_unsettled |= self.history.settled < old.id && !is_confirmed && !decides_alone;
         self.history.left_behind |= voters_differ && !is_carried_over && !old.needs_every_voter();
     }
 

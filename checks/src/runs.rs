@@ -292,9 +292,9 @@ pub(crate) fn pair_across_sites() -> Cluster {
     moving(&[0, 2]).only_links(&[(0, 2), (2, 0)]).crashes(1)
 }
 
-/// G3.1, G3.4: n1 begins a move although it no longer hears n2, and may give it up. n2 may campaign meanwhile.
-fn given_up_move() -> Cluster {
-    let changes = [Change::Activate(WEST), Change::Activate(EAST)];
+/// C1.6, G3.1: n1 begins a move although it no longer hears n2, and may make a second change. n2 may campaign meanwhile.
+fn move_without_partner(second: Change) -> Cluster {
+    let changes = [Change::Activate(WEST), second];
     let mut actions = vec![Action::ChangeConfig(0, Change::Activate(WEST))];
     actions.extend(vec![Action::Beat(0); 5]);
     let cluster = Cluster::of_sites(2, 2).changes(&changes).writes(1).only_candidates(&[1]);
@@ -472,7 +472,8 @@ fn usual() -> Vec<Named> {
                 .changes(&[Change::Activate(WEST), Change::Activate(EAST)])
                 .only_links(&[(0, 2), (2, 0)]),
         ),
-        ("a move is given up", given_up_move()),
+        ("a move is given up", move_without_partner(Change::Activate(EAST))),
+        ("a move, the silent voter is removed", move_without_partner(Change::Remove(1))),
         (
             "a move, four voters",
             Cluster::of_sites(3, 2).moved_to(&[0, 1, 2, 3]).writes(1).only_candidates(&[3]).only_links(&[

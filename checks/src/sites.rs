@@ -162,7 +162,9 @@ impl State {
         let config = self.nodes.get(at).and_then(|node| node.core.config());
         let has_moved_a_vote = |config: &GroupConfig| {
             let was_voter = |id: &&NodeId| config.is_remote(id);
-            config.is_moving() && config.voters().ne(config.members.keys().filter(was_voter))
+            config.is_moving()
+                && config.voters().count() > 1
+                && config.voters().ne(config.members.keys().filter(was_voter))
         };
         let needs_replica =
             config.is_some_and(|it| has_moved_a_vote(it) || it.sites.is_some() && it.forced.is_some());

@@ -158,7 +158,16 @@ impl Election {
 
     /// C1: a majority has this config and this term, and the leader is open.
     fn is_settled(&self, leader: &Leader) -> bool {
-        leader.open && self.has_quorum(leader)
+        leader.open && self.excludes_older_configs(leader)
+    }
+
+    /// C1.6: the lost one of two voters confirms no config. It needs this leader's vote, which no older config gets.
+    fn excludes_older_configs(&self, leader: &Leader) -> bool {
+        let Some(config) = self.config() else { return false };
+        let decides_alone = self.is_in_every_majority()
+            && config.id.term == self.record.term
+            && config.voters().any(|id| self.is_out_of_service(leader, id));
+        decides_alone || self.has_quorum(leader)
     }
 
     /// T4: returns whether a majority has the pause. Until then, another leader can still be elected.
@@ -277,7 +286,7 @@ impl Election {
             leader.next_acknowledgements = None;
         }
         let Role::Leader(leader) = &self.role else { return };
-        if !self.has_quorum(leader) || leader.suspended.is_some() {
+        if !self.excludes_older_configs(leader) || leader.suspended.is_some() {
             return;
         }
         self.settle_alone();

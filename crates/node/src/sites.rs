@@ -80,7 +80,10 @@ impl SiteWatch {
             return all;
         }
         all.extend(moving(cx, config));
-        all.extend(standby_sites(config).into_iter().filter_map(|site| self.behind(cx, config, site)));
+        // During a move, the primary can still be in a site that stands by.
+        let own_site = config.site_of(cx.core.id());
+        let others = standby_sites(config).into_iter().filter(|site| Some(*site) != own_site);
+        all.extend(others.filter_map(|site| self.behind(cx, config, site)));
         for (site, nodes) in lost_sites(config) {
             let names: Vec<_> = nodes.iter().map(NodeId::as_str).collect();
             let rejoin = Command::RejoinSite { site: site.clone() };

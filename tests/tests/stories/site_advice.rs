@@ -2,8 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use std::process::Stdio;
-use xenon_api::{Code, NodeStatus};
+use xenon_api::NodeStatus;
 use xenon_testkit::{Flavor, LocalCluster, Options};
 use xenon_tests::{COMES_UP, HEALS, STATEMENT_TIMEOUT, options_of, wait_for_success, xenoncli};
 
@@ -168,21 +167,19 @@ async fn delayed_voters_elect_a_primary(flavor: Flavor) -> Result<()> {
     cluster.end()
 }
 
-/// G3: the move cannot proceed without the second voter, and must neither stop writes nor refuse the way back.
+/// G2.5, C1.6: a server without its agent blocks the move. A lost host does not, even as one of two voters.
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_mariadb_pair_without_its_replica_keeps_writing_in_a_move() -> Result<()> {
+async fn nightly_mariadb_pair_moves_without_its_replica() -> Result<()> {
     let (cluster, primary) = start(Flavor::MariaDb, 2, 2).await?;
-    cluster.kill_node(1 - primary)?;
-    let mut switchover = tokio::process::Command::new(&cluster.bins().xenoncli);
-    switchover.arg("-c").arg(cluster.node(primary)?.config());
-    switchover.args(["switchover", "--site", "west", "--wait", "60"]).stdin(Stdio::null());
-    let mut switchover = switchover.kill_on_drop(true).spawn()?;
-    let is_moving = |status: &NodeStatus| status.warns_of(&[Code::SiteMoving]);
-    wait_for_status(&cluster, primary, "the move has begun", is_moving).await?;
-    commit_orders(&cluster, primary, &[2, 3]).await?;
-    switchover.kill().await?;
+    cluster.kill_agent(1 - primary)?;
+    wait_for_status(&cluster, primary, "the agent is missed", |status| !status.agents_down.is_empty())
+        .await?;
+    let refusal = xenoncli(&cluster, primary, &["switchover", "--site", "west"]).err().context("it moved")?;
+    ensure!(refusal.to_string().contains("may go on acknowledging"), "{refusal}");
 
-    xenoncli(&cluster, primary, &["switchover", "--site", "east"])?;
+    cluster.kill_node(1 - primary)?;
+    commit_orders(&cluster, primary, &[2, 3]).await?;
+    xenoncli(&cluster, primary, &["switchover", "--site", "west", "--wait", "60"])?;
     expect_all_orders(&cluster, &[primary, 2, 3]).await?;
     cluster.end()
 }

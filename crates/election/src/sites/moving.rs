@@ -23,6 +23,8 @@ pub struct SiteSwitch {
     pub late: Vec<NodeId>,
     /// The voters that become standby members.
     pub leaving: Vec<NodeId>,
+    /// G2.5: the voters whose agents do not answer, and whose servers may still replicate.
+    pub unmanaged: Vec<NodeId>,
     /// C10: the number of host losses that writes survive now.
     pub tolerance_before: usize,
     /// The same number after the move, with the site's members that work now.
@@ -82,7 +84,8 @@ impl Election {
             && tolerance_before.min(tolerance_after) > 0
             && !self.all_know_exchanges(leader, config);
         let window = has_window.then_some(Window::OlderAgent);
-        let plan = SiteSwitch { ready, late, leaving, tolerance_before, tolerance_after, window };
+        let unmanaged = config.voters().filter(|id| self.is_unmanaged_replica(leader, id)).cloned().collect();
+        let plan = SiteSwitch { ready, late, leaving, unmanaged, tolerance_before, tolerance_after, window };
         // Going back must work in any state of a move.
         if !leads_there {
             self.check_target_site(leader, config, site, &plan, without_replica)?;
@@ -183,9 +186,7 @@ impl Election {
                 return out
                     .refuse_with(Refused::transient("a handover is under way", "wait until it has ended"));
             }
-            // G3.4: the missing voter cannot confirm the last config, and no election can do without this leader.
-            let decides_alone = gives_up && self.is_open_leader() && self.is_in_every_majority();
-            if !decides_alone && let Err(refused) = self.may_change_settings() {
+            if let Err(refused) = self.may_change_settings() {
                 return out.refuse_with(refused);
             }
             self.change_config(next, &format!("site {site} becomes active, as an operator has asked"), out);
@@ -197,6 +198,10 @@ impl Election {
     /// the number of acknowledgements low, so few commits wait for the link between the sites.
     pub(crate) fn site_allows_vote(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
         if !self.may_vote_in_its_site(leader, config, id) {
+            return false;
+        }
+        // C5.5 lets no third voter in while commits do without the second one, so that one goes first.
+        if config.is_moving() && leader.async_reason.is_some() {
             return false;
         }
         let voters = config.voters().count();
@@ -244,10 +249,11 @@ impl Election {
         config: &GroupConfig,
         id: &NodeId,
     ) -> bool {
-        config.is_moving()
-            && !leader.hears(id)
-            && !leader.to_leave.contains(id)
-            && self.local.possible_replicas.contains(id)
+        config.is_moving() && !leader.to_leave.contains(id) && self.is_unmanaged_replica(leader, id)
+    }
+
+    fn is_unmanaged_replica(&self, leader: &Leader, id: &NodeId) -> bool {
+        *id != self.id && !leader.hears(id) && self.local.possible_replicas.contains(id)
     }
 
     fn has_ready_learner(&self, leader: &Leader, config: &GroupConfig) -> bool {

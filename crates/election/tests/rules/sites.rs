@@ -235,3 +235,12 @@ fn g3_an_operator_ends_a_move_whose_second_voter_is_lost() {
     node.fire(Timer::Heartbeat);
     assert!(commits_alone(&node));
 }
+
+#[test]
+fn c1_the_leader_of_a_pair_makes_several_changes_without_its_lost_partner() {
+    let mut node = leader_that_loses("n1 n2 n4* n5*", "n2");
+    node.step(Event::Request(Request::SwitchSite { site: "east".to_owned(), without_replica: false }));
+    assert_eq!(node.core.config().unwrap().active_site(), Some("east"));
+    node.step(Event::Request(Request::Remove { nodes: vec![id("n2")] }));
+    assert!(!node.core.config().unwrap().is_voter(&id("n2")));
+}

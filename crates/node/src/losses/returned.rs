@@ -118,8 +118,10 @@ enum Group<'a> {
     Node(&'a NodeId),
 }
 
+/// Returns a lost member's site, unless that site is the active one.
 fn lost_site<'a>(config: &'a GroupConfig, id: &NodeId) -> Option<&'a str> {
-    config.sites.as_ref()?.lost.get(id).map(|site| &**site)
+    let sites = config.sites.as_ref()?;
+    sites.lost.get(id).filter(|site| **site != sites.active).map(|site| &**site)
 }
 
 fn warning(group: Group, members: &[(&NodeId, &LostMember)]) -> Warning {

@@ -4,7 +4,7 @@ use super::activity::xa_blocker;
 use super::{blockers_of, refuse_failed_login};
 use crate::{Caller, Context, CoreRequest, Out, Preflight, ReplyTo};
 use xenon_api::{Refusal, Reply, Response, SwitchoverPlan};
-use xenon_election::{NodeId, Request as Ask, Series, SiteSwitch};
+use xenon_election::{GroupConfig, NodeId, Request as Ask, Series, SiteSwitch};
 
 /// The site that an operator wants to make active.
 pub(crate) struct SiteTarget {
@@ -49,6 +49,10 @@ impl SiteTarget {
         if let Some(successor) = &successor {
             let login = preflight.login.map(|error| refuse_failed_login(cx, successor, &error));
             let passing = login.into_iter().chain(blockers_of(preflight.work));
+            // A repeated command only follows the move, whose status names what it waits for.
+            let is_moving = cx.core.config().is_some_and(GroupConfig::is_moving);
+            let unmanaged = if is_moving { &[] } else { &plan.unmanaged[..] };
+            let passing = passing.chain(unmanaged.iter().map(refuse_unmanaged));
             let passing = passing.chain(xa_blocker(&preflight.activity.prepared_xa));
             blockers = lasting;
             blockers.extend(passing.map(|blocker| Refusal { transient: true, ..blocker }));
@@ -115,6 +119,14 @@ impl SiteTarget {
         }
         steps
     }
+}
+
+/// G2.5: the move would wait for this voter.
+fn refuse_unmanaged(voter: &NodeId) -> Refusal {
+    Refusal::new(
+        format!("the agent of {voter} does not answer, and its server may go on acknowledging commits"),
+        "start or enable that agent, or stop its server",
+    )
 }
 
 /// Describes the way back from an upgrade, if the successor runs a newer series.
