@@ -2,6 +2,7 @@
 
 use crate::cluster::voters;
 use crate::finding::merged;
+use crate::no_primary::STALLED_MOVE;
 use crate::{Cluster, Failover, Finding, NoPrimary, Remedy, Site, State, text};
 use serde::Serialize;
 use xenon_api::{Code, Command, Level, NodeStatus, PromotionProgress};
@@ -137,7 +138,8 @@ impl Cluster<'_> {
         if primary.warns_of(&[Code::Degraded, Code::NoVotingReplica]) {
             return (State::Degraded, format!("{text}, and commits wait for no replica"));
         }
-        if let Some(why) = commits_blocked(primary) {
+        let stalled_move = self.stalled_move().map(|_| STALLED_MOVE.to_owned());
+        if let Some(why) = stalled_move.or_else(|| commits_blocked(primary)) {
             return (worst.min(State::Weakened), format!("{text}, but all commits hang: {why}"));
         }
         if !matches!(worst, State::NodeDown | State::ServerDown | State::AgentDown | State::Invalid) {
@@ -215,8 +217,7 @@ fn past_outage(leader: &NodeStatus) -> Option<Finding> {
         .then(|| Finding::of_cluster(State::Healthy, Code::RecentOutage.warning(text)))
 }
 
-/// Returns why all commits hang. Ignores a missing replica in a two-voter cluster, whose primary soon continues alone,
-/// unless a site switchover forbids that (G3).
+/// Returns why all commits hang. Ignores a missing replica in a two-voter cluster, whose primary soon continues alone.
 fn commits_blocked(primary: &NodeStatus) -> Option<String> {
     if primary.warns_of(&[Code::WritesLocked]) {
         return Some("a session has locked all tables; see below".to_owned());
@@ -225,9 +226,7 @@ fn commits_blocked(primary: &NodeStatus) -> Option<String> {
         return Some("it refuses clients; see below".to_owned());
     }
     let (_, needed, connected) = primary.mysql.semi_sync_source.filter(|(is_on, ..)| *is_on)?;
-    let is_stalled_move = primary.warning(Code::SiteMoving).is_some_and(|warning| warning.command.is_some());
-    let keeps_waiting = voters(primary).count() > 2 || is_stalled_move;
-    (keeps_waiting && connected < needed).then(|| {
+    (voters(primary).count() > 2 && connected < needed).then(|| {
         format!("each waits for {needed} replica(s) to acknowledge it, and {connected} can; see below")
     })
 }

@@ -7,6 +7,7 @@ use xenon_election::NodeId;
 
 /// A leader's warnings that explain why it is closed, and name the way out.
 const WAITS: [Code; 2] = [Code::ReplicationStalled, Code::AwaitingReplica];
+pub(crate) const STALLED_MOVE: &str = "the site switchover has lost one of its two voters; see below";
 
 /// The reason why no server takes writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +37,9 @@ impl Cluster<'_> {
             && self.statuses().filter_map(|status| status.leader.as_ref()).any(is_silent)
         {
             return None;
+        }
+        if let Some(remedy) = self.stalled_move() {
+            return Some(NoPrimary { text: format!("no primary: {STALLED_MOVE}"), remedy: Some(remedy) });
         }
         if !self.has_quorum(own) {
             let all = voters(own).count();

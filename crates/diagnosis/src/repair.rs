@@ -42,6 +42,10 @@ impl Cluster<'_> {
             };
             return Some(Repair { problem: health.text, manual, step, obstacle });
         }
+        if let Some(remedy) = self.stalled_move() {
+            let step = Some(RepairStep::Run(remedy));
+            return Some(Repair { problem: health.text, manual, step, obstacle: None });
+        }
         let problems = || health.findings.iter().filter(|finding| !finding.state.is_ok());
         for finding in problems() {
             if let Some(remedy) = finding.remedies.iter().find(|remedy| !is_manual(remedy)) {

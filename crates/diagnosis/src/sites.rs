@@ -1,6 +1,7 @@
 //! Describes each site, and finds settings that defeat their purpose.
 
-use crate::{Cluster, Finding, State, text};
+use crate::cluster::voters;
+use crate::{Cluster, Finding, Remedy, State, text};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use xenon_api::{Code, Command, MemberStatus, NodeStatus, SitesStatus};
@@ -118,6 +119,15 @@ impl<'a> Cluster<'a> {
             }
             _ => ". Only if those nodes are lost for good: xenoncli repair --dry-run".to_owned(),
         })
+    }
+
+    /// G3.4: returns the step that ends a move whose second voter cannot acknowledge commits.
+    pub(crate) fn stalled_move(&self) -> Option<Remedy> {
+        let leader = self.leader()?;
+        let command = leader.warning(Code::SiteMoving)?.command?;
+        let replicates =
+            |voter: &MemberStatus| self.agent_down(voter.id.as_str()).is_some_and(|down| down.replicating);
+        (!voters(leader).any(replicates)).then(|| Remedy::new(&leader.id, command))
     }
 
     pub(crate) fn site_findings(&self) -> Vec<Finding> {

@@ -43,7 +43,8 @@ impl World {
     fn follow_status_at(&mut self, at: usize) {
         let (health, repair) = self.diagnose(at, |cluster| (cluster.health(), cluster.repair()));
         self.log_event(at, "status", || format!("{health:?}"));
-        if health.state == State::NoPrimary
+        let commits_hang = health.remedies().any(|it| matches!(it.command, Command::EndSiteMove { .. }));
+        if (health.state == State::NoPrimary || commits_hang)
             && let Some(repair) = repair
             && self.follow_repair(at, repair)
         {
@@ -109,12 +110,6 @@ impl World {
             Command::RebuildMe | Command::Rebuild { .. } => self.ask_rebuild(at),
             Command::RemoveMembers { nodes } => {
                 self.command(at, Request::ClusterRemove { nodes: nodes.iter().map(NodeId::new).collect() });
-            }
-            Command::EndSiteMove { site } => {
-                self.command(
-                    at,
-                    Request::SwitchSite { site: site.clone(), dry_run: false, without_replica: false },
-                );
             }
             // Agents cannot be started on a lost host, and `repair` takes the steps that bring a primary.
             _ => {}

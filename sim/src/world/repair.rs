@@ -53,6 +53,9 @@ impl World {
             Command::SkipFencing => Request::SkipFencing,
             Command::EndDelay => Request::EndDelay,
             Command::EndMaintenance { .. } => Request::Maintenance { until_unix_ms: None },
+            Command::EndSiteMove { site } => {
+                Request::SwitchSite { site: site.clone(), dry_run: false, without_replica: false }
+            }
             Command::PromoteSite { .. } => {
                 self.check_no_other_primary(at);
                 Request::ConfirmSite
