@@ -27,7 +27,7 @@ pub(crate) async fn scale_without_helm(release: &Release, workload: &Workload) -
 
 async fn stop_server(release: &Release, node: usize) -> Result<()> {
     if release.primary().await? == node {
-        release.xenoncli::<Value>(node, "switchover").await?;
+        release.xenoncli::<Value>(node, "switchover --wait 60").await?;
     }
     release.xenoncli::<Value>(node, "mysql shutdown").await?;
     let has_stopped = async || {
