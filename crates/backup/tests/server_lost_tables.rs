@@ -47,18 +47,31 @@ async fn a_table_that_is_renamed_during_the_search_is_not_lost() {
         tls: PeerTls::Unverified,
     }];
 
-    // The lock stops the search after it has read the end of the log.
     application.query_drop("RENAME TABLE d.a TO d.b").await.unwrap();
-    application.query_drop("LOCK TABLES d.b WRITE").await.unwrap();
-    let rename_again = async {
-        let waiting = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%metadata lock'";
-        let is_waiting =
-            || async { server.client().await.query_first::<u8, _>(waiting).await.unwrap().is_some() };
-        eventually("the search waits for the table", is_waiting).await;
-        application.query_drop("ALTER TABLE d.b RENAME d.c").await.unwrap();
-        application.query_drop("UNLOCK TABLES").await.unwrap();
-    };
-    let search = Box::pin(lost_tables(&old, None, &server.mysql_client, &members));
-    let (lost, ()) = tokio::join!(search, rename_again);
-    assert_eq!(lost.unwrap(), []);
+    for (table, next, hands_over) in [("d.b", "d.c", false), ("d.c", "d.e", true)] {
+        // The lock stops the search after it has read the end of the log.
+        application.query_drop(format!("LOCK TABLES {table} WRITE")).await.unwrap();
+        let rename_again = async {
+            let waiting = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%metadata lock'";
+            let is_waiting =
+                || async { server.client().await.query_first::<u8, _>(waiting).await.unwrap().is_some() };
+            eventually("the search waits for the table", is_waiting).await;
+            if hands_over {
+                end_session_of_search(&server).await;
+            }
+            application.query_drop(format!("ALTER TABLE {table} RENAME {next}")).await.unwrap();
+            application.query_drop("UNLOCK TABLES").await.unwrap();
+        };
+        let search = Box::pin(lost_tables(&old, None, &server.mysql_client, &members));
+        let (lost, ()) = tokio::join!(search, rename_again);
+        assert_eq!(lost.unwrap(), []);
+    }
+}
+
+async fn end_session_of_search(server: &Server) {
+    let reader = "SELECT MAX(processlist_id) FROM performance_schema.threads \
+                  JOIN performance_schema.events_statements_current USING (thread_id) \
+                  WHERE sql_text LIKE 'SHOW BINLOG EVENTS%'";
+    let session: u64 = server.client().await.query_first(reader).await.unwrap().unwrap();
+    server.sql(&format!("KILL {session}")).await;
 }

@@ -9,13 +9,14 @@ mod old_log;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use xenon_binlog::{LaterChanges, MissingTables};
 use xenon_gtid::GtidSet;
 use xenon_mysql::MysqlClient;
 use xenon_mysql::link::{Link, Purpose, text, until};
 use xenon_mysql::literal::identifier;
 use xenon_mysqld::Table;
+use xenon_plan::SqlError;
 
 use crate::data_dir::tables::tables_only_in;
 use crate::{CopyError, Donor, OldData, blocking};
@@ -25,6 +26,11 @@ const WHAT: &str = "looking for the tables of the old data";
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limit for one member's log. Other rebuilds wait meanwhile.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
+/// A primary that hands over turns clients away for up to two seconds (T1).
+const HANDOVER_PAUSE: Duration = Duration::from_secs(2);
+const ATTEMPTS: usize = 3;
+/// `ER_NEW_ABORTING_CONNECTION`, `ER_QUERY_INTERRUPTED`, `ER_CONNECTION_KILLED` and `ER_SERVER_OFFLINE_MODE`.
+const TURNED_AWAY: [u16; 4] = [1184, 1317, 1927, 3032];
 
 /// Returns the lost tables. `own` runs on the new data, and the logs of `members` are read in order, as far as needed.
 ///
@@ -61,7 +67,8 @@ pub async fn lost_tables(
         }
         let mut unexplained = missing.clone();
         // The next member's log may have what this one does not yield.
-        match timeout(SEARCH_TIMEOUT, Box::pin(search(member, &shared, &mut own, &mut unexplained))).await {
+        let searching = search_across_handover(member, &shared, &mut own, &mut unexplained);
+        match timeout(SEARCH_TIMEOUT, Box::pin(searching)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::warn!(member.host, %error, "cannot search a binary log for dropped tables")
@@ -73,6 +80,28 @@ pub async fn lost_tables(
         missing.intersect(&unexplained);
     }
     Ok(missing.old_names().cloned().collect())
+}
+
+/// Begins again if the member ends the session. A primary does so when it hands over to the rebuilt node for its priority.
+async fn search_across_handover(
+    member: &Donor,
+    shared: &GtidSet,
+    own: &mut Link,
+    missing: &mut MissingTables,
+) -> Result<(), CopyError> {
+    let before = missing.clone();
+    for _ in 1..ATTEMPTS {
+        match search(member, shared, own, missing).await {
+            Err(CopyError::Sql(error)) if is_turned_away(&error) => sleep(HANDOVER_PAUSE).await,
+            outcome => return outcome,
+        }
+        missing.clone_from(&before);
+    }
+    search(member, shared, own, missing).await
+}
+
+fn is_turned_away(error: &SqlError) -> bool {
+    matches!(error, SqlError::Lost { .. }) || TURNED_AWAY.iter().any(|code| error.is_code(*code))
 }
 
 async fn search(
