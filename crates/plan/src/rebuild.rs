@@ -17,7 +17,8 @@ pub use xenon_dialect::server_name;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use xenon_gtid::GtidSet;
+use xenon_gtid::mariadb::{last_term, server_of};
+use xenon_gtid::{GtidSet, Uuid};
 
 /// The phases, in their order; [`Phase::PutBack`] stands outside of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
@@ -162,6 +163,24 @@ impl Journal {
     /// Returns the operation's name for messages.
     pub fn word(&self) -> &'static str {
         if self.backup.is_some() { "restore" } else { "rebuild" }
+    }
+
+    /// W3.4: returns the part of the new data's GTIDs that accounts for transactions of the old data. `own` is this server.
+    ///
+    /// A MariaDB GTID implies all lower numbers of its server. A server that has led since the copy therefore seems to
+    /// have its own discarded tail, which would then be deleted without a quarantine.
+    pub fn accounted_for(&self, executed: &GtidSet, own: Option<Uuid>) -> GtidSet {
+        let mut accounted = executed.clone();
+        let Some(donor) = &self.donor else { return accounted };
+        let server_id = |uuid: Uuid| server_of(&uuid).map(|(_, server_id)| server_id);
+        let writers: Vec<u32> = self.errant.uuids().chain(own).filter_map(server_id).collect();
+        for uuid in executed.uuids().filter(|uuid| server_id(*uuid).is_some_and(|id| writers.contains(&id))) {
+            let copied = donor.executed.only_uuid(&uuid);
+            if last_term(&executed.only_uuid(&uuid)) > last_term(&copied) {
+                accounted = accounted.without_uuid(&uuid).union(&copied);
+            }
+        }
+        accounted
     }
 }
 

@@ -4,6 +4,7 @@
 
 use crate::support::*;
 use xenon_gtid::GtidSet;
+use xenon_gtid::mariadb::set_of;
 use xenon_plan::DataDirState;
 use xenon_plan::rebuild::*;
 
@@ -260,4 +261,21 @@ fn tries_are_bounded_with_growing_pauses() {
     assert_eq!(retry_delay_s(0, true), None);
     assert_eq!(space_needed(0), 128 << 20);
     assert_eq!(space_needed(100 << 30), 105 << 30);
+}
+
+#[test]
+fn w3_a_rebuilt_mariadb_node_that_leads_still_quarantines_its_old_tail() {
+    let up_to = |term: u64, count: u64| set_of(&format!("0-5-{}", (term << 40) + count)).unwrap();
+    let copied = up_to(22, 100);
+    let own = copied.uuids().next();
+    let tail = up_to(22, 102).subtract(&copied);
+    let donor =
+        Donor { id: "n6".into(), host: "n6".into(), port: 1, data_bytes: 0, executed: copied.clone() };
+    // The server may have died before its tail was observed, or have another server_id now.
+    for (errant, own) in [(tail.clone(), own), (GtidSet::new(), own), (tail, None)] {
+        let journal = Journal { donor: Some(donor.clone()), errant, ..Journal::default() };
+        assert_eq!(journal.accounted_for(&up_to(24, 7), own), copied);
+    }
+    let lagging_donor = Journal { donor: Some(donor), ..Journal::default() };
+    assert_eq!(lagging_donor.accounted_for(&up_to(22, 101), own), up_to(22, 101));
 }

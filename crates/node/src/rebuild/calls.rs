@@ -386,6 +386,7 @@ impl Rebuild {
         if let Some((_, leader)) = cx.core.followed() {
             known = known.union(&leader.received.subtract(&journal.errant));
         }
+        known = journal.accounted_for(&known, cx.server.observed().map(|server| server.server_uuid));
         let record = cx.core.record();
         if let Some(config) = record.config.as_ref().filter(|_| record.term > 0) {
             // The markers of failed terms contain no data.
